@@ -146,7 +146,7 @@ mod tests {
         let workloads = search.workloads.clone();
         let first: Vec<String> = workloads.iter().map(|_| search.next().case.workload).collect();
         assert_eq!(first, workloads);
-        assert_eq!(first[0], "append", "etcd has no watches here");
+        assert_eq!(first[0], "watch", "the one that finds most");
 
         let seen = |text: &str| BTreeSet::from([text.to_owned()]);
         let faults = || vec!["kill".to_owned(), "pause".to_owned()];
