@@ -26,6 +26,8 @@ pub mod orders;
 mod places;
 
 #[cfg(target_arch = "x86_64")]
+mod affinity;
+#[cfg(target_arch = "x86_64")]
 mod calls;
 #[cfg(target_arch = "x86_64")]
 mod clock;

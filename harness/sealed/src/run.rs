@@ -43,6 +43,7 @@ pub fn run(options: WorldOptions) -> Result<Ended, WorldError> {
             let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
             // A signal from the terminal comes from the parent only.
             let _ = setpgid(Pid::from_raw(0), Pid::from_raw(0));
+            let _core = crate::affinity::claim_core();
             let ended = World::new(options).and_then(World::run);
             let ended = ended.map_err(|error| Failure {
                 is_enclosure: matches!(error, WorldError::Enclosure { .. }),

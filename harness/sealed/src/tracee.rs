@@ -150,13 +150,9 @@ impl Tracee {
     }
 
     pub(crate) fn read_words<const N: usize>(self, address: u64) -> io::Result<[u64; N]> {
-        let mut words = [0; N];
-        for (index, word) in words.iter_mut().enumerate() {
-            let mut bytes = [0; 8];
-            self.read(address + 8 * index as u64, &mut bytes)?;
-            *word = u64::from_ne_bytes(bytes);
-        }
-        Ok(words)
+        let mut words = [[0; 8]; N];
+        self.read(address, words.as_flattened_mut())?;
+        Ok(words.map(u64::from_ne_bytes))
     }
 
     pub(crate) fn write_words(self, address: u64, words: &[u64]) -> io::Result<()> {
