@@ -140,6 +140,8 @@ pub(crate) struct Process {
     pub(crate) never_block: BTreeSet<i32>,
     /// Time limits of reads and writes at sockets, with whether it is for writes.
     pub(crate) timeouts: BTreeMap<(i32, bool), u64>,
+    /// Descriptors from which it reads signals, each with the set of its signals.
+    pub(crate) signal_files: BTreeMap<i32, u64>,
     /// Next SIGALRM and the time between two, if it repeats.
     pub(crate) alarm: Option<(u64, u64)>,
 }
@@ -158,6 +160,7 @@ impl Process {
             on_disks: BTreeMap::new(),
             never_block: BTreeSet::new(),
             timeouts: BTreeMap::new(),
+            signal_files: BTreeMap::new(),
             alarm: None,
         })
     }
@@ -185,6 +188,7 @@ impl Process {
     pub(crate) fn forget(&mut self, descriptor: i32) {
         self.kept.remove(&descriptor);
         self.on_disks.remove(&descriptor);
+        self.signal_files.remove(&descriptor);
         self.never_block.remove(&descriptor);
         self.timeouts.retain(|(of, _), _| *of != descriptor);
     }

@@ -10,6 +10,7 @@ mod futex;
 mod names;
 mod on_disks;
 mod processes;
+mod signal_files;
 mod sockets;
 mod time;
 mod waits;
@@ -92,6 +93,7 @@ impl World {
             SYS_nanosleep | SYS_clock_nanosleep => self.sleep(id, number),
             SYS_alarm | SYS_setitimer | SYS_getitimer => self.set_alarm(id, number),
             SYS_timerfd_create | SYS_timerfd_settime => self.timer(id, number),
+            SYS_signalfd4 => self.signal_file(id),
             SYS_futex => self.futex(id),
             SYS_epoll_wait | SYS_epoll_pwait => self.epoll_wait(id),
             SYS_poll | SYS_ppoll => self.poll(id, number),
@@ -150,6 +152,7 @@ impl World {
             SYS_flock => self.end_lock(id, result)?,
             SYS_kill | SYS_tkill | SYS_tgkill | SYS_rt_sigqueueinfo => self.wake_signalled(),
             SYS_accept | SYS_accept4 if result >= 0 => self.end_accept(id, result)?,
+            SYS_signalfd4 if result >= 0 => self.end_signal_file(id, result as i32)?,
             SYS_timerfd_create if result >= 0 => self.end_timer_create(id, result)?,
             SYS_mmap if result > 0 && arguments[2] & PROT_EXEC as u64 != 0 => {
                 let start = result.cast_unsigned();

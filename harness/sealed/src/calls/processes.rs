@@ -62,6 +62,9 @@ impl World {
     pub(super) fn kill(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (_, [first, second, third, ..]) = self.call_of(id)?;
         let signal = if number == SYS_tgkill { third } else { second };
+        if number == SYS_kill && self.signal_to_file(id, first as i32, signal as i32)? {
+            return answer(0);
+        }
         if signal as i32 != SIGKILL {
             return perform();
         }
@@ -105,6 +108,7 @@ impl World {
         let known = self.process_of_mut(id)?;
         known.kept.clear();
         known.on_disks.clear();
+        known.signal_files.clear();
         known.never_block.clear();
         let tracee = self.caller(id)?.tracee;
         let stack = tracee.registers()?.rsp;
