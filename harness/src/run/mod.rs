@@ -140,7 +140,12 @@ pub(crate) fn begin(
     let info = run_info(options, platform, platform_notes, &run_folder, started);
     files::write_run(&run_folder.path(), &info)?;
     let kept = scenario::of_run(&info.options, options.seed);
-    Scenario::new(format!("The faults of {}.", info.run), kept, scenario::steps(&options.plan))
+    let about = match args.world {
+        World::Real => format!("The faults of {}.", info.run),
+        // The harness inside reads the file, so the name of the run would be an input of the world.
+        World::Sealed => "The faults of a run in a sealed world.".to_owned(),
+    };
+    Scenario::new(about, kept, scenario::steps(&options.plan))
         .write(&run_folder.file("scenario.toml"))?;
     Ok((run_folder, info))
 }

@@ -39,7 +39,8 @@ pub(crate) fn run(options: &RunOptions) -> anyhow::Result<i32> {
         seed: options.seed,
         limit: options.args.time_limit + options.args.recovery_limit + MORE_TIME,
         full_log: options.args.full_log,
-        has_disks: options.needs(Requirement::Disk),
+        // By the plan, because a replay knows only the faults that were drawn.
+        has_disks: options.plan.iter().any(|it| it.kind.requirements.contains(&Requirement::Disk)),
         keeps_data: options.args.keep_data,
         shows_output: !options.is_silent(),
         leaks_clock: options.args.leak_clock,
