@@ -59,6 +59,8 @@ pub enum Command {
     Replay(crate::commands::replay::ReplayArgs),
     /// Find the smallest scenario with which an invalid run still fails
     Shrink(crate::commands::shrink::ShrinkArgs),
+    /// Find the moment of a sealed run after which its violation could not be avoided
+    Why(crate::commands::why::WhyArgs),
     /// Crash a sealed run at every moment that matters for durability, and report what loses data
     CrashPoints(crate::commands::crash_points::CrashPointsArgs),
     /// Run a command that can reach the nodes of a running run; see --hold
@@ -197,6 +199,10 @@ pub struct RunArgs {
     #[arg(long, hide = true)]
     #[serde(skip)]
     pub leak_clock: bool,
+    /// Give a sealed world another future without faults from this moment on; `why` uses it
+    #[arg(long, hide = true, num_args = 2, value_names = ["NANOSECONDS", "SEED"])]
+    #[serde(skip)]
+    pub branch: Vec<u64>,
     /// Number of nodes
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=50))]
     pub nodes: u16,

@@ -85,6 +85,7 @@ fn perform(cli: Cli) -> i32 {
         Some(Command::Shrink(args)) => {
             (commands::shrink::shrink(&args).map_err(Into::into), exit_code::BAD_USAGE)
         }
+        Some(Command::Why(args)) => usage_or_failure(commands::why::run(&args)),
         Some(Command::CrashPoints(args)) => {
             (commands::crash_points::crash_points(&args), exit_code::BAD_USAGE)
         }

@@ -179,6 +179,17 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results) -> String {
 }
 
 impl Results {
+    /// The operations of the counterexample or anomaly that was complete first; none in a valid run.
+    pub fn earliest_counterexample(&self) -> &[CounterexampleOperation] {
+        let invalid = self.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+        let all = invalid.flat_map(|check| {
+            let counterexamples = check.counterexamples.iter().map(|it| &it.operations);
+            counterexamples.chain(check.anomalies.iter().map(|it| &it.operations))
+        });
+        let with_ends = all.filter_map(|it| Some((CounterexampleOperation::span(it)?.1, it)));
+        with_ends.min_by_key(|(end, _)| *end).map_or(&[], |(_, operations)| operations)
+    }
+
     /// The percentiles of all functions together in a scope, if it has operations.
     pub fn latency_of(&self, scope: &LatencyScope) -> Option<&crate::latency::LatencyPercentiles> {
         self.latency

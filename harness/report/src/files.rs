@@ -83,7 +83,7 @@ pub fn write_results(
         .map_err(|source| WriteError::Xml { path: path.clone(), source })?;
     write_atomically(&path, xml.as_bytes())?;
     let logs = node_logs(folder);
-    let lines = node_log::read(folder, &logs, facts.began_at);
+    let lines = node_log::of_run(folder, facts);
     let input =
         html::ReportInput { run, facts, results, events, faults, logs: &logs, lines: &lines };
     let page = html::render(&input);
@@ -132,7 +132,7 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), WriteError> {
 }
 
 /// Files directly in `nodes/<node>/`, as paths relative to the run's folder, in natural order.
-fn node_logs(folder: &Path) -> Vec<String> {
+pub(crate) fn node_logs(folder: &Path) -> Vec<String> {
     let entries = |path: &Path| -> Vec<PathBuf> {
         let Ok(read) = fs::read_dir(path) else { return Vec::new() };
         let mut paths: Vec<PathBuf> = read.flatten().map(|entry| entry.path()).collect();

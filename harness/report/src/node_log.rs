@@ -3,6 +3,10 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
+use jiff::Timestamp;
+
+use crate::results::RunFacts;
+
 /// Most lines of each node that are kept: warnings and errors first, then a selection of the
 /// others, spread over the run.
 const LINES_MAX: usize = 400;
@@ -35,9 +39,18 @@ pub struct LogLine {
     pub text: String,
 }
 
+/// The lines that the nodes logged during a run and while they ended, sorted by time.
+pub fn of_run(folder: &Path, facts: &RunFacts) -> Vec<LogLine> {
+    /// Time for the nodes to end, in nanoseconds. Later times are those of another time zone.
+    const ENDING: u64 = 600_000_000_000;
+    let mut lines = read(folder, &crate::files::node_logs(folder), facts.began_at);
+    lines.retain(|line| line.time <= facts.end.saturating_add(ENDING));
+    lines
+}
+
 /// Reads the logs `nodes/<node>/log` below `folder`, and sorts the lines by time. `began_at` is the
 /// start of the run in ns since 1970; earlier lines and lines without a time are left out.
-pub(crate) fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec<LogLine> {
+fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec<LogLine> {
     let Some(began_at) = began_at else { return Vec::new() };
     let mut all = Vec::new();
     for log in logs.iter().filter(|log| log.ends_with("/log")) {
@@ -51,10 +64,35 @@ pub(crate) fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec
     all
 }
 
-/// Parses `2026-11-22T13:05:01.123456Z  INFO server::driver: leads in term 4`
+/// Times without a zone, which are read as UTC: the number of words before each, and its format.
+/// They are those of Redis, NATS and PostgreSQL.
+const LOCAL_TIMES: [(usize, &str); 3] =
+    [(1, "%d %b %Y %H:%M:%S%.f"), (1, "%Y/%m/%d %H:%M:%S%.f"), (0, "%Y-%m-%d %H:%M:%S%.f")];
+
+/// Separates the time of a line from its text.
+fn split_time(line: &str) -> Option<(Timestamp, String)> {
+    if line.starts_with('{') {
+        // The JSON of etcd.
+        let fields: serde_json::Value = serde_json::from_str(line).ok()?;
+        let (level, message) = (fields["level"].as_str()?, fields["msg"].as_str()?);
+        let text = format!("{} {message}", level.to_uppercase());
+        return Some((fields["ts"].as_str()?.parse().ok()?, text));
+    }
+    let (first, rest) = line.split_once(' ')?;
+    if let Ok(time) = first.parse() {
+        return Some((time, rest.to_owned()));
+    }
+    LOCAL_TIMES.iter().find_map(|&(before, format)| {
+        let text = line.splitn(before + 1, ' ').nth(before)?;
+        let (time, end) = jiff::fmt::strtime::BrokenDownTime::parse_prefix(format, text).ok()?;
+        let time = jiff::tz::Offset::UTC.to_timestamp(time.to_datetime().ok()?).ok()?;
+        Some((time, text.get(end..)?.to_owned()))
+    })
+}
+
+/// Parses a line such as `2026-11-22T13:05:01.123456Z  INFO server::driver: leads in term 4`
 fn parse(line: &str, node: &str, began_at: u64) -> Option<LogLine> {
-    let (time, rest) = line.split_once(' ')?;
-    let time: jiff::Timestamp = time.parse().ok()?;
+    let (time, rest) = split_time(line)?;
     let time = u64::try_from(time.as_nanosecond()).ok()?.checked_sub(began_at)?;
     let rest = rest.trim_start();
     let level = match rest.split(' ').next() {
@@ -96,6 +134,19 @@ mod tests {
     fn line(nanoseconds: u64, rest: &str) -> String {
         let time = jiff::Timestamp::from_nanosecond(i128::from(BEGAN + nanoseconds)).unwrap();
         format!("{time} {rest}")
+    }
+
+    #[test]
+    fn the_logs_of_other_systems_have_times_too() {
+        for (line, text) in [
+            (r#"{"level":"warn","ts":"2023-11-14T23:13:21.500+0100","msg":"slow"}"#, "WARN slow"),
+            ("12:X 14 Nov 2023 22:13:21.500 # +sdown", "# +sdown"),
+            ("[7] 2023/11/14 22:13:21.500000 [INF] ready", "[INF] ready"),
+            ("2023-11-14 22:13:21.500 UTC LOG: ready", "UTC LOG: ready"),
+        ] {
+            let parsed = parse(line, "n1", BEGAN).expect(line);
+            assert_eq!((parsed.time, parsed.text.as_str()), (1_500_000_000, text));
+        }
     }
 
     #[test]

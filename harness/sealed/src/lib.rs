@@ -77,14 +77,23 @@ pub use compare::{Difference, compare};
 pub use fingerprint::Fingerprint;
 pub use places::{CALLS, NODES, OUTPUT, RUN, TEMPORARY, address};
 #[cfg(target_arch = "x86_64")]
-pub use run::run;
+pub use run::run_branch;
+
+/// Runs a world until its first program has ended. Must be called while the process has one thread.
+/// SIGINT, SIGTERM and SIGHUP go to the first program as SIGINT.
+///
+/// # Errors
+/// Fails if the machine does not allow such a world, or if the world cannot go on.
+pub fn run(options: WorldOptions) -> Result<Ended, WorldError> {
+    run_branch(options, None)
+}
 
 /// Returns an error, because only x86-64 is supported.
 ///
 /// # Errors
 /// Always fails.
 #[cfg(not(target_arch = "x86_64"))]
-pub fn run(_: WorldOptions) -> Result<Ended, WorldError> {
+pub fn run_branch(_: WorldOptions, _: Option<Branch>) -> Result<Ended, WorldError> {
     Err(WorldError::Forbidden("sealed worlds need x86-64\nhint: --world real".to_owned()))
 }
 
@@ -113,6 +122,16 @@ pub struct WorldOptions {
     pub shows_output: bool,
     /// Shows the real modification times of files: a leak on purpose, for tests.
     pub leaks_clock: bool,
+}
+
+/// Another future of a world. Up to a moment the world is the same as without the branch. Then its
+/// choices follow from another seed, and its first program gets SIGUSR1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Branch {
+    /// The moment on the wall clock of the first program, in nanoseconds since 1970.
+    pub at: u64,
+    /// The seed from then on.
+    pub seed: u64,
 }
 
 /// The end of a world.

@@ -11,7 +11,7 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, pipe, setpgid};
 use serde::{Deserialize, Serialize};
 
-use crate::{Ended, WorldError, WorldOptions, signals, world::World};
+use crate::{Branch, Ended, WorldError, WorldOptions, signals, world::World};
 
 /// Time between two looks for a request to stop, in milliseconds.
 const LOOK: u16 = 200;
@@ -26,12 +26,11 @@ struct Failure {
     text: String,
 }
 
-/// Runs a world until its first program has ended. Must be called while the process has one thread.
-/// SIGINT, SIGTERM and SIGHUP go to the first program as SIGINT.
+/// The same as [`crate::run`], with another future if a branch is given.
 ///
 /// # Errors
 /// Fails if the machine does not allow such a world, or if the world cannot go on.
-pub fn run(options: WorldOptions) -> Result<Ended, WorldError> {
+pub fn run_branch(options: WorldOptions, branch: Option<Branch>) -> Result<Ended, WorldError> {
     let failed =
         |what| move |errno: nix::errno::Errno| WorldError::Start { what, source: errno.into() };
     let (answer, answers) = pipe().map_err(failed("make a pipe"))?;
@@ -44,7 +43,7 @@ pub fn run(options: WorldOptions) -> Result<Ended, WorldError> {
             // A signal from the terminal comes from the parent only.
             let _ = setpgid(Pid::from_raw(0), Pid::from_raw(0));
             let _core = crate::affinity::claim_core();
-            let ended = World::new(options).and_then(World::run);
+            let ended = World::new(options).and_then(|world| world.run(branch));
             let ended = ended.map_err(|error| Failure {
                 is_enclosure: matches!(error, WorldError::Enclosure { .. }),
                 text: error.to_string(),

@@ -17,7 +17,7 @@ use nix::poll::PollFlags;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::clock::{Clock, SECOND};
+use crate::clock::{Clock, SECOND, WALL_START};
 use crate::crash_points::Awaited;
 use crate::disks::Disks;
 use crate::enclosure::{self, Enclosure};
@@ -30,7 +30,7 @@ use crate::tables::{Id, Next, Node, Process, State, Thread, Wait};
 use crate::timers::Timers;
 use crate::tracee::{Stop, Until};
 use crate::waiter::{NoStop, Waiter, interrupt_waits};
-use crate::{Ended, WorldError, WorldOptions, places};
+use crate::{Branch, Ended, WorldError, WorldOptions, places};
 
 /// Duration of a system call.
 const CALL_COST: u64 = 1_000;
@@ -156,11 +156,16 @@ impl World {
     }
 
     /// Runs until the first program has ended.
-    pub(crate) fn run(mut self) -> Result<Ended, WorldError> {
+    pub(crate) fn run(mut self, mut branch: Option<Branch>) -> Result<Ended, WorldError> {
         let began = Instant::now();
         interrupt_waits().map_err(WorldError::Trace)?;
         let status = loop {
             self.relay.pass_on();
+            // The branch is no event of the clock, because waiting for it would change the past.
+            if let Some(branch) = branch.take_if(|it| it.at <= WALL_START + self.clock.now) {
+                self.reseed(branch.seed);
+                self.signal_first_program(libc::SIGUSR1);
+            }
             self.network.carry(self.clock.now).map_err(WorldError::Trace)?;
             self.fire_timers()?;
             self.wake()?;
@@ -171,7 +176,7 @@ impl World {
                 return Err(WorldError::TimeLimit(self.options.limit));
             }
             if crate::signals::stop_was_requested() {
-                self.interrupt();
+                self.signal_first_program(libc::SIGINT);
             }
             let (ready, next_event) = self.survey();
             match ready.len() {
@@ -466,12 +471,20 @@ impl World {
         id
     }
 
-    /// Asks the first program to end.
-    fn interrupt(&mut self) {
+    /// Draws all further choices from another seed.
+    fn reseed(&mut self, seed: u64) {
+        self.schedule = random(seed, "schedule");
+        self.network.random = random(seed, "network");
+        for (number, node) in &mut self.nodes {
+            node.random = random(seed, &format!("branch of node {number}"));
+        }
+    }
+
+    fn signal_first_program(&mut self, signal: i32) {
         let main = self.nodes.get(&0).and_then(|node| node.main);
         if let Some(process) = main.and_then(|main| self.processes.get(&main)) {
             // SAFETY: passes numbers only.
-            unsafe { libc::kill(process.outside, libc::SIGINT) };
+            unsafe { libc::kill(process.outside, signal) };
         }
         self.wake_signalled();
     }

@@ -15,3 +15,4 @@ pub mod sealed_check;
 pub mod serve;
 pub mod shrink;
 pub mod suite;
+pub mod why;

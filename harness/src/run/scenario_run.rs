@@ -24,10 +24,21 @@ const LAST_WORDS: usize = 4;
 
 /// Runs the scenario, with results in the existing, empty folder `out`.
 pub(crate) fn make(runs: &ChildRuns, scenario: &Path, out: &Path) -> io::Result<ScenarioRun> {
+    make_with(runs, scenario, out, &[])
+}
+
+/// The same with further arguments.
+pub(crate) fn make_with(
+    runs: &ChildRuns,
+    scenario: &Path,
+    out: &Path,
+    more: &[String],
+) -> io::Result<ScenarioRun> {
     let stderr = out.join("stderr.txt");
     let output = (File::create(out.join("stdout.txt"))?.into(), File::create(&stderr)?.into());
     let arguments: [OsString; 4] =
         ["--scenario".into(), scenario.into(), "--out".into(), out.into()];
+    let arguments = arguments.into_iter().chain(more.iter().map(OsString::from));
     let child = runs.start(arguments, Some(output))?;
     let (status, interrupted) = runs.supervise(child)?;
     let words = std::fs::read(&stderr).unwrap_or_default();

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use report::exit_code;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 /// Signals closer together than this count as one: `timeout` sends one to the process and one to
@@ -13,12 +14,13 @@ const REPEAT_GAP: Duration = Duration::from_millis(100);
 #[derive(Clone)]
 pub struct Stop {
     requested: watch::Receiver<bool>,
+    /// Whether only the faults should end.
+    ends_faults: watch::Receiver<bool>,
 }
 
 impl Stop {
     /// Starts to listen for SIGINT and SIGTERM. Must be called inside the runtime.
     pub fn listen() -> std::io::Result<Stop> {
-        use tokio::signal::unix::{SignalKind, signal};
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let (sender, requested) = watch::channel(false);
@@ -42,7 +44,24 @@ impl Stop {
                 let _ = sender.send(true);
             }
         });
-        Ok(Stop { requested })
+        Ok(Stop { requested, ends_faults: watch::channel(false).1 })
+    }
+
+    /// Also listens for SIGUSR1, with which a sealed world ends the faults when it branches.
+    pub(crate) fn with_branches(self) -> std::io::Result<Stop> {
+        let mut branched = signal(SignalKind::user_defined1())?;
+        let (sender, ends_faults) = watch::channel(false);
+        tokio::spawn(async move {
+            branched.recv().await;
+            let _ = sender.send(true);
+        });
+        Ok(Stop { ends_faults, ..self })
+    }
+
+    /// Completes when the faults should end, and the operations go on.
+    pub(crate) fn end_of_faults(&self) -> impl Future<Output = ()> + use<> {
+        let mut ends_faults = self.ends_faults.clone();
+        async move { until_set(&mut ends_faults).await }
     }
 
     /// Whether a stop was requested.
@@ -52,8 +71,12 @@ impl Stop {
 
     /// Waits until a stop is requested.
     pub async fn wait(&mut self) {
-        if self.requested.wait_for(|requested| *requested).await.is_err() {
-            std::future::pending::<()>().await;
-        }
+        until_set(&mut self.requested).await;
+    }
+}
+
+async fn until_set(flag: &mut watch::Receiver<bool>) {
+    if flag.wait_for(|is_set| *is_set).await.is_err() {
+        std::future::pending::<()>().await;
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn is_inside() -> bool {
 
 /// Makes the run, and leaves what was recorded in its folder.
 pub(crate) async fn run(options: RunOptions) -> Result<i32, RunError> {
-    let stop = Stop::listen()?;
+    let stop = Stop::listen()?.with_branches()?;
     let chosen = ChosenPlatform {
         platform: Arc::new(Sealed::default()),
         why: String::new(),

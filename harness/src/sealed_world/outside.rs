@@ -10,7 +10,7 @@ use nemesis::fault::Requirement;
 use platform::{output, own_process};
 use report::exit_code;
 use report::files;
-use sealed::{Ended, WorldOptions};
+use sealed::{Branch, Ended, WorldOptions};
 
 use super::platform::NOTES;
 use crate::run::options::RunOptions;
@@ -31,7 +31,7 @@ pub(crate) fn run(options: &RunOptions) -> anyhow::Result<i32> {
     let (run_folder, info) = run::begin(options, "platform sealed: --world sealed", notes)?;
     ProgressPrinter::new(options.is_silent(), options.args.time_limit).header(&info);
     let folder = run_folder.path();
-    let ended = sealed::run(WorldOptions {
+    let world = WorldOptions {
         folder: folder.clone(),
         program: own_process::own_binary(),
         arguments: arguments(options)?,
@@ -44,7 +44,9 @@ pub(crate) fn run(options: &RunOptions) -> anyhow::Result<i32> {
         keeps_data: options.args.keep_data,
         shows_output: !options.is_silent(),
         leaks_clock: options.args.leak_clock,
-    })?;
+    };
+    let branch = options.args.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
+    let ended = sealed::run_branch(world, branch)?;
     files::write_json(&folder.join(WORLD), &ended)?;
     match ended.status {
         exit_code::VALID => {}

@@ -1,8 +1,11 @@
 //! Combinations of options that do not work in a sealed world.
 
-use nemesis::fault::FaultKind;
+use std::path::Path;
 
-use crate::cli::RunArgs;
+use nemesis::fault::FaultKind;
+use report::results::RunInfo;
+
+use crate::cli::{RunArgs, World};
 use crate::usage::BadUsage;
 
 /// Systems that are known to repeat exactly.
@@ -38,6 +41,18 @@ pub(crate) fn check(args: &RunArgs, faults: &[&'static FaultKind]) -> Result<(),
         ));
     }
     Ok(())
+}
+
+/// Refuses a recorded run of the real world.
+pub(crate) fn check_run(folder: &Path, info: &RunInfo) -> Result<(), BadUsage> {
+    if info.world == World::Sealed.to_string() {
+        return Ok(());
+    }
+    Err(BadUsage(format!(
+        "{} was not made in a sealed world, and only such runs repeat exactly\n\
+         hint: make it with --world sealed",
+        folder.display()
+    )))
 }
 
 /// The reason why a sealed world does not have this fault, or none if it has it.

@@ -50,7 +50,7 @@ pub(crate) enum Role {
 /// The network.
 pub(crate) struct Network {
     pub(crate) links: Links,
-    random: ChaCha8Rng,
+    pub(crate) random: ChaCha8Rng,
     connections: BTreeMap<Id, Connection>,
     next: Id,
     /// Sockets of programs, by inode.

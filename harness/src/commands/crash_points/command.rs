@@ -13,7 +13,6 @@ use sealed::orders::{Crashed, Milestone};
 use workloads::plural::counted;
 
 use super::moments;
-use crate::cli::World;
 use crate::commands::shrink::failed_checks;
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
@@ -157,14 +156,7 @@ fn failure(code: i32, folder: &Path) -> Option<String> {
 /// while the process has one thread.
 pub fn crash_points(args: &CrashPointsArgs) -> anyhow::Result<i32> {
     let began = Instant::now();
-    let info = recorded_run::info(&args.run)?;
-    if info.world != World::Sealed.to_string() {
-        bail!(
-            "{} was not made in a sealed world, and only such runs repeat exactly\n\
-             hint: make it with --world sealed",
-            args.run.display()
-        );
-    }
+    crate::sealed_world::check_run(&args.run, &recorded_run::info(&args.run)?)?;
     let scenario = Scenario::read(&args.run.join("scenario.toml"))?;
     let limit = scenario.options.get("time-limit").context("the run has no time limit")?;
     let runs = ChildRuns::prepare()?;

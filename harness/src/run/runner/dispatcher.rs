@@ -132,6 +132,8 @@ impl Dispatcher {
         out: &mut Dispatched,
     ) -> Result<(), RunnerError> {
         let mut progress_due = PROGRESS_INTERVAL;
+        let mut end_of_faults = std::pin::pin!(self.stop.end_of_faults());
+        let mut injects = nemesis.is_some();
         loop {
             while let Some((worker, completion)) = self.workers.completion_now() {
                 self.complete(worker, completion)?;
@@ -159,7 +161,7 @@ impl Dispatcher {
                     continue;
                 }
                 Decision::Fault(action) => {
-                    if let Some(nemesis) = nemesis.as_mut() {
+                    if let Some(nemesis) = nemesis.as_mut().filter(|_| injects) {
                         nemesis.perform(action);
                     }
                     continue;
@@ -177,6 +179,12 @@ impl Dispatcher {
             };
             tokio::select! {
                 biased;
+                () = &mut end_of_faults, if injects => {
+                    injects = false;
+                    if let Some(nemesis) = nemesis.as_mut() {
+                        nemesis.perform(Action::HealAll);
+                    }
+                }
                 completion = self.workers.completion() => {
                     let (worker, completion) = completion.ok_or(RunnerError::Workers)?;
                     self.complete(worker, completion)?;

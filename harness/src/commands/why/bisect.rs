@@ -1,0 +1,64 @@
+//! Narrows down the moment at which a violation becomes certain. Times are nanoseconds.
+
+/// Width of the result. The clients' timers are not more precise.
+const PRECISION: u64 = 2_000_000;
+
+/// The moments between which the violation became certain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Bounds {
+    /// The last moment with a valid future; none if not even the start has one.
+    pub(super) avoidable: Option<u64>,
+    /// The first moment without one.
+    pub(super) certain: u64,
+}
+
+/// Bisects the time up to `end`. `is_avoidable` returns none to end the search with the bounds so
+/// far, of which there are none before its first answer.
+pub(super) fn bisect<E>(
+    end: u64,
+    mut is_avoidable: impl FnMut(u64) -> Result<Option<bool>, E>,
+) -> Result<Option<Bounds>, E> {
+    match is_avoidable(0)? {
+        None => return Ok(None),
+        Some(false) => return Ok(Some(Bounds { avoidable: None, certain: 0 })),
+        Some(true) => {}
+    }
+    let (mut avoidable, mut certain) = (0, end);
+    while certain - avoidable > PRECISION {
+        let middle = avoidable.midpoint(certain);
+        match is_avoidable(middle)? {
+            Some(true) => avoidable = middle,
+            Some(false) => certain = middle,
+            None => break,
+        }
+    }
+    Ok(Some(Bounds { avoidable: Some(avoidable), certain }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const END: u64 = 60_000_000_000;
+
+    fn search(moment: u64, answers: usize) -> Option<Bounds> {
+        let mut left = 0..answers;
+        bisect(END, |at| Ok::<_, ()>(left.next().map(|_| at < moment))).unwrap()
+    }
+
+    #[test]
+    fn the_moment_lies_between_close_bounds() {
+        for moment in [1, 12_410_000_000, END] {
+            let Bounds { avoidable, certain } = search(moment, 16).unwrap();
+            assert!(avoidable.unwrap() < moment && moment <= certain);
+            assert!(certain - avoidable.unwrap() <= PRECISION);
+        }
+        assert_eq!(search(0, 1), Some(Bounds { avoidable: None, certain: 0 }));
+    }
+
+    #[test]
+    fn a_search_that_ends_early_keeps_its_bounds() {
+        assert_eq!(search(END, 0), None);
+        assert_eq!(search(END, 2), Some(Bounds { avoidable: Some(END / 2), certain: END }));
+    }
+}

@@ -1,0 +1,116 @@
+//! Describes the events of a run around the moment at which its violation became certain.
+
+use report::node_log::LogLine;
+use report::recorded_run::RecordedRun;
+use report::results::Results;
+use report::words::{self, moment};
+use workloads::checker::Verdict;
+use workloads::history::EventKind;
+
+use super::bisect::Bounds;
+
+/// Time for which a decision can be ahead of its record, in nanoseconds.
+const SLACK: u64 = 5_000_000;
+/// Time before and after the moment from which log lines are shown, and their largest number.
+const LOGS_AROUND: u64 = 100_000_000;
+const LOGS_MAX: usize = 8;
+
+/// The source of an event. Of simultaneous events, the first kind is the most likely cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Fault,
+    Counterexample,
+    Log,
+    Client,
+}
+
+struct Event {
+    time: u64,
+    source: Source,
+    text: String,
+}
+
+/// The result in a sentence, and the events around it.
+pub(super) fn explain(
+    run: &RecordedRun,
+    results: &Results,
+    logs: &[LogLine],
+    Bounds { avoidable, certain }: Bounds,
+    futures: u32,
+) -> String {
+    let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    let mut text: String = invalid.map(|it| format!("{}: {}\n", it.name, it.summary)).collect();
+    let tried = format!("{futures} of {futures} futures without faults were invalid");
+    let Some(avoidable) = avoidable else {
+        return text + &format!("\nThe violation needs no fault: from the start, {tried}.\n");
+    };
+    let mut events = faults(run, avoidable, certain + SLACK);
+    events.extend(counterexample(results));
+    events.extend(log_lines(logs, certain));
+    let is_between = |time: u64| (avoidable..=certain + SLACK).contains(&time);
+    let sent = run.events.iter().find(|it| it.kind == EventKind::Invoke && is_between(it.time));
+    if let Some(sent) = sent.filter(|sent| events.iter().all(|it| it.time != sent.time)) {
+        let (value, node) = (sent.value.to_string(), sent.node.as_deref().unwrap_or("a node"));
+        let text = format!("a client sent `{} {}` to {node}", sent.f, words::shorten(&value, 60));
+        events.push(Event { time: sent.time, source: Source::Client, text });
+    }
+    events.sort_by_key(|event| event.time);
+    let cause = events.iter().filter(|it| is_between(it.time)).min_by_key(|it| it.source);
+    text += &format!(
+        "\nUntil {} the violation could be avoided; then {}.\nFrom {} on, {tried}.\n\n",
+        moment(avoidable),
+        cause.map_or("the nodes took a step that they did not log", |event| &event.text),
+        moment(certain)
+    );
+    for event in &events {
+        let mark = if is_between(event.time) { '>' } else { ' ' };
+        text += &format!("{mark} {:>9}  {}\n", moment(event.time), event.text);
+    }
+    text
+}
+
+/// The starts and ends of the faults between two times, and of the last one before.
+fn faults(run: &RecordedRun, from: u64, to: u64) -> Vec<Event> {
+    let ends = run.faults.iter().filter_map(|fault| fault.healed_time);
+    let from = ends.filter(|&end| end <= from).max().unwrap_or(from);
+    let mut events = Vec::new();
+    for fault in run.faults.iter().filter(|it| it.installed_time.is_some()) {
+        if fault.planned_time > to || fault.healed_time.is_some_and(|end| end < from) {
+            continue;
+        }
+        let mut add = |time, text| events.push(Event { time, source: Source::Fault, text });
+        let evidence = fault.evidence["summary"].as_str().and_then(|it| it.split("; ").next());
+        let evidence = words::shorten(evidence.unwrap_or_default(), 160);
+        add(fault.planned_time, format!("the fault `{}` began ({evidence})", fault.description));
+        if let Some(end) = fault.healed_time {
+            add(end, format!("the fault `{}` was healed", fault.description));
+        }
+    }
+    events
+}
+
+/// The operations that show the violation.
+fn counterexample(results: &Results) -> Vec<Event> {
+    let mut events = Vec::new();
+    for operation in results.earliest_counterexample() {
+        let mut add =
+            |time, text| events.push(Event { time, source: Source::Counterexample, text });
+        let node = operation.node.as_deref().unwrap_or("a node");
+        add(operation.invoke_time, format!("a client sent `{}` to {node}", operation.text));
+        if let Some(end) = operation.complete_time {
+            add(end, format!("{node} answered `{}`", operation.text));
+        }
+    }
+    events
+}
+
+/// The log lines that are closest to a time.
+fn log_lines(logs: &[LogLine], time: u64) -> impl Iterator<Item = Event> {
+    let mut near: Vec<_> = logs.iter().filter(|it| it.time.abs_diff(time) <= LOGS_AROUND).collect();
+    near.sort_by_key(|line| line.time.abs_diff(time));
+    near.into_iter().take(LOGS_MAX).map(|line| Event {
+        time: line.time,
+        source: Source::Log,
+        text: format!("{} logged `{}`", line.node, words::shorten(&line.text, 120)),
+    })
+}

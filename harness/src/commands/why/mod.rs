@@ -1,0 +1,18 @@
+//! `harness why RUN`: finds the moment of a sealed run after which its violation was certain.
+//!
+//! ```text
+//! the run  ────────────┬────────┬──┬─────────────> invalid
+//!                      │        │  └── futures ──> all invalid
+//!                      │        └───── futures ──> one is valid
+//!                      └────────────── futures ──> one is valid
+//! ```
+//!
+//! A future repeats the run up to a moment. There all faults are healed, no other begins, and threads
+//! and messages get another order. A valid future proves that the violation could still be avoided.
+//! Invalid ones are a sample, and prove nothing about futures that were not tried.
+
+mod bisect;
+mod command;
+mod events;
+
+pub use command::{WhyArgs, run};
