@@ -9,6 +9,7 @@ use platform::output;
 use report::exit_code;
 use report::files::WriteError;
 use report::results::Results;
+use workloads::checker::CounterexampleOperation;
 use workloads::plural::counted;
 
 use super::minimise::minimise;
@@ -21,8 +22,6 @@ use report::recorded_run::{self, ReadRunError};
 
 /// Share of the budget that is reserved for measuring how often the result fails.
 const KEPT: f64 = 0.15;
-/// Number of runs that measure how often the result fails.
-const MEASURED: u32 = 5;
 
 /// Options of `shrink`.
 #[derive(Debug, Args)]
@@ -35,6 +34,9 @@ pub struct ShrinkArgs {
     /// Number of runs after which a candidate counts as valid
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub tries: u32,
+    /// Number of runs that measure how often the result fails
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub times: u32,
     /// File for the smallest scenario [default: RUN/shrunk.toml]
     #[arg(long, value_name = "FILE")]
     pub output: Option<PathBuf>,
@@ -83,14 +85,15 @@ pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
         scenario.options.get("nodes").unwrap_or_default(),
         checks.join(", ")
     ));
-    let smallest = minimise(scenario.clone(), failed_at(&results), &mut oracle);
+    minimise(scenario.clone(), failed_at(&results), &mut oracle);
+    let smallest = oracle.smallest.take().unwrap_or_else(|| scenario.clone());
     let stopped = matches!(oracle.broken, Some(Broken::Stopped));
     if let Some(Broken::Failed(error)) = oracle.broken {
         return Err(error.into());
     }
     let searched = oracle.made();
     let mut judge = Runs::new(&runs, folder.join("result"), limits(1.0), checks);
-    let (failed, times) = if stopped { (0, 0) } else { judge.rate(&smallest, MEASURED, MEASURED) };
+    let (failed, times) = if stopped { (0, 0) } else { judge.rate(&smallest, args.times) };
     let path = args.output.clone().unwrap_or_else(|| args.run.join("shrunk.toml"));
     write(&path, args, smallest.clone(), (failed, times))?;
     output::result(&told(&scenario, &smallest, (failed, times), searched + judge.made(), &path));
@@ -99,12 +102,8 @@ pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
 
 /// The end of the last operation in the first counterexample.
 fn failed_at(results: &Results) -> Option<Duration> {
-    let counterexamples = results.checks.iter().flat_map(|check| &check.counterexamples);
-    let ends = counterexamples.filter_map(|counterexample| {
-        let operations = counterexample.operations.iter();
-        operations.map(|it| it.complete_time.unwrap_or(it.invoke_time)).max()
-    });
-    ends.min().map(Duration::from_nanos)
+    let (_, end) = CounterexampleOperation::span(results.earliest_counterexample())?;
+    Some(Duration::from_nanos(end))
 }
 
 fn write(

@@ -10,6 +10,9 @@
 //! Runs in real time are never exactly the same, so a candidate may succeed by chance. It is
 //! therefore run several times before it is rejected, and the failure rate of the result is
 //! measured and reported.
+//!
+//! In a sealed world a candidate always ends in the same way, so each try has another seed. The result
+//! is exactly the last scenario that failed, with its seed, and therefore fails every time.
 
 mod command;
 mod ddmin;

@@ -10,6 +10,7 @@ use report::exit_code;
 use workloads::checker::Verdict;
 
 use super::minimise::Oracle;
+use crate::cli::World;
 use crate::run::child_runs::ChildRuns;
 use crate::run::scenario_run::{self, ScenarioRun};
 use crate::scenario::Scenario;
@@ -37,6 +38,10 @@ pub(super) struct Runs<'a> {
     checks: Vec<String>,
     answers: HashMap<String, bool>,
     made: u32,
+    /// The last candidate that failed, as it was run.
+    pub(super) smallest: Option<Scenario>,
+    /// Duration of the last run.
+    took: Duration,
     /// The reason why no further runs are made, if there is one.
     pub(super) broken: Option<Broken>,
 }
@@ -60,7 +65,17 @@ impl<'a> Runs<'a> {
         checks: Vec<String>,
     ) -> Runs<'a> {
         let answers = HashMap::new();
-        Runs { runs, folder, limits, checks, answers, made: 0, broken: None }
+        Runs {
+            runs,
+            folder,
+            limits,
+            checks,
+            answers,
+            made: 0,
+            smallest: None,
+            took: Duration::ZERO,
+            broken: None,
+        }
     }
 
     /// Number of runs so far.
@@ -68,29 +83,45 @@ impl<'a> Runs<'a> {
         self.made
     }
 
-    /// Runs a candidate `times` times, or until `enough` runs have failed. Returns the number of
-    /// failures and of runs.
-    pub(super) fn rate(&mut self, candidate: &Scenario, times: u32, enough: u32) -> (u32, u32) {
-        let (mut failed, mut made) = (0, 0);
-        while made < times && failed < enough && self.broken.is_none() {
-            match self.run(candidate) {
-                Some(true) => failed += 1,
-                Some(false) => {}
-                None => break,
+    /// Runs a candidate `times` times. Returns the number of failures and of runs.
+    pub(super) fn rate(&mut self, candidate: &Scenario, times: u32) -> (u32, u32) {
+        let outcomes = (0..times).map_while(|_| self.run(candidate));
+        outcomes.fold((0, 0), |(failed, made), fails| (failed + u32::from(fails), made + 1))
+    }
+
+    /// Runs a candidate until it fails. Returns whether it did, and the number of runs.
+    fn search(&mut self, candidate: &Scenario) -> (bool, u32) {
+        let last_seed = self.smallest.as_ref().unwrap_or(candidate).options.get("seed");
+        let last_seed: u64 = last_seed.and_then(|seed| seed.parse().ok()).unwrap_or_default();
+        let mut candidate = candidate.clone();
+        for made in 0..self.limits.tries {
+            if is_sealed(&candidate) {
+                candidate.options.set("seed", last_seed.wrapping_add(made.into()).to_string());
             }
-            made += 1;
+            match self.run(&candidate) {
+                Some(true) => {
+                    self.smallest = Some(candidate);
+                    return (true, made + 1);
+                }
+                Some(false) => {}
+                None => return (false, made),
+            }
         }
-        (failed, made)
+        (false, self.limits.tries)
     }
 
     /// Runs a candidate once. Returns whether it failed, or none if it was not run.
     fn run(&mut self, candidate: &Scenario) -> Option<bool> {
-        if Instant::now() + expected(candidate) > self.limits.deadline {
+        let began = Instant::now();
+        let expected = if is_sealed(candidate) { self.took } else { expected(candidate) };
+        if began + expected > self.limits.deadline {
             self.broken = Some(Broken::OutOfTime);
             return None;
         }
         self.made += 1;
-        match self.one(candidate) {
+        let run = self.one(candidate);
+        self.took = began.elapsed();
+        match run {
             Ok(ScenarioRun { interrupted: true, .. }) => {
                 self.broken = Some(Broken::Stopped);
                 None
@@ -154,8 +185,7 @@ impl Oracle for Runs<'_> {
         if let Some(&known) = self.answers.get(&text) {
             return known;
         }
-        let (failed, made) = self.rate(candidate, self.limits.tries, 1);
-        let fails = failed > 0;
+        let (fails, made) = self.search(candidate);
         if fails || made == self.limits.tries {
             self.answers.insert(text, fails);
             let verdict = if fails { "fails still " } else { "did not fail" };
@@ -168,7 +198,11 @@ impl Oracle for Runs<'_> {
     }
 }
 
-/// Expected duration of a run.
+fn is_sealed(scenario: &Scenario) -> bool {
+    scenario.options.get("world") == Some(World::Sealed.to_string())
+}
+
+/// Expected duration of a run in real time.
 fn expected(candidate: &Scenario) -> Duration {
     let limit = candidate.options.get("time-limit");
     let limit = limit.and_then(|text| humantime::parse_duration(&text).ok());
