@@ -76,7 +76,21 @@ fn describe(before: Record, now: Record) -> String {
     if before.time != now.time {
         parts.push(format!("{} ns instead of {} ns", now.time, before.time));
     }
-    format!("{} has {}", call(now), parts.join(", "))
+    let cause = likely_cause(before, now).map(|cause| format!("; likely cause: {cause}"));
+    format!("{} has {}{}", call(now), parts.join(", "), cause.unwrap_or_default())
+}
+
+/// The kind of leak that makes this call differ first, if it is a known one.
+fn likely_cause(before: Record, now: Record) -> Option<&'static str> {
+    if before.time != now.time || before.arguments != now.arguments {
+        return Some("another build of a program, or an input that is no system call");
+    }
+    Some(match name(i64::from(now.call)).as_str() {
+        "stat" | "lstat" | "fstat" | "newfstatat" | "statx" => "the size or a time of a file",
+        "getdents64" | "open" | "openat" | "access" => "a file that was added or removed",
+        "read" | "pread64" => "the content of a file of the machine",
+        _ => return None,
+    })
 }
 
 /// Such as `fstat of n2, thread 17, at 3.204000000 s`.
@@ -119,7 +133,10 @@ mod tests {
         let now = log(folder.path(), "now", &[first, Record { data: 1, ..second }]);
         let found = compare(&before, &now).unwrap().unwrap();
         assert_eq!(found.same, 1);
-        assert_eq!(found.sentence, "fstat of n2, thread 7, at 3.204000000 s has other data");
+        assert_eq!(
+            found.sentence,
+            "fstat of n2, thread 7, at 3.204000000 s has other data; likely cause: the size or a time of a file"
+        );
         let short = log(folder.path(), "short", &[first]);
         let found = compare(&before, &short).unwrap().unwrap();
         assert!(found.sentence.starts_with("this time nothing more; before fstat"), "{found:?}");

@@ -47,6 +47,12 @@ pub struct SealedCheckArgs {
     /// Folder for the runs of pairs that differ
     #[arg(long, default_value = "results/sealed-check", value_name = "FOLDER")]
     out: PathBuf,
+    /// Start no threads that keep the cores busy, for machines that have other work
+    #[arg(long)]
+    no_load: bool,
+    /// Further options of the runs, such as `-- --adapter FILE`
+    #[arg(last = true, value_name = "OPTIONS")]
+    more: Vec<OsString>,
 }
 
 /// Threads that keep the processors busy until this value is dropped.
@@ -73,7 +79,7 @@ impl Drop for Load {
 /// process has one thread.
 pub fn run(args: &SealedCheckArgs) -> anyhow::Result<i32> {
     let runs = ChildRuns::prepare()?;
-    let _load = Load::start();
+    let _load = (!args.no_load).then(Load::start);
     let mut hashes = Vec::new();
     let mut differ = 0;
     for seed in (args.seed..).take(args.pairs as usize) {
@@ -136,6 +142,7 @@ fn arguments(args: &SealedCheckArgs, seed: u64, out: &Path) -> Vec<OsString> {
         "--out".into(),
         out.into(),
     ];
+    arguments.extend(args.more.iter().cloned());
     if args.leak {
         arguments.push("--leak-clock".into());
     }
