@@ -290,12 +290,10 @@ fn check_fail_fast(args: &RunArgs, promise: Promise, workload: &Workload) -> Res
     if !args.fail_fast || FailFast::is_possible(&promise.expectations(workload)) {
         return Ok(());
     }
-    let able = WORKLOADS.iter().filter(|it| FailFast::is_possible(it.expectations));
     Err(BadUsage(format!(
         "--fail-fast cannot judge this run of the workload {}: only the end shows whether anything \
-        is lost\nhint: --workload {}",
-        workload.name,
-        able.map(|it| it.name).collect::<Vec<_>>().join(", ")
+        is lost\nhint: leave out --property or --fail-fast",
+        workload.name
     )))
 }
 
@@ -486,7 +484,7 @@ mod tests {
     use crate::cli::Cli;
 
     #[test]
-    fn fail_fast_is_refused_where_only_the_end_proves_a_violation() {
+    fn fail_fast_is_offered_for_the_promises_of_workloads() {
         let refused = |more: &[&str]| {
             let given = ["harness", "--fail-fast"].iter().chain(more);
             let resolved = RunOptions::resolve(Cli::try_parse_from(given).unwrap().run);
@@ -495,7 +493,7 @@ mod tests {
         assert!(!refused(&[]));
         assert!(!refused(&["--read-mode", "local"]));
         assert!(!refused(&["--workload", "append"]));
-        assert!(refused(&["--workload", "log"]));
+        assert!(!refused(&["--workload", "log"]));
     }
 
     #[test]

@@ -57,7 +57,7 @@ pub use process_order::check_sequential;
 pub use session::Guarantee;
 pub use staleness::check_staleness;
 pub use table::{
-    CHECKERS, CheckFn, CheckOptions, CheckerInfo, Method, checker, ignores_times,
+    CHECKERS, CheckFn, CheckOptions, CheckerInfo, Method, checker, final_anomalies, ignores_times,
     is_final_during_a_run,
 };
 pub use vacuous::doubt_vacuous;

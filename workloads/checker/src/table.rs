@@ -381,6 +381,21 @@ pub fn is_final_during_a_run(checker: &CheckerInfo) -> bool {
     !AT_THE_END.contains(&checker.property)
 }
 
+/// The anomalies of a property that stay whatever follows, so that the history so far proves them.
+/// None if only the end shows a violation.
+pub fn final_anomalies(checker: &CheckerInfo) -> Option<crate::AnomalyFilter> {
+    // A later read may still find what seems to be lost.
+    let ignored: &[&str] = match checker.property {
+        "kafka" | "kafka-drained" => &["lost-write", "unseen"],
+        "monotonic" => &["lost-row"],
+        "set-full" | "total-queue" => &["lost-element"],
+        _ if is_final_during_a_run(checker) => &[],
+        _ => return None,
+    };
+    let ignored = ignored.iter().map(|&kind| kind.to_owned()).collect();
+    Some(crate::AnomalyFilter { ignored, only: Vec::new() })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@ use synthetic::{SYNTHETIC, SyntheticModel, SyntheticOptions, generate, synthetic
 
 use super::linearizable::Unlimited;
 use super::script::{kinds, options, words};
-use super::{CHECKERS, Check, CheckOptions, Verdict, is_final_during_a_run};
+use super::{CHECKERS, Check, CheckOptions, Verdict, check_filtered, final_anomalies};
 
 /// The result of the checker for this model and property, if the table has one.
 fn judge(model: &SyntheticModel, property: &str, operations: &[Operation]) -> Option<Check> {
@@ -121,14 +121,15 @@ fn the_beginning_of_a_valid_history_is_valid() {
     let mut wrong = std::collections::BTreeSet::new();
     for model in SYNTHETIC {
         let checkers = CHECKERS.iter().filter(|it| it.models.contains(&model.model));
-        for info in checkers.filter(|it| is_final_during_a_run(it)) {
+        for (info, filter) in checkers.filter_map(|it| Some((it, final_anomalies(it)?))) {
             for seed in 0..12 {
                 let options_of = SyntheticOptions::varied(seed);
                 let (history, _) = generate(model, None, &options_of).unwrap();
                 let end = 2 * history.len() as u64;
                 for last in (0..7).map(|part| end * part / 7 + seed) {
+                    let part = beginning(&history, last);
                     let check =
-                        (info.check)(&beginning(&history, last), &options(), &Unlimited).unwrap();
+                        check_filtered(info, &filter, &part, &options(), &Unlimited).unwrap();
                     if check.verdict == Verdict::Invalid {
                         wrong.insert(format!("{} {}", model.model, info.property));
                     }

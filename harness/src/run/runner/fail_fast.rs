@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use workloads::checker::online::{Online, Violation};
 use workloads::checker::{
-    Budget, CheckOptions, CheckerInfo, Verdict, checker, is_final_during_a_run,
+    AnomalyFilter, Budget, CheckOptions, CheckerInfo, Verdict, check_filtered, checker,
+    final_anomalies,
 };
 use workloads::history::{Event, Pairing, ProcessReuse};
 use workloads::workload::Expectation;
@@ -52,7 +53,7 @@ impl FailFast {
         let others = expectations
             .iter()
             .filter(|it| Online::of(it.model, it.property).is_none() || it.model == "cas-register");
-        let checkers: Vec<&CheckerInfo> = others.filter_map(repeated).collect();
+        let checkers: Vec<_> = others.filter_map(repeated).collect();
         let violation = Arc::new(OnceLock::new());
         let events = (!checkers.is_empty()).then(|| {
             let (sender, receiver) = sync_channel(EVENTS_MAX);
@@ -85,9 +86,10 @@ impl FailFast {
     }
 }
 
-/// The checker of a property whose violation stays, whatever follows.
-fn repeated(expected: &Expectation) -> Option<&'static CheckerInfo> {
-    checker(expected.model, Some(expected.property)).filter(|it| is_final_during_a_run(it))
+/// The checker of a property, with those of its anomalies that stay whatever follows.
+fn repeated(expected: &Expectation) -> Option<(&'static CheckerInfo, AnomalyFilter)> {
+    let checker = checker(expected.model, Some(expected.property))?;
+    Some((checker, final_anomalies(checker)?))
 }
 
 fn sentence(violation: &Violation) -> String {
@@ -107,7 +109,7 @@ impl Budget for Deadline {
 
 /// Checks all events so far, until a check finds a violation or takes too long.
 fn check_repeatedly(
-    checkers: &[&CheckerInfo],
+    checkers: &[(&CheckerInfo, AnomalyFilter)],
     total: Option<i64>,
     events: &Receiver<Event>,
     found: &OnceLock<String>,
@@ -138,8 +140,9 @@ fn check_repeatedly(
             is_new = true;
         }
         let began = Instant::now();
-        for checker in checkers.iter().filter(|_| is_new) {
-            let check = (checker.check)(pairing.operations(), &options, &Deadline(began));
+        for (checker, filter) in checkers.iter().filter(|_| is_new) {
+            let check =
+                check_filtered(checker, filter, pairing.operations(), &options, &Deadline(began));
             match check {
                 Ok(check) if check.verdict == Verdict::Invalid => {
                     let _ = found.set(format!("{} does not hold: {}", check.name, check.summary));
@@ -194,8 +197,8 @@ mod tests {
     }
 
     #[test]
-    fn nearly_all_workloads_can_fail_fast() {
+    fn all_workloads_can_fail_fast() {
         let unable = WORKLOADS.iter().filter(|it| !FailFast::is_possible(it.expectations));
-        assert_eq!(unable.map(|it| it.name).collect::<Vec<_>>(), ["log", "monotonic"]);
+        assert_eq!(unable.map(|it| it.name).collect::<Vec<_>>(), [""; 0]);
     }
 }

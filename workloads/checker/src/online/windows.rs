@@ -44,7 +44,7 @@ fn is_local(checker: &CheckerInfo, options: &CheckOptions) -> bool {
         "mutual-exclusion",
         "fencing",
     ];
-    const MODELS: &[&str] = &["list-append", "long-fork", "sequential", "comments"];
+    const MODELS: &[&str] = &["list-append", "long-fork", "sequential", "comments", "watch"];
     match checker.models {
         // Otherwise each value from before the window would count as the initial one.
         ["rw-register"] => !matches!(options.initial, Some(Initial::Any)),
