@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! nodes.rs       how a member starts, and who leads; measurements use it too
+//! admin.rs       the commands of operators
 //! session.rs     a channel, and the token of a user
 //! client.rs      a worker's connection, and what its errors mean
 //! operations.rs  what each interface of a workload means here: registers, sets, transactions
@@ -11,6 +12,7 @@
 //! locks.rs       sets that are changed under a lock
 //! ```
 
+mod admin;
 mod client;
 mod leases;
 mod locks;
@@ -36,8 +38,8 @@ pub use self::nodes::{EtcdNodes, version};
 use self::session::Session;
 use self::wire::kv_client::KvClient;
 use super::{
-    BoxFuture, Client, ClockReading, NodeContext, NodeStatus, Nodes, ReadMode, STATUS_PATIENCE,
-    Settings, System, SystemEntry, http_date,
+    Admin, BoxFuture, Client, ClockReading, NodeContext, NodeStatus, Nodes, ReadMode,
+    SNAPSHOT_ENTRIES, STATUS_PATIENCE, Settings, System, SystemEntry, http_date,
 };
 use crate::access::Access;
 
@@ -68,6 +70,7 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
             access: Access::of(&options),
             sessions: Mutex::default(),
             read_mode: options.read_mode,
+            snapshot_entries: options.snapshot_entries,
             settings: Arc::new(options.settings),
         })
     },
@@ -82,6 +85,7 @@ struct Etcd {
     /// Sessions for status requests.
     sessions: Mutex<BTreeMap<SocketAddr, Session>>,
     read_mode: ReadMode,
+    snapshot_entries: u64,
     settings: Arc<Settings>,
 }
 
@@ -91,7 +95,16 @@ impl Nodes for Etcd {
     }
 
     fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        EtcdNodes.node_command(context)
+        let mut command = EtcdNodes.node_command(context);
+        // Without the option etcd keeps its own default.
+        if self.snapshot_entries != SNAPSHOT_ENTRIES {
+            command.argv.push(format!("--snapshot-count={}", self.snapshot_entries).into());
+        }
+        command
+    }
+
+    fn admin(&self) -> Option<&dyn Admin> {
+        Some(&admin::Operators)
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {

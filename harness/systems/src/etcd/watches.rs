@@ -127,17 +127,14 @@ fn event(event: &WatchEvent, prefix: &str) -> Value {
     let key = String::from_utf8_lossy(&now.key);
     let key = Value::from(key.strip_prefix(prefix).unwrap_or(&key));
     let revision = Value::from(now.mod_revision);
-    let previous = event.prev_kv.as_ref().map_or(Value::Null, value);
+    let mut fields = vec![("revision", revision), ("key", key)];
     if event.r#type() == EventType::Delete {
-        let deleted = Value::from(true);
-        map([("revision", revision), ("key", key), ("deleted", deleted), ("prev", previous)])
+        fields.push(("deleted", Value::from(true)));
     } else {
-        map([
-            ("revision", revision),
-            ("key", key),
-            ("value", value(&now)),
-            ("prev", previous),
-            ("create", Value::from(now.create_revision == now.mod_revision)),
-        ])
+        fields.push(("value", value(&now)));
+        fields.push(("create", Value::from(now.create_revision == now.mod_revision)));
     }
+    // etcd leaves out a previous value that was compacted, so a missing one says nothing.
+    fields.extend(event.prev_kv.as_ref().map(|previous| ("prev", value(previous))));
+    Value::Map(fields.into_iter().map(|(name, value)| (Value::from(name), value)).collect())
 }
