@@ -182,6 +182,10 @@ pub struct RunArgs {
     /// BREAKWATER_PROGRAMS]
     #[arg(long, value_name = "FOLDER")]
     pub programs: Option<PathBuf>,
+    /// Folder with the version in which nodes come back when a fault restarts them; for etcd and nats
+    #[arg(long, value_name = "FOLDER")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade_to: Option<PathBuf>,
     /// TOML file that describes your system, or `python-example`; required with --system command or
     /// external; see docs/adapters.md
     #[arg(long, value_name = "FILE")]

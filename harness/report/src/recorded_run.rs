@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use record::{FaultRecord, replace_or_push};
 use serde::de::DeserializeOwned;
+use workloads::checker::Check;
 use workloads::history::jsonl::read_events;
 use workloads::history::{Event, ReadError, TruncatedTail};
 use workloads::workload::Workload;
@@ -123,6 +124,15 @@ pub fn info(folder: &Path) -> Result<RunInfo, ReadRunError> {
 /// Reads `results.json`.
 pub fn results(folder: &Path) -> Result<Results, ReadRunError> {
     read_json(&folder.join("results.json"))
+}
+
+/// The file with the checks that were made on the running nodes, and not on the history.
+pub const NODE_CHECKS: &str = "node-checks.json";
+
+/// Reads [`NODE_CHECKS`], which not every run has.
+pub fn node_checks(folder: &Path) -> Result<Vec<Check>, ReadRunError> {
+    let path = folder.join(NODE_CHECKS);
+    if path.exists() { read_json(&path) } else { Ok(Vec::new()) }
 }
 
 /// The workload of a run, if this build has it.

@@ -13,8 +13,9 @@ pub fn report(folder: &Path) -> anyhow::Result<i32> {
     let run = RecordedRun::read(folder)?;
     let workload = recorded_run::workload(folder, &run.info)?;
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
-    let checks =
+    let mut checks =
         promise::checks(workload, Promise::of_run(&run.info, workload)?, &run.events, &budget);
+    checks.extend(recorded_run::node_checks(folder)?);
     let results = analysis::analyze(&run.info, &run.facts, &run.events, &run.faults, checks);
     files::write_results(folder, &run.info, &run.facts, &results, &run.events, &run.faults)?;
     if let Some(line) = run.truncated {

@@ -79,6 +79,8 @@ pub struct Cluster {
     /// Nodes that lost their data, and must join the cluster as new members.
     joining: Mutex<BTreeSet<NodeId>>,
     disks: Disks,
+    /// The program with which nodes are restarted, if it is another than the first one.
+    upgrade: Option<PathBuf>,
     /// Whether all nodes first start at other addresses than those at which they serve.
     moves: bool,
     /// Whether they are still at those addresses.
@@ -106,6 +108,7 @@ impl Cluster {
             killed: Mutex::default(),
             joining: Mutex::default(),
             disks: Disks::none("this cluster has no disks that can fail"),
+            upgrade: None,
             moves: false,
             is_elsewhere: AtomicBool::new(false),
             excused: Mutex::default(),
@@ -116,6 +119,11 @@ impl Cluster {
     /// Keeps the data on these disks. Must be called before the start.
     pub fn on_disks(self, disks: Disks) -> Cluster {
         Cluster { disks, ..self }
+    }
+
+    /// Restarts nodes with this program, if one is given.
+    pub(crate) fn upgrading_to(self, upgrade: Option<PathBuf>) -> Cluster {
+        Cluster { upgrade, ..self }
     }
 
     /// Gives the cluster a history before the run: its nodes start at other addresses, and its
@@ -350,7 +358,11 @@ impl Cluster {
             what: format!("prepare {node} in {}", folder.display()),
             source,
         })?;
-        let state = self.platform.process().start(node, &self.system.node_command(&context))?;
+        let mut command = self.system.node_command(&context);
+        if let Some(program) = self.upgrade.as_ref().filter(|_| self.killed().contains(&node)) {
+            command.argv[0] = program.into();
+        }
+        let state = self.platform.process().start(node, &command)?;
         self.killed().remove(&node);
         Ok(state)
     }

@@ -23,6 +23,7 @@ pub mod memory_watch;
 pub mod options;
 pub mod progress;
 pub mod recorder;
+mod replicas;
 pub mod role_watch;
 pub mod run_folder;
 pub mod run_series;
@@ -30,6 +31,7 @@ pub mod runner;
 pub(crate) mod scenario_run;
 pub mod scheduler;
 pub mod stop;
+mod upgrade;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -45,7 +47,7 @@ use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use report::files::{self, WriteError};
 use report::results::{FORMAT, Results, RunFacts, RunInfo};
-use report::{analysis, exit_code, terminal};
+use report::{analysis, exit_code, recorded_run, terminal};
 use systems::{System, SystemOptions};
 use workloads::checker::Check;
 use workloads::generator::GeneratorOptions;
@@ -184,7 +186,8 @@ pub(crate) async fn operate(
     );
     let disks = disks(options, chosen, cluster.nodes(), &run_folder.file("nodes"));
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
-    let cluster = Arc::new(cluster.on_disks(disks).moved(moved));
+    let upgrade = upgrade::program(args).map_err(std::io::Error::other)?;
+    let cluster = Arc::new(cluster.on_disks(disks).moved(moved).upgrading_to(upgrade));
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.wait() => {
@@ -220,6 +223,9 @@ pub(crate) async fn operate(
     let mut recorded = recorded?;
     recorded.facts.node_findings.extend(findings);
     files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
+    if !recorded.node_checks.is_empty() {
+        files::write_json(&run_folder.file(recorded_run::NODE_CHECKS), &recorded.node_checks)?;
+    }
     Ok(Some((recorded, cluster)))
 }
 
@@ -306,6 +312,8 @@ pub(crate) struct Recorded {
     pub(crate) events: Arc<Vec<Event>>,
     pub(crate) faults: Vec<FaultRecord>,
     pub(crate) facts: RunFacts,
+    /// Checks that were made on the running nodes.
+    pub(crate) node_checks: Vec<Check>,
 }
 
 /// Phases 2 to 4.
@@ -359,6 +367,9 @@ async fn record(
     };
     let clients = PausableClients::new(options.concurrency);
     let workers = Workers::start(&clients, &factory, options.limits());
+    let addresses = cluster.addresses();
+    let versions = || upgrade::versions(system.as_ref(), &addresses);
+    let old_versions = if args.upgrade_to.is_some() { Some(versions().await) } else { None };
     let began = Instant::now();
     let mut nemesis = NemesisThread::start(
         chosen.platform.clone(),
@@ -370,7 +381,7 @@ async fn record(
     let began_at = jiff::Timestamp::now().as_nanosecond();
     let roles = RoleWatch::start(cluster.clone(), &run_folder.file("roles.jsonl"), began)?;
     progress.began(began);
-    let mut background = system.background_clients(&cluster.addresses());
+    let mut background = system.background_clients(&addresses);
     let memory = options.setup.as_ref().map_or(0, |setup| setup.get(&processes::MEMORY));
     // The memory of a process is not repeated exactly.
     if memory > 0 && args.world == World::Real {
@@ -428,7 +439,11 @@ async fn record(
     }
     let (events, shed) = dispatcher.finish();
     facts.shed_starts = shed;
-    Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts })
+    let mut node_checks = Vec::from_iter(replicas::check(system.as_ref(), &addresses).await);
+    if let Some(old) = old_versions {
+        node_checks.push(upgrade::check(&old, &versions().await));
+    }
+    Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
 }
 
 /// Measures the time until every node has answered a write and a read again.
@@ -455,10 +470,11 @@ async fn judge(options: &RunOptions, info: &RunInfo, recorded: &mut Recorded) ->
     let events = recorded.events.clone();
     let judged =
         tokio::task::spawn_blocking(move || promise::checks(workload, promise, &events, &budget));
-    let checks: Vec<Check> = judged.await.unwrap_or_else(|_| {
+    let mut checks: Vec<Check> = judged.await.unwrap_or_else(|_| {
         recorded.facts.harness_failures.push("the checker panicked".to_owned());
         vec![promise::checker_panicked()]
     });
+    checks.append(&mut recorded.node_checks);
     analysis::analyze(info, &recorded.facts, &recorded.events, &recorded.faults, checks)
 }
 

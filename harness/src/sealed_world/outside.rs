@@ -16,7 +16,7 @@ use super::platform::NOTES;
 use crate::run::options::RunOptions;
 use crate::run::progress::ProgressPrinter;
 use crate::run::{self, Recorded};
-use report::recorded_run::RecordedRun;
+use report::recorded_run::{self, RecordedRun};
 
 /// Facts about the world, in the folder of the run.
 pub(crate) const WORLD: &str = "world.json";
@@ -58,7 +58,8 @@ pub(crate) fn run(options: &RunOptions) -> anyhow::Result<i32> {
     }
     say(options, &ended);
     let RecordedRun { events, facts, faults, .. } = RecordedRun::read(&folder)?;
-    let recorded = Recorded { events: Arc::new(events), faults, facts };
+    let node_checks = recorded_run::node_checks(&folder)?;
+    let recorded = Recorded { events: Arc::new(events), faults, facts, node_checks };
     let runtime = tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
     Ok(runtime.block_on(run::conclude(options, &info, recorded, &run_folder)))
 }

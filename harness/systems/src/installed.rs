@@ -66,6 +66,11 @@ pub(super) fn program(name: &str) -> PathBuf {
     find(&places).unwrap_or_else(|| name.into())
 }
 
+/// Finds a program in a folder, which may be the root of an unpacked package or archive.
+pub fn program_in(folder: &Path, name: &str) -> Option<PathBuf> {
+    PLACES.iter().map(|place| absolute(folder).join(place).join(name)).find(|path| path.is_file())
+}
+
 /// The same command, whose scripts find the programs of the folder first.
 pub(super) fn with_programs(command: Vec<OsString>) -> Vec<OsString> {
     let Some(folder) = folder() else { return command };

@@ -24,6 +24,7 @@ mod patroni;
 mod postgres;
 mod rabbitmq;
 mod redis;
+mod replica;
 #[cfg(test)]
 mod replies;
 pub mod seed;
@@ -48,7 +49,8 @@ use workloads::workload::Interface;
 
 pub use self::background_clients::{BackgroundClients, Findings};
 pub use self::command::{Adapter, AdapterError, FaultCommand};
-pub use self::installed::{NotInstalled, programs_in_use, use_programs};
+pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
+pub use self::replica::ReplicaState;
 pub use self::settings::{Setting, Settings, SettingsError};
 use crate::setup::Setup;
 
@@ -191,6 +193,9 @@ pub const MISSING_SYSTEMS: &[(&str, &str)] = if cfg!(feature = "postgres") {
 } else {
     &[("postgres", "postgres"), ("patroni", "postgres")]
 };
+
+/// Systems whose nodes can change their version during a run, each with the name of its program.
+pub const UPGRADABLE: &[(&str, &str)] = &[("etcd", "etcd"), ("nats", "nats-server")];
 
 /// Finds a system by its name.
 pub fn system(name: &str) -> Option<&'static SystemEntry> {
@@ -414,6 +419,16 @@ pub trait System: Nodes {
     /// sentence.
     fn release(&self, _nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// Reads the state that this node has itself; none if the system does not tell it.
+    fn replica(&self, _address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
+        Box::pin(async { None })
+    }
+
+    /// The version that a running node reports, for the systems of [`UPGRADABLE`].
+    fn running_version(&self, _address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async { None })
     }
 
     /// Creates a client that talks to one node only. It connects when it is first used.

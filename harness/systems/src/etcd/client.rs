@@ -19,7 +19,7 @@ use crate::outcome::{Change, Failure, answered};
 use crate::{BoxFuture, Client, Completion, ReadMode, Settings};
 
 /// Longest reply. The set of a long run is read in one reply.
-const REPLY_BYTES_MAX: usize = 64 << 20;
+pub(super) const REPLY_BYTES_MAX: usize = 64 << 20;
 
 pub(super) struct EtcdClient {
     session: Option<Session>,

@@ -38,7 +38,7 @@ pub use self::nodes::{EtcdNodes, version};
 use self::session::Session;
 use self::wire::kv_client::KvClient;
 use super::{
-    Admin, BoxFuture, Client, ClockReading, NodeContext, NodeStatus, Nodes, ReadMode,
+    Admin, BoxFuture, Client, ClockReading, NodeContext, NodeStatus, Nodes, ReadMode, ReplicaState,
     SNAPSHOT_ENTRIES, STATUS_PATIENCE, Settings, System, SystemEntry, http_date,
 };
 use crate::access::Access;
@@ -159,6 +159,29 @@ impl System for Etcd {
             let removed = KvClient::new(session.channel.clone()).delete_range(request).await;
             removed.map(|_| ()).map_err(|status| status.message().to_owned())
         })
+    }
+
+    /// A member answers a linearizable read from its own state, once that has caught up.
+    fn replica(&self, address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
+        Box::pin(async move {
+            let session = Session::open(&self.access, address).await.ok()?;
+            // A zero byte at both ends means all keys.
+            let key = Bytes::from_static(b"\0");
+            let all = wire::RangeRequest { range_end: key.clone(), key, serializable: false };
+            let kv = KvClient::new(session.channel.clone());
+            let mut kv = kv.max_decoding_message_size(client::REPLY_BYTES_MAX);
+            let found = kv.range(session.request(all)).await.ok()?.into_inner();
+            let revision = found.header?.revision.cast_unsigned();
+            let mut state = ReplicaState { revision, is_latest: true, ..ReplicaState::default() };
+            for it in found.kvs {
+                state.insert(&it.key, it.mod_revision.cast_unsigned(), it.value);
+            }
+            Some(state)
+        })
+    }
+
+    fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async move { Some(nodes::status(&self.access, address).await?.1) })
     }
 
     fn client(&self, _node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {

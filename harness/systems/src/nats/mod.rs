@@ -194,6 +194,10 @@ impl System for Nats {
         })
     }
 
+    fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async move { Some(Connection::open(&self.access, address).await.ok()?.version) })
+    }
+
     fn client(&self, _node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {
         Box::new(NatsClient::new(address, interface, self.read_mode, self.stream()))
     }

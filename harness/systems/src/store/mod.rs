@@ -4,13 +4,15 @@
 //! admin.rs       the commands of operators
 //! client.rs      a worker's connection and its session
 //! operations/    what each interface of a workload means here: one file each
-//! others.rs      what else clients do to it, if the run's setup says so
+//! replica.rs     the state of one node
+//! background_clients.rs  further clients, if the run's setup has any
 //! ```
 
 pub(crate) mod admin;
 mod background_clients;
 pub(crate) mod client;
 mod operations;
+mod replica;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -26,7 +28,7 @@ use self::admin::Operators;
 use self::client::StoreClient;
 use super::{
     Admin, BackgroundClients, BoxFuture, Client, FsyncMode, NodeContext, NodeStatus, Nodes,
-    StorageMode, System, SystemEntry, SystemOptions,
+    ReplicaState, StorageMode, System, SystemEntry, SystemOptions,
 };
 use crate::setup::processes;
 
@@ -157,6 +159,10 @@ impl System for Store {
         setup.map_or_else(BackgroundClients::default, |setup| {
             background_clients::start(setup, nodes)
         })
+    }
+
+    fn replica(&self, address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
+        Box::pin(replica::read(address))
     }
 
     fn client(&self, _node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {

@@ -1,0 +1,125 @@
+//! The check `replicas`: after the last operation, nodes at the same revision have the same keys.
+//!
+//! A replica can be wrong in keys that no client reads from it any more, so the history may not show it.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use platform::NodeId;
+use report::words::{counted, shorten};
+use systems::{ReplicaState, System};
+use tokio::time::{sleep, timeout};
+use workloads::checker::{Check, Verdict};
+
+const NAME: &str = "replicas";
+/// Time limit for reading one state.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// Attempts to find all nodes at one revision, and the pause between two.
+const ATTEMPTS: u32 = 10;
+const PAUSE: Duration = Duration::from_millis(100);
+
+type States = Vec<(NodeId, ReplicaState)>;
+
+/// Compares the nodes; none if no two of them can be compared.
+pub(super) async fn check(
+    system: &dyn System,
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+) -> Option<Check> {
+    let mut states = read(system, nodes).await;
+    for _ in 1..ATTEMPTS {
+        if states.windows(2).all(|pair| pair[0].1.revision == pair[1].1.revision) {
+            break;
+        }
+        sleep(PAUSE).await;
+        let earlier = std::mem::replace(&mut states, read(system, nodes).await);
+        if let Some(summary) = behind(&earlier, &states) {
+            return Some(Check::new(NAME, Verdict::Invalid, summary));
+        }
+    }
+    compare(&states)
+}
+
+async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> States {
+    let asked = nodes.iter().map(|(&node, &address)| async move {
+        Some((node, timeout(PATIENCE, system.replica(address)).await.ok()??))
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Describes a node whose latest revision is older than one that was read before.
+fn behind(earlier: &States, later: &States) -> Option<String> {
+    let (ahead, newest) = earlier.iter().max_by_key(|(_, it)| it.revision)?;
+    let (node, state) =
+        later.iter().find(|(_, it)| it.is_latest && it.revision < newest.revision)?;
+    Some(format!(
+        "{ahead} was at revision {}, and later {node} gave {} as the latest revision",
+        newest.revision, state.revision
+    ))
+}
+
+fn compare(states: &States) -> Option<Check> {
+    let at = |revision| states.iter().filter(move |(_, it)| it.revision == revision);
+    for (node, state) in states {
+        let (first, expected) = at(state.revision).next()?;
+        let mut keys = expected.keys.keys().chain(state.keys.keys());
+        let Some(key) = keys.find(|&key| expected.keys.get(key) != state.keys.get(key)) else {
+            continue;
+        };
+        let told = |state: &ReplicaState| match state.keys.get(key) {
+            Some((revision, hash)) => {
+                format!("was written at revision {revision} (hash {hash:016x})")
+            }
+            None => "is missing".to_owned(),
+        };
+        let summary = format!(
+            "at revision {} the key {:?} {} on {first}, and {} on {node}",
+            state.revision,
+            shorten(&String::from_utf8_lossy(key), 60),
+            told(expected),
+            told(state)
+        );
+        return Some(Check::new(NAME, Verdict::Invalid, summary));
+    }
+    let (_, state) = states.iter().max_by_key(|(_, it)| at(it.revision).count())?;
+    let (nodes, keys) = (at(state.revision).count(), counted(state.keys.len() as u64, "key"));
+    let summary = format!("{nodes} nodes have the same {keys} at revision {}", state.revision);
+    (nodes > 1).then(|| Check::new(NAME, Verdict::Valid, summary))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// For each node its revision, and the value of the key `x` unless that is empty.
+    fn states(nodes: &[(u64, &str)]) -> States {
+        let state = |&(revision, value): &(u64, &str)| {
+            let mut state = ReplicaState { revision, ..ReplicaState::default() };
+            if !value.is_empty() {
+                state.insert(b"x", 1, value);
+            }
+            state
+        };
+        (1..).map(NodeId).zip(nodes.iter().map(state)).collect()
+    }
+
+    #[test]
+    fn only_nodes_at_the_same_revision_must_agree() {
+        let verdict = |nodes| compare(&states(nodes)).map(|check| check.verdict);
+        assert_eq!(verdict(&[(4, "old"), (5, "a"), (5, "a")]), Some(Verdict::Valid));
+        assert_eq!(verdict(&[(4, "old"), (5, "a"), (5, "b")]), Some(Verdict::Invalid));
+        assert_eq!(verdict(&[(5, ""), (5, "a")]), Some(Verdict::Invalid));
+        assert_eq!(verdict(&[(4, "old"), (5, "a")]), None);
+        let missing = compare(&states(&[(5, "a"), (5, "")])).unwrap().summary;
+        assert!(missing.ends_with("on n1, and is missing on n2"), "{missing}");
+    }
+
+    #[test]
+    fn a_node_may_lag_unless_it_promises_the_latest_revision() {
+        let mut lagging = states(&[(5, "a"), (4, "a")]);
+        assert_eq!(behind(&lagging, &lagging), None);
+        lagging[1].1.is_latest = true;
+        assert!(behind(&lagging, &lagging).unwrap().contains("n2 gave 4"));
+    }
+}

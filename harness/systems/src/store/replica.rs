@@ -1,0 +1,27 @@
+//! Reads the state of one node, page by page.
+
+use std::net::SocketAddr;
+use std::ops::Bound;
+
+use proto::client::{Client, ClientOptions, Keys, ReadMode};
+
+use crate::ReplicaState;
+
+/// None if the state changes between two pages, or if the store has several groups and therefore no
+/// scans. The caller limits the time.
+pub(super) async fn read(address: SocketAddr) -> Option<ReplicaState> {
+    let mut client = Client::new(vec![address.to_string()], ClientOptions::new());
+    let mut page = client.scan_page(Keys::all(), 0, ReadMode::Local).await.ok()?;
+    let mut state = ReplicaState { revision: page.header.revision, ..ReplicaState::default() };
+    while page.header.revision == state.revision {
+        for (key, it) in &page.found {
+            state.insert(key, it.revision, (&it.value, it.version, it.lease));
+        }
+        if !page.more {
+            return Some(state);
+        }
+        let rest = Keys::range((Bound::Excluded(page.found.pop()?.0), Bound::Unbounded));
+        page = client.scan_page(rest, 0, ReadMode::Local).await.ok()?;
+    }
+    None
+}
