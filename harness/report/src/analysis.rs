@@ -8,7 +8,7 @@ use workloads::history::Event;
 use crate::exit_code;
 use crate::numbers::{LatencyScope, RecoveryOutcome};
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
-use crate::{coverage, measure, operations, run_checks, words};
+use crate::{background, coverage, measure, operations, run_checks, words};
 
 /// Judges a run. `checks` are those of the workload, already run on the history; this function adds
 /// the checks of the run itself (`faults`, `exercised-under-fault`, `crash`).
@@ -50,7 +50,7 @@ pub fn analyze(
         facts: facts.clone(),
     };
     results.exit_code = code(&results, facts);
-    results.summary = summary(run, facts, &results);
+    results.summary = summary(run, facts, faults, &results);
     results
 }
 
@@ -72,14 +72,17 @@ fn code(results: &Results, facts: &RunFacts) -> i32 {
     exit_code::worst([of_verdict, of_recovery, of_harness])
 }
 
-/// Summarises the findings, the conditions and the system's behaviour in two or three sentences.
-fn summary(run: &RunInfo, facts: &RunFacts, results: &Results) -> String {
+/// Summarises the findings, the conditions and the system's behaviour in a few sentences.
+fn summary(run: &RunInfo, facts: &RunFacts, faults: &[FaultRecord], results: &Results) -> String {
     let mut sentences = Vec::new();
     if let Some(failure) = facts.harness_failures.first() {
         sentences.push(format!("The harness itself failed: {failure}"));
     }
     sentences.push(found(results));
-    sentences.extend(circumstances(results));
+    if let Some(explained) = first_counterexample(results) {
+        sentences.extend(circumstances(explained, results));
+        sentences.extend(background::of(explained, faults, &facts.roles));
+    }
     sentences.push(setting(run, facts, results));
     match results.recovery.outcome {
         RecoveryOutcome::Recovered | RecoveryOutcome::NotRecovered => {
@@ -119,13 +122,17 @@ fn found(results: &Results) -> String {
 /// Most faults that a sentence lists; more are only counted.
 const FAULTS_TOLD: usize = 2;
 
-/// Describes the faults that were active during the first counterexample.
-fn circumstances(results: &Results) -> Option<String> {
-    let explained = results.checks.iter().find_map(|check| {
+/// The operations of the counterexample that the report shows first.
+fn first_counterexample(results: &Results) -> Option<&Vec<CounterexampleOperation>> {
+    results.checks.iter().find_map(|check| {
         let counterexamples = check.counterexamples.iter().map(|it| &it.operations);
         let anomalies = check.anomalies.iter().map(|it| &it.operations);
         counterexamples.chain(anomalies).find(|operations| !operations.is_empty())
-    })?;
+    })
+}
+
+/// Describes the faults that were active during a counterexample.
+fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Option<String> {
     let (from, to) = CounterexampleOperation::span(explained)?;
     let faults: Vec<&str> = results
         .fault_windows

@@ -14,6 +14,7 @@
 //! meaning. The caller runs the checkers and passes their results in.
 
 pub mod analysis;
+mod background;
 pub mod coverage;
 pub mod exit_code;
 pub mod files;

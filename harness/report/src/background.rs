@@ -1,0 +1,77 @@
+//! The faults and elections that the nodes of a counterexample went through before it.
+//!
+//! The cause of a violation is often a fault that has already ended, such as a restart.
+
+use std::collections::BTreeSet;
+
+use record::{FaultRecord, NodeId};
+use workloads::checker::CounterexampleOperation;
+
+use crate::results::RoleSample;
+use crate::words;
+
+/// Time before a counterexample that is looked at, in nanoseconds.
+const BEFORE: u64 = 10_000_000_000;
+/// Most events in the sentence: the latest ones.
+const EVENTS_MAX: usize = 3;
+
+/// One sentence; none if nothing happened to these nodes.
+pub(crate) fn of(
+    operations: &[CounterexampleOperation],
+    faults: &[FaultRecord],
+    roles: &[RoleSample],
+) -> Option<String> {
+    let (from, to) = CounterexampleOperation::span(operations)?;
+    let nodes: BTreeSet<&str> = operations.iter().filter_map(|it| it.node.as_deref()).collect();
+    let is_involved = |node: &NodeId| nodes.contains(node.to_string().as_str());
+    let mut events = Vec::new();
+    for fault in faults.iter().filter(|fault| fault.targets.iter().any(is_involved)) {
+        events.extend(fault.healed_time.map(|end| (end, format!("`{}` ended", fault.description))));
+    }
+    let mut leaders = BTreeSet::new();
+    for (number, sample) in roles.iter().enumerate() {
+        for (node, now) in sample.nodes.iter().filter(|(node, _)| is_involved(node)) {
+            if now.role != "leader" {
+                leaders.remove(node);
+            } else if leaders.insert(*node) && number > 0 {
+                events.push((sample.time, format!("{node} became the leader")));
+            }
+        }
+    }
+    events.retain(|(time, _)| (from.saturating_sub(BEFORE)..=to).contains(time));
+    events.sort();
+    let latest = &events[events.len().saturating_sub(EVENTS_MAX)..];
+    let told: Vec<String> =
+        latest.iter().map(|(time, text)| format!("{text} at {}", words::moment(*time))).collect();
+    (!told.is_empty()).then(|| format!("On its nodes {}", words::list(&told)))
+}
+
+#[cfg(test)]
+mod tests {
+    use record::FaultOutcome;
+
+    use super::*;
+    use crate::fixtures;
+    use crate::results::NodeRole;
+
+    #[test]
+    fn earlier_faults_and_elections_of_the_nodes_involved_are_named() {
+        let operations = &fixtures::invalid_check().counterexamples[0].operations;
+        let kill = |node, seconds: u64| FaultRecord {
+            description: format!("kill n{node}"),
+            targets: vec![NodeId(node)],
+            healed_time: Some(seconds * 1_000_000_000),
+            ..fixtures::fault("kill", FaultOutcome::Installed)
+        };
+        let sample = |time, role: &str| {
+            let role = NodeRole { role: role.to_owned(), term: 1, committed: None };
+            RoleSample { time, nodes: [(NodeId(1), role)].into() }
+        };
+        let roles = [sample(0, "follower"), sample(3_500_000_000, "leader")];
+        assert_eq!(
+            of(operations, &[kill(1, 3)], &roles).unwrap(),
+            "On its nodes `kill n1` ended at 3.000 s and n1 became the leader at 3.500 s"
+        );
+        assert_eq!(of(operations, &[kill(2, 3), kill(1, 9)], &roles[1..]), None);
+    }
+}
