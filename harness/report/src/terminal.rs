@@ -203,7 +203,8 @@ fn anomaly_lines(check: &Check, anomaly: &Anomaly, colour: Colour) -> Vec<String
     lines
 }
 
-fn operation_line(operation: &CounterexampleOperation) -> String {
+/// One indented line about an operation of a counterexample.
+pub fn operation_line(operation: &CounterexampleOperation) -> String {
     let end = operation.complete_time.map_or("never surely".to_owned(), words::moment);
     let node = operation.node.as_deref().map_or(String::new(), |node| format!(" on {node}"));
     format!(

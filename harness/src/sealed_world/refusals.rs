@@ -8,9 +8,8 @@ use report::results::RunInfo;
 use crate::cli::{RunArgs, World};
 use crate::usage::BadUsage;
 
-/// Systems that are known to repeat exactly.
-const SYSTEMS: [&str; 7] =
-    ["store", "omnipaxos", "etcd", "redis-sentinel", "redis-cluster", "nats", "command"];
+/// Systems that do not work there, each with the reason.
+const REFUSED: &[(&str, &str)] = &[("external", "its nodes run outside of the world")];
 
 /// Faults of single packets. A sealed world carries the bytes of connections.
 const OF_PACKETS: [&str; 5] = ["duplicate", "reorder", "corrupt", "reset", "half-open"];
@@ -21,13 +20,7 @@ const CORRUPT_FILE: &str = "corrupt-file";
 /// Refuses what a sealed world does not have, with the reason.
 pub(crate) fn check(args: &RunArgs, faults: &[&'static FaultKind]) -> Result<(), BadUsage> {
     let refuse = |text: String| Err(BadUsage(format!("--world sealed {text}")));
-    if !SYSTEMS.contains(&args.system.as_str()) {
-        return refuse(format!(
-            "does not run the system {} yet\nhint: {}, or --world real",
-            args.system,
-            SYSTEMS.join(", ")
-        ));
-    }
+    check_system(&args.system)?;
     if args.hold {
         return refuse(
             "has no --hold: nobody outside can reach the nodes\nhint: --keep-data".to_owned(),
@@ -41,6 +34,14 @@ pub(crate) fn check(args: &RunArgs, faults: &[&'static FaultKind]) -> Result<(),
         ));
     }
     Ok(())
+}
+
+/// Refuses a system that does not work in a sealed world.
+pub(crate) fn check_system(system: &str) -> Result<(), BadUsage> {
+    let Some((_, why)) = REFUSED.iter().find(|(name, _)| *name == system) else { return Ok(()) };
+    Err(BadUsage(format!(
+        "--world sealed does not run the system {system}: {why}\nhint: --world real"
+    )))
 }
 
 /// Refuses a recorded run of the real world.

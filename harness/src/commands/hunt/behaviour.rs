@@ -42,7 +42,7 @@ pub(super) fn behaviour(folder: &Path, run: &RecordedRun) -> BTreeSet<String> {
 
 /// A text without its numbers, and without words that contain one, such as names of nodes.
 pub(super) fn shape(text: &str) -> String {
-    let words = text.split_whitespace().take(24);
+    let words = text.split([' ', '\t', ',']).filter(|word| !word.is_empty()).take(24);
     let words =
         words.map(|word| if word.contains(|c: char| c.is_ascii_digit()) { "#" } else { word });
     let mut shape = words.collect::<Vec<_>>().join(" ");

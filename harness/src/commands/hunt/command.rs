@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -13,16 +13,21 @@ use report::{exit_code, files, words};
 use systems::system;
 
 use super::behaviour::behaviour;
-use super::findings::Findings;
+use super::findings::{Finding, Findings};
+use super::page;
 use super::search::Search;
+use crate::cli::World;
 use crate::commands::suite::{Limits, RunRecord, SuiteFolder, execute};
 use crate::run::child_runs::ChildRuns;
+use crate::sealed_world;
 use crate::usage::{BadUsage, check_bug, duration, unknown};
 
 /// Name of the folder in the results directory.
 const GROUP: &str = "hunt";
 /// Parts of the time for which new behaviours are counted.
 const PARTS: usize = 10;
+/// Shorter runs have no room for the longest interval between faults that is drawn.
+const SHORT_RUN: Duration = Duration::from_secs(12);
 
 /// Options of `hunt`.
 #[derive(Debug, Args)]
@@ -36,6 +41,9 @@ pub struct HuntArgs {
     /// Duration of each run
     #[arg(long, default_value = "20s", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
+    /// Make all runs in this world [default: most in a sealed world, if the system works there]
+    #[arg(long, value_enum)]
+    pub world: Option<World>,
     /// Number of runs at the same time
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=64))]
     pub side_by_side: u8,
@@ -59,13 +67,14 @@ struct Hunt {
 }
 
 impl Hunt {
-    /// Adds a violation, and prints it if its kind is new.
-    fn tell(&self, add: impl FnOnce(&mut Findings, f64) -> Option<String>) {
-        let after = self.began.elapsed().as_secs_f64();
-        let mut findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(text) = add(&mut findings, after) {
-            output::result(&text);
-        }
+    fn findings(&self) -> MutexGuard<'_, Findings> {
+        self.findings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a violation, and prints it if its kind is new. Returns whether it is.
+    fn tell(&self, finding: Finding) -> bool {
+        let text = self.findings().add(finding, self.began.elapsed());
+        text.inspect(|text| output::result(text)).is_some()
     }
 }
 
@@ -83,6 +92,11 @@ pub fn run(args: &HuntArgs) -> anyhow::Result<i32> {
         ))
         .into());
     }
+    let world = match (sealed_world::check_system(entry.name), args.world) {
+        (Ok(()), world) => world,
+        (Err(refusal), Some(World::Sealed)) => return Err(refusal.into()),
+        (Err(_), _) => Some(World::Real),
+    };
     let started = jiff::Timestamp::now().strftime("%Y-%m-%d").to_string();
     let folder = SuiteFolder::new(&args.out, GROUP)?.create(&started)?;
     let seed = args.seed.unwrap_or_else(crate::run::options::random_seed);
@@ -95,13 +109,15 @@ pub fn run(args: &HuntArgs) -> anyhow::Result<i32> {
     };
     let mut arguments = vec![
         format!("--system={}", entry.name),
-        "--program=swarm".to_owned(),
-        "--interval=4s".to_owned(),
         format!("--time-limit={}", humantime::format_duration(args.time_limit)),
     ];
     arguments.extend(args.bug.iter().map(|bug| format!("--bug={bug}")));
-    let search = RefCell::new(Search::new(seed, entry, arguments));
-    let news = RefCell::new([0_usize; PARTS]);
+    if args.time_limit < SHORT_RUN {
+        arguments.push("--interval=2s".to_owned());
+    }
+    let search = RefCell::new(Search::new(seed, entry, world, arguments));
+    let mut news = [0_usize; PARTS];
+    let (mut number, mut failed) = (0, 0);
     let made = std::thread::scope(|scope| {
         #[cfg(feature = "simulation")]
         if entry.name == "store" {
@@ -115,49 +131,81 @@ pub fn run(args: &HuntArgs) -> anyhow::Result<i32> {
             reruns: 0,
         };
         let more = || vec![search.borrow_mut().next()];
-        let mut number = 0;
         let made = execute(&runs, &folder.path, Vec::new(), limits, more, |run| {
             number += 1;
+            if matches!(run.exit_code, exit_code::HARNESS_FAILURE | exit_code::BAD_USAGE) {
+                failed += 1;
+                if number == 1 && world.is_none() {
+                    output::note("the first sealed run failed; all further runs are real");
+                    search.borrow_mut().world = Some(World::Real);
+                }
+            }
             let new = learn(&mut search.borrow_mut(), &hunt, &folder.path, &run);
             let part = hunt.began.elapsed().as_secs_f64() / args.budget.as_secs_f64();
-            news.borrow_mut()[((part * PARTS as f64) as usize).min(PARTS - 1)] += new;
+            news[((part * PARTS as f64) as usize).min(PARTS - 1)] += new;
             Ok(())
         });
         hunt.has_ended.store(true, Ordering::Relaxed);
-        made.map(|end| (end, number))
+        made
     });
-    let (_, number) = made?;
-    let findings = hunt.findings.into_inner().unwrap_or_else(PoisonError::into_inner);
-    files::write_json(&folder.path.join("findings.json"), &findings)?;
-    let news: Vec<String> = news.into_inner().iter().map(usize::to_string).collect();
+    made?;
+    let simulated = words::counted(hunt.simulated.load(Ordering::Relaxed), "simulated cluster");
+    let runs = format!("{number}, of which {failed} could not be made; {simulated}");
+    let findings = hunt.findings();
+    conclude(&folder.path, entry.name, &runs, &findings, &search.borrow(), &news)?;
+    Ok(match findings.0.len() {
+        0 if number > 0 && failed == number => exit_code::HARNESS_FAILURE,
+        0 => exit_code::VALID,
+        _ => exit_code::INVALID,
+    })
+}
+
+/// Writes the files of the search, and prints its summary.
+fn conclude(
+    folder: &Path,
+    system: &str,
+    runs: &str,
+    findings: &Findings,
+    search: &Search,
+    news: &[usize],
+) -> Result<(), files::WriteError> {
+    let (gaps, index) = (search.gaps(), folder.join("index.html"));
+    files::write_json(&folder.join("findings.json"), findings)?;
+    files::write_atomically(&index, page::render(system, runs, findings, news, &gaps).as_bytes())?;
+    let news: Vec<String> = news.iter().map(usize::to_string).collect();
+    let (never, acted): (Vec<_>, Vec<_>) = gaps.iter().partition(|gap| gap.never_acted.is_some());
+    let missing: usize = acted.iter().map(|gap| gap.workloads.len() + gap.events.len()).sum();
     output::result(&format!(
-        "\nruns        {number}, and {} simulated clusters\n\
+        "\nruns        {runs}\n\
         behaviours  {}, new in each tenth of the time: {}\n\
-        findings    {}\n{}results     {}\n",
-        words::count(hunt.simulated.load(Ordering::Relaxed)),
-        words::count(search.borrow().behaviours() as u64),
+        not reached {} of {} kinds of fault, and {missing} combinations of the others\n\
+        findings    {}\n{}results     {}\nindex       {}\n",
+        words::count(search.behaviours() as u64),
         news.join(" "),
-        findings.count(),
+        never.len(),
+        gaps.len(),
+        findings.0.len(),
         findings.summary(),
-        folder.path.display(),
+        folder.display(),
+        index.display(),
     ));
-    Ok(if findings.is_empty() { exit_code::VALID } else { exit_code::INVALID })
+    Ok(())
 }
 
 /// Reads a run: its violation, and its behaviour. Returns the number of new behaviours.
 fn learn(search: &mut Search, hunt: &Hunt, root: &Path, run: &RunRecord) -> usize {
-    let Some(folder) = run.folder.as_ref().map(|folder| root.join(folder)) else { return 0 };
-    if run.exit_code == exit_code::INVALID {
-        hunt.tell(|findings, after| findings.add_run(&folder, &run.command, after));
+    let found = Finding::of_run(root, run);
+    if run.repetition {
+        hunt.findings().add_repetition(run.seed, found.as_ref());
+    } else if found.is_some_and(|found| hunt.tell(found)) {
+        search.confirm(run.seed);
     }
+    let Some(folder) = run.folder.as_ref().map(|folder| root.join(folder)) else { return 0 };
     let Ok(read) = RecordedRun::read(&folder) else { return 0 };
-    let mut kinds: Vec<String> = read.faults.iter().map(|fault| fault.kind.clone()).collect();
-    kinds.sort_unstable();
-    kinds.dedup();
-    let (workload, setup) = (&read.info.workload, read.info.setup.as_deref());
-    let new = search.learn(workload, kinds, setup, behaviour(&folder, &read));
-    if run.exit_code == exit_code::VALID {
-        // Only runs with a violation are of use later.
+    search.coverage.add(&read.info.workload, &read.faults, &read.facts.roles);
+    let new = search.learn(run.seed, read.info.setup.clone(), behaviour(&folder, &read));
+    if run.repetition || matches!(run.exit_code, exit_code::VALID | exit_code::UNKNOWN) {
+        // Only runs with a violation or a failure are of use later.
         let _ = std::fs::remove_dir_all(folder);
     }
     new
@@ -181,7 +229,7 @@ fn simulate(hunt: &Hunt, seed: u64, args: &HuntArgs) {
                 hunt.simulated.fetch_add(seed + 1 - next, Ordering::Relaxed);
                 next = seed + 1;
                 let text = violation.to_string();
-                hunt.tell(|findings, after| findings.add_simulated(seed, &text, &again, after));
+                hunt.tell(Finding::simulated(seed, &text, &again));
             }
             None => {
                 hunt.simulated.fetch_add(SEEDS, Ordering::Relaxed);

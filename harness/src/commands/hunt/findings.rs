@@ -1,122 +1,141 @@
 //! Violations that were found, each kind once.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
-use report::{recorded_run, words};
+use report::{recorded_run, terminal, words};
 use serde::Serialize;
-use workloads::checker::{Check, Verdict};
+use workloads::checker::{CHECKERS, Verdict};
 
 use super::behaviour::shape;
+use crate::commands::suite::RunRecord;
 
 /// Most steps of an explanation that are printed.
 const STEPS_MAX: usize = 6;
+/// The promise of the checks that are not about the history.
+const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
 
-/// A kind of violation.
-#[derive(Debug, Clone, Serialize)]
+/// A kind of violation, described by the first one.
+#[derive(Debug, Clone, Default, Serialize)]
 pub(super) struct Finding {
-    /// What its violations have in common.
+    /// The check, and for checks without explanations the shape of its summary.
     kind: String,
+    /// The kinds of anomaly. One defect often shows as several, so one in common is enough.
+    anomalies: BTreeSet<String>,
     /// Time from the start of the search to the first one, in seconds.
-    after: f64,
-    /// The summary and the explanation of the first one.
-    summary: String,
-    explanation: Vec<String>,
+    pub(super) after: f64,
+    /// The broken promise.
+    pub(super) promise: String,
+    pub(super) summary: String,
+    /// The operations that the explanation names.
+    pub(super) operations: Vec<String>,
+    pub(super) explanation: Vec<String>,
     /// The command that repeats it.
-    command: String,
-    /// Number of runs with it.
+    pub(super) command: String,
+    /// The folder of the run, relative to that of the search; none for a simulated cluster.
+    pub(super) folder: Option<String>,
+    seed: u64,
+    /// Number of runs with it, without repetitions.
     times: u64,
+    /// Number of repetitions, and of those that had the violation again.
+    repeated: u32,
+    confirmed: u32,
+}
+
+impl Finding {
+    /// The violation of a run, if it has one.
+    pub(super) fn of_run(root: &Path, run: &RunRecord) -> Option<Finding> {
+        let results = recorded_run::results(&root.join(run.folder.as_ref()?)).ok()?;
+        let check = results.checks.iter().find(|check| check.verdict == Verdict::Invalid)?;
+        let anomaly = check.anomalies.first().map(|it| (&it.operations[..], &it.explanation[..]));
+        let other =
+            check.counterexamples.first().map(|it| (&it.operations[..], &it.explanation[..]));
+        let (operations, explanation) = anomaly.or(other).unwrap_or_default();
+        let summary = format!("{}: {}", check.name, check.summary);
+        let checker = CHECKERS.iter().find(|it| it.property == check.name);
+        Some(Finding {
+            kind: if explanation.is_empty() { shape(&summary) } else { check.name.clone() },
+            anomalies: check.anomalies.iter().map(|it| it.kind.clone()).collect(),
+            promise: checker.map_or(HEALTHY_NODES, |it| it.about).to_owned(),
+            summary,
+            operations: operations.iter().map(terminal::operation_line).collect(),
+            explanation: explanation.to_vec(),
+            command: run.command.clone(),
+            folder: run.folder.clone(),
+            seed: run.seed,
+            ..Finding::default()
+        })
+    }
+
+    /// The violation of a simulated cluster. `more` has further arguments of its command.
+    #[cfg(feature = "simulation")]
+    pub(super) fn simulated(seed: u64, violation: &str, more: &str) -> Finding {
+        let mut lines = violation.lines().map(str::to_owned);
+        let summary = lines.next().unwrap_or_default();
+        let arguments = [format!("simulate --seeds {seed} --trace{more}")];
+        Finding {
+            kind: format!("simulated: {}", shape(&summary)),
+            promise: "The invariants of Raft hold, and the history is linearizable.".to_owned(),
+            summary: format!("in a simulated cluster: {summary}"),
+            explanation: lines.collect(),
+            command: crate::run::command_line::with_arguments(&arguments),
+            ..Finding::default()
+        }
+    }
+
+    fn is_like(&self, other: &Finding) -> bool {
+        self.kind == other.kind
+            && (self.anomalies == other.anomalies || !self.anomalies.is_disjoint(&other.anomalies))
+    }
+
+    /// Such as `in 4 runs, and in 3 of 3 repetitions`.
+    pub(super) fn frequency(&self) -> String {
+        let runs = format!("in {}", words::counted(self.times, "run"));
+        match self.repeated {
+            0 => runs,
+            all => format!("{runs}, and in {} of {all} repetitions", self.confirmed),
+        }
+    }
 }
 
 /// All findings.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Findings(Vec<Finding>);
+pub(super) struct Findings(pub(super) Vec<Finding>);
 
 impl Findings {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(super) fn count(&self) -> usize {
-        self.0.len()
-    }
-
     /// Adds a violation. Returns the text for people if its kind is new.
-    fn add(&mut self, finding: Finding) -> Option<String> {
-        if let Some(known) = self.0.iter_mut().find(|known| known.kind == finding.kind) {
+    pub(super) fn add(&mut self, finding: Finding, after: Duration) -> Option<String> {
+        if let Some(known) = self.0.iter_mut().find(|known| known.is_like(&finding)) {
             known.times += 1;
             return None;
         }
-        let took = words::duration((finding.after * 1e9) as u64);
+        let took = words::duration(after.as_nanos() as u64);
         let mut text =
             format!("\nfinding {} after {took}: {}\n", self.0.len() + 1, finding.summary);
+        for operation in &finding.operations {
+            text += &format!("{operation}\n");
+        }
         for (number, step) in (1..).zip(finding.explanation.iter().take(STEPS_MAX)) {
             text += &format!("  {number}. {step}\n");
         }
         text += &format!("  repeat  {}\n", finding.command);
-        self.0.push(finding);
+        self.0.push(Finding { after: after.as_secs_f64(), times: 1, ..finding });
         Some(text)
     }
 
-    /// Adds the violation of a run, whose folder has a scenario that repeats it.
-    pub(super) fn add_run(&mut self, folder: &Path, command: &str, after: f64) -> Option<String> {
-        let results = recorded_run::results(folder).ok()?;
-        let invalid = results.checks.iter().find(|check| check.verdict == Verdict::Invalid)?;
-        let explanation = explanation(invalid);
-        self.add(Finding {
-            kind: kind(invalid, explanation),
-            after,
-            summary: format!("{}: {}", invalid.name, invalid.summary),
-            explanation: explanation.to_vec(),
-            command: format!("{command}\n  report  {}", folder.join("report.html").display()),
-            times: 1,
-        })
-    }
-
-    /// Adds the violation of a simulated cluster.
-    #[cfg(feature = "simulation")]
-    pub(super) fn add_simulated(
-        &mut self,
-        seed: u64,
-        violation: &str,
-        bug: &str,
-        after: f64,
-    ) -> Option<String> {
-        let mut lines = violation.lines().map(str::to_owned);
-        let summary = lines.next().unwrap_or_default();
-        self.add(Finding {
-            kind: format!("simulated: {}", shape(&summary)),
-            after,
-            summary: format!("in a simulated cluster: {summary}"),
-            explanation: lines.collect(),
-            command: format!("harness simulate --seeds {seed} --trace{bug}"),
-            times: 1,
-        })
+    /// Counts a repetition of the run with this seed, with the violation that it had.
+    pub(super) fn add_repetition(&mut self, seed: u64, found: Option<&Finding>) {
+        if let Some(known) = self.0.iter_mut().find(|known| known.seed == seed) {
+            known.repeated += 1;
+            known.confirmed += u32::from(found.is_some_and(|found| known.is_like(found)));
+        }
     }
 
     /// The last lines: each kind with its number of runs.
     pub(super) fn summary(&self) -> String {
-        let lines = self.0.iter().map(|it| format!("  {} times  {}\n", it.times, it.summary));
+        let lines = self.0.iter().map(|it| format!("  {} ({})\n", it.summary, it.frequency()));
         lines.collect()
-    }
-}
-
-fn explanation(check: &Check) -> &[String] {
-    let anomaly = check.anomalies.first().map(|it| &it.explanation);
-    anomaly.or(check.counterexamples.first().map(|it| &it.explanation)).map_or(&[], Vec::as_slice)
-}
-
-/// What violations with one cause have in common: the check and its anomalies, or for checks without
-/// anomalies their conclusion.
-fn kind(check: &Check, explanation: &[String]) -> String {
-    let mut kinds: Vec<&str> = check.anomalies.iter().map(|it| it.kind.as_str()).collect();
-    kinds.sort_unstable();
-    kinds.dedup();
-    match (kinds.as_slice(), explanation.last()) {
-        // Crashes of nodes and the like.
-        ([], None) => format!("{}: {}", check.name, shape(&check.summary)),
-        // The labels of operations differ.
-        ([], Some(_)) => check.name.clone(),
-        (kinds, _) => format!("{}: {}", check.name, kinds.join(", ")),
     }
 }
 
@@ -126,22 +145,26 @@ mod tests {
 
     #[test]
     fn a_second_violation_of_a_kind_is_counted_and_not_told() {
-        let mut findings = Findings::default();
-        let finding = |kind: &str| Finding {
+        let finding = |kind: &str, anomalies: &[&str]| Finding {
             kind: kind.to_owned(),
-            after: 1.5,
+            anomalies: anomalies.iter().map(|&it| it.to_owned()).collect(),
             summary: kind.to_owned(),
             explanation: vec!["A was lost.".to_owned()],
-            command: "harness --seed 1".to_owned(),
-            times: 1,
+            ..Finding::default()
         };
-        let told = findings.add(finding("set-full: lost-element")).unwrap();
+        let mut findings = Findings::default();
+        let mut add = |kind, all| findings.add(finding(kind, all), Duration::from_millis(1_500));
+        let told = add("watch", &["reliable", "bookmarkable"]).unwrap();
         assert!(
             told.contains("finding 1 after 1.5 s") && told.contains("1. A was lost."),
             "{told}"
         );
-        assert!(findings.add(finding("set-full: lost-element")).is_none());
-        assert!(findings.add(finding("linearizable")).is_some());
-        assert!(findings.summary().starts_with("  2 times  set-full"));
+        assert!(add("watch", &["bookmarkable"]).is_none());
+        assert!(add("watch", &["unique"]).is_some());
+        assert!(add("linearizable", &[]).is_some());
+        assert!(add("linearizable", &[]).is_none());
+        findings.add_repetition(0, Some(&finding("watch", &["reliable"])));
+        findings.add_repetition(0, None);
+        assert!(findings.summary().starts_with("  watch (in 2 runs, and in 1 of 2 repetitions)"));
     }
 }

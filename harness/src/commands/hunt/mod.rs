@@ -7,11 +7,15 @@
 //! simulated clusters of the store, one after the other ────────────> Findings <───┘
 //! ```
 //!
-//! Runs that show nothing new are forgotten. Violations of one kind are one finding.
+//! Runs that show nothing new are forgotten. Combinations that no run has reached are preferred
+//! (`coverage`). Violations of one kind are one finding.
 
 mod behaviour;
 mod command;
+mod coverage;
 mod findings;
+mod page;
 mod search;
+mod trial;
 
 pub use command::{HuntArgs, run};

@@ -106,7 +106,7 @@ pub(crate) fn execute(
                     done(ended)?;
                     if code == exit_code::INVALID && !job.repetition {
                         // At once, while the conditions on the machine are similar.
-                        waiting.extend_front_rev(repetitions(&job, limits.reruns));
+                        waiting.extend_front_rev(job.repetitions(limits.reruns));
                     }
                 }
             }
@@ -127,13 +127,12 @@ impl ExtendFront for VecDeque<Job> {
     }
 }
 
-fn repetitions(job: &Job, times: u32) -> Vec<Job> {
-    let again = |number| Job {
-        repetition: true,
-        slot: format!("{}-again-{number}", job.slot),
-        ..job.clone()
-    };
-    (1..=times).map(again).collect()
+impl Job {
+    /// The same run several times, each in a folder of its own.
+    pub(crate) fn repetitions(&self, times: u32) -> Vec<Job> {
+        let slot = |number| format!("{}-again-{number}", self.slot);
+        (1..=times).map(|it| Job { repetition: true, slot: slot(it), ..self.clone() }).collect()
+    }
 }
 
 /// The next job that would end before the deadline; without a deadline, the next job.
@@ -148,7 +147,9 @@ fn next_in_time(waiting: &mut VecDeque<Job>, deadline: Option<Instant>) -> Optio
 pub(super) fn expected(case: &Case) -> Duration {
     let given = case.arguments.iter().rev().find_map(|it| it.strip_prefix("--time-limit="));
     let limit = given.and_then(|text| humantime::parse_duration(text).ok());
-    limit.unwrap_or(Duration::from_secs(60)) + OVERHEAD
+    let real = limit.unwrap_or(Duration::from_secs(60)) + OVERHEAD;
+    // Idle time costs nothing in a sealed world.
+    if case.is_sealed() { real / 3 } else { real }
 }
 
 fn start(runs: &ChildRuns, root: &Path, job: Job) -> io::Result<Running> {
@@ -219,7 +220,7 @@ mod tests {
     #[test]
     fn repetitions_come_next_with_the_same_seed_and_a_folder_of_their_own() {
         let mut waiting: VecDeque<Job> = ["a", "b"].map(job).into();
-        waiting.extend_front_rev(repetitions(&job("x"), 2));
+        waiting.extend_front_rev(job("x").repetitions(2));
         let slots: Vec<&str> = waiting.iter().map(|job| job.slot.as_str()).collect();
         assert_eq!(slots, ["x-again-1", "x-again-2", "a", "b"]);
         assert!(waiting[0].repetition && waiting[0].seed == 1);

@@ -1,0 +1,129 @@
+//! Combinations that runs have reached: a fault with a workload, with another fault, or with an election.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nemesis::fault::FaultKind;
+use nemesis::record::{FaultOutcome, FaultRecord};
+use report::results::RoleSample;
+
+use super::trial::Trial;
+
+/// Number of runs after which a fault that was always skipped is not tried again.
+const SKIPS_MAX: u32 = 3;
+const ELECTION: &str = "a change of the leader";
+
+/// The combinations so far. Only faults whose effect was confirmed count.
+#[derive(Debug, Default)]
+pub(super) struct Coverage {
+    /// For each kind of fault the workloads, faults and events that it met.
+    met: BTreeMap<String, BTreeSet<String>>,
+    /// For each kind the number of runs in which it was skipped, and the last reason.
+    skipped: BTreeMap<String, (u32, String)>,
+}
+
+/// The combinations of one kind of fault that no run has reached.
+pub(super) struct Gap {
+    pub(super) fault: &'static str,
+    /// The reason, if the fault never acted.
+    pub(super) never_acted: Option<String>,
+    pub(super) workloads: Vec<&'static str>,
+    pub(super) events: Vec<&'static str>,
+}
+
+impl Coverage {
+    pub(super) fn add(&mut self, workload: &str, faults: &[FaultRecord], roles: &[RoleSample]) {
+        let with = |outcome| faults.iter().filter(move |fault| fault.outcome == outcome);
+        let skipped: BTreeMap<_, _> =
+            with(FaultOutcome::Skipped).map(|it| (&it.kind, it)).collect();
+        for (kind, fault) in skipped {
+            let (runs, reason) = self.skipped.entry(kind.clone()).or_default();
+            (*runs, *reason) = (*runs + 1, fault.reason.clone().unwrap_or_default());
+        }
+        let span =
+            |it: &FaultRecord| it.installed_time.unwrap_or(0)..it.healed_time.unwrap_or(u64::MAX);
+        let elections = elections(roles);
+        for fault in with(FaultOutcome::Installed) {
+            let (met, own) = (self.met.entry(fault.kind.clone()).or_default(), span(fault));
+            met.insert(workload.to_owned());
+            let overlaps = |it: &&FaultRecord| span(it).start < own.end && own.start < span(it).end;
+            met.extend(with(FaultOutcome::Installed).filter(overlaps).map(|it| it.kind.clone()));
+            if elections.iter().any(|time| own.contains(time)) {
+                met.insert(ELECTION.to_owned());
+            }
+        }
+    }
+
+    /// False for a fault that this system or machine does not seem to have.
+    pub(super) fn is_usable(&self, kind: &FaultKind) -> bool {
+        self.met.contains_key(kind.name)
+            || self.skipped.get(kind.name).is_none_or(|(runs, _)| *runs < SKIPS_MAX)
+    }
+
+    fn has_met(&self, kind: &FaultKind, other: &str) -> bool {
+        self.met.get(kind.name).is_some_and(|met| met.contains(other))
+    }
+
+    /// Number of new combinations that a trial can reach.
+    pub(super) fn new_in(&self, trial: &Trial) -> usize {
+        let others = || trial.faults.iter().map(|kind| kind.name).chain([trial.workload]);
+        trial.faults.iter().map(|kind| others().filter(|it| !self.has_met(kind, it)).count()).sum()
+    }
+
+    /// The missing combinations of each kind of fault.
+    pub(super) fn gaps(
+        &self,
+        kinds: &[&'static FaultKind],
+        workloads: &[&'static str],
+    ) -> Vec<Gap> {
+        let gap = |&kind: &&'static FaultKind| {
+            let is_missing = |other: &&str| !self.has_met(kind, other);
+            let others = kinds.iter().filter(|&&it| it != kind && self.is_usable(it));
+            let reason = self.skipped.get(kind.name).map_or("", |(_, reason)| reason);
+            Gap {
+                fault: kind.name,
+                never_acted: (!self.met.contains_key(kind.name)).then(|| reason.to_owned()),
+                workloads: workloads.iter().copied().filter(is_missing).collect(),
+                events: others.map(|it| it.name).chain([ELECTION]).filter(is_missing).collect(),
+            }
+        };
+        kinds.iter().map(gap).collect()
+    }
+}
+
+/// The times at which another node was first seen to lead.
+fn elections(roles: &[RoleSample]) -> Vec<u64> {
+    let leader = |sample: &RoleSample| {
+        let leaders = sample.nodes.iter().filter(|(_, it)| it.role == "leader");
+        leaders.max_by_key(|(_, it)| it.term).map(|(node, _)| (sample.time, *node))
+    };
+    let mut leaders: Vec<_> = roles.iter().filter_map(leader).collect();
+    leaders.dedup_by_key(|(_, node)| *node);
+    leaders.iter().skip(1).map(|(time, _)| *time).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use nemesis::fault::parse_faults;
+    use report::fixtures::fault;
+
+    use super::*;
+
+    #[test]
+    fn only_faults_that_acted_at_the_same_time_have_met() {
+        let kinds = parse_faults("partition,kill,pause,wipe").unwrap();
+        let acted = |kind| fault(kind, FaultOutcome::Installed);
+        let early = FaultRecord { installed_time: Some(1), healed_time: Some(2), ..acted("pause") };
+        let faults =
+            [acted("partition"), acted("kill"), early, fault("wipe", FaultOutcome::Skipped)];
+        let mut coverage = Coverage::default();
+        for _ in 0..SKIPS_MAX {
+            assert!(coverage.is_usable(kinds[3]));
+            coverage.add("set", &faults, &[]);
+        }
+        assert!(!coverage.is_usable(kinds[3]));
+        let gaps = coverage.gaps(&kinds, &["set", "watch"]);
+        assert_eq!(gaps[0].workloads, ["watch"]);
+        assert_eq!(gaps[0].events, ["pause", ELECTION]);
+        assert!(gaps[0].never_acted.is_none() && gaps[3].never_acted.is_some());
+    }
+}

@@ -1,0 +1,80 @@
+//! `index.html`: the findings of a search, its progress, and the combinations that it never reached.
+
+use maud::{Markup, html};
+use report::words;
+
+use super::coverage::Gap;
+use super::findings::{Finding, Findings};
+use crate::commands::suite::{page, report_link};
+
+/// Renders the page. `news` has the number of new behaviours in each part of the time.
+pub(super) fn render(
+    system: &str,
+    runs: &str,
+    findings: &Findings,
+    news: &[usize],
+    gaps: &[Gap],
+) -> String {
+    let title = format!("{} in {system}", words::counted(findings.0.len() as u64, "finding"));
+    let most = news.iter().max().unwrap_or(&0);
+    let body = html! {
+        header.hero { p.run { "Breakwater hunt" } h1 { (title) } p.summary { "Runs: " (runs) "." } }
+        @for (number, found) in (1..).zip(&findings.0) { (finding(number, found)) }
+        section #progress {
+            h2 { "New behaviours over time" }
+            p { "If the last parts have none, more time will hardly help." }
+            table { tbody { @for (part, new) in (1..).zip(news) {
+                tr {
+                    th scope="row" { "up to " (100 * part / news.len()) " %" }
+                    td { meter value=(new) max=(most) {} " " (new) }
+                }
+            } } }
+        }
+        section #coverage {
+            h2 { "Combinations that no run reached" }
+            div.scroll tabindex="0" role="region" aria-label="coverage" { table {
+                thead { tr { th { "fault" } th { "never with the workload" } th { "never during" } } }
+                tbody { @for it in gaps { (gap(it)) } }
+            } }
+        }
+    };
+    page(&title, body, &format!("Breakwater {}", crate::host::version()))
+}
+
+fn finding(number: usize, finding: &Finding) -> Markup {
+    html! {
+        section #{ "finding-" (number) } {
+            h2 { (number) ". " (finding.summary) }
+            p { "First seen after " (words::duration((finding.after * 1e9) as u64)) "; seen " (finding.frequency()) "." }
+            h3 { "Promise" }
+            p { (finding.promise) }
+            @if !finding.explanation.is_empty() {
+                h3 { "Observation" }
+                ul.plain { @for operation in &finding.operations { li { code { (operation) } } } }
+                ol { @for step in &finding.explanation { li { (step) } } }
+            }
+            h3 { "Reproduction" }
+            p { code { (finding.command) } }
+            @if let Some(folder) = &finding.folder {
+                p {
+                    a href=(report_link(folder)) { "The report" } " has the faults and the logs. "
+                    code { "harness shrink " (folder) } " finds a shorter scenario."
+                }
+            }
+        }
+    }
+}
+
+fn gap(gap: &Gap) -> Markup {
+    html! {
+        tr {
+            th scope="row" { (gap.fault) }
+            @if let Some(reason) = &gap.never_acted {
+                td colspan="2" { strong { "never acted" } " " (reason) }
+            } @else {
+                td { (gap.workloads.join(", ")) }
+                td { (gap.events.join(", ")) }
+            }
+        }
+    }
+}
