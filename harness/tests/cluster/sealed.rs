@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::TestFn;
 use crate::binary::{Skipped, TestFolder};
+use crate::run_folder::RunFolder;
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_run_is_repeated_byte_for_byte", a_run_is_repeated_byte_for_byte),
@@ -11,7 +12,20 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::what_does_not_work_there_is_refused", what_does_not_work_there_is_refused),
     ("sealed::disks_fail_as_in_the_real_world", disks_fail_as_in_the_real_world),
     ("sealed::a_crash_point_is_found_and_repeated", a_crash_point_is_found_and_repeated),
+    ("sealed::a_violation_is_explained_and_shrunk", a_violation_is_explained_and_shrunk),
+    ("sealed::drawn_runs_side_by_side_repeat", drawn_runs_side_by_side_repeat),
+    ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
 ];
+
+/// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
+const LOSS: &str = r#"
+format = 1
+options = { world = "sealed", workload = "set", fsync = "off", nodes = 3, time-limit = "6s", rate = 30, seed = "7" }
+step = [
+    { at = "500ms", for = "500ms", fault = "pause", variant = "one" },
+    { at = "3s", for = "1s", fault = "power-loss", variant = "all" },
+]
+"#;
 
 const SCENARIO: &str = "\
 format = 1
@@ -39,13 +53,65 @@ fn skip_if_forbidden(stderr: &str) -> Result<(), Skipped> {
     }
 }
 
+/// Runs a scenario that must end with this code.
+fn run_scenario(dir: &TestFolder, scenario: &str, code: i32) -> Result<RunFolder, Skipped> {
+    fs::write(dir.path().join("given.toml"), scenario).expect("the folder is ours");
+    let ended = dir.run(&["--scenario", "given.toml"]);
+    skip_if_forbidden(&ended.stderr)?;
+    ended.assert_code(code);
+    Ok(dir.only_run())
+}
+
+fn a_violation_is_explained_and_shrunk() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, LOSS, 1)?;
+    dir.run(&["why", run.path(), "--futures", "1"]).assert_code(0);
+    let why = run.text("why.txt");
+    assert!(why.contains("Until 2.99") || why.contains("Until 3.00"), "{why}");
+    assert!(why.contains("could be avoided; then the fault `power"), "{why}");
+    let shrunk = dir.run(&["shrink", run.path(), "--times", "3"]);
+    shrunk.assert_code(0);
+    assert!(shrunk.stdout.contains("failed 3 of 3 times"), "{}", shrunk.stdout);
+    assert!(!run.text("shrunk.toml").contains("fault = \"pause\""));
+    Ok(())
+}
+
+/// A replay has another name than a run with `--faults all`, and knows the drawn faults only.
+fn drawn_runs_side_by_side_repeat() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let options = "--world sealed --faults all --nodes 3 --rate 30 --interval 2s --time-limit 7s \
+                   --seed 1 --runs 3";
+    let ended = dir.run(&options.split(' ').collect::<Vec<_>>());
+    skip_if_forbidden(&ended.stderr)?;
+    let seeds = ended.stdout.lines().filter_map(|line| Some(line.strip_prefix("seed")?.trim()));
+    assert_eq!(seeds.collect::<Vec<_>>(), ["1", "2", "3"], "{}", ended.stdout);
+    let replayed = dir.run(&["replay", "results/latest"]);
+    assert!(replayed.stdout.contains("system calls   the same"), "{}", replayed.stdout);
+    let refused = dir.run(&["why", "results/latest"]);
+    refused.assert_code(254);
+    assert!(refused.stderr.contains("is not invalid"), "{}", refused.stderr);
+    Ok(())
+}
+
+fn etcd_is_compacted_and_compared() -> Result<(), Skipped> {
+    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "6s", rate = 50, seed = "7" }
+        step = [{ at = "1s", for = "2s", fault = "snapshot" }, { at = "3s", for = "2s", fault = "transfer" }]
+    "#;
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, 0)?;
+    assert_eq!((run.installed("snapshot").len(), run.installed("transfer").len()), (1, 1));
+    assert!(run.text("nodes/n1/log").contains("finished scheduled compaction"));
+    let judged_again = dir.run(&["report", run.path()]).stdout;
+    assert!(judged_again.contains("replicas: 3 nodes have the same"), "{judged_again}");
+    Ok(())
+}
+
 fn a_run_is_repeated_byte_for_byte() -> Result<(), Skipped> {
     let dir = TestFolder::new();
-    fs::write(dir.path().join("kill.toml"), SCENARIO).expect("the folder is ours");
-    let ended = dir.run(&["--scenario", "kill.toml"]);
-    skip_if_forbidden(&ended.stderr)?;
-    ended.assert_code(0);
-    let run = dir.only_run();
+    let run = run_scenario(&dir, SCENARIO, 0)?;
     run.assert_valid();
     assert_eq!(run.installed("kill").len(), 1);
     assert_eq!(run.json("run.json")["world"], "sealed");
@@ -83,11 +149,7 @@ fn disks_fail_as_in_the_real_world() -> Result<(), Skipped> {
         scenario.push_str(&format!("\n[[step]]\n{step}"));
     }
     let dir = TestFolder::new();
-    fs::write(dir.path().join("disks.toml"), scenario).expect("the folder is ours");
-    let ended = dir.run(&["--scenario", "disks.toml"]);
-    skip_if_forbidden(&ended.stderr)?;
-    ended.assert_code(0);
-    let run = dir.only_run();
+    let run = run_scenario(&dir, &scenario, 0)?;
     run.assert_valid();
     for kind in kinds {
         assert_eq!(run.installed(kind).len(), 1, "{kind}");
@@ -121,7 +183,6 @@ fn what_does_not_work_there_is_refused() -> Result<(), Skipped> {
     for (options, words) in [
         (["--faults", "corrupt-file"], "files have no times there"),
         (["--faults", "partition,reorder"], "connections carry bytes"),
-        (["--system", "zookeeper"], "zookeeper"),
     ] {
         let refused = dir.run(&["--world", "sealed", options[0], options[1]]);
         refused.assert_code(254);

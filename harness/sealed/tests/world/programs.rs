@@ -29,6 +29,7 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("nobody-listens", nobody_listens),
     ("children", children),
     ("signals", signals),
+    ("signals-from-a-file", signals_from_a_file),
     ("random", random),
     ("files", files),
     ("nodes", nodes),
@@ -188,6 +189,21 @@ fn signals() {
     // SAFETY: no pointers.
     unsafe { libc::kill(libc::getpid(), libc::SIGALRM) };
     assert_eq!(CAUGHT.load(Ordering::Relaxed), 2);
+}
+
+fn signals_from_a_file() {
+    use nix::sys::signal::{SigSet, Signal, kill};
+    let set = SigSet::from(Signal::SIGURG);
+    set.thread_block().unwrap();
+    let file = nix::sys::signalfd::SignalFd::new(&set).unwrap();
+    let began = Instant::now();
+    thread::spawn(|| {
+        thread::sleep(Duration::from_secs(7));
+        kill(nix::unistd::getpid(), Signal::SIGURG).unwrap();
+    });
+    let signal = file.read_signal().unwrap().unwrap();
+    assert_eq!((signal.ssi_signo, signal.ssi_pid), (Signal::SIGURG as u32, std::process::id()));
+    assert_eq!(began.elapsed().as_secs(), 7);
 }
 
 fn random() {
