@@ -240,7 +240,9 @@ fn one_run(options: RunOptions) -> anyhow::Result<i32> {
 fn sealed_run(options: RunOptions) -> anyhow::Result<i32> {
     log_to_stderr();
     if sealed_world::is_inside() {
-        Ok(runtime()?.block_on(sealed_world::run_inside(options))?)
+        // One thread runs at a time there, so more of them would only wake each other.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        Ok(runtime.block_on(sealed_world::run_inside(options))?)
     } else {
         sealed_world::run(&options)
     }

@@ -26,8 +26,6 @@ pub mod orders;
 mod places;
 
 #[cfg(target_arch = "x86_64")]
-mod affinity;
-#[cfg(target_arch = "x86_64")]
 mod calls;
 #[cfg(target_arch = "x86_64")]
 mod clock;
@@ -55,6 +53,8 @@ mod run;
 mod signals;
 #[cfg(target_arch = "x86_64")]
 mod start;
+#[cfg(target_arch = "x86_64")]
+mod switches;
 #[cfg(target_arch = "x86_64")]
 mod tables;
 #[cfg(target_arch = "x86_64")]

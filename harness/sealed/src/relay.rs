@@ -5,9 +5,10 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::places::{OUTPUT, RUN};
+use crate::switches::real_time;
 
 /// Time between two looks at the file.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -15,14 +16,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(crate) struct Relay {
     is_on: bool,
     file: Option<File>,
-    looked: Instant,
+    looked: Duration,
 }
 
 impl Relay {
     pub(crate) fn new(is_on: bool) -> Relay {
         // Nothing is left of an earlier world in the same folder.
         let _ = std::fs::remove_file(PathBuf::from(RUN).join(OUTPUT));
-        Relay { is_on, file: None, looked: Instant::now() }
+        Relay { is_on, file: None, looked: real_time() }
     }
 
     /// The file, as the world names it.
@@ -32,7 +33,7 @@ impl Relay {
 
     /// Copies new output to stderr, if it is time.
     pub(crate) fn pass_on(&mut self) {
-        if self.is_on && self.looked.elapsed() >= PAUSE {
+        if self.is_on && real_time() >= self.looked + PAUSE {
             self.finish();
         }
     }
@@ -42,7 +43,7 @@ impl Relay {
         if !self.is_on {
             return;
         }
-        self.looked = Instant::now();
+        self.looked = real_time();
         if self.file.is_none() {
             self.file = File::open(self.path()).ok();
         }

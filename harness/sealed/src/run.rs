@@ -11,7 +11,7 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, pipe, setpgid};
 use serde::{Deserialize, Serialize};
 
-use crate::{Branch, Ended, WorldError, WorldOptions, signals, world::World};
+use crate::{Branch, Ended, WorldError, WorldOptions, signals, switches, world::World};
 
 /// Time between two looks for a request to stop, in milliseconds.
 const LOOK: u16 = 200;
@@ -42,7 +42,8 @@ pub fn run_branch(options: WorldOptions, branch: Option<Branch>) -> Result<Ended
             let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
             // A signal from the terminal comes from the parent only.
             let _ = setpgid(Pid::from_raw(0), Pid::from_raw(0));
-            let _core = crate::affinity::claim_core();
+            let _core = switches::claim_core();
+            switches::make_cheap();
             let ended = World::new(options).and_then(|world| world.run(branch));
             let ended = ended.map_err(|error| Failure {
                 is_enclosure: matches!(error, WorldError::Enclosure { .. }),

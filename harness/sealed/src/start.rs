@@ -144,7 +144,7 @@ fn filter(options: &WorldOptions) -> Vec<libc::sock_filter> {
         code(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, value as u32, yes, no)
     };
     let give = |value| code(libc::BPF_RET | libc::BPF_K, value, 0, 0);
-    let allow = give(libc::SECCOMP_RET_ALLOW);
+    let (allow, trace) = (give(libc::SECCOMP_RET_ALLOW), give(libc::SECCOMP_RET_TRACE));
     let mut filter = vec![load(offset_of!(libc::seccomp_data, nr))];
     filter.extend([equal(libc::SYS_rt_sigreturn, 0, 1), allow]);
     if !options.full_log {
@@ -154,8 +154,12 @@ fn filter(options: &WorldOptions) -> Vec<libc::sock_filter> {
             }
             filter.extend([equal(call, 0, 1), allow]);
         }
-        // A mapping without code needs no look, unless it changes a file.
         let argument = |number: usize| load(offset_of!(libc::seccomp_data, args) + number * 8);
+        // With a timeout of zero these never wait.
+        for call in [libc::SYS_epoll_wait, libc::SYS_epoll_pwait] {
+            filter.extend([equal(call, 0, 4), argument(3), equal(0, 0, 1), allow, trace]);
+        }
+        // A mapping without code needs no look, unless it changes a file.
         let has = |flag: i32, yes, no| {
             code(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, flag as u32, yes, no)
         };
@@ -166,6 +170,6 @@ fn filter(options: &WorldOptions) -> Vec<libc::sock_filter> {
         }
         filter.push(allow);
     }
-    filter.push(give(libc::SECCOMP_RET_TRACE));
+    filter.push(trace);
     filter
 }

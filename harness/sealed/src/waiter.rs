@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::switches::real_time;
 use crate::tracee::{Stop, Tracee, stop};
 
 /// Time after which a running thread is looked at.
@@ -66,7 +67,7 @@ impl Waiter {
             if error.raw_os_error() != Some(libc::EINTR) {
                 return Err(NoStop::Failed(error));
             }
-            let waited = began.get_or_insert_with(Instant::now).elapsed();
+            let waited = real_time().saturating_sub(*began.get_or_insert_with(real_time));
             if waited > PATIENCE {
                 return Err(NoStop::Runs(waited));
             }

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::AsRawFd;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::poll::PollFlags;
 use rand::{Rng, SeedableRng};
@@ -26,6 +26,7 @@ use crate::log::{EVENT, Log, Record, hash, short};
 use crate::network::{Links, Network};
 use crate::relay::Relay;
 use crate::start::{Program, start};
+use crate::switches::real_time;
 use crate::tables::{Id, Next, Node, Process, State, Thread, Wait};
 use crate::timers::Timers;
 use crate::tracee::{Stop, Until};
@@ -157,7 +158,7 @@ impl World {
 
     /// Runs until the first program has ended.
     pub(crate) fn run(mut self, mut branch: Option<Branch>) -> Result<Ended, WorldError> {
-        let began = Instant::now();
+        let began = real_time();
         interrupt_waits().map_err(WorldError::Trace)?;
         let status = loop {
             self.relay.pass_on();
@@ -195,7 +196,7 @@ impl World {
         Ok(Ended {
             status,
             virtual_time: Duration::from_nanos(self.clock.now),
-            real_time: began.elapsed(),
+            real_time: real_time() - began,
             calls: self.log.records,
             hash: self.log.hash,
             fingerprint: Fingerprint::now(&self.code),

@@ -8,6 +8,11 @@ use crate::tables::{Id, Wait};
 use crate::tracee::Tracee;
 use crate::world::{Action, Trouble, World};
 
+/// The monitor thread of a Go program sleeps between these times, which is a third of the program's
+/// system calls. Here it always sleeps for the longest. The C library does not use nanosleep(2).
+const GO_MONITOR_SHORTEST: u64 = 20_000;
+const GO_MONITOR_LONGEST: u64 = 10_000_000;
+
 /// Nanoseconds of a `timespec` in a program; invalid ones are 0.
 pub(super) fn duration(tracee: Tracee, address: u64) -> Result<u64, Trouble> {
     let [seconds, nanoseconds] = tracee.read_words(address)?;
@@ -78,7 +83,10 @@ impl World {
     pub(super) fn sleep(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (tracee, [clock, flags, requested, ..]) = self.call_of(id)?;
         let timeout = if number == SYS_nanosleep {
-            duration(tracee, clock)?
+            match duration(tracee, clock)? {
+                GO_MONITOR_SHORTEST => GO_MONITOR_LONGEST,
+                other => other,
+            }
         } else if flags & TIMER_ABSTIME as u64 != 0 {
             let until = duration(tracee, requested)?;
             self.clock.when(self.node_of(id), clock, until) - self.clock.now

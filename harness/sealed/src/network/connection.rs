@@ -117,13 +117,12 @@ impl Connection {
     }
 
     /// Takes over what a program sent.
-    pub(super) fn receive(&mut self, from: Side) -> io::Result<Vec<Part>> {
+    pub(super) fn receive(&mut self, from: Side, buffer: &mut [u8]) -> io::Result<Vec<Part>> {
         let mut parts = Vec::new();
         let Some(end) = &self.ends[from as usize] else { return Ok(parts) };
         let flow = &mut self.flows[from as usize];
-        let mut buffer = vec![0; 64 << 10];
         while flow.bytes < WINDOW && !flow.is_finished {
-            match receive(end.as_raw_fd(), &mut buffer) {
+            match receive(end.as_raw_fd(), buffer) {
                 Ok(None) => break,
                 Ok(Some(0)) => {
                     flow.is_finished = true;

@@ -67,6 +67,8 @@ pub(crate) struct Network {
     agenda: BTreeSet<(u64, Id)>,
     /// Connections with data for which the receiver had no room.
     full: BTreeSet<Id>,
+    /// Room for one segment.
+    buffer: Vec<u8>,
 }
 
 impl Network {
@@ -89,6 +91,7 @@ impl Network {
             gate,
             agenda: BTreeSet::new(),
             full: BTreeSet::new(),
+            buffer: vec![0; 64 << 10],
         })
     }
 
@@ -290,12 +293,14 @@ impl Network {
             let id = Id::try_from(id).unwrap_or(Id::MAX);
             let Some(connection) = self.connections.get_mut(&id) else { continue };
             let route = [connection.nodes[side as usize], connection.nodes[side.other() as usize]];
-            for part in connection.receive(side)? {
+            for part in connection.receive(side, &mut self.buffer)? {
                 let due = self.links.arrival(&mut self.random, now, route, &part);
                 let due = connection.send(side, due, part);
                 self.agenda.insert((due, id));
             }
-            self.watch(id, side)?;
+            if connection.is_finished(side) || !connection.has_room(side) {
+                self.watch(id, side)?;
+            }
         }
         Ok(())
     }
