@@ -5,7 +5,6 @@ use report::recorded_run::RecordedRun;
 use report::results::Results;
 use report::words::{self, moment};
 use workloads::checker::Verdict;
-use workloads::history::EventKind;
 
 use super::bisect::Bounds;
 
@@ -21,7 +20,6 @@ enum Source {
     Fault,
     Counterexample,
     Log,
-    Client,
 }
 
 struct Event {
@@ -48,18 +46,12 @@ pub(super) fn explain(
     events.extend(counterexample(results));
     events.extend(log_lines(logs, certain));
     let is_between = |time: u64| (avoidable..=certain + SLACK).contains(&time);
-    let sent = run.events.iter().find(|it| it.kind == EventKind::Invoke && is_between(it.time));
-    if let Some(sent) = sent.filter(|sent| events.iter().all(|it| it.time != sent.time)) {
-        let (value, node) = (sent.value.to_string(), sent.node.as_deref().unwrap_or("a node"));
-        let text = format!("a client sent `{} {}` to {node}", sent.f, words::shorten(&value, 60));
-        events.push(Event { time: sent.time, source: Source::Client, text });
-    }
     events.sort_by_key(|event| event.time);
     let cause = events.iter().filter(|it| is_between(it.time)).min_by_key(|it| it.source);
     text += &format!(
         "\nUntil {} the violation could be avoided; then {}.\nFrom {} on, {tried}.\n\n",
         moment(avoidable),
-        cause.map_or("the nodes took a step that they did not log", |event| &event.text),
+        cause.map_or_else(|| without_event(run, certain), |event| event.text.clone()),
         moment(certain)
     );
     for event in &events {
@@ -67,6 +59,19 @@ pub(super) fn explain(
         text += &format!("{mark} {:>9}  {}\n", moment(event.time), event.text);
     }
     text
+}
+
+/// Describes a moment of which the run has no record, such as the end of a timeout.
+fn without_event(run: &RecordedRun, time: u64) -> String {
+    let in_force = run.faults.iter().filter(|it| it.healed_time.is_none_or(|end| end > time));
+    let lasted = in_force.filter_map(|fault| {
+        let lasted = words::duration(time.checked_sub(fault.installed_time?)?);
+        Some(format!("`{}` had lasted {lasted}", fault.description))
+    });
+    match lasted.collect::<Vec<_>>().as_slice() {
+        [] => "the nodes took a step that they did not log".to_owned(),
+        faults => format!("{}, and healing came too late", words::list(faults)),
+    }
 }
 
 /// The starts and ends of the faults between two times, and of the last one before.
