@@ -9,7 +9,12 @@ use crate::cli::{RunArgs, World};
 use crate::usage::BadUsage;
 
 /// Systems that do not work there, each with the reason.
-const REFUSED: &[(&str, &str)] = &[("external", "its nodes run outside of the world")];
+const REFUSED: &[(&str, &str)] = &[
+    ("external", "its nodes run outside of the world"),
+    ("consul", "its nodes need UDP"),
+    ("galera", "its nodes do not form a cluster there"),
+    ("rabbitmq", "its start takes a million system calls for each virtual second"),
+];
 
 /// Faults of single packets. A sealed world carries the bytes of connections.
 const OF_PACKETS: [&str; 5] = ["duplicate", "reorder", "corrupt", "reset", "half-open"];

@@ -183,6 +183,7 @@ fn what_does_not_work_there_is_refused() -> Result<(), Skipped> {
     for (options, words) in [
         (["--faults", "corrupt-file"], "files have no times there"),
         (["--faults", "partition,reorder"], "connections carry bytes"),
+        (["--system", "consul"], "its nodes need UDP"),
     ] {
         let refused = dir.run(&["--world", "sealed", options[0], options[1]]);
         refused.assert_code(254);

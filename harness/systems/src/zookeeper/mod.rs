@@ -108,7 +108,8 @@ fn libraries() -> Result<(String, PathBuf), NotInstalled> {
 
 /// The installed version, from the name of a library: `zookeeper-3.8.0.jar`.
 fn version() -> Result<String, NotInstalled> {
-    version_line(program("java"), &["-version"])?;
+    // Without the first option Java looks at other processes in /tmp, also from a sealed world.
+    version_line(program("java"), &["-XX:-UsePerfData", "-version"])?;
     let names = libraries()?.1.read_dir().into_iter().flatten().flatten();
     let version = version_in(names.map(|entry| entry.file_name()));
     Ok(version.unwrap_or_else(|| "of unknown version".to_owned()))
