@@ -39,6 +39,11 @@ pub trait NodeControl: Send + Sync {
     /// Deletes the data of a node that is not running. Returns the number of deleted bytes.
     fn wipe(&self, node: NodeId) -> Result<u64, PlatformError>;
 
+    /// Exit status besides 0 with which a node may end on SIGTERM.
+    fn shutdown_status(&self) -> i32 {
+        0
+    }
+
     /// Whether the node answers clients.
     fn serves(&self, node: NodeId) -> bool;
 

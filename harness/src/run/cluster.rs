@@ -438,6 +438,10 @@ impl NodeControl for ClusterControl {
         Ok(removed)
     }
 
+    fn shutdown_status(&self) -> i32 {
+        self.cluster.system.shutdown_status()
+    }
+
     fn serves(&self, node: NodeId) -> bool {
         let system = &self.cluster.system;
         let status = system.status(self.cluster.address(node), system.status_patience());

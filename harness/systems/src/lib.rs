@@ -364,6 +364,11 @@ pub trait Nodes: Send + Sync {
     /// The command that starts a node.
     fn node_command(&self, context: &NodeContext) -> NodeCommand;
 
+    /// Exit status of a node after an orderly shutdown, if some versions have another one than 0.
+    fn shutdown_status(&self) -> i32 {
+        0
+    }
+
     /// Time limit of a status request.
     fn status_patience(&self) -> Duration {
         STATUS_PATIENCE

@@ -234,7 +234,9 @@ impl Worker {
         match ended {
             Ok(ProcessState::Gone { status }) => {
                 *self.done.statuses.entry(status.unwrap_or(-1)).or_default() += 1;
-                let ended = [Some(0), Some(ENDED_BY_SIGTERM)].contains(&status);
+                let ended = [0, ENDED_BY_SIGTERM, self.control.shutdown_status()]
+                    .map(Some)
+                    .contains(&status);
                 if self.cycles.end == End::Terminate && !ended {
                     let status = status.unwrap_or(-1);
                     self.done.problem(format!("{node} ended with status {status} on SIGTERM"));

@@ -132,6 +132,10 @@ impl Nodes for Nats {
         NodeCommand { argv, log: context.log.clone() }
     }
 
+    fn shutdown_status(&self) -> i32 {
+        1
+    }
+
     /// The leader is the node that leads the stream, or the cluster as long as there is no stream.
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
