@@ -8,9 +8,11 @@ mod access;
 mod admin;
 mod background_clients;
 mod command;
+mod consul;
 pub mod etcd;
 mod external;
 mod galera;
+mod http;
 mod http_date;
 mod installed;
 mod nats;
@@ -179,6 +181,7 @@ pub const SYSTEMS: &[SystemEntry] = &[
     rabbitmq::ENTRY,
     zookeeper::ENTRY,
     galera::ENTRY,
+    consul::ENTRY,
     #[cfg(feature = "postgres")]
     postgres::ENTRY,
     #[cfg(feature = "postgres")]

@@ -95,6 +95,7 @@ fn played() -> Vec<Played> {
         crate::rabbitmq::replies::played(),
         crate::zookeeper::replies::played(),
         crate::galera::replies::played(),
+        crate::consul::replies::played(),
         #[cfg(feature = "postgres")]
         crate::postgres::replies::played(),
     ]
@@ -151,7 +152,13 @@ impl Played {
             let (stream, _) = listener.accept().await?;
             let (mut stream, frame) = (self.serve)(stream).await?;
             match &row.play {
-                Play::Answer(bytes) => stream.write_all(&frame(bytes.clone())).await?,
+                Play::Answer(bytes) => {
+                    stream.write_all(&frame(bytes.clone())).await?;
+                    // Such a reply ends with its connection.
+                    if bytes.starts_with(b"HTTP/1.0") {
+                        stream.shutdown().await?;
+                    }
+                }
                 Play::Close => drop(stream),
                 // The connection stays open until the client has its outcome.
                 _ => std::future::pending().await,

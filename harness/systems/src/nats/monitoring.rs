@@ -5,13 +5,9 @@ use std::io;
 use std::net::SocketAddr;
 
 use serde_json::Value as Json;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::jetstream::{GET_FROM_REPLICA, STREAM};
-
-/// Largest response.
-const ANSWER_BYTES_MAX: u64 = 4 << 20;
 
 /// The cluster as seen by one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,15 +85,7 @@ fn parse(body: &str) -> Option<View> {
 
 /// Status and body of a page.
 async fn get(address: SocketAddr, path: &str) -> io::Result<(u16, String)> {
-    let mut stream = TcpStream::connect(address).await?;
-    // With HTTP 1.0 the body ends with the connection.
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await?;
-    let mut answer = Vec::new();
-    stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await?;
-    let answer = String::from_utf8_lossy(&answer);
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or(io::ErrorKind::UnexpectedEof)?;
-    let status = head.split_ascii_whitespace().nth(1).and_then(|word| word.parse().ok());
-    Ok((status.ok_or(io::ErrorKind::InvalidData)?, body.to_owned()))
+    crate::http::exchange(TcpStream::connect(address).await?, &format!("GET {path}"), "", "").await
 }
 
 #[cfg(test)]
