@@ -49,10 +49,10 @@ impl FailFast {
             return None;
         }
         let online = expectations.iter().find_map(|it| Online::of(it.model, it.property));
-        // With few values, the order of equal ones takes a search.
+        // With few values, or with deletes, the order of equal ones takes a search.
         let others = expectations
             .iter()
-            .filter(|it| Online::of(it.model, it.property).is_none() || it.model == "cas-register");
+            .filter(|it| Online::of(it.model, it.property).is_none() || it.model != "register");
         let checkers: Vec<_> = others.filter_map(repeated).collect();
         let violation = Arc::new(OnceLock::new());
         let events = (!checkers.is_empty()).then(|| {
