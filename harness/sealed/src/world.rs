@@ -162,7 +162,7 @@ impl World {
         interrupt_waits().map_err(WorldError::Trace)?;
         let status = loop {
             self.relay.pass_on();
-            // The branch is no event of the clock, because waiting for it would change the past.
+            // A running thread is not interrupted for the branch, which would change the past.
             if let Some(branch) = branch.take_if(|it| it.at <= WALL_START + self.clock.now) {
                 self.reseed(branch.seed);
                 self.signal_first_program(libc::SIGUSR1);
@@ -181,7 +181,10 @@ impl World {
             }
             let (ready, next_event) = self.survey();
             match ready.len() {
-                0 => self.clock.now = next_event.ok_or(WorldError::Deadlock)?,
+                0 => {
+                    let branches_at = branch.map_or(u64::MAX, |it| it.at - WALL_START);
+                    self.clock.now = next_event.ok_or(WorldError::Deadlock)?.min(branches_at);
+                }
                 count => {
                     let chosen =
                         if count == 1 { 0 } else { self.schedule.next_u64() % count as u64 };
