@@ -77,16 +77,18 @@ fn without_event(run: &RecordedRun, time: u64) -> String {
 /// The starts and ends of the faults between two times, and of the last one before.
 fn faults(run: &RecordedRun, from: u64, to: u64) -> Vec<Event> {
     let ends = run.faults.iter().filter_map(|fault| fault.healed_time);
-    let from = ends.filter(|&end| end <= from).max().unwrap_or(from);
+    let since = ends.filter(|&end| end <= from).max().unwrap_or(from);
     let mut events = Vec::new();
     for fault in run.faults.iter().filter(|it| it.installed_time.is_some()) {
-        if fault.planned_time > to || fault.healed_time.is_some_and(|end| end < from) {
+        if fault.planned_time > to || fault.healed_time.is_some_and(|end| end < since) {
             continue;
         }
         let mut add = |time, text| events.push(Event { time, source: Source::Fault, text });
         let evidence = fault.evidence["summary"].as_str().and_then(|it| it.split("; ").next());
         let evidence = words::shorten(evidence.unwrap_or_default(), 160);
-        add(fault.planned_time, format!("the fault `{}` began ({evidence})", fault.description));
+        // A fault begins between its planned time and the time at which all of it is in force.
+        let start = from.max(fault.planned_time).min(fault.installed_time.unwrap_or(to));
+        add(start, format!("the fault `{}` began ({evidence})", fault.description));
         if let Some(end) = fault.healed_time {
             add(end, format!("the fault `{}` was healed", fault.description));
         }
