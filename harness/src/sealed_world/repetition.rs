@@ -25,9 +25,11 @@ pub(crate) fn ended(run: &Path) -> Option<Ended> {
     serde_json::from_slice(&text).ok()
 }
 
-/// The inputs of the run that have changed since, one sentence each.
-pub(crate) fn changes(run: &Path) -> Vec<String> {
-    ended(run).map(|ended| ended.fingerprint.changes()).unwrap_or_default()
+/// Warns of each input of the run that has changed since.
+pub(crate) fn warn_of_changes(run: &Path) {
+    for change in ended(run).map(|ended| ended.fingerprint.changes()).unwrap_or_default() {
+        platform::output::note(&format!("warning: the run may not repeat exactly: {change}"));
+    }
 }
 
 /// Compares the files of two runs, and their system calls.

@@ -61,9 +61,7 @@ pub fn replay(args: &ReplayArgs) -> Result<i32, ReplayError> {
     output::note(&format!("replaying {}", info.run));
     let is_sealed = info.world == World::Sealed.to_string();
     if is_sealed {
-        for change in repetition::changes(&args.run) {
-            output::note(&format!("warning: the run may not repeat exactly: {change}"));
-        }
+        repetition::warn_of_changes(&args.run);
     }
     let mut codes = Vec::new();
     for _ in 0..args.times {

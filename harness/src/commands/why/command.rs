@@ -101,9 +101,7 @@ pub fn run(args: &WhyArgs) -> anyhow::Result<i32> {
         let run = args.run.display();
         bail!(BadUsage(format!("{run} is not invalid: there is no violation to explain")));
     }
-    for change in repetition::changes(&args.run) {
-        output::note(&format!("warning: the run may not repeat exactly: {change}"));
-    }
+    repetition::warn_of_changes(&args.run);
     let mut futures = Futures {
         args,
         runs: ChildRuns::prepare()?,
