@@ -203,6 +203,6 @@ mod tests {
         let of_packets: Vec<_> =
             jobs.iter().filter(|job| job.case.faults.contains("reset")).collect();
         assert!(!of_packets.is_empty());
-        assert!(of_packets.iter().all(|job| !job.case.is_sealed()));
+        assert!(of_packets.iter().all(|job| job.case.arguments.iter().any(|it| it == "--world=real")));
     }
 }

@@ -147,9 +147,7 @@ fn next_in_time(waiting: &mut VecDeque<Job>, deadline: Option<Instant>) -> Optio
 pub(super) fn expected(case: &Case) -> Duration {
     let given = case.arguments.iter().rev().find_map(|it| it.strip_prefix("--time-limit="));
     let limit = given.and_then(|text| humantime::parse_duration(text).ok());
-    let real = limit.unwrap_or(Duration::from_secs(60)) + OVERHEAD;
-    // Idle time costs nothing in a sealed world.
-    if case.is_sealed() { real / 3 } else { real }
+    limit.unwrap_or(Duration::from_secs(60)) + OVERHEAD
 }
 
 fn start(runs: &ChildRuns, root: &Path, job: Job) -> io::Result<Running> {

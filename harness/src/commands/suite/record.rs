@@ -44,11 +44,6 @@ impl Case {
         }
     }
 
-    /// Whether its runs are made in a sealed world.
-    pub(crate) fn is_sealed(&self) -> bool {
-        self.arguments.iter().any(|it| it == "--world=sealed")
-    }
-
     /// The argument `--faults=...`; none if a scenario defines the faults.
     pub(crate) fn faults_argument(&self) -> Option<String> {
         let has_scenario = self.arguments.iter().any(|it| it.starts_with("--scenario="));
