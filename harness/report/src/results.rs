@@ -135,6 +135,17 @@ pub struct RoleSample {
     pub nodes: BTreeMap<NodeId, NodeRole>,
 }
 
+/// The times at which another node was first seen to lead.
+pub fn elections(roles: &[RoleSample]) -> Vec<u64> {
+    let leader = |sample: &RoleSample| {
+        let leaders = sample.nodes.iter().filter(|(_, it)| it.role == "leader");
+        leaders.max_by_key(|(_, it)| it.term).map(|(node, _)| (sample.time, *node))
+    };
+    let mut leaders: Vec<_> = roles.iter().filter_map(leader).collect();
+    leaders.dedup_by_key(|(_, node)| *node);
+    leaders.iter().skip(1).map(|(time, _)| *time).collect()
+}
+
 /// Role that a node reported.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRole {

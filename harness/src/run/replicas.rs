@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use platform::NodeId;
 use report::words::{counted, shorten};
 use systems::{ReplicaState, System};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use workloads::checker::{Check, Verdict};
 
 const NAME: &str = "replicas";
@@ -42,10 +41,7 @@ pub(super) async fn check(
 }
 
 async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> States {
-    let asked = nodes.iter().map(|(&node, &address)| async move {
-        Some((node, timeout(PATIENCE, system.replica(address)).await.ok()??))
-    });
-    join_all(asked).await.into_iter().flatten().collect()
+    systems::ask_all(nodes, PATIENCE, |address| system.replica(address)).await.into_iter().collect()
 }
 
 /// Describes a node whose latest revision is older than one that was read before.

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use platform::NodeId;
 use systems::{System, UPGRADABLE};
 use workloads::checker::{Check, Verdict};
@@ -45,10 +44,7 @@ pub(super) async fn versions(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
 ) -> Versions {
-    let asked = nodes.iter().map(|(&node, &address)| async move {
-        Some((node, tokio::time::timeout(PATIENCE, system.running_version(address)).await.ok()??))
-    });
-    join_all(asked).await.into_iter().flatten().collect()
+    systems::ask_all(nodes, PATIENCE, |address| system.running_version(address)).await
 }
 
 /// The check `upgrade`: unknown if no node changed its version.

@@ -63,6 +63,20 @@ pub use admin::{Admin, AdminAction, AdminError, MemberChange, MemberRole, Member
 /// A boxed future, as returned by trait objects.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
+/// Asks all nodes at the same time. Returns the answers that came within `patience`.
+pub async fn ask_all<T, F: Future<Output = Option<T>>>(
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+    patience: Duration,
+    ask: impl Fn(SocketAddr) -> F,
+) -> BTreeMap<NodeId, T> {
+    let mut asked = Vec::new();
+    for (&node, &address) in nodes {
+        let answer = tokio::time::timeout(patience, ask(address));
+        asked.push(async move { Some((node, answer.await.ok()??)) });
+    }
+    futures_util::future::join_all(asked).await.into_iter().flatten().collect()
+}
+
 /// A system: one line of the table [`SYSTEMS`].
 pub struct SystemEntry {
     /// The name on the command line.

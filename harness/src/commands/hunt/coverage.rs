@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::fault::FaultKind;
 use nemesis::record::{FaultOutcome, FaultRecord};
-use report::results::RoleSample;
+use report::results::{RoleSample, elections};
 
 use super::trial::Trial;
 
@@ -88,17 +88,6 @@ impl Coverage {
         };
         kinds.iter().map(gap).collect()
     }
-}
-
-/// The times at which another node was first seen to lead.
-fn elections(roles: &[RoleSample]) -> Vec<u64> {
-    let leader = |sample: &RoleSample| {
-        let leaders = sample.nodes.iter().filter(|(_, it)| it.role == "leader");
-        leaders.max_by_key(|(_, it)| it.term).map(|(node, _)| (sample.time, *node))
-    };
-    let mut leaders: Vec<_> = roles.iter().filter_map(leader).collect();
-    leaders.dedup_by_key(|(_, node)| *node);
-    leaders.iter().skip(1).map(|(time, _)| *time).collect()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use record::FaultOutcome;
 use report::recorded_run::{self, ReadRunError, RecordedRun};
-use report::results::RoleSample;
+use report::results::{RoleSample, elections};
 use report::words;
 use serde::Serialize;
 use workloads::checker::Check;
@@ -49,17 +49,7 @@ impl Effect {
 /// Number of changes of the leader between two times. Of several nodes that believe they lead, the
 /// one with the highest term does.
 fn leader_changes(samples: &[RoleSample], from: u64, to: u64) -> u64 {
-    let mut changes = 0;
-    let mut leader = None;
-    for sample in samples.iter().filter(|sample| sample.time <= to) {
-        let leading = sample.nodes.iter().filter(|(_, node)| node.role == "leader");
-        let Some((&node, _)) = leading.max_by_key(|(_, node)| node.term) else { continue };
-        if sample.time >= from && leader.is_some_and(|before| before != node) {
-            changes += 1;
-        }
-        leader = Some(node);
-    }
-    changes
+    elections(samples).iter().filter(|time| (from..=to).contains(*time)).count() as u64
 }
 
 fn lost(check: &Check) -> u64 {
