@@ -264,6 +264,13 @@ const SINGLE: &[CheckerInfo] = &[
         check: watch::check,
     },
     CheckerInfo {
+        models: &["watch"],
+        property: "revisions",
+        about: "Revisions only rise and are given out once, a refused write has no effect, and a \
+                scan returns the state at its revision.",
+        check: watch::revisions::check,
+    },
+    CheckerInfo {
         models: &["monotonic"],
         property: "monotonic",
         about: "Values grow with their timestamps and with time.",

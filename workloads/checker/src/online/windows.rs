@@ -44,10 +44,12 @@ fn is_local(checker: &CheckerInfo, options: &CheckOptions) -> bool {
         "mutual-exclusion",
         "fencing",
     ];
-    const MODELS: &[&str] = &["list-append", "long-fork", "sequential", "comments", "watch"];
+    const MODELS: &[&str] = &["list-append", "long-fork", "sequential", "comments"];
     match checker.models {
         // Otherwise each value from before the window would count as the initial one.
         ["rw-register"] => !matches!(options.initial, Some(Initial::Any)),
+        // A key that a scan lacks may have been deleted by an operation from before the window.
+        ["watch"] => checker.property != "revisions",
         [model] if MODELS.contains(model) => true,
         _ => PROPERTIES.contains(&checker.property),
     }

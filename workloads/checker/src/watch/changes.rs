@@ -3,80 +3,89 @@
 use history::Value;
 use rustc_hash::FxHashMap;
 
-use super::streams::{Change, Stream};
-
-/// A change, with the first operation that reported it.
-#[derive(Debug)]
-pub(super) struct Known<'a> {
-    pub(super) change: Change<'a>,
-    pub(super) witness: usize,
-}
-
-/// A change that two operations report differently.
-#[derive(Debug)]
-pub(super) struct Contradiction {
-    pub(super) known: usize,
-    pub(super) other: usize,
-}
+use super::streams::{Change, Stream, name};
+use crate::findings::Findings;
 
 /// All changes, sorted by revision.
 #[derive(Debug)]
 pub(super) struct Changes<'a> {
-    /// Sorted by revision, then in the order of the reports.
-    pub(super) all: Vec<Known<'a>>,
+    /// The first report of each. Sorted by revision, then in the order of the reports.
+    pub(super) all: Vec<Change<'a>>,
     /// Positions in `all` of the changes of each key.
     keys: FxHashMap<&'a Value, Vec<usize>>,
-    pub(super) contradictions: Vec<(Contradiction, Change<'a>)>,
+    /// Reports that differ from the first one, each with the witness of the first.
+    contradictions: Vec<(usize, Change<'a>)>,
 }
 
 impl<'a> Changes<'a> {
     /// Collects the changes of all operations.
-    pub(super) fn new(streams: &[(usize, Stream<'a>)]) -> Self {
+    pub(super) fn new(streams: &[Stream<'a>]) -> Self {
         let mut numbers: FxHashMap<(i64, &Value), usize> = FxHashMap::default();
-        let mut all: Vec<Known<'a>> = Vec::new();
+        let mut all: Vec<Change<'a>> = Vec::new();
         let mut contradictions = Vec::new();
-        let mut note = |change: &Change<'a>, witness: usize| {
+        let mut note = |change: &Change<'a>| {
             let number = *numbers.entry((change.revision, change.key)).or_insert(all.len());
-            match all.get(number) {
-                None => all.push(Known { change: change.clone(), witness }),
-                Some(known) if known.change.value != change.value => {
-                    let contradiction = Contradiction { known: known.witness, other: witness };
-                    contradictions.push((contradiction, change.clone()));
+            match all.get_mut(number) {
+                None => all.push(change.clone()),
+                Some(known) if known.value != change.value => {
+                    contradictions.push((known.witness, change.clone()));
                 }
-                Some(_) => {}
+                // Polls come here with their watch, ahead of their time.
+                Some(known) => known.witness = known.witness.min(change.witness),
             }
         };
-        for (position, stream) in streams {
+        for stream in streams {
             match stream {
-                Stream::Write(change) => note(change, *position),
-                Stream::Watch(watch) => watch.changes().for_each(|it| note(it, *position)),
+                Stream::Write(change) => note(change),
+                Stream::Watch(watch) => watch.changes().for_each(&mut note),
+                Stream::Scan(scan) => {
+                    scan.pages.iter().flat_map(|page| &page.entries).for_each(&mut note);
+                }
             }
         }
-        all.sort_by_key(|known| known.change.revision);
+        all.sort_by_key(|known| known.revision);
         let mut keys: FxHashMap<&Value, Vec<usize>> = FxHashMap::default();
         for (number, known) in all.iter().enumerate() {
-            keys.entry(known.change.key).or_default().push(number);
+            keys.entry(known.key).or_default().push(number);
         }
         Changes { all, keys, contradictions }
     }
 
+    /// Reports the changes that two operations describe differently.
+    pub(super) fn report_contradictions(&self, findings: &mut Findings<'_>) {
+        for (first, change) in &self.contradictions {
+            let involved = [*first, change.witness];
+            findings.add("inconsistent-change", Some(change.key), &involved, || {
+                vec![format!(
+                    "B tells of {}, and A of something else for that key at that revision.",
+                    name(change)
+                )]
+            });
+        }
+    }
+
+    /// All keys that were changed, in no order.
+    pub(super) fn keys(&self) -> impl ExactSizeIterator<Item = &'a Value> {
+        self.keys.keys().copied()
+    }
+
     /// Changes with revisions in `from..=to`: positions in `all`, by revision.
     pub(super) fn between(&self, from: i64, to: i64) -> std::ops::Range<usize> {
-        let start = self.all.partition_point(|known| known.change.revision < from);
-        let end = self.all.partition_point(|known| known.change.revision <= to);
+        let start = self.all.partition_point(|known| known.revision < from);
+        let end = self.all.partition_point(|known| known.revision <= to);
         start..end.max(start)
     }
 
     /// Changes of one key with revisions in `from..=to`: positions in `all`, by revision.
     pub(super) fn of_key(&self, key: &Value, from: i64, to: i64) -> &[usize] {
         let Some(numbers) = self.keys.get(key) else { return &[] };
-        let start = numbers.partition_point(|&it| self.all[it].change.revision < from);
-        let end = numbers.partition_point(|&it| self.all[it].change.revision <= to);
+        let start = numbers.partition_point(|&it| self.all[it].revision < from);
+        let end = numbers.partition_point(|&it| self.all[it].revision <= to);
         &numbers[start..end.max(start)]
     }
 
     /// Approximate memory in bytes.
     pub(super) fn bytes(&self) -> usize {
-        self.all.len() * (size_of::<Known<'_>>() + 48)
+        self.all.len() * (size_of::<Change<'_>>() + 48)
     }
 }

@@ -5,7 +5,7 @@ use history::{Operation, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::changes::Changes;
-use super::streams::{Change, Range, Stream, Watch, stream};
+use super::streams::{Change, Range, Stream, Watch, name, streams};
 use crate::findings::{Findings, Spending, brief, measured};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
@@ -18,18 +18,13 @@ pub(crate) fn check(
     budget: &dyn Budget,
 ) -> Result<Check, UnsuitableOperation> {
     expect_some(operations, &["watch", "put", "delete"], "watch, put or delete")?;
-    let mut streams = Vec::new();
-    for (position, operation) in operations.iter().enumerate() {
-        if let Some(stream) = stream(position, operation)? {
-            streams.push((position, stream));
-        }
-    }
+    let streams = streams(operations)?;
     let changes = Changes::new(&streams);
     let mut judge = Judge { changes: &changes, findings: Findings::new(operations) };
     let mut spending = Spending::new(budget);
     let (mut watches, mut delivered, mut spent) = (0_u64, 0_u64, None);
-    judge.contradictions();
-    for (_, stream) in &streams {
+    changes.report_contradictions(&mut judge.findings);
+    for stream in &streams {
         let Stream::Watch(watch) = stream else { continue };
         watches += 1;
         let count = watch.changes().count();
@@ -62,28 +57,7 @@ struct Judge<'a, 'c> {
     findings: Findings<'a>,
 }
 
-fn name(change: &Change<'_>) -> String {
-    match change.value {
-        Some(value) => {
-            format!("{} = {} at revision {}", brief(change.key), brief(value), change.revision)
-        }
-        None => format!("the deletion of {} at revision {}", brief(change.key), change.revision),
-    }
-}
-
 impl<'a> Judge<'a, '_> {
-    fn contradictions(&mut self) {
-        for (contradiction, change) in &self.changes.contradictions {
-            let involved = [contradiction.known, contradiction.other];
-            self.findings.add("inconsistent-change", Some(change.key), &involved, || {
-                vec![format!(
-                    "B tells of {}, and A of something else for that key at that revision.",
-                    name(change)
-                )]
-            });
-        }
-    }
-
     fn watch(&mut self, watch: &Watch<'a>, spending: &mut Spending<'_>) -> Result<(), String> {
         let sound = self.alone(watch);
         self.previous_values(watch);
@@ -92,7 +66,12 @@ impl<'a> Judge<'a, '_> {
     }
 
     fn found(&mut self, kind: &'static str, watch: &Watch<'_>, change: &Change<'_>, words: String) {
-        self.findings.add(kind, Some(change.key), &[watch.position], || vec![words]);
+        let (mut involved, mut words) = (vec![watch.position], vec![words]);
+        if change.witness != watch.position {
+            involved.push(change.witness);
+            words.push("B took that change from the stream of A.".to_owned());
+        }
+        self.findings.add(kind, Some(change.key), &involved, || words);
     }
 
     /// Checks filter, order, uniqueness, atomicity and bookmarks. Returns whether the stream is in
@@ -194,12 +173,11 @@ impl<'a> Judge<'a, '_> {
             Range::All | Range::Prefix(_) => {
                 let range = changes.between(from, to);
                 spending.step(range.len(), changes.bytes())?;
-                range.filter(|&it| watch.range.contains(changes.all[it].change.key)).collect()
+                range.filter(|&it| watch.range.contains(changes.all[it].key)).collect()
             }
         };
         for number in wanted {
-            let known = &changes.all[number];
-            let change = &known.change;
+            let change = &changes.all[number];
             if got.contains(&(change.revision, change.key)) {
                 continue;
             }
@@ -216,7 +194,7 @@ impl<'a> Judge<'a, '_> {
                 ),
                 _ => ("reliable", format!("got changes up to revision {}", last.unwrap_or(to))),
             };
-            let involved = [watch.position, known.witness];
+            let involved = [watch.position, change.witness];
             self.findings.add(kind, Some(change.key), &involved, || {
                 vec![
                     format!("B shows {}.", name(change)),

@@ -6,7 +6,7 @@
 //!                               └── judge, against all changes (reliable, resumable)
 //! ```
 //!
-//! A watch is one operation. It is invoked with `{"key":"a"}`, `{"prefix":"a"}` or neither, and
+//! A watch is invoked with `{"key":"a"}`, `{"prefix":"a"}` or neither, and
 //! optionally with `"from"`, the first requested revision. Its result is a list of responses:
 //!
 //! ```text
@@ -17,6 +17,9 @@
 //! all changes up to that revision have been delivered. Writes that return their revision (result
 //! `{"revision":5}` of `put ["a",1]` and `delete "a"`) are changes too; other operations are
 //! ignored. Changes that a watch with an unknown outcome delivered count as well.
+//! A `poll` returns further responses of the last watch of its process.
+//!
+//! `revisions` is a second check of such histories, for writes and scans.
 //!
 //! The nine guarantees are those that etcd's robustness tests check (`tests/robustness/validate`):
 //!
@@ -34,6 +37,7 @@
 
 mod changes;
 mod judge;
+pub(super) mod revisions;
 mod streams;
 
 #[cfg(test)]

@@ -1,13 +1,16 @@
-//! Parses watches with their responses, and the results of writes.
+//! Parses watches with their responses, scans with their pages, and the results of writes.
 
 use history::{Operation, Outcome, Value};
+use rustc_hash::FxHashMap;
 
 use crate::findings::brief;
 use crate::model::UnsuitableOperation;
 
-/// A change of a key, as reported to a watch.
+/// A change of a key, as an operation reported it.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Change<'a> {
+    /// Position of that operation.
+    pub(super) witness: usize,
     pub(super) revision: i64,
     pub(super) key: &'a Value,
     /// The new value; none for a deletion.
@@ -25,7 +28,7 @@ pub(super) struct Response<'a> {
     pub(super) progress: Option<i64>,
 }
 
-/// The keys that a watch requests.
+/// The keys that a watch or a scan requests.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Range<'a> {
     All,
@@ -47,7 +50,7 @@ impl Range<'_> {
 /// One watch.
 #[derive(Debug)]
 pub(super) struct Watch<'a> {
-    /// Position of the operation.
+    /// Position of the operation that opened it.
     pub(super) position: usize,
     pub(super) range: Range<'a>,
     /// The first requested revision. None to start with the next change.
@@ -62,63 +65,113 @@ impl<'a> Watch<'a> {
     }
 }
 
+/// The keys of a range, in order.
+#[derive(Debug)]
+pub(super) struct Scan<'a> {
+    /// Position of the operation.
+    pub(super) position: usize,
+    pub(super) range: Range<'a>,
+    /// Whether it asked for the latest state, and not for a certain revision.
+    pub(super) is_latest: bool,
+    pub(super) pages: Vec<Page<'a>>,
+}
+
+/// A part of a scan that was read at one revision. An entry is the last change of its key.
+#[derive(Debug)]
+pub(super) struct Page<'a> {
+    pub(super) revision: i64,
+    pub(super) entries: Vec<Change<'a>>,
+}
+
 /// The relevant content of an operation.
 #[derive(Debug)]
 pub(super) enum Stream<'a> {
     Watch(Watch<'a>),
+    Scan(Scan<'a>),
     Write(Change<'a>),
 }
 
-/// Parses an operation. None if it says nothing about changes.
-pub(super) fn stream<'a>(
-    position: usize,
-    operation: &'a Operation,
-) -> Result<Option<Stream<'a>>, UnsuitableOperation> {
-    match operation.f.as_str() {
-        "watch" => {
-            let watch = watch(position, operation).ok_or_else(|| UnsuitableOperation {
-                index: operation.invoke_index,
-                expected: r#"watch {"prefix":"a","from":1} with a list of responses such as {"events":[{"revision":1,"key":"a","value":1}],"progress":1}"#,
-                got: format!("{} -> {}", brief(&operation.invoked), brief(&operation.result)),
-            })?;
-            Ok(Some(Stream::Watch(watch)))
+const WATCH_FORM: &str = r#"watch {"prefix":"a","from":1} with a list of responses such as {"events":[{"revision":1,"key":"a","value":1}],"progress":1}"#;
+
+/// Parses the operations that tell of changes. The responses of a `poll` join the last watch of its
+/// process.
+pub(super) fn streams(operations: &[Operation]) -> Result<Vec<Stream<'_>>, UnsuitableOperation> {
+    let mut streams = Vec::new();
+    let mut open: FxHashMap<u64, usize> = FxHashMap::default();
+    for (position, operation) in operations.iter().enumerate() {
+        let unsuitable = || UnsuitableOperation {
+            index: operation.invoke_index,
+            expected: WATCH_FORM,
+            got: format!("{} -> {}", brief(&operation.invoked), brief(&operation.result)),
+        };
+        match (operation.f.as_str(), operation.outcome) {
+            ("watch", _) => {
+                open.insert(operation.process, streams.len());
+                streams.push(Stream::Watch(watch(position, operation).ok_or_else(unsuitable)?));
+            }
+            ("poll", Outcome::Ok) => {
+                let continued = open.get(&operation.process).map(|&it| &mut streams[it]);
+                if let Some(Stream::Watch(watch)) = continued {
+                    watch.responses.extend(responses(position, operation).ok_or_else(unsuitable)?);
+                }
+            }
+            // The client may have lost responses.
+            ("poll", _) => drop(open.remove(&operation.process)),
+            ("scan", Outcome::Ok) => streams.extend(scan(position, operation).map(Stream::Scan)),
+            (_, Outcome::Ok) => streams.extend(write(position, operation).map(Stream::Write)),
+            _ => {}
         }
-        "put" | "delete" if operation.outcome == Outcome::Ok => {
-            Ok(write(operation).map(Stream::Write))
-        }
-        _ => Ok(None),
     }
+    Ok(streams)
+}
+
+fn range(asked: &Value) -> Option<Range<'_>> {
+    Some(match (asked.get("key"), asked.get("prefix")) {
+        (Some(key), _) => Range::Key(key),
+        (None, Some(prefix)) => Range::Prefix(prefix.as_str()?),
+        (None, None) => Range::All,
+    })
 }
 
 fn watch(position: usize, operation: &Operation) -> Option<Watch<'_>> {
     let asked = &operation.invoked;
-    let range = match (asked.get("key"), asked.get("prefix")) {
-        (Some(key), _) => Range::Key(key),
-        (None, Some(prefix)) => Range::Prefix(prefix.as_str()?),
-        (None, None) => Range::All,
-    };
-    let responses = match &operation.result {
-        Value::List(list) => list.iter().map(response).collect::<Option<_>>()?,
-        // A watch without a known end, or without responses.
-        _ => Vec::new(),
-    };
     let from = asked.get("from").and_then(Value::as_i64);
-    Some(Watch { position, range, from, responses })
+    Some(Watch { position, range: range(asked)?, from, responses: responses(position, operation)? })
 }
 
-fn response(value: &Value) -> Option<Response<'_>> {
-    value.as_map()?;
-    let changes = match value.get("events") {
-        Some(events) => events.as_list()?.iter().map(change).collect::<Option<_>>()?,
-        None => Vec::new(),
+fn responses<'a>(position: usize, operation: &'a Operation) -> Option<Vec<Response<'a>>> {
+    let response = |value: &'a Value| {
+        value.as_map()?;
+        let changes = value.get("events").map_or(Some(Vec::new()), |it| changes(position, it))?;
+        Some(Response { changes, progress: value.get("progress").and_then(Value::as_i64) })
     };
-    Some(Response { changes, progress: value.get("progress").and_then(Value::as_i64) })
+    match &operation.result {
+        Value::List(list) => list.iter().map(response).collect(),
+        // A watch without a known end, or without responses.
+        _ => Some(Vec::new()),
+    }
 }
 
-fn change(value: &Value) -> Option<Change<'_>> {
+/// None if the operation does not have the form of a scan.
+pub(super) fn scan<'a>(position: usize, operation: &'a Operation) -> Option<Scan<'a>> {
+    let at = operation.invoked.get("at");
+    let page = |value: &'a Value| {
+        let revision = at.or(value.get("revision"))?.as_i64()?;
+        Some(Page { revision, entries: changes(position, value.get("entries")?)? })
+    };
+    let pages = operation.result.as_list()?.iter().map(page).collect::<Option<_>>()?;
+    Some(Scan { position, range: range(&operation.invoked)?, is_latest: at.is_none(), pages })
+}
+
+fn changes(witness: usize, list: &Value) -> Option<Vec<Change<'_>>> {
+    list.as_list()?.iter().map(|value| change(witness, value)).collect()
+}
+
+fn change(witness: usize, value: &Value) -> Option<Change<'_>> {
     let deleted = value.get("deleted").and_then(Value::as_bool).unwrap_or(false);
     let some = |value: &'_ Value| !value.is_null();
     Some(Change {
+        witness,
         revision: value.get("revision")?.as_i64()?,
         key: value.get("key")?,
         value: if deleted { None } else { value.get("value") },
@@ -127,14 +180,29 @@ fn change(value: &Value) -> Option<Change<'_>> {
     })
 }
 
-fn write(operation: &Operation) -> Option<Change<'_>> {
-    let revision = operation.result.get("revision")?.as_i64()?;
-    let (key, value) = match operation.f.as_str() {
-        "put" => {
-            let [key, value] = operation.invoked.as_list()? else { return None };
-            (key, Some(value))
+/// The key that an operation wants to change, and the new value; no value for a deletion.
+pub(super) fn wanted(operation: &Operation) -> Option<(&Value, Option<&Value>)> {
+    match (operation.f.as_str(), operation.invoked.as_list()) {
+        ("put", Some([key, value])) | ("read-put", Some([key, value, _])) => {
+            Some((key, Some(value)))
         }
-        _ => (&operation.invoked, None),
-    };
-    Some(Change { revision, key, value, previous: None, creates: None })
+        ("delete", _) => Some((&operation.invoked, None)),
+        _ => None,
+    }
+}
+
+fn write(witness: usize, operation: &Operation) -> Option<Change<'_>> {
+    let (key, value) = wanted(operation)?;
+    let revision = operation.result.get("revision")?.as_i64()?;
+    Some(Change { witness, revision, key, value, previous: None, creates: None })
+}
+
+/// A change in words.
+pub(super) fn name(change: &Change<'_>) -> String {
+    match change.value {
+        Some(value) => {
+            format!("{} = {} at revision {}", brief(change.key), brief(value), change.revision)
+        }
+        None => format!("the deletion of {} at revision {}", brief(change.key), change.revision),
+    }
 }

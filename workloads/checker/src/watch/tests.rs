@@ -156,3 +156,15 @@ fn a_left_out_change_is_explained() {
         "{words}"
     );
 }
+
+#[test]
+fn polls_continue_the_last_watch_of_their_process() {
+    let events = [(1, "a", 1), (2, "b", 1), (3, "a", 2)];
+    let poll = |number: usize| format!("1 poll 5 -> [{}]", response(&events[number..=number]));
+    let (whole, opened) = (|| all(0, &events), || all(1, &events[..1]));
+    valid(&[whole(), opened(), poll(1), poll(2)]);
+    invalid(&[whole(), opened(), poll(2)], "reliable");
+    invalid(&[whole(), opened(), poll(0)], "unique");
+    valid(&[whole(), opened(), "1 poll 5 !".to_owned(), poll(2)]);
+    valid(&[whole(), opened(), all(1, &[]), poll(0)]);
+}
