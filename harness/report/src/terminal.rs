@@ -203,9 +203,18 @@ fn anomaly_lines(check: &Check, anomaly: &Anomaly, colour: Colour) -> Vec<String
     lines
 }
 
+/// The end of an operation of a counterexample. Only one that succeeded has a time.
+pub(crate) fn end_of(operation: &CounterexampleOperation) -> String {
+    match (operation.complete_time, operation.outcome) {
+        (Some(time), _) => words::moment(time),
+        (None, workloads::history::EventKind::Fail) => "its failure".to_owned(),
+        (None, _) => "never surely".to_owned(),
+    }
+}
+
 /// One indented line about an operation of a counterexample.
 pub fn operation_line(operation: &CounterexampleOperation) -> String {
-    let end = operation.complete_time.map_or("never surely".to_owned(), words::moment);
+    let end = end_of(operation);
     let node = operation.node.as_deref().map_or(String::new(), |node| format!(" on {node}"));
     format!(
         "  {}  {:<28} process {}{node}, {} to {end}",

@@ -32,10 +32,7 @@ pub(super) fn operation_table(
                         td data-label="Process" { (operation.process) }
                         td data-label="Node" { (operation.node.as_deref().unwrap_or("–")) }
                         td.time data-label="Invoked" { (moment(operation.invoke_time)) }
-                        td.time data-label="Completed" { @match operation.complete_time {
-                            Some(time) => (moment(time)),
-                            None => "never surely",
-                        } }
+                        td.time data-label="Completed" { (crate::terminal::end_of(operation)) }
                         @if let Some(place) = place { td data-label="Order" { (place(position)) } }
                     }
                 }
