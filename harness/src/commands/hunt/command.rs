@@ -198,6 +198,8 @@ fn learn(search: &mut Search, hunt: &Hunt, root: &Path, run: &RunRecord) -> usiz
     if run.repetition {
         hunt.findings().add_repetition(run.seed, found.as_ref());
     } else if found.is_some_and(|found| hunt.tell(found)) {
+        let report = root.join(run.folder.as_deref().unwrap_or_default()).join("report.html");
+        output::result(&format!("  report  {}\n", report.display()));
         search.confirm(run.seed);
     }
     let Some(folder) = run.folder.as_ref().map(|folder| root.join(folder)) else { return 0 };

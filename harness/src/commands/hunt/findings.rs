@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use report::{recorded_run, terminal, words};
+use report::{exit_code, recorded_run, terminal, words};
 use serde::Serialize;
-use workloads::checker::{CHECKERS, Verdict};
+use workloads::checker::{Verdict, checker};
 
 use super::behaviour::shape;
 use crate::commands::suite::RunRecord;
@@ -21,7 +21,8 @@ const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
 pub(super) struct Finding {
     /// The check, and for checks without explanations the shape of its summary.
     kind: String,
-    /// The kinds of anomaly. One defect often shows as several, so one in common is enough.
+    /// The kinds of anomaly. One defect often shows as several, so one in common is enough. The
+    /// guarantees of watches and revisions break one by one, so only the first anomaly counts there.
     anomalies: BTreeSet<String>,
     /// Time from the start of the search to the first one, in seconds.
     pub(super) after: f64,
@@ -46,17 +47,27 @@ pub(super) struct Finding {
 impl Finding {
     /// The violation of a run, if it has one.
     pub(super) fn of_run(root: &Path, run: &RunRecord) -> Option<Finding> {
-        let results = recorded_run::results(&root.join(run.folder.as_ref()?)).ok()?;
+        let folder =
+            root.join(run.folder.as_ref().filter(|_| run.exit_code == exit_code::INVALID)?);
+        let results = recorded_run::results(&folder).ok()?;
         let check = results.checks.iter().find(|check| check.verdict == Verdict::Invalid)?;
-        let anomaly = check.anomalies.first().map(|it| (&it.operations[..], &it.explanation[..]));
+        // An early progress notification also makes changes seem to be missing.
+        let cause = check.anomalies.iter().min_by_key(|it| it.kind != "bookmarkable");
+        let anomaly = cause.map(|it| (&it.operations[..], &it.explanation[..]));
         let other =
             check.counterexamples.first().map(|it| (&it.operations[..], &it.explanation[..]));
         let (operations, explanation) = anomaly.or(other).unwrap_or_default();
         let summary = format!("{}: {}", check.name, check.summary);
-        let checker = CHECKERS.iter().find(|it| it.property == check.name);
+        let expected = ::check::promise::expectations_of_run(&folder).unwrap_or_default();
+        let expected = expected.iter().find(|it| it.property == check.name);
+        let is_of_watches = expected.is_some_and(|it| it.model == "watch");
+        let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
         Some(Finding {
             kind: if explanation.is_empty() { shape(&summary) } else { check.name.clone() },
-            anomalies: check.anomalies.iter().map(|it| it.kind.clone()).collect(),
+            anomalies: match cause {
+                Some(cause) if is_of_watches => BTreeSet::from([cause.kind.clone()]),
+                _ => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
+            },
             promise: checker.map_or(HEALTHY_NODES, |it| it.about).to_owned(),
             summary,
             operations: operations.iter().map(terminal::operation_line).collect(),
