@@ -28,6 +28,7 @@ pub const WORKLOADS: &[&Workload] = &[
     &workload::MONOTONIC,
     &workload::SEQUENTIAL,
     &workload::SESSION,
+    &workload::REVISIONS,
 ];
 
 /// Finds a workload by its name.

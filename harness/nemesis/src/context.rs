@@ -57,6 +57,11 @@ pub trait NodeControl: Send + Sync {
         true
     }
 
+    /// See [`systems::Admin::only_replaces_members`].
+    fn only_replaces_members(&self) -> bool {
+        false
+    }
+
     /// The members of a group, as its leader knows them. Groups are numbered from 0.
     fn members(&self, _group: u32) -> Result<Members, AdminError> {
         Err(no_admin("list the members"))

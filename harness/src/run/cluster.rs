@@ -476,6 +476,10 @@ impl NodeControl for ClusterControl {
         self.cluster.system.admin().map_or(0, Admin::groups)
     }
 
+    fn only_replaces_members(&self) -> bool {
+        self.cluster.system.admin().is_some_and(Admin::only_replaces_members)
+    }
+
     fn has_learners(&self) -> bool {
         self.cluster.system.admin().is_some_and(Admin::has_learners)
     }

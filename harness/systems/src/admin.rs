@@ -114,6 +114,12 @@ pub trait Admin: Send + Sync {
         true
     }
 
+    /// Whether the only change is to replace one member by an empty one, which is added before its
+    /// process starts. A removed member of such a system cannot return.
+    fn only_replaces_members(&self) -> bool {
+        false
+    }
+
     /// The members of a group, as its leader knows them. `nodes` has the client addresses of all
     /// nodes.
     fn members<'a>(

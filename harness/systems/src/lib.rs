@@ -34,6 +34,7 @@ mod settings;
 pub mod setup;
 #[cfg(feature = "store")]
 mod store;
+mod watching;
 mod zookeeper;
 
 use std::collections::BTreeMap;

@@ -26,7 +26,8 @@ fn a_keep_alive_without_effect_is_found() -> Result<(), Skipped> {
 }
 
 fn a_gap_in_a_watch_is_found() -> Result<(), Skipped> {
-    finds("watch", "watch-gap", &[], "reliable")
+    finds("watch", "watch-gap", &[], "reliable")?;
+    finds("revisions", "watch-gap", &[], "reliable")
 }
 
 fn local_reads_out_of_order_are_found() -> Result<(), Skipped> {

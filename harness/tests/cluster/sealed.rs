@@ -15,6 +15,8 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_violation_is_explained_and_shrunk", a_violation_is_explained_and_shrunk),
     ("sealed::drawn_runs_side_by_side_repeat", drawn_runs_side_by_side_repeat),
     ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
+    ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
+    ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
 ];
 
 /// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
@@ -106,6 +108,37 @@ fn etcd_is_compacted_and_compared() -> Result<(), Skipped> {
     assert!(run.text("nodes/n1/log").contains("finished scheduled compaction"));
     let judged_again = dir.run(&["report", run.path()]).stdout;
     assert!(judged_again.contains("replicas: 3 nodes have the same"), "{judged_again}");
+    Ok(())
+}
+
+fn a_member_of_etcd_is_replaced() -> Result<(), Skipped> {
+    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+    // etcd changes no members until they have been connected for five seconds.
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "16s", rate = 20, seed = "7" }
+        step = [{ at = "6s", for = "5s", fault = "membership", variant = "replace, leader" }]
+    "#;
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, 0)?;
+    assert!(run.text("schedule.jsonl").contains("removed, added, and voting again"));
+    assert!(run.text("node-checks.json").contains("3 nodes have the same"));
+    Ok(())
+}
+
+fn open_watches_and_pages_outlast_faults() -> Result<(), Skipped> {
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", workload = "revisions", nodes = 3, keys = 1, time-limit = "7s", rate = 100, seed = "7" }
+        step = [{ at = "1s", for = "3s", fault = "kill", variant = "one" }]
+    "#;
+    let dir = TestFolder::new();
+    let history = run_scenario(&dir, scenario, 0)?.text("history.jsonl");
+    let any = |f: &str, part: &str, times: usize| {
+        history.lines().any(|line| line.contains(f) && line.matches(part).count() >= times)
+    };
+    assert!(any("poll", r#""value":"""#, 1), "a watch has delivered an empty value");
+    assert!(any("scan", "entries", 3), "a scan had three pages");
     Ok(())
 }
 

@@ -11,6 +11,7 @@ pub mod long_fork;
 pub mod monotonic;
 pub mod multi_register;
 pub mod register;
+pub mod revisions;
 pub mod sequential;
 pub mod texts;
 pub mod transactions;

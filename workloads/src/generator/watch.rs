@@ -74,7 +74,7 @@ fn prefix(range: u64) -> String {
 }
 
 /// The last revision in the responses of a watch, or in the result of a write.
-fn revision(value: &Value) -> Option<i64> {
+pub(super) fn revision(value: &Value) -> Option<i64> {
     let Some(responses) = value.as_list() else { return value.get("revision")?.as_i64() };
     let told = |response: &Value| {
         let last = || response.get("events")?.as_list()?.last()?.get("revision");

@@ -17,6 +17,7 @@ mod monotonic;
 mod multi_register;
 mod queue;
 mod register;
+mod revisions;
 mod sequential;
 mod session;
 mod set;
@@ -45,6 +46,7 @@ pub use monotonic::MONOTONIC;
 pub use multi_register::MULTI_REGISTER;
 pub use queue::QUEUE;
 pub use register::REGISTER;
+pub use revisions::REVISIONS;
 pub use sequential::SEQUENTIAL;
 pub use session::SESSION;
 pub use set::SET;
@@ -111,7 +113,8 @@ pub enum Interface {
     /// `generate` a unique number.
     UniqueIds,
     /// `put` `[key, value]` and `delete` a key, both with the result `{"revision": _}`; `watch`
-    /// `{"prefix": _, "from": _}` with a list of responses.
+    /// `{"prefix": _, "from": _}` with a list of responses. The workload `revisions` also uses the
+    /// functions that [`crate::generator::revisions`] lists.
     Watch,
     /// Rows per key: `add` the next number, with the result `[number, revision]`; `read` `"rows"`,
     /// with a list of such pairs, or `"greatest"`, with a number.

@@ -141,6 +141,8 @@ const CASES: &[Case] = &[
     wrong("monotonic", r#"0 @x read "greatest" -> 2 ; 0 @x read "greatest" -> 1"#),
     right("sequential", "0 @x write 3 ; 1 @x read 3 -> [null,1,0]"),
     wrong("sequential", "0 @x write 3 ; 1 @x read 3 -> [2,null,0]"),
+    right("revisions", r#"0 put ["a",1] -> {"revision":1} ; 1 put ["a",2] -> {"revision":2}"#),
+    wrong("revisions", r#"0 put ["a",1] -> {"revision":2} ; 1 put ["a",2] -> {"revision":1}"#),
     right("session", "0 @x write 1 ; 0 @x read -> 1"),
     stale("session", "0 @x write 1 ; 0 @x read -> null"),
     wrong("session", "0 @x write 1 ; 1 @x read -> 1 ; 1 @x read -> null"),

@@ -89,7 +89,7 @@ impl Fault for Membership {
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
         let nodes = self.selector.choose(self.what.name(), context, rng, record)?;
-        check_members_can_change(context)?;
+        check_members_can_change(context, self.what == ChangeKind::Replace)?;
         if self.what == ChangeKind::Demote && !context.control.has_learners() {
             return Err(Skipped::new("every member of this system votes".to_owned()));
         }

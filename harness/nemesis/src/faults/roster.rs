@@ -79,6 +79,18 @@ impl<'a> Changes<'a> {
         Ok(())
     }
 
+    /// Adds a node to each of its groups, without waiting for its vote.
+    pub(super) fn add(&mut self, node: NodeId, before: &Roster) -> Result<(), String> {
+        let address = self.address(node);
+        for group in before.groups_of(node) {
+            self.until(group, |members| match members.get(&node) {
+                None => NextStep::Ask(MemberChange::Add { node, address }),
+                Some(_) => NextStep::Done,
+            })?;
+        }
+        Ok(())
+    }
+
     /// Gives a node back its vote in each group in which it had one.
     pub(super) fn restore(&mut self, node: NodeId, before: &Roster) -> Result<(), String> {
         let address = self.address(node);
@@ -133,12 +145,19 @@ enum NextStep {
     Ask(MemberChange),
 }
 
-/// Checks that operator commands can change the members.
+/// Checks that operator commands can change the members. `replaces_one` says whether the change only
+/// replaces one member by an empty one.
 ///
 /// # Errors
 /// Fails if the system has no such commands, or if nodes know each other by different addresses.
-pub(super) fn check_members_can_change(context: &FaultContext<'_>) -> Result<(), String> {
+pub(super) fn check_members_can_change(
+    context: &FaultContext<'_>,
+    replaces_one: bool,
+) -> Result<(), String> {
     context.check_admin()?;
+    if context.control.only_replaces_members() && !(replaces_one && context.held.is_empty()) {
+        return Err("this system can only replace one member, while all others run".to_owned());
+    }
     let nodes = context.nodes;
     let has_one_address = |node: NodeId| {
         let others = nodes.iter().filter(|&&other| other != node);

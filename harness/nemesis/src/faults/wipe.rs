@@ -68,7 +68,7 @@ impl Fault for Wipe {
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
         let nodes = self.selector.choose("wipe", context, rng, record)?;
-        check_members_can_change(context)?;
+        check_members_can_change(context, nodes.len() == 1 && !self.as_before)?;
         let left = context.nodes.len().saturating_sub(context.held.len() + nodes.len());
         record.parameters = json!({
             "selector": self.selector,
@@ -131,7 +131,14 @@ impl Wiped {
             // Anything that the node wrote since then comes from a member without its votes.
             empty(context, node).map_err(failed)?;
             changes.remove(node, &self.before)?;
-            context.control.restart_joining(node).map_err(failed)?;
+            if context.control.only_replaces_members() {
+                changes.add(node, &self.before)?;
+                context.control.restart_joining(node).map_err(failed)?;
+                // The node ends if it cannot reach the others, so the next attempt begins anew.
+                changes.restore(node, &self.before)?;
+            } else {
+                context.control.restart_joining(node).map_err(failed)?;
+            }
             self.waiting.pop();
         }
         for &node in &self.nodes {

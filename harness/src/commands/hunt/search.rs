@@ -18,7 +18,7 @@ use crate::commands::suite::{Job, SEEDS};
 use crate::sealed_world;
 
 /// Workloads that found most of the known defects come first, and are drawn more often.
-const FIRST: [&str; 6] = ["watch", "append", "lock", "lease", "kv-append", "set-full"];
+const FIRST: [&str; 7] = ["revisions", "watch", "append", "lock", "lease", "kv-append", "set-full"];
 /// Number of random trials of which the one with most new combinations is made.
 const CANDIDATES: usize = 3;
 /// If both worlds are used, one of so many runs is real: for faults of packets, overload and races.
@@ -181,7 +181,7 @@ mod tests {
         let workloads = search.workloads.clone();
         let first: Vec<Job> = workloads.iter().map(|_| search.next()).collect();
         assert!(first.iter().map(|job| &job.case.workload).eq(&workloads));
-        assert_eq!(workloads[0], "watch", "the one that finds most");
+        assert_eq!(workloads[0], "revisions", "the one that finds most");
 
         let seen = || BTreeSet::from(["a".to_owned()]);
         assert_eq!(search.learn(first[0].seed, None, seen()), 1);
@@ -203,6 +203,8 @@ mod tests {
         let of_packets: Vec<_> =
             jobs.iter().filter(|job| job.case.faults.contains("reset")).collect();
         assert!(!of_packets.is_empty());
-        assert!(of_packets.iter().all(|job| job.case.arguments.iter().any(|it| it == "--world=real")));
+        assert!(
+            of_packets.iter().all(|job| job.case.arguments.iter().any(|it| it == "--world=real"))
+        );
     }
 }

@@ -1,47 +1,125 @@
-//! Operator commands: handing over the leadership, compaction and defragmentation.
+//! Operator commands: the leadership, the members, compaction and defragmentation.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use bytes::Bytes;
+use futures_util::future::try_join_all;
 use platform::NodeId;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 
+use super::nodes::peer_url;
 use super::session::Session;
+use super::wire::cluster_client::ClusterClient;
 use super::wire::kv_client::KvClient;
 use super::wire::maintenance_client::MaintenanceClient;
-use super::wire::{CompactionRequest, DefragmentRequest, MoveLeaderRequest, StatusRequest};
+use super::wire::{
+    self, CompactionRequest, DefragmentRequest, DeleteRangeRequest, MemberAddRequest, MemberId,
+    MemberListRequest, MoveLeaderRequest, StatusRequest,
+};
 use crate::access::Access;
 use crate::outcome::Failure;
-use crate::{Admin, AdminAction, AdminError, BoxFuture, Members, STATUS_PATIENCE};
+use crate::{
+    Admin, AdminAction, AdminError, BoxFuture, MemberChange, MemberRole, Members, STATUS_PATIENCE,
+    ask_all,
+};
 
-const FIXED_MEMBERS: &str = "the harness does not change the members of etcd";
 /// One of so many compactions is followed by a defragmentation, which blocks the member.
 const DEFRAGMENT_EVERY: i64 = 4;
+/// etcd keeps so many entries of its log behind a snapshot; version 3.4 has no option for it.
+const ENTRIES_KEPT: u64 = 5_000;
+/// A member that is so many entries behind the leader is taken to be cut off.
+const BEHIND: u64 = 10;
+/// Number of entries that are appended at the same time.
+const BATCH: u64 = 250;
+const SILENT: Failure = Failure::Refused("the member does not answer");
 
-pub(super) struct Operators;
+type Addresses = BTreeMap<NodeId, SocketAddr>;
+
+pub(super) struct Operators {
+    /// Entries between two snapshots.
+    pub(super) snapshot_entries: u64,
+}
 
 /// A member that has answered.
 struct Member {
-    node: NodeId,
     channel: Channel,
     id: u64,
     revision: i64,
+    committed: u64,
     /// Its term, if it believes that it leads.
     leads_in: Option<u64>,
 }
 
 impl Member {
-    async fn ask(node: NodeId, address: SocketAddr) -> Option<Member> {
+    async fn ask(address: SocketAddr) -> Option<Member> {
         let channel = Session::open(&Access::default(), address).await.ok()?.channel;
         let status = MaintenanceClient::new(channel.clone()).status(StatusRequest {}).await;
         let status = status.ok()?.into_inner();
-        let header = status.header?;
-        let leads_in = (status.leader == header.member_id).then_some(status.raft_term);
-        Some(Member { node, channel, id: header.member_id, revision: header.revision, leads_in })
+        let wire::ResponseHeader { member_id: id, revision, .. } = status.header?;
+        let leads_in = (status.leader == id).then_some(status.raft_term);
+        Some(Member { channel, id, revision, committed: status.raft_index, leads_in })
     }
+
+    /// Its list of members. A member that has not started yet has no name, but an address.
+    async fn list(&self, nodes: &Addresses) -> Result<BTreeMap<NodeId, wire::Member>, Failure> {
+        let listed =
+            ClusterClient::new(self.channel.clone()).member_list(MemberListRequest {}).await;
+        let with_node = |member: wire::Member| {
+            let node = nodes.iter().find(|(_, at)| member.peer_urls.contains(&peer_url(**at)));
+            Ok((*node.ok_or(Failure::Refused("a member has an unknown address"))?.0, member))
+        };
+        listed?.into_inner().members.into_iter().map(with_node).collect()
+    }
+
+    async fn change_members(&self, nodes: &Addresses, change: MemberChange) -> Result<(), Failure> {
+        let listed = self.list(nodes).await?;
+        let id = |node| match listed.get(&node) {
+            Some(member) => Ok(MemberId { id: member.id }),
+            None => Err(Failure::Refused("the node is no member")),
+        };
+        let mut cluster = ClusterClient::new(self.channel.clone());
+        match change {
+            MemberChange::Remove { node } => cluster.member_remove(id(node)?).await?,
+            MemberChange::Promote { node } => cluster.member_promote(id(node)?).await?,
+            MemberChange::Add { address, .. } => {
+                let peer_urls = vec![peer_url(address)];
+                cluster.member_add(MemberAddRequest { peer_urls, is_learner: true }).await?
+            }
+            MemberChange::Demote { .. } => return Err(Failure::Refused("etcd demotes no members")),
+        };
+        Ok(())
+    }
+
+    /// Appends entries to the log that change no key and no revision.
+    async fn append(&self, entries: u64) -> Result<(), Failure> {
+        let one = |_| async {
+            let key = Bytes::from_static(b"no such key");
+            let request = DeleteRangeRequest { key, range_end: Bytes::new() };
+            KvClient::new(self.channel.clone()).delete_range(request).await
+        };
+        for _ in 0..entries.div_ceil(BATCH) {
+            try_join_all((0..BATCH).map(one)).await?;
+        }
+        Ok(())
+    }
+
+    async fn compact(&self) -> Result<String, Failure> {
+        let revision = self.revision;
+        KvClient::new(self.channel.clone()).compact(CompactionRequest { revision }).await?;
+        if revision % DEFRAGMENT_EVERY != 0 {
+            return Ok(format!("compacted up to revision {revision}"));
+        }
+        MaintenanceClient::new(self.channel.clone()).defragment(DefragmentRequest {}).await?;
+        Ok(format!("compacted up to revision {revision}, and defragmented the member"))
+    }
+}
+
+fn leader(members: &BTreeMap<NodeId, Member>) -> Result<&Member, Failure> {
+    let leaders = members.values().filter(|it| it.leads_in.is_some());
+    leaders.max_by_key(|it| it.leads_in).ok_or(Failure::Refused("no member leads"))
 }
 
 impl Admin for Operators {
@@ -49,63 +127,81 @@ impl Admin for Operators {
         1
     }
 
-    /// Always fails, so that faults of members are skipped before they change anything.
+    fn only_replaces_members(&self) -> bool {
+        true
+    }
+
     fn members<'a>(
         &'a self,
-        _nodes: &'a BTreeMap<NodeId, SocketAddr>,
+        nodes: &'a Addresses,
         _group: u32,
-        _patience: Duration,
+        patience: Duration,
     ) -> BoxFuture<'a, Result<Members, AdminError>> {
-        let (what, reason) = ("list the members".to_owned(), FIXED_MEMBERS.to_owned());
-        Box::pin(async { Err(AdminError { what, reason }) })
+        Box::pin(within(patience, "list the members".to_owned(), async {
+            let members = ask_all(nodes, STATUS_PATIENCE, Member::ask).await;
+            let leader = leader(&members)?;
+            let role = |member: wire::Member| match member.is_learner {
+                true => MemberRole::Learner,
+                false if member.id == leader.id => MemberRole::Leader,
+                false => MemberRole::Voter,
+            };
+            Ok(leader.list(nodes).await?.into_iter().map(|(node, it)| (node, role(it))).collect())
+        }))
     }
 
     fn perform<'a>(
         &'a self,
-        nodes: &'a BTreeMap<NodeId, SocketAddr>,
+        nodes: &'a Addresses,
         _group: u32,
         action: AdminAction,
         patience: Duration,
     ) -> BoxFuture<'a, Result<String, AdminError>> {
-        Box::pin(async move {
-            let reason = match timeout(patience, perform(nodes, action)).await {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(failure)) => failure.to_string(),
-                Err(_) => format!("no answer within {patience:?}; it may still happen"),
-            };
-            Err(AdminError { what: action.to_string(), reason })
-        })
+        Box::pin(within(patience, action.to_string(), self.act(nodes, action)))
     }
 }
 
-async fn perform(
-    nodes: &BTreeMap<NodeId, SocketAddr>,
-    action: AdminAction,
-) -> Result<String, Failure> {
-    let asked = nodes.iter().map(|(&node, &at)| timeout(STATUS_PATIENCE, Member::ask(node, at)));
-    let members: Vec<Member> = join_all(asked).await.into_iter().flatten().flatten().collect();
-    let silent = Failure::Refused("the member does not answer");
-    match action {
-        AdminAction::Transfer { to } => {
-            let leaders = members.iter().filter(|it| it.leads_in.is_some());
-            let leader = leaders.max_by_key(|it| it.leads_in);
-            let leader = leader.ok_or(Failure::Refused("no member leads"))?;
-            let fits = |it: &&Member| to.map_or(it.id != leader.id, |to| it.node == to);
-            let next = members.iter().filter(fits).max_by_key(|it| it.revision).ok_or(silent)?;
-            let request = MoveLeaderRequest { target_id: next.id };
-            MaintenanceClient::new(leader.channel.clone()).move_leader(request).await?;
-            Ok(format!("{} leads", next.node))
-        }
-        AdminAction::Snapshot { node } => {
-            let Member { channel, revision, .. } =
-                members.into_iter().find(|it| it.node == node).ok_or(silent)?;
-            KvClient::new(channel.clone()).compact(CompactionRequest { revision }).await?;
-            if revision % DEFRAGMENT_EVERY != 0 {
-                return Ok(format!("compacted up to revision {revision}"));
+async fn within<T>(
+    patience: Duration,
+    what: String,
+    command: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, AdminError> {
+    let reason = match timeout(patience, command).await {
+        Ok(Ok(answer)) => return Ok(answer),
+        Ok(Err(failure)) => failure.to_string(),
+        Err(_) => format!("no answer within {patience:?}; it may still happen"),
+    };
+    Err(AdminError { what, reason })
+}
+
+impl Operators {
+    async fn act(&self, nodes: &Addresses, action: AdminAction) -> Result<String, Failure> {
+        let members = ask_all(nodes, STATUS_PATIENCE, Member::ask).await;
+        let leader = leader(&members)?;
+        match action {
+            AdminAction::Transfer { to } => {
+                let fit = members
+                    .iter()
+                    .filter(|(node, it)| to.map_or(it.id != leader.id, |to| **node == to));
+                let (node, next) = fit.max_by_key(|(_, it)| it.revision).ok_or(SILENT)?;
+                let request = MoveLeaderRequest { target_id: next.id };
+                MaintenanceClient::new(leader.channel.clone()).move_leader(request).await?;
+                Ok(format!("{node} leads"))
             }
-            MaintenanceClient::new(channel).defragment(DefragmentRequest {}).await?;
-            Ok(format!("compacted up to revision {revision}, and defragmented {node}"))
+            AdminAction::Snapshot { node } => {
+                let (last, its) =
+                    members.iter().min_by_key(|(_, it)| it.committed).ok_or(SILENT)?;
+                let behind = leader.committed - its.committed;
+                if behind < BEHIND || self.snapshot_entries > ENTRIES_KEPT {
+                    return members.get(&node).ok_or(SILENT)?.compact().await;
+                }
+                let needed = ENTRIES_KEPT + self.snapshot_entries + BATCH;
+                leader.append(needed.saturating_sub(behind)).await?;
+                Ok(format!("the log has grown by {needed} entries since the last one of {last}"))
+            }
+            AdminAction::ChangeMembers(change) => {
+                leader.change_members(nodes, change).await?;
+                Ok("the members have changed".to_owned())
+            }
         }
-        AdminAction::ChangeMembers(_) => Err(Failure::Refused(FIXED_MEMBERS)),
     }
 }

@@ -13,6 +13,7 @@ use workloads::workload::Interface;
 use super::locks;
 use super::operations::{self, Connection};
 use super::session::Session;
+use super::watches::{self, Watch};
 use super::wire::kv_client::KvClient;
 use crate::access::Access;
 use crate::outcome::{Change, Failure, answered};
@@ -23,6 +24,8 @@ pub(super) const REPLY_BYTES_MAX: usize = 64 << 20;
 
 pub(super) struct EtcdClient {
     session: Option<Session>,
+    /// The watch that stays open.
+    watch: Option<Watch>,
     access: Access,
     address: SocketAddr,
     interface: Interface,
@@ -38,7 +41,7 @@ impl EtcdClient {
         read_mode: ReadMode,
         settings: Arc<Settings>,
     ) -> Self {
-        EtcdClient { session: None, access, address, interface, read_mode, settings }
+        EtcdClient { session: None, watch: None, access, address, interface, read_mode, settings }
     }
 
     async fn connect(&mut self) -> Result<Session, Failure> {
@@ -62,6 +65,9 @@ impl EtcdClient {
         let mut connection = Connection { session, kv, read_mode, prefix, settings, change };
         let value = match self.interface {
             Interface::LockSet => locks::apply(&mut connection, invocation).await?,
+            Interface::Watch if matches!(invocation.f, "watch" | "poll") => {
+                watches::apply(&mut connection, &mut self.watch, invocation).await?
+            }
             interface => operations::apply(&mut connection, interface, invocation).await?,
         };
         Ok(Completion { kind: EventKind::Ok, value, error: None })

@@ -7,6 +7,7 @@
 //! client.rs      a worker's connection, and what its errors mean
 //! operations.rs  what each interface of a workload means here: registers, sets, transactions
 //! objects.rs     counters, accounts and other objects, by transactions
+//! revisions.rs   writes, scans and compactions for the workloads with watches
 //! watches.rs     streams of changes
 //! leases.rs      keys that live as long as a lease
 //! locks.rs       sets that are changed under a lock
@@ -21,6 +22,7 @@ mod objects;
 mod operations;
 #[cfg(test)]
 pub(super) mod replies;
+mod revisions;
 mod session;
 mod watches;
 
@@ -70,7 +72,7 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
             access: Access::of(&options),
             sessions: Mutex::default(),
             read_mode: options.read_mode,
-            snapshot_entries: options.snapshot_entries,
+            operators: admin::Operators { snapshot_entries: options.snapshot_entries },
             settings: Arc::new(options.settings),
         })
     },
@@ -85,7 +87,7 @@ struct Etcd {
     /// Sessions for status requests.
     sessions: Mutex<BTreeMap<SocketAddr, Session>>,
     read_mode: ReadMode,
-    snapshot_entries: u64,
+    operators: admin::Operators,
     settings: Arc<Settings>,
 }
 
@@ -97,14 +99,15 @@ impl Nodes for Etcd {
     fn node_command(&self, context: &NodeContext) -> NodeCommand {
         let mut command = EtcdNodes.node_command(context);
         // Without the option etcd keeps its own default.
-        if self.snapshot_entries != SNAPSHOT_ENTRIES {
-            command.argv.push(format!("--snapshot-count={}", self.snapshot_entries).into());
+        let entries = self.operators.snapshot_entries;
+        if entries != SNAPSHOT_ENTRIES {
+            command.argv.push(format!("--snapshot-count={entries}").into());
         }
         command
     }
 
     fn admin(&self) -> Option<&dyn Admin> {
-        Some(&admin::Operators)
+        Some(&self.operators)
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
@@ -167,7 +170,7 @@ impl System for Etcd {
             let session = Session::open(&self.access, address).await.ok()?;
             // A zero byte at both ends means all keys.
             let key = Bytes::from_static(b"\0");
-            let all = wire::RangeRequest { range_end: key.clone(), key, serializable: false };
+            let all = wire::RangeRequest { range_end: key.clone(), key, ..Default::default() };
             let kv = KvClient::new(session.channel.clone());
             let mut kv = kv.max_decoding_message_size(client::REPLY_BYTES_MAX);
             let found = kv.range(session.request(all)).await.ok()?.into_inner();

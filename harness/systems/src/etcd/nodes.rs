@@ -31,11 +31,11 @@ impl Nodes for EtcdNodes {
 
     fn node_command(&self, context: &NodeContext) -> NodeCommand {
         let client = format!("http://{}", context.listen);
-        let peer = format!("http://{}", peer_address(context.listen));
+        let peer = peer_url(context.listen);
         let cluster: Vec<String> = context
             .peers
             .iter()
-            .map(|(node, &address)| format!("{node}=http://{}", peer_address(address)))
+            .map(|(node, &address)| format!("{node}={}", peer_url(address)))
             .collect();
         let mut argv: Vec<OsString> = vec![program(PROGRAM).into(), "--data-dir".into()];
         argv.push(context.data.clone().into());
@@ -46,7 +46,7 @@ impl Nodes for EtcdNodes {
             ("--listen-peer-urls", peer.clone()),
             ("--initial-advertise-peer-urls", peer),
             ("--initial-cluster", cluster.join(",")),
-            ("--initial-cluster-state", "new".to_owned()),
+            ("--initial-cluster-state", if context.joins { "existing" } else { "new" }.to_owned()),
             ("--logger", "zap".to_owned()),
             ("--log-outputs", "stderr".to_owned()),
         ] {
@@ -80,7 +80,7 @@ pub(super) async fn status_over(session: &Session) -> Option<(NodeStatus, String
 }
 
 /// Address for etcd's peers: the next port, on an address that only this node uses.
-fn peer_address(client: SocketAddr) -> SocketAddr {
+pub(super) fn peer_url(client: SocketAddr) -> String {
     let port = client.port();
-    SocketAddr::new(client.ip(), port.checked_add(1).unwrap_or(port - 1))
+    format!("http://{}", SocketAddr::new(client.ip(), port.checked_add(1).unwrap_or(port - 1)))
 }

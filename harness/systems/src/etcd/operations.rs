@@ -19,9 +19,9 @@ use super::wire::{
     Compare, DeleteRangeRequest, KeyValue, PutRequest, RangeRequest, RequestOp, ResponseHeader,
     TxnRequest, TxnResponse,
 };
-use super::{leases, objects, watches};
+use super::{leases, objects, revisions};
 use crate::outcome::{Change, Failure, is_read, steps};
-use crate::{ReadMode, Settings};
+use crate::{ReadMode, Settings, watching};
 
 /// Supported interfaces.
 pub(super) const INTERFACES: &[Interface] = &[
@@ -89,7 +89,7 @@ pub(super) async fn apply(
             "txn",
         ) => txn(connection, invocation).await,
         (Interface::Lease, _) => leases::apply(connection, invocation).await,
-        (Interface::Watch, _) => watches::apply(connection, invocation).await,
+        (Interface::Watch, _) => revisions::apply(connection, invocation).await,
         _ => objects::apply(connection, interface, invocation).await,
     }
 }
@@ -175,7 +175,7 @@ impl Connection {
 
     /// Writes a value. Returns the revision of the write.
     pub(super) async fn put(&mut self, key: String, value: &Value) -> Result<i64, Failure> {
-        let request = PutRequest { key: key.into(), value: json(value), lease: 0 };
+        let request = PutRequest { key: key.into(), value: watching::stored(value), lease: 0 };
         self.change.requested();
         let written = self.kv.put(self.session.request(request)).await?.into_inner();
         Ok(revision(written.header))
@@ -206,7 +206,12 @@ impl Connection {
         end: String,
     ) -> Result<Vec<KeyValue>, Failure> {
         let serializable = self.is_local();
-        let request = RangeRequest { key: key.into(), range_end: end.into(), serializable };
+        let request = RangeRequest {
+            key: key.into(),
+            range_end: end.into(),
+            serializable,
+            ..Default::default()
+        };
         let found =
             self.kv.range(self.session.request(request)).await.map_err(Failure::without_effect)?;
         Ok(found.into_inner().kvs)
@@ -222,8 +227,8 @@ impl Connection {
         let read = |key: &Bytes| RequestOp {
             request: Some(Request::RequestRange(RangeRequest {
                 key: key.clone(),
-                range_end: Bytes::new(),
                 serializable,
+                ..Default::default()
             })),
         };
         let success = keys.iter().map(read).collect();

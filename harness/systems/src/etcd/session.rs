@@ -11,6 +11,10 @@ use super::wire::auth_client::AuthClient;
 use crate::access::Access;
 use crate::outcome::Failure;
 
+/// Bytes that a stream may receive before they are read, as with gRPC for Go. The member notices a slow
+/// reader only when they are used up.
+const STREAM_WINDOW: u32 = 64 << 10;
+
 #[derive(Clone)]
 pub(super) struct Session {
     pub(super) channel: Channel,
@@ -29,7 +33,8 @@ impl Session {
         if let Some(tls) = access.grpc_tls() {
             endpoint = endpoint.tls_config(tls.clone()).map_err(failed)?;
         }
-        let channel = endpoint.tcp_nodelay(true).connect().await.map_err(failed)?;
+        let endpoint = endpoint.tcp_nodelay(true).initial_stream_window_size(STREAM_WINDOW);
+        let channel = endpoint.connect().await.map_err(failed)?;
         let mut session = Session { channel, token: None };
         if let Some(name) = access.user() {
             let password = access.password().unwrap_or_default().to_owned();

@@ -1,17 +1,17 @@
-//! Watches: the events of a range of keys within half a second, and the puts and deletes that cause
-//! them.
+//! Watches: for half a second, or open from one operation to the next.
 
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::ready;
-use futures_util::stream::{once, unfold};
+use futures_util::stream::{repeat, unfold};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Streaming;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
 use super::operations::{Connection, revision, value};
+use super::revisions::{prefix, range};
 use super::wire::watch_client::WatchClient;
 use super::wire::watch_event::EventType;
 use super::wire::watch_request::RequestUnion;
@@ -20,6 +20,7 @@ use super::wire::{
 };
 use crate::Setting;
 use crate::outcome::{Failure, map};
+use crate::watching::{self, NOT_OPEN, POLL_TIME, WATCH_TIME};
 
 pub(super) const PROGRESS: Setting = Setting {
     name: "progress",
@@ -27,88 +28,78 @@ pub(super) const PROGRESS: Setting = Setting {
     values: &["on", "off"],
 };
 
-/// Duration of a watch.
-const WATCH_TIME: Duration = Duration::from_millis(500);
 /// Time between two questions about the progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
+/// A stream of watches. Only the first is recorded; the others compete with it for the stream.
+pub(super) type Watch = Streaming<WatchResponse>;
+
+/// A watch stays in `kept` only if all responses that were taken reach the history.
 pub(super) async fn apply(
     connection: &mut Connection,
+    kept: &mut Option<Watch>,
     invocation: &Invocation,
 ) -> Result<Value, Failure> {
-    let prefix = format!("{}watch/", connection.prefix);
-    let asked = &invocation.value;
-    match (invocation.f, asked[0].as_str().or(asked.as_str())) {
-        ("put", Some(key)) => {
-            let written = connection.put(format!("{prefix}{key}"), &asked[1]).await?;
-            Ok(map([("revision", Value::from(written))]))
-        }
-        ("delete", Some(key)) => match connection.delete(format!("{prefix}{key}")).await? {
-            Some(deleted) => Ok(map([("revision", Value::from(deleted))])),
-            None => Err(Failure::Refused("there is no such key")),
-        },
-        ("watch", _) => {
-            let range = asked.get("prefix").and_then(Value::as_str).unwrap_or_default();
-            let from = asked.get("from").and_then(Value::as_i64).unwrap_or(0);
-            let changes = open(connection, format!("{prefix}{range}"), from).await;
-            received(changes.map_err(Failure::without_effect)?, &prefix).await
-        }
-        _ => Err(Failure::unknown(invocation)),
+    let (asked, earlier) = (&invocation.value, kept.take());
+    let (mut watch, stays_open) = match invocation.f {
+        "poll" => (earlier.ok_or(NOT_OPEN)?, true),
+        _ => (open(connection, asked).await?, asked.get("others").is_some()),
+    };
+    let (time, limit) =
+        if stays_open { (POLL_TIME, asked.as_u64().unwrap_or(0)) } else { (WATCH_TIME, u64::MAX) };
+    let mut responses = Vec::new();
+    match receive(&mut watch, time, limit, &mut responses).await {
+        Ok(()) => *kept = stays_open.then_some(watch),
+        Err(reason) if responses.is_empty() => return Err(Failure::without_effect(reason)),
+        // Events before the end are as valid as those of a watch that went on.
+        Err(_) => {}
     }
+    let prefix = prefix(connection);
+    Ok(Value::list(responses.iter().map(|response| told(response, &prefix))))
 }
 
-/// Watches the keys that begin with `range`, which ends with a slash.
-async fn open(
-    connection: &Connection,
-    range: String,
-    from: i64,
-) -> Result<Streaming<WatchResponse>, tonic::Status> {
-    let create = WatchCreateRequest {
-        // `0` is the character after `/`.
-        range_end: format!("{}0", range.trim_end_matches('/')).into(),
-        key: range.into(),
-        start_revision: from,
-        prev_kv: true,
-    };
+async fn open(connection: &Connection, asked: &Value) -> Result<Watch, tonic::Status> {
+    let number = |name| asked.get(name).and_then(Value::as_i64).unwrap_or(0);
+    let (key, range_end) = range(connection, asked);
+    let create =
+        WatchCreateRequest { key, range_end, start_revision: number("from"), prev_kv: true };
     let request = |union| WatchRequest { request_union: Some(union) };
     let questions = unfold((), move |()| async move {
         sleep(PROGRESS_INTERVAL).await;
         Some((request(RequestUnion::ProgressRequest(WatchProgressRequest {})), ()))
     });
-    let create = request(RequestUnion::CreateRequest(create));
+    let creates = repeat(request(RequestUnion::CreateRequest(create)));
+    let creates = creates.take(1 + number("others") as usize);
     let asks = connection.settings.get(PROGRESS.name) == "on";
     // The stream of requests must not end before the watch.
-    let requests = once(async move { create }).chain(questions.filter(move |_| ready(asks)));
+    let requests = creates.chain(questions.filter(move |_| ready(asks)));
     let mut client = WatchClient::new(connection.session.channel.clone());
     Ok(client.watch(connection.session.request(requests)).await?.into_inner())
 }
 
-async fn received(mut changes: Streaming<WatchResponse>, prefix: &str) -> Result<Value, Failure> {
-    let end = Instant::now() + WATCH_TIME;
-    let mut responses = Vec::new();
-    loop {
-        let ended = match timeout_at(end, changes.message()).await {
-            Ok(Ok(Some(response))) if response.canceled => format!(
-                "the watch was cancelled: {} (oldest revision {})",
-                response.cancel_reason, response.compact_revision
-            ),
-            Ok(Ok(Some(response))) => {
-                if !response.created {
-                    responses.push(told(&response, prefix));
-                }
-                continue;
+/// Takes at most `limit` responses of all watches, and keeps those of the first. The error is the
+/// reason why that watch has ended.
+async fn receive(
+    watch: &mut Watch,
+    time: Duration,
+    limit: u64,
+    responses: &mut Vec<WatchResponse>,
+) -> Result<(), String> {
+    let end = Instant::now() + time;
+    for _ in 0..limit {
+        let Ok(response) = timeout_at(end, watch.message()).await else { break };
+        match response.map_err(|status| status.message().to_owned())?.ok_or("the watch ended")? {
+            WatchResponse { watch_id: 1.., .. } => {}
+            WatchResponse { canceled: true, cancel_reason, compact_revision, .. } => {
+                return Err(format!(
+                    "the watch was cancelled: {cancel_reason} (oldest revision {compact_revision})"
+                ));
             }
-            Ok(Ok(None)) => "the watch ended".to_owned(),
-            Ok(Err(status)) => status.message().to_owned(),
-            Err(_) => return Ok(Value::from(responses)),
-        };
-        // Events before the end are as valid as those of a watch that went on.
-        return if responses.is_empty() {
-            Err(Failure::without_effect(ended))
-        } else {
-            Ok(Value::from(responses))
-        };
+            WatchResponse { created: true, .. } => {}
+            response => responses.push(response),
+        }
     }
+    Ok(())
 }
 
 /// A response as the history has it. One without events tells the progress.
@@ -124,8 +115,7 @@ fn told(response: &WatchResponse, prefix: &str) -> Value {
 
 fn event(event: &WatchEvent, prefix: &str) -> Value {
     let now = event.kv.clone().unwrap_or_default();
-    let key = String::from_utf8_lossy(&now.key);
-    let key = Value::from(key.strip_prefix(prefix).unwrap_or(&key));
+    let key = watching::key(&now.key, prefix);
     let revision = Value::from(now.mod_revision);
     let mut fields = vec![("revision", revision), ("key", key)];
     if event.r#type() == EventType::Delete {

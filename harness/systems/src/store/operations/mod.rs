@@ -55,6 +55,8 @@ pub(super) struct Memory {
     revisions: BTreeMap<u32, u64>,
     /// Number of messages of each log that it has polled.
     positions: BTreeMap<String, usize>,
+    /// The watch that stays open.
+    watch: Option<proto::client::Watch>,
 }
 
 /// Applies one operation. Returns the value of its completion.

@@ -1,21 +1,18 @@
-//! Watches: the events of a range of keys within half a second, and the puts and deletes that cause
-//! them.
+//! Watches and scans of a range of keys, and the puts and deletes that change it.
 
-use std::time::Duration;
-
-use proto::client::{Change, Changes, Keys};
+use proto::client::{Change, Changes, Keys, Watch};
 use tokio::time::{Instant, timeout_at};
 use workloads::generator::Invocation;
+use workloads::generator::revisions::NO_OLD_REVISIONS;
 use workloads::history::Value;
 
 use super::Connection;
 use super::registers::value;
 use crate::outcome::{Failure, map};
+use crate::watching::{self, NOT_OPEN, PAGES_MAX, POLL_TIME, WATCH_TIME};
 
 /// Key prefix, which the history omits.
 const PREFIX: &str = "watch/";
-/// Duration of a watch.
-const WATCH_TIME: Duration = Duration::from_millis(500);
 
 pub(super) async fn apply(
     connection: &mut Connection<'_>,
@@ -23,9 +20,12 @@ pub(super) async fn apply(
 ) -> Result<Value, Failure> {
     let stored = |key: &str| format!("{PREFIX}{key}");
     let value = &invocation.value;
+    let number = |name| value.get(name).and_then(Value::as_u64);
+    let keys =
+        Keys::prefix(stored(value.get("prefix").and_then(Value::as_str).unwrap_or_default()));
     match (invocation.f, value[0].as_str().or(value.as_str())) {
         ("put", Some(key)) => {
-            let written = connection.kv.put(stored(key), value[1].to_string()).await?;
+            let written = connection.kv.put(stored(key), watching::stored(&value[1])).await?;
             Ok(map([("revision", Value::from(written.header.revision))]))
         }
         ("delete", Some(key)) => {
@@ -36,17 +36,53 @@ pub(super) async fn apply(
             }
         }
         ("watch", _) => {
-            let prefix = value.get("prefix").and_then(Value::as_str).unwrap_or_default();
-            let from = value.get("from").and_then(Value::as_u64).unwrap_or(0);
-            watch(connection, Keys::prefix(stored(prefix)), from).await
+            let from = number("from").unwrap_or(0);
+            connection.memory.watch = None;
+            let opened = connection.kv.watch(keys, from).await.map_err(Failure::without_effect)?;
+            // The store has one watch on a stream, so the number of others does not matter.
+            if number("others").is_none() {
+                return watch(opened, from).await;
+            }
+            connection.memory.watch = Some(opened);
+            Ok(Value::list([]))
         }
+        ("poll", _) => poll(&mut connection.memory.watch, value.as_u64().unwrap_or(0)).await,
+        ("scan", _) if number("at").is_none() => {
+            scan(connection, keys, number("page").unwrap_or(0) as u32).await
+        }
+        ("scan" | "compact" | "read-put", _) => Err(Failure::Refused(NO_OLD_REVISIONS)),
         _ => Err(Failure::unknown(invocation)),
     }
 }
 
-async fn watch(connection: &mut Connection<'_>, keys: Keys, from: u64) -> Result<Value, Failure> {
-    let opened = connection.kv.watch(keys, from).await;
-    let mut watch = opened.map_err(Failure::without_effect)?;
+async fn scan(connection: &mut Connection<'_>, keys: Keys, size: u32) -> Result<Value, Failure> {
+    let mut scan = connection.kv.scan(keys).page_keys(size);
+    let mut pages = Vec::new();
+    while pages.len() < PAGES_MAX
+        && let Some(page) = scan.next_page().await?
+    {
+        let entries = page.found.iter();
+        let entries =
+            entries.map(|(key, it)| (it.revision, watching::key(key, PREFIX), value(&it.value)));
+        pages.push(watching::page(page.header.revision, entries));
+    }
+    Ok(Value::from(pages))
+}
+
+/// The watch stays open only if all responses that were taken reach the history.
+async fn poll(open: &mut Option<Watch>, limit: u64) -> Result<Value, Failure> {
+    let mut watch = open.take().ok_or(NOT_OPEN)?;
+    let end = Instant::now() + POLL_TIME;
+    let mut responses = Vec::new();
+    for _ in 0..limit {
+        let Ok(changes) = timeout_at(end, watch.next()).await else { break };
+        responses.push(response(&changes?));
+    }
+    *open = Some(watch);
+    Ok(Value::from(responses))
+}
+
+async fn watch(mut watch: Watch, from: u64) -> Result<Value, Failure> {
     let end = Instant::now() + WATCH_TIME;
     let mut responses = Vec::new();
     loop {
@@ -73,8 +109,7 @@ fn response(changes: &Changes) -> Value {
 }
 
 fn event(change: &Change) -> Value {
-    let key = String::from_utf8_lossy(&change.key);
-    let key = Value::from(key.strip_prefix(PREFIX).unwrap_or(&key));
+    let key = watching::key(&change.key, PREFIX);
     let revision = Value::from(change.revision);
     let previous = change.previous.as_ref().map_or(Value::Null, |it| value(&it.value));
     match &change.now {
