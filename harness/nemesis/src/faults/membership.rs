@@ -68,6 +68,18 @@ struct Membership {
 }
 
 impl ChangeKind {
+    fn make(
+        self,
+        changes: &mut Changes<'_>,
+        nodes: &[NodeId],
+        before: &Roster,
+    ) -> Result<(), String> {
+        nodes.iter().try_for_each(|&node| match self {
+            ChangeKind::Shrink | ChangeKind::Replace => changes.remove(node, before),
+            ChangeKind::Demote => changes.demote(node, before),
+        })
+    }
+
     fn name(self) -> &'static str {
         match self {
             ChangeKind::Shrink => "shrink",
@@ -104,12 +116,10 @@ impl Fault for Membership {
         }
         let before = Roster::settled(context.control.as_ref())?;
         let mut changes = Changes::new(context, CHANGE_PATIENCE);
-        let changed: Result<(), String> = nodes.iter().try_for_each(|&node| match self.what {
-            ChangeKind::Shrink | ChangeKind::Replace => changes.remove(node, &before),
-            ChangeKind::Demote => changes.demote(node, &before),
-        });
+        let changed = self.what.make(&mut changes, &nodes, &before);
         record.installed_time = Some(context.now());
-        // A change that failed may still take effect, so it is undone in any case.
+        // A change that failed may still take effect, even after the list of members looked whole.
+        // The heal therefore completes the change before it undoes it.
         let fault: Box<dyn ActiveFault> = match (self.what, &changed) {
             (ChangeKind::Replace, Ok(())) => {
                 let emptied = nodes.iter().try_for_each(|&node| empty(context, node).map(drop));
@@ -122,7 +132,13 @@ impl Fault for Membership {
                 }
                 fault
             }
-            _ => Box::new(Changed { nodes, before: before.clone() }),
+            (ChangeKind::Replace, Err(_)) => {
+                Box::new(Wiped { waiting: nodes.clone(), nodes, before: before.clone() })
+            }
+            _ => {
+                let unfinished = changed.is_err().then_some(self.what);
+                Box::new(Changed { nodes, before: before.clone(), unfinished })
+            }
         };
         let during = Roster::read(context.control.as_ref());
         let observation = match (changed, during) {
@@ -142,6 +158,8 @@ impl Fault for Membership {
 struct Changed {
     nodes: Vec<NodeId>,
     before: Roster,
+    /// The change, if the list of members has not shown it yet.
+    unfinished: Option<ChangeKind>,
 }
 
 impl ActiveFault for Changed {
@@ -149,8 +167,18 @@ impl ActiveFault for Changed {
         &self.nodes
     }
 
-    fn heal(self: Box<Self>, context: &FaultContext<'_>, record: &mut FaultRecord) -> Observation {
+    fn heal(
+        mut self: Box<Self>,
+        context: &FaultContext<'_>,
+        record: &mut FaultRecord,
+    ) -> Observation {
         let mut changes = Changes::new(context, RETURN_PATIENCE);
+        if let Some(change) = self.unfinished
+            && let Err(reason) = change.make(&mut changes, &self.nodes, &self.before)
+        {
+            return Observation::Deferred { reason, fault: self };
+        }
+        self.unfinished = None;
         let restored = self.nodes.iter().try_for_each(|&node| changes.restore(node, &self.before));
         match restored.and_then(|()| Roster::read(context.control.as_ref())) {
             Ok(after) => {

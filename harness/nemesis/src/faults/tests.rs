@@ -115,6 +115,18 @@ fn no_majority_is_ever_wiped_or_out() {
 }
 
 #[test]
+fn a_removal_of_unknown_outcome_is_not_healed_by_a_whole_list_of_members() {
+    let cluster = Arc::new(FakeCluster::new(5));
+    let mut injector = cluster.injector(vec![planned(&[&MEMBERSHIP]).swap_remove(0)]);
+    cluster.refuses.store(true, Ordering::Relaxed);
+    assert_eq!(only(injector.perform(Action::Install(0))).outcome, FaultOutcome::Indeterminate);
+    assert_eq!(only(injector.perform(Action::Heal(0))).healed_time, None);
+    cluster.refuses.store(false, Ordering::Relaxed);
+    assert!(only(injector.perform(Action::HealAll)).healed_time.is_some());
+    assert_eq!(cluster.members().len(), 5);
+}
+
+#[test]
 fn members_are_not_changed_where_nodes_have_addresses_of_their_own_for_each_other() {
     let cluster = Arc::new(FakeCluster::with_proxies(5));
     let plan = planned(&[&WIPE, &MEMBERSHIP]);
