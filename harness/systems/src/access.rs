@@ -132,6 +132,12 @@ impl Access {
         }
     }
 
+    /// The access to a cluster that runs already, without a user and TLS.
+    #[cfg(test)]
+    pub(crate) fn external() -> Access {
+        Access { space: Some(space_of("test").into()), ..Access::default() }
+    }
+
     /// The user, or the usual one of the system.
     pub(crate) fn user_or<'a>(&'a self, usual: &'a str) -> &'a str {
         self.login.user.as_deref().unwrap_or(usual)

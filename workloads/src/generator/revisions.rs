@@ -18,7 +18,7 @@ use super::watch::revision;
 use super::{Generator, GeneratorOptions, Invocation};
 
 /// The error with which a system refuses `compact`, `read-put` and `"at"`. They are not asked again.
-pub const NO_OLD_REVISIONS: &str = "the system keeps no old revisions";
+pub const NO_OLD_REVISIONS: &str = "old revisions are not available to this run";
 
 /// With three nodes, each has a writer and a watcher of every range.
 pub(crate) const CLIENTS_PER_RANGE: usize = 6;

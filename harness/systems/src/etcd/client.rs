@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tonic::Code;
 use workloads::generator::Invocation;
+use workloads::generator::revisions::NO_OLD_REVISIONS;
 use workloads::history::EventKind;
 use workloads::workload::Interface;
 
@@ -58,6 +59,11 @@ impl EtcdClient {
         invocation: &Invocation,
         change: Change,
     ) -> Result<Completion, Failure> {
+        // In a cluster that others use too, a compaction would end the history of their keys, and a
+        // transaction at a missing revision can leave the members with different data.
+        if self.access.space().is_some() && matches!(invocation.f, "compact" | "read-put") {
+            return Err(Failure::Refused(NO_OLD_REVISIONS));
+        }
         let session = self.connect().await?;
         let kv = KvClient::new(session.channel.clone()).max_decoding_message_size(REPLY_BYTES_MAX);
         let (read_mode, prefix) = (self.read_mode, self.access.prefix('/'));
@@ -111,4 +117,29 @@ impl From<tonic::Status> for Failure {
 fn is_connection_failure(status: &tonic::Status) -> bool {
     std::iter::successors(status.source(), |&error| error.source())
         .any(|error| error.is::<tonic::ConnectError>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cluster_of_others_gets_no_compaction_and_no_transaction_in_the_past() {
+        let member = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        member.set_nonblocking(true).unwrap();
+        let (access, address) = (Access::external(), member.local_addr().unwrap());
+        let mut client = EtcdClient::new(
+            access,
+            address,
+            Interface::Watch,
+            ReadMode::Linearizable,
+            Arc::default(),
+        );
+        for (f, value) in [("compact", "7"), ("read-put", r#"["0/a", 1, 7]"#)] {
+            let invocation = Invocation { f, key: None, value: value.parse().unwrap() };
+            let completion = client.invoke(&invocation, Duration::from_secs(1)).await;
+            assert_eq!(completion.error.as_deref(), Some(NO_OLD_REVISIONS));
+        }
+        assert!(member.accept().is_err(), "the client has connected");
+    }
 }
