@@ -103,6 +103,7 @@ impl From<tonic::Status> for Failure {
             Code::InvalidArgument
             | Code::FailedPrecondition
             | Code::NotFound
+            | Code::OutOfRange
             | Code::Unimplemented
             | Code::PermissionDenied
             | Code::Unauthenticated => true,

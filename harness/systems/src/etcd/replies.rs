@@ -130,6 +130,12 @@ pub(crate) fn played() -> Played {
                 Fail,
                 "refused without a change",
             ),
+            status(
+                Code::OutOfRange,
+                "etcdserver: mvcc: required revision has been compacted",
+                Fail,
+                "refused as a whole",
+            ),
             status(Code::DataLoss, "etcdserver: corrupt cluster", Info, "the outcome is unknown"),
         ],
     }

@@ -1,7 +1,6 @@
 //! Writes, scans and compactions for the workloads with watches.
 
 use bytes::Bytes;
-use tonic::Code;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -43,20 +42,12 @@ pub(super) async fn apply(
         ("compact", _, Some(revision)) => {
             let request = connection.session.request(CompactionRequest { revision });
             connection.change.requested();
-            connection.kv.compact(request).await.map_err(failure)?;
+            connection.kv.compact(request).await?;
             return Ok(asked.clone());
         }
         _ => return Err(Failure::unknown(invocation)),
     };
     Ok(map([("revision", Value::from(written))]))
-}
-
-/// A request with a revision that is compacted or in the future is refused as a whole.
-fn failure(status: tonic::Status) -> Failure {
-    match status.code() {
-        Code::OutOfRange => Failure::without_effect(status.message()),
-        _ => status.into(),
-    }
 }
 
 async fn read_put(
@@ -70,7 +61,7 @@ async fn read_put(
         vec![RequestOp { request: Some(Request::RequestRange(read)) }, put(key, json(value))];
     let request = connection.session.request(TxnRequest { success, ..Default::default() });
     connection.change.requested();
-    Ok(revision(connection.kv.txn(request).await.map_err(failure)?.into_inner().header))
+    Ok(revision(connection.kv.txn(request).await?.into_inner().header))
 }
 
 /// The member answers for an old revision alone, so members are compared during partitions too.
@@ -82,7 +73,7 @@ async fn scan(connection: &mut Connection, asked: &Value) -> Result<Value, Failu
     let mut pages = Vec::new();
     while pages.len() < PAGES_MAX {
         let request = connection.session.request(next.clone());
-        let page = connection.kv.range(request).await.map_err(failure)?.into_inner();
+        let page = connection.kv.range(request).await?.into_inner();
         let entries = page.kvs.iter();
         let entries =
             entries.map(|it| (it.mod_revision, watching::key(&it.key, &prefix), value(it)));
