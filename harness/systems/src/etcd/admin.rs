@@ -106,14 +106,14 @@ impl Member {
         Ok(())
     }
 
-    async fn compact(&self) -> Result<String, Failure> {
+    async fn compact(&self, node: NodeId) -> Result<String, Failure> {
         let revision = self.revision;
         KvClient::new(self.channel.clone()).compact(CompactionRequest { revision }).await?;
         if revision % DEFRAGMENT_EVERY != 0 {
             return Ok(format!("compacted up to revision {revision}"));
         }
         MaintenanceClient::new(self.channel.clone()).defragment(DefragmentRequest {}).await?;
-        Ok(format!("compacted up to revision {revision}, and defragmented the member"))
+        Ok(format!("compacted up to revision {revision}, and defragmented {node}"))
     }
 }
 
@@ -192,7 +192,7 @@ impl Operators {
                     members.iter().min_by_key(|(_, it)| it.committed).ok_or(SILENT)?;
                 let behind = leader.committed - its.committed;
                 if behind < BEHIND || self.snapshot_entries > ENTRIES_KEPT {
-                    return members.get(&node).ok_or(SILENT)?.compact().await;
+                    return members.get(&node).ok_or(SILENT)?.compact(node).await;
                 }
                 let needed = ENTRIES_KEPT + self.snapshot_entries + BATCH;
                 leader.append(needed.saturating_sub(behind)).await?;
