@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use platform::NodeId;
 use proto::admin::change_members_request::Change;
 use proto::admin::{AddMember, DemoteMember, Member, PromoteMember, RemoveMember};
 use proto::client::{Client as KvClient, ClientError, ClientOptions};
 
-use crate::{Admin, AdminAction, AdminError, BoxFuture, MemberChange, MemberRole, Members};
+use crate::{
+    Admin, AdminAction, AdminError, BoxFuture, MemberChange, MemberRole, Members, ask_all,
+};
 
 /// Time limit for a node's answer; a node that does not answer is skipped.
 const STATUS_PATIENCE: Duration = Duration::from_millis(400);
@@ -85,12 +86,11 @@ async fn leader(
     patience: Duration,
     what: &str,
 ) -> Result<KvClient, AdminError> {
-    let asked = nodes.values().map(|&address| async move {
+    let ask = |address| async move {
         let status = connect(address, STATUS_PATIENCE).status_of_group(group).await.ok()?;
         (status.role == "leader").then_some((status.term, address))
-    });
-    let newest = join_all(asked).await.into_iter().flatten().max_by_key(|(term, _)| *term);
-    match newest {
+    };
+    match ask_all(nodes, STATUS_PATIENCE, ask).await.into_values().max() {
         Some((_, address)) => Ok(connect(address, patience)),
         None => Err(AdminError {
             what: what.to_owned(),
