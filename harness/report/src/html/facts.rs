@@ -15,7 +15,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
             h2 { "The run" }
             dl.facts {
                 (fact("Workload", html! { (run.workload) }))
-                (fact("Faults", html! { (run.faults.join(", ")) }))
+                (fact("Faults", html! { @if run.faults.is_empty() { "none" } @else { (run.faults.join(", ")) } }))
                 (fact("System", html! { (run.system) ", " (words::counted(u64::from(run.nodes), "node")) }))
                 @let settings = run.unusual_settings();
                 @if !settings.is_empty() {
