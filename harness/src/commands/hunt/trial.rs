@@ -64,10 +64,12 @@ impl Trial {
         self
     }
 
-    /// The run, with the arguments that all runs have.
+    /// The run, with the arguments that all runs have. They replace drawn options of the same name.
     pub(super) fn case(&self, common: &[String]) -> Case {
         let faults: Vec<&str> = self.faults.iter().map(|kind| kind.name).collect();
-        let own = self.options.iter().map(|(name, value)| format!("--{name}={value}"));
+        let is_fixed = |name| common.iter().any(|it| it.starts_with(&format!("--{name}=")));
+        let own = self.options.iter().filter(|(name, _)| !is_fixed(**name));
+        let own = own.map(|(name, value)| format!("--{name}={value}"));
         Case::new(self.workload, &faults.join(","), &[], own.chain(common.to_vec()).collect(), 1)
     }
 }
