@@ -113,11 +113,12 @@ fn etcd_is_compacted_and_compared() -> Result<(), Skipped> {
 
 fn a_member_of_etcd_is_replaced() -> Result<(), Skipped> {
     systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
-    // etcd changes no members until they have been connected for five seconds.
+    // etcd changes no members until they have been connected for five seconds. A removed member
+    // cannot return, so this variant replaces it too.
     let scenario = r#"
         format = 1
         options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "16s", rate = 20, seed = "7" }
-        step = [{ at = "6s", for = "5s", fault = "membership", variant = "replace, leader" }]
+        step = [{ at = "6s", for = "5s", fault = "membership", variant = "shrink, leader" }]
     "#;
     let dir = TestFolder::new();
     let run = run_scenario(&dir, scenario, 0)?;

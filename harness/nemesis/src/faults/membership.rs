@@ -61,7 +61,7 @@ enum ChangeKind {
     Demote,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Membership {
     what: ChangeKind,
     selector: Selector,
@@ -100,8 +100,13 @@ impl Fault for Membership {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
+        let replacement =
+            Membership { what: ChangeKind::Replace, selector: self.selector.single() };
+        if context.control.only_replaces_members() && *self != replacement {
+            return replacement.install(context, rng, record);
+        }
         let nodes = self.selector.choose(self.what.name(), context, rng, record)?;
-        check_members_can_change(context, self.what == ChangeKind::Replace)?;
+        check_members_can_change(context)?;
         if self.what == ChangeKind::Demote && !context.control.has_learners() {
             return Err(Skipped::new("every member of this system votes".to_owned()));
         }

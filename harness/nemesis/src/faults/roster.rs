@@ -145,17 +145,13 @@ enum NextStep {
     Ask(MemberChange),
 }
 
-/// Checks that operator commands can change the members. `replaces_one` says whether the change only
-/// replaces one member by an empty one.
+/// Checks that operator commands can change the members.
 ///
 /// # Errors
 /// Fails if the system has no such commands, or if nodes know each other by different addresses.
-pub(super) fn check_members_can_change(
-    context: &FaultContext<'_>,
-    replaces_one: bool,
-) -> Result<(), String> {
+pub(super) fn check_members_can_change(context: &FaultContext<'_>) -> Result<(), String> {
     context.check_admin()?;
-    if context.control.only_replaces_members() && !(replaces_one && context.held.is_empty()) {
+    if context.control.only_replaces_members() && !context.held.is_empty() {
         return Err("this system can only replace one member, while all others run".to_owned());
     }
     let nodes = context.nodes;

@@ -40,6 +40,11 @@ impl Selector {
         selectors
     }
 
+    /// The most similar selector of a single node.
+    pub(super) fn single(self) -> Selector {
+        if self == Selector::Leader { self } else { Selector::One }
+    }
+
     /// Draws nodes that no other fault holds, in ascending order.
     ///
     /// # Errors

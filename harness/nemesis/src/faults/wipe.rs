@@ -48,7 +48,7 @@ Needs the operator commands, and a platform on which all nodes know a node by th
 /// Time limit of one attempt to bring all wiped nodes back.
 const RETURN_PATIENCE: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Wipe {
     selector: Selector,
     /// Whether the nodes start again at once, as if their data were still there.
@@ -67,8 +67,12 @@ impl Fault for Wipe {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
+        let replacement = Wipe { selector: self.selector.single(), as_before: false };
+        if context.control.only_replaces_members() && *self != replacement {
+            return replacement.install(context, rng, record);
+        }
         let nodes = self.selector.choose("wipe", context, rng, record)?;
-        check_members_can_change(context, nodes.len() == 1 && !self.as_before)?;
+        check_members_can_change(context)?;
         let left = context.nodes.len().saturating_sub(context.held.len() + nodes.len());
         record.parameters = json!({
             "selector": self.selector,
