@@ -8,7 +8,7 @@ use workloads::history::Event;
 use crate::exit_code;
 use crate::numbers::{LatencyScope, RecoveryOutcome};
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
-use crate::{background, coverage, measure, operations, run_checks, words};
+use crate::{background, coverage, foreign_answer, measure, operations, run_checks, words};
 
 /// Judges a run. `checks` are those of the workload, already run on the history; this function adds
 /// the checks of the run itself (`faults`, `exercised-under-fault`, `crash`).
@@ -50,7 +50,7 @@ pub fn analyze(
         facts: facts.clone(),
     };
     results.exit_code = code(&results, facts);
-    results.summary = summary(run, facts, faults, &results);
+    results.summary = summary(run, facts, events, faults, &results);
     results
 }
 
@@ -73,13 +73,20 @@ fn code(results: &Results, facts: &RunFacts) -> i32 {
 }
 
 /// Summarises the findings, the conditions and the system's behaviour in a few sentences.
-fn summary(run: &RunInfo, facts: &RunFacts, faults: &[FaultRecord], results: &Results) -> String {
+fn summary(
+    run: &RunInfo,
+    facts: &RunFacts,
+    events: &[Event],
+    faults: &[FaultRecord],
+    results: &Results,
+) -> String {
     let mut sentences = Vec::new();
     if let Some(failure) = facts.harness_failures.first() {
         sentences.push(format!("The harness itself failed: {failure}"));
     }
     sentences.push(found(results));
     if let Some(explained) = first_counterexample(results) {
+        sentences.extend(foreign_answer::in_counterexample(explained, events));
         sentences.extend(circumstances(explained, results));
         sentences.extend(background::of(explained, faults, &facts.roles));
     }

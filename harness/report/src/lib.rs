@@ -19,6 +19,7 @@ pub mod coverage;
 pub mod exit_code;
 pub mod files;
 pub mod fixtures;
+mod foreign_answer;
 pub mod html;
 pub mod junit;
 pub mod latency;
