@@ -103,11 +103,12 @@ impl From<tonic::Status> for Failure {
             Code::InvalidArgument
             | Code::FailedPrecondition
             | Code::NotFound
-            | Code::OutOfRange
             | Code::Unimplemented
             | Code::PermissionDenied
             | Code::Unauthenticated => true,
             Code::ResourceExhausted => status.message() == TOO_MANY_REQUESTS,
+            // The client itself gives this code to a reply that is too large.
+            Code::OutOfRange => status.message().starts_with("etcdserver: mvcc: required revision"),
             _ => is_connection_failure(&status),
         };
         if has_no_effect { Failure::without_effect(reason) } else { Failure::in_doubt(reason) }
