@@ -184,8 +184,8 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results) -> String {
         settings => format!(" with `{}`", settings.join(" ")),
     };
     format!(
-        "{} nodes{with} ran {} ({} ok) in {} {under}{stopped}",
-        run.nodes,
+        "{}{with} ran {} ({} ok) in {} {under}{stopped}",
+        words::counted(u64::from(run.nodes), "node"),
         words::counted(invoked, "operation"),
         words::share(ok, invoked),
         words::duration(facts.end.saturating_sub(facts.workload_start)),
