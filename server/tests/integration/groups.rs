@@ -5,12 +5,15 @@ use std::time::{Duration, Instant};
 
 use proto::admin::RemoveMember;
 use proto::admin::change_members_request::Change;
-use proto::client::{ErrorKind, Keys, ReadMode};
+use proto::client::{Client, ClientOptions, ErrorKind, Keys, ReadMode, Travel};
 use server::ServerConfig;
-use server::command::{LeavingQuestion, ShardAnswer, ShardQuery, ShardQuestion};
+use server::command::{
+    Freeze, LeavingQuestion, LogCommand, ShardAnswer, ShardQuery, ShardQuestion, ShardStep,
+};
 use server::metrics::Refused;
+use server::shard::{ShardMap, Shards};
 use server::state_machine::{Query, QueryReply};
-use server::types::GroupId;
+use server::types::{GroupId, NodeId};
 use tokio::task::JoinSet;
 
 use crate::cluster::{Cluster, Kind};
@@ -314,6 +317,41 @@ async fn an_addition_is_given_up_and_begun_again() {
     assert_eq!(watch.next().await.unwrap().changes.len(), 1);
     client.revoke_lease(lease).await.unwrap();
     assert_eq!(add_group(&cluster).await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_that_wait_for_a_handover_do_not_fill_the_log() {
+    const WRITES: usize = 40;
+    let cluster = Cluster::start(3, Kind::Memory).await;
+    let (leader, follower) = (cluster.leader().await, cluster.follower().await);
+    // A group that is frozen under another name refuses its keys, and holds the handover up.
+    let freeze = ShardStep::Freeze(Freeze { migration: 1_000, keep: Vec::new() });
+    cluster.handle(leader).write(GroupId(0), LogCommand::new(0, 0, freeze.into())).await.unwrap();
+    let mut adding = operator(&cluster);
+    tokio::spawn(async move { adding.add_group().await });
+    let mut client = cluster.client(leader);
+    let before = eventually("the handover is held up", async || {
+        let status = client.status().await.unwrap();
+        status.migration.contains("at another step").then_some(status.committed)
+    })
+    .await;
+
+    let two_groups = Shards::new(ShardMap::first(&[NodeId(1)].into(), 2)).unwrap();
+    let keys = (0..1_000).map(|key| format!("key {key}"));
+    let moving = keys.filter(|key| two_groups.group_of(key.as_bytes()) == GroupId(1));
+    let mut writes = JoinSet::new();
+    for (number, key) in moving.take(WRITES).enumerate() {
+        let travel = [Travel::Pipelined, Travel::Unary][number % 2];
+        let node = [leader, follower][number / 2 % 2];
+        let options =
+            ClientOptions { travel, ..ClientOptions::single_attempt(Duration::from_secs(1)) };
+        let mut client = Client::new(vec![cluster.address(node)], options);
+        writes.spawn(async move { client.put(key, "v").await });
+    }
+    assert!(writes.join_all().await.iter().all(Result::is_err));
+    // The coordinator adds about ten entries a second.
+    let entries = client.status().await.unwrap().committed - before;
+    assert!(entries < 4 * WRITES as u64, "{WRITES} writes took {entries} entries");
 }
 
 /// Most members of the new group go: keys stay where they are, and the group is abandoned.

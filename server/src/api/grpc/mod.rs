@@ -23,6 +23,7 @@ mod admin;
 mod admission;
 mod deadline;
 mod forward;
+mod frozen_keys;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod kv;

@@ -25,6 +25,7 @@ use crate::types::{GroupId, NodeId, Role, Term};
 use super::admission::Admission;
 use super::deadline::deadline;
 use super::forward::Forwarding;
+use super::frozen_keys::FrozenKeys;
 use super::operation::{self, ReplyContext, ServedBy};
 use super::pipeline::Unread;
 use super::refusal::Refusal;
@@ -69,6 +70,7 @@ pub struct Api {
     pub(super) node: NodeHandle,
     pub(super) resharding: Resharding,
     pub(super) leaders: LeaderFinder,
+    frozen_keys: FrozenKeys,
     /// The metrics of each group in the first shard map.
     group_metrics: Arc<BTreeMap<GroupId, Arc<GroupMetrics>>>,
     pub(super) admission: Admission,
@@ -91,6 +93,8 @@ pub(super) enum Route {
     Leader(NodeId),
     /// The leaders of all groups.
     Everywhere,
+    /// No node until the keys have moved to another group.
+    Frozen,
     /// No known node: the client must wait or try another one.
     Nowhere {
         /// The known leader.
@@ -129,6 +133,7 @@ impl Api {
     ) -> Api {
         Api {
             group_metrics: Arc::new(metrics_of_groups(&config.metrics, &config.shards.get())),
+            frozen_keys: FrozenKeys::new(config.shards.clone()),
             leaders: resharding.leaders().clone(),
             resharding,
             admission: Admission::new(config.limits.concurrent_requests_max),
@@ -228,6 +233,10 @@ impl Api {
         if operation::is_for_all_groups(request) && !self.shards().is_one() {
             return Route::Everywhere;
         }
+        if self.frozen_keys.contains(request, group) {
+            self.config.shards.mark_stale();
+            return Route::Frozen;
+        }
         let served_by = operation::served_by(request);
         let Some(replica) = replica else {
             let member = self.leaders.member(group);
@@ -259,10 +268,14 @@ impl Api {
     }
 
     /// Updates the known leader and the shard map after an error of another node.
-    pub(super) fn learn_from_refusal(&self, group: GroupId, asked: NodeId, refusal: &Refusal) {
-        if refusal.kind == ErrorKind::WrongGroup {
-            self.config.shards.mark_stale();
-        }
+    pub(super) fn learn_from_refusal(
+        &self,
+        request: &AnyRequest,
+        group: GroupId,
+        asked: NodeId,
+        refusal: &Refusal,
+    ) {
+        self.notice_moved_keys(request, group, refusal);
         if matches!(refusal.kind, ErrorKind::NotLeader | ErrorKind::Uncertain) {
             self.leaders.not_leader(group, asked, refusal.leader);
         }
@@ -279,11 +292,15 @@ impl Api {
         let answered = answer.map_err(|error| Refusal::from_node(access, error))?;
         let term = self.node.leadership(group).map_or(Term(0), |replica| replica.term);
         let reply_context = ReplyContext { config: &self.config, group, term };
-        operation::reply(request, answered, reply_context).inspect_err(|refusal| {
-            if refusal.kind == ErrorKind::WrongGroup {
-                self.config.shards.mark_stale();
-            }
-        })
+        operation::reply(request, answered, reply_context)
+            .inspect_err(|refusal| self.notice_moved_keys(request, group, refusal))
+    }
+
+    fn notice_moved_keys(&self, request: &AnyRequest, group: GroupId, refusal: &Refusal) {
+        if refusal.kind == ErrorKind::WrongGroup {
+            self.config.shards.mark_stale();
+            self.frozen_keys.refused(request, group);
+        }
     }
 
     /// Retries a request until it succeeds, fails for good, or times out.
@@ -327,9 +344,11 @@ impl Api {
             }
             Route::Leader(leader) => {
                 let result = self.forward(request, leader, deadline).await;
-                result.inspect_err(|refusal| self.learn_from_refusal(group, leader, refusal))
+                result
+                    .inspect_err(|refusal| self.learn_from_refusal(request, group, leader, refusal))
             }
             Route::Everywhere => open_everywhere(self.clone(), request.clone(), deadline).await,
+            Route::Frozen => Err(Refusal::wrong_group()),
             Route::Nowhere { leader } => Err(Refusal::not_leader(leader)),
         }
     }

@@ -139,7 +139,7 @@ impl Work {
                 ) => continue,
             };
             if let (Err(refusal), FlightState::Leader(leader)) = (&result, flight.state) {
-                self.api.learn_from_refusal(flight.group, leader, refusal);
+                self.api.learn_from_refusal(&flight.request, flight.group, leader, refusal);
             }
             self.settle(tag, result, bytes, now);
         }
@@ -282,7 +282,7 @@ impl Work {
                 Route::Leader(leader) => {
                     let Some(pipeline) = self.api.forwarding.to(leader) else {
                         let refusal = Refusal::leader_unreachable(leader);
-                        self.api.learn_from_refusal(group, leader, &refusal);
+                        self.api.learn_from_refusal(&flight.request, group, leader, &refusal);
                         refused.push((tag, refusal));
                         continue;
                     };
@@ -313,6 +313,7 @@ impl Work {
                         replies.answer_of_all(tag, opened);
                     });
                 }
+                Route::Frozen => refused.push((tag, Refusal::wrong_group())),
                 Route::Nowhere { leader } => refused.push((tag, Refusal::not_leader(leader))),
             }
         }
