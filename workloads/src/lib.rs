@@ -25,6 +25,8 @@ pub mod registry;
 pub mod workload;
 
 pub use checker::{self, evidence, model};
+#[cfg(feature = "testing")]
 pub use differential;
 pub use history::{self, moments, plural};
+#[cfg(feature = "testing")]
 pub use synthetic;

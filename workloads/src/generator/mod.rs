@@ -18,6 +18,7 @@ pub mod transactions;
 pub mod unique_ids;
 pub mod watch;
 
+#[cfg(feature = "testing")]
 pub use synthetic::collection;
 
 use history::{Event, Value};
