@@ -19,6 +19,7 @@ mod nats;
 #[cfg(feature = "store")]
 mod omnipaxos;
 mod ordinary_user;
+mod other_server;
 mod outcome;
 #[cfg(feature = "postgres")]
 mod patroni;
@@ -53,6 +54,7 @@ use workloads::workload::Interface;
 pub use self::background_clients::{BackgroundClients, Findings};
 pub use self::command::{Adapter, AdapterError, FaultCommand};
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
+pub use self::other_server::OtherServer;
 pub use self::replica::ReplicaState;
 pub use self::settings::{Setting, Settings, SettingsError};
 use crate::setup::Setup;

@@ -1,5 +1,7 @@
 //! Short runs of `harness bench`: their numbers mean little, but must be present and consistent.
 
+use std::os::unix::fs::PermissionsExt;
+
 use serde_json::Value;
 
 use crate::TestFn;
@@ -8,6 +10,7 @@ use crate::binary::{Skipped, TestFolder};
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("bench::the_store_alone", the_store_alone),
     ("bench::beside_etcd", beside_etcd),
+    ("bench::another_server_beside_the_store", another_server_beside_the_store),
     ("bench::without_etcd_there_is_a_hint", without_etcd_there_is_a_hint),
 ];
 
@@ -83,6 +86,30 @@ fn beside_etcd() -> Result<(), Skipped> {
         }
     }
     assert!(dir.path().join("elsewhere").is_dir(), "data lies where it should");
+    dir.assert_nothing_runs();
+    Ok(())
+}
+
+fn another_server_beside_the_store() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let program = dir.path().join("old-server");
+    let script = format!(
+        "#!/bin/sh\n[ $1 = serve ] || exec echo server 0.9\nshift\necho the old one >&2\n\
+        exec '{}' node \"$@\"\n",
+        env!("CARGO_BIN_EXE_harness")
+    );
+    std::fs::write(&program, script).expect("the folder is ours");
+    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
+    dir.expect_run(0, &[&SHORT[..], &["--server", "./old-server", "--compare", "store"]].concat())?;
+    let run = dir.only_run();
+    let report = run.json("bench.json");
+    assert_measured(&report, &["server", "store"]);
+    assert_eq!(report["systems"][0]["version"], "0.9");
+    assert!(run.text("nodes/server/n1/log").contains("the old one"));
+    assert!(!run.text("nodes/store/n1/log").contains("the old one"));
+    let missing = dir.run(&["bench", "--server", "./nothing"]);
+    assert!(missing.stderr.contains("hint: --server needs"), "{}", missing.stderr);
+    dir.run(&["bench", "--compare", "store"]).assert_code(254);
     dir.assert_nothing_runs();
     Ok(())
 }

@@ -68,7 +68,7 @@ struct Bench<'a> {
 /// Measures and reports. Returns the exit code.
 pub async fn run(args: BenchArgs) -> Result<i32, BenchError> {
     let stop = Stop::listen()?;
-    let kinds = Kind::all(&args).into_iter().map(|kind| Ok((kind, kind.version()?)));
+    let kinds = Kind::all(&args).into_iter().map(|kind| Ok((kind, kind.version(&args)?)));
     let kinds = kinds.collect::<Result<Vec<_>, SubjectError>>()?;
     let started = jiff::Timestamp::now();
     let time = started.strftime("%Y%m%dT%H%M%SZ").to_string();

@@ -24,6 +24,10 @@ pub struct BenchArgs {
     /// Run the same load against another system, in interleaved rounds
     #[arg(long, value_enum, value_name = "SYSTEM")]
     pub compare: Option<Compared>,
+    /// Measure this breakwater-server, such as an older version, instead of the built-in store
+    #[arg(long, value_name = "PROGRAM", required_if_eq("compare", "store"))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<PathBuf>,
     /// Numbers of clients, separated by commas; a client sends its next operation after the last
     /// answer
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256", value_name = "COUNTS")]
@@ -97,6 +101,8 @@ pub struct BenchArgs {
 pub enum Compared {
     /// The `etcd` on the PATH
     Etcd,
+    /// The built-in store, beside that of --server
+    Store,
 }
 
 /// An operation that clients repeat.

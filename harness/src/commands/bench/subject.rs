@@ -9,7 +9,7 @@ use platform::cpu::{self, ProcessUsage};
 use platform::loopback::Direct;
 use platform::{NodeId, PlatformError, ProcessState};
 use systems::etcd::{self, EtcdNodes};
-use systems::{Nodes, NotInstalled, ReadMode, Settings, StorageMode, SystemOptions};
+use systems::{Nodes, NotInstalled, OtherServer, ReadMode, Settings, StorageMode, SystemOptions};
 
 use super::client::{EtcdClient, StoreClient};
 use super::load::{self, Data, Load, LoadFailure, LoadPlan};
@@ -26,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Store,
+    /// The store in the program of `--server`.
+    Server,
     Etcd,
 }
 
@@ -38,6 +40,9 @@ pub enum SubjectError {
     /// etcd is not installed.
     #[error("{0}\nhint: apt-get install etcd-server, or leave --compare out")]
     NoEtcd(#[from] NotInstalled),
+    /// The program of `--server` does not run.
+    #[error("{0}\nhint: --server needs the path of a breakwater-server")]
+    NoServer(NotInstalled),
     /// The platform failed.
     #[error(transparent)]
     Platform(#[from] PlatformError),
@@ -85,15 +90,19 @@ impl Kind {
     pub(super) fn name(self) -> &'static str {
         match self {
             Kind::Store => "store",
+            Kind::Server => "server",
             Kind::Etcd => "etcd",
         }
     }
 
     /// The version to measure. Fails if the system is not available.
-    pub(super) fn version(self) -> Result<String, SubjectError> {
-        match self {
-            Kind::Store => Ok(crate::host::version()),
-            Kind::Etcd => Ok(etcd::version()?),
+    pub(super) fn version(self, args: &BenchArgs) -> Result<String, SubjectError> {
+        match (self, &args.server) {
+            (Kind::Server, Some(program)) => {
+                OtherServer::version(program).map_err(SubjectError::NoServer)
+            }
+            (Kind::Store | Kind::Server, _) => Ok(crate::host::version()),
+            (Kind::Etcd, _) => Ok(etcd::version()?),
         }
     }
 
@@ -101,8 +110,10 @@ impl Kind {
     pub(super) fn all(args: &BenchArgs) -> Vec<Kind> {
         let compared = args.compare.map(|compared| match compared {
             Compared::Etcd => Kind::Etcd,
+            Compared::Store => Kind::Store,
         });
-        [Kind::Store].into_iter().chain(compared).collect()
+        let measured = if args.server.is_some() { Kind::Server } else { Kind::Store };
+        [measured].into_iter().chain(compared).collect()
     }
 }
 
@@ -115,9 +126,12 @@ impl Subject {
         bench: &str,
         root: PathBuf,
     ) -> Result<Subject, SubjectError> {
-        let system: Arc<dyn Nodes> = match kind {
-            Kind::Store => store(args, bench)?,
-            Kind::Etcd => Arc::new(EtcdNodes),
+        let system: Arc<dyn Nodes> = match (kind, &args.server) {
+            (Kind::Server, Some(program)) => {
+                Arc::new(OtherServer { store: store(args, bench)?, program: program.clone() })
+            }
+            (Kind::Store | Kind::Server, _) => store(args, bench)?,
+            (Kind::Etcd, _) => Arc::new(EtcdNodes),
         };
         let place = Arc::new(Direct::new(args.nodes)?);
         let runtime = tokio::runtime::Handle::current();
@@ -162,7 +176,7 @@ impl Subject {
     pub(super) async fn preload(&self, data: &Arc<Data>) -> Result<(), SubjectError> {
         let (_, address) = self.leader().await?;
         let written = match self.kind {
-            Kind::Store => load::preload::<StoreClient>(address, data).await,
+            Kind::Store | Kind::Server => load::preload::<StoreClient>(address, data).await,
             Kind::Etcd => load::preload::<EtcdClient>(address, data).await,
         };
         written.map_err(|source| self.load_failed(source))
@@ -175,7 +189,7 @@ impl Subject {
         data: &Arc<Data>,
     ) -> Result<Load, SubjectError> {
         let load = match self.kind {
-            Kind::Store => Load::start::<StoreClient>(plan, data).await,
+            Kind::Store | Kind::Server => Load::start::<StoreClient>(plan, data).await,
             Kind::Etcd => Load::start::<EtcdClient>(plan, data).await,
         };
         load.map_err(|source| self.load_failed(source))
