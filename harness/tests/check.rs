@@ -414,6 +414,42 @@ fn a_stream_is_judged_while_it_is_written() {
     assert!(refused.stderr.contains("without the whole history"), "{}", refused.stderr);
 }
 
+#[test]
+fn a_stream_that_check_would_refuse_repair_or_doubt_is_not_valid() {
+    let dir = TestFolder::new();
+    let watch = |events: &[(u32, &str, &str, &str, u32)], more: &[&str], code, words| {
+        let lines = events.iter().map(|(process, kind, f, value, time)| {
+            format!(
+                "{{:process {process}, :type :{kind}, :f :{f}, :value {value}, :time {time}}}\n"
+            )
+        });
+        dir.write("stream.edn", &lines.collect::<String>());
+        let ended = dir.run(&[&["watch", "stream.edn", "--model", "register"], more].concat());
+        assert!(ended.code == code && ended.stderr.contains(words), "{}", ended.stderr);
+    };
+    let timed_out = [(0, "invoke", "write", "1", 1), (0, "info", "write", "1", 2)];
+    watch(&timed_out, &[], 2, "no operation succeeded");
+    let other_answer = [(0, "invoke", "read", "nil", 1), (0, "ok", "write", "1", 2)];
+    watch(&other_answer, &[], 254, "completes write");
+    let pairs = [
+        (0, "invoke", "write", "[1 5]", 1),
+        (0, "ok", "write", "[1 5]", 2),
+        (0, "invoke", "read", "[2 nil]", 3),
+        (0, "ok", "read", "[2 nil]", 4),
+    ];
+    watch(&pairs, &[], 254, "hint: --independent");
+    watch(&pairs, &["--independent"], 0, "0 violations");
+    // By the times the read is stale.
+    let two_logs = [
+        (0, "invoke", "read", "nil", 30),
+        (0, "ok", "read", "nil", 40),
+        (1, "invoke", "write", "1", 10),
+        (1, "ok", "write", "1", 20),
+    ];
+    watch(&two_logs, &[], 2, "times go back");
+    watch(&two_logs, &["--order", "lines"], 0, "0 violations");
+}
+
 /// A history of one register with many clients. All writes crashed, and they have few values, so
 /// that the search is hard for any checker.
 fn hard(path: &Path) {

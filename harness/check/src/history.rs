@@ -21,7 +21,7 @@ pub(crate) struct Source {
     options: ReadOptions,
     names: Names,
     reuse: ProcessReuse,
-    order: EventOrder,
+    pub(crate) order: EventOrder,
 }
 
 /// A history that was read.

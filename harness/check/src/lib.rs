@@ -23,6 +23,7 @@ mod interrupt;
 mod judging;
 mod manifest;
 mod memory;
+mod opening;
 mod own;
 pub mod promise;
 mod spending;

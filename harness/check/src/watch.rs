@@ -9,13 +9,14 @@ use record::output;
 use report::exit_code;
 use serde::Serialize;
 use workloads::checker::online::{Violation, Watched, Watcher};
-use workloads::checker::{CHECKERS, CheckOptions};
+use workloads::checker::{CHECKERS, CheckOptions, checker};
 use workloads::history::{Event, Value, moments};
 use workloads::model::Initial;
 use workloads::plural::counted;
 
 use crate::args::WatchArgs;
 use crate::history::Source;
+use crate::opening::Opening;
 use crate::{initial, interrupt, own};
 
 /// Shortest pause between two looks at open operations. After a long look the pause is as long.
@@ -43,6 +44,14 @@ pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
     let source = Source::new(&args.file, &args.reading)?;
     let (sender, events) = sync_channel::<anyhow::Result<Event>>(EVENTS_MAX);
     let name = source.name();
+    let property = checker(&args.model, args.property.as_deref()).map(|info| info.property);
+    let mut opening = Opening::new(name.clone(), property.unwrap_or("linearizable"), source.order);
+    let examine_and_tell = |opening: &mut Opening, found: &[Violation]| {
+        if !found.is_empty() {
+            opening.examine().with_context(|| name.clone())?;
+        }
+        tell(args, found)
+    };
     std::thread::Builder::new()
         .name("reader".to_owned())
         .spawn(move || {
@@ -67,20 +76,26 @@ pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
                 // Only the order of the lines counts.
                 let event = Event { index: number, ..event? };
                 number += 1;
+                opening.push(&event).with_context(|| name.clone())?;
                 watcher.push(&event)
             }
             Err(RecvTimeoutError::Timeout) => Vec::new(),
             Err(RecvTimeoutError::Disconnected) => break,
         };
-        violations += tell(args, &found)?;
+        violations += examine_and_tell(&mut opening, &found)?;
         // The clock is only read now and then, because events may come fast.
         if (number % 256 == 0 || found.is_empty()) && Instant::now() >= due {
             let began = Instant::now();
-            violations += tell(args, &watcher.probe())?;
+            violations += examine_and_tell(&mut opening, &watcher.probe())?;
             due = Instant::now() + began.elapsed().max(PAUSE);
         }
     }
-    violations += tell(args, &watcher.probe())?;
+    opening.examine().with_context(|| name.clone())?;
+    violations += examine_and_tell(&mut opening, &watcher.probe())?;
+    let doubt = opening.doubt().filter(|_| violations == 0);
+    if let Some(doubt) = &doubt {
+        output::note(&format!("{name}: {doubt}"));
+    }
     let obstacles = watcher.obstacles();
     for obstacle in obstacles.iter().take(8) {
         output::note(&format!("{name}: not judged to the end: {obstacle}"));
@@ -90,10 +105,9 @@ pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
         counted(number, "event"),
         counted(violations, "violation")
     ));
-    Ok(match (violations, obstacles.is_empty()) {
+    Ok(match (violations, obstacles.is_empty() && doubt.is_none()) {
         (1.., _) => exit_code::INVALID,
         (0, false) => exit_code::UNKNOWN,
-        (0, true) if number == 0 => exit_code::UNKNOWN,
         (0, true) => exit_code::VALID,
     })
 }

@@ -50,7 +50,9 @@ pub use event::{Event, EventKind, Process};
 pub use names::Names;
 pub use operation::{HistoryError, Operation, Outcome, Pairing, ProcessReuse, operations};
 pub use reader::{EventReader, FORMATS, Format, Keyed, ReadOptions};
-pub use recording::{EventOrder, Recording, RecordingError, RecordingOptions, record};
+pub use recording::{
+    EventOrder, Examined, Recording, RecordingError, RecordingOptions, examine, record,
+};
 pub use shared::Shared;
 pub use smol_str::SmolStr;
 pub use source::{ReadError, TruncatedTail};

@@ -235,13 +235,23 @@ fn streams_have_the_violations_of_the_whole_history() {
             for violation in model.violations {
                 if let Some((history, _)) = generate(model, Some(violation), &shape) {
                     let found = watch(&history).unwrap_or(0);
-                    assert!(found > 0, "{} {} {seed}", model.model, violation.name);
+                    // A later poll or an earlier subscription could explain these.
+                    let is_left_out = model.model == "kafka" && violation.name != "duplicate";
+                    assert_eq!(
+                        found == 0,
+                        is_left_out,
+                        "{} {} {seed}",
+                        model.model,
+                        violation.name
+                    );
                     judged.insert(model.model);
                 }
             }
         }
     }
-    for model in ["register", "set", "queue", "stack", "priority-queue", "list-append", "lock"] {
+    for model in
+        ["register", "set", "queue", "stack", "priority-queue", "list-append", "lock", "kafka"]
+    {
         assert!(judged.contains(model), "{model} is not in {judged:?}");
     }
 }
@@ -271,4 +281,48 @@ fn a_queue_needs_memory_for_its_elements_only() {
     let last = 2 * text.split(';').count() as u64 - 1;
     // It was taken out long ago.
     assert_eq!(watch(&format!("{text} ; 1 dequeue -> 7 ; 1 dequeue -> 8")), [last + 2]);
+}
+
+/// The number of violations in a script, and the obstacles.
+fn watch_script(model: &str, property: Option<&str>, text: &str) -> (usize, Vec<String>) {
+    let mut watcher = Watcher::new(model, property, &CheckOptions::default()).unwrap();
+    let pushed: usize = to_events(&script(text)).iter().map(|it| watcher.push(it).len()).sum();
+    (pushed + watcher.probe().len(), watcher.obstacles())
+}
+
+#[test]
+fn texts_and_groups_of_registers_are_watched() {
+    let found = |model, text| watch_script(model, None, text).0;
+    assert_eq!(found("kv-append", r#"0 append "a" | 1 append "b" ; 0 read -> "ba""#), 0);
+    assert_eq!(found("kv-append", r#"0 append "a" ; 1 append "b" ; 0 read -> "ba""#), 1);
+    assert_eq!(found("kv-append", r#"0 write "a" ; 0 delete ; 1 read -> null"#), 0);
+    let both = |x, y| {
+        format!(
+            r#"0 txn [["w",1,1],["w",2,1]] | 1 txn [["r",1,null],["r",2,null]] -> [["r",1,{x}],["r",2,{y}]]"#
+        )
+    };
+    let (old, new, torn) = (both("null", "null"), both("1", "1"), both("1", "null"));
+    assert_eq!([&old, &new, &torn].map(|text| found("multi-register", text)), [0, 0, 1]);
+}
+
+/// Each script is a part of a history, whose earlier operations are unknown.
+#[test]
+fn operations_from_before_the_window_neither_raise_nor_hide_a_violation() {
+    let found = |model, property, text| watch_script(model, Some(property), text).0;
+    let session = |text| found("register", "read-your-writes", text);
+    assert_eq!(session("0 read -> 7 ; 0 cas [7,8] ; 0 read -> 8"), 0);
+    assert_eq!(session("0 read -> 7 ; 0 cas [7,8] ; 0 cas [8,9] ; 0 read -> 8"), 1);
+    let poll =
+        |at, message| format!(r#"0 poll [["poll"]] -> [["poll",{{"k":[[{at},{message}]]}}]]"#);
+    let (again, other) = ([poll(5, 1), poll(5, 1)], [poll(5, 1), poll(5, 2)]);
+    let (again, other) = (again.join(" ; "), other.join(" ; "));
+    assert_eq!([&again, &other].map(|text| found("kafka", "kafka", text)), [0, 1]);
+    assert_eq!(found("monotonic", "monotonic", "0 read -> [[4,40]] ; 0 add -> [5,50]"), 0);
+    assert_eq!(found("monotonic", "monotonic", "0 add -> [5,50] ; 1 add -> [6,40]"), 1);
+}
+
+#[test]
+fn a_stream_of_another_model_is_not_judged() {
+    let (found, obstacles) = watch_script("monotonic", None, "0 write 1");
+    assert_eq!((found, obstacles.len()), (0, 1));
 }

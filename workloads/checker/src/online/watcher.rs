@@ -111,7 +111,7 @@ impl Watcher {
             Judge::Collections(collections) => {
                 collections.obstacle().into_iter().cloned().collect()
             }
-            Judge::Windows(_) => Vec::new(),
+            Judge::Windows(windows) => windows.obstacle.iter().cloned().collect(),
         }
     }
 }

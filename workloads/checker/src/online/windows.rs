@@ -10,12 +10,16 @@
 
 use std::collections::BTreeSet;
 
-use history::{Event, Operation, Pairing, ProcessReuse};
+use history::{Event, Operation, Outcome, Pairing, ProcessReuse, Value};
+use rustc_hash::FxHashSet;
 
 use super::Violation;
 use crate::linearizable::Unlimited;
 use crate::model::Initial;
-use crate::{Anomaly, AnomalyFilter, CheckOptions, CheckerInfo, Verdict, check_filtered};
+use crate::session::Guarantee;
+use crate::{
+    Anomaly, AnomalyFilter, CheckOptions, CheckerInfo, Verdict, check_filtered, final_anomalies,
+};
 
 /// Number of operations in a window.
 const WINDOW: usize = 20_000;
@@ -32,9 +36,22 @@ pub(super) struct Windows {
     /// Whether a completion came since the last check.
     is_new: bool,
     reported: BTreeSet<(String, Vec<u64>)>,
+    /// The first operation that the checker could not use.
+    pub(super) obstacle: Option<String>,
 }
 
-/// Whether a property can be judged in windows: no anomaly may follow from what came before.
+/// Anomalies that an operation from before the window may explain: the write of a value, the send
+/// of a message, or the subscription of a consumer.
+const EXPLAINED_EARLIER: &[&str] = &[
+    "thin-air-read",
+    "unexpected-message",
+    "poll-skip",
+    "int-poll-skip",
+    "nonmonotonic-poll",
+    "int-nonmonotonic-poll",
+];
+
+/// Whether a property can be judged in windows: no other anomaly may follow from earlier operations.
 fn is_local(checker: &CheckerInfo, options: &CheckOptions) -> bool {
     const PROPERTIES: &[&str] = &[
         "bank-total",
@@ -43,6 +60,9 @@ fn is_local(checker: &CheckerInfo, options: &CheckOptions) -> bool {
         "parallel-snapshot-isolation",
         "mutual-exclusion",
         "fencing",
+        "monotonic",
+        "monotonic-per-process",
+        "kafka",
     ];
     const MODELS: &[&str] = &["list-append", "long-fork", "sequential", "comments"];
     match checker.models {
@@ -51,21 +71,57 @@ fn is_local(checker: &CheckerInfo, options: &CheckOptions) -> bool {
         // A key that a scan lacks may have been deleted by an operation from before the window.
         ["watch"] => checker.property != "revisions",
         [model] if MODELS.contains(model) => true,
-        _ => PROPERTIES.contains(&checker.property),
+        _ => PROPERTIES.contains(&checker.property) || is_of_sessions(checker),
     }
+}
+
+fn is_of_sessions(checker: &CheckerInfo) -> bool {
+    Guarantee::ALL.iter().any(|guarantee| guarantee.name() == checker.property)
+}
+
+/// The operations on registers, without those that saw a value from before the window. The check of
+/// a session guarantee would end at the first of them.
+fn without_earlier_values(operations: &[Operation]) -> Vec<Operation> {
+    let of_cas = |operation: &'_ Operation, part: usize| {
+        operation.invoked.as_list().and_then(|pair| pair.get(part)).cloned()
+    };
+    let is_read = |operation: &Operation| operation.f == "read";
+    let written: FxHashSet<_> = operations
+        .iter()
+        .filter(|it| !is_read(it))
+        .filter_map(|it| {
+            let value = if it.f == "cas" { of_cas(it, 1)? } else { it.invoked.clone() };
+            Some((&it.key, value))
+        })
+        .collect();
+    let is_earlier = |key, value: Value| !value.is_null() && !written.contains(&(key, value));
+    let mut kept = operations.to_vec();
+    for (kept, operation) in kept.iter_mut().zip(operations) {
+        if is_read(operation) && is_earlier(&operation.key, operation.result.clone()) {
+            kept.outcome = Outcome::Fail;
+        } else if operation.f == "cas"
+            && let (Some(expected), Some(new)) = (of_cas(operation, 0), of_cas(operation, 1))
+            && is_earlier(&operation.key, expected)
+        {
+            (kept.f, kept.invoked) = ("write".into(), new);
+        }
+    }
+    kept
 }
 
 impl Windows {
     /// None if the property cannot be judged in windows.
     pub(super) fn new(checker: &'static CheckerInfo, options: CheckOptions) -> Option<Self> {
+        let mut filter = final_anomalies(checker).unwrap_or_default();
+        filter.ignored.extend(EXPLAINED_EARLIER.iter().map(|&kind| kind.to_owned()));
         is_local(checker, &options).then(|| Self {
             checker,
             options,
-            // The write of a value may have been before the window.
-            filter: AnomalyFilter { ignored: vec!["thin-air-read".to_owned()], only: Vec::new() },
+            filter,
             windows: [(); 2].map(|()| Pairing::new(ProcessReuse::Rename)),
             is_new: false,
             reported: BTreeSet::new(),
+            obstacle: None,
         })
     }
 
@@ -92,12 +148,17 @@ impl Windows {
             return Vec::new();
         }
         let operations = self.windows[0].operations();
+        let reduced = is_of_sessions(self.checker).then(|| without_earlier_values(operations));
+        let judged = reduced.as_deref().unwrap_or(operations);
         let check =
-            check_filtered(self.checker, &self.filter, operations, &self.options, &Unlimited);
-        let Ok(check) = check else { return Vec::new() };
-        if check.verdict != Verdict::Invalid {
-            return Vec::new();
-        }
+            match check_filtered(self.checker, &self.filter, judged, &self.options, &Unlimited) {
+                Ok(check) if check.verdict == Verdict::Invalid => check,
+                Ok(_) => return Vec::new(),
+                Err(unsuitable) => {
+                    self.obstacle.get_or_insert_with(|| unsuitable.to_string());
+                    return Vec::new();
+                }
+            };
         let mut found = Vec::new();
         for anomaly in check.anomalies {
             let mut members: Vec<u64> =

@@ -2,6 +2,8 @@
 //! not among them: the order of concurrent insertions shows only later, so that too many states are
 //! possible. `online::collections` judges them in another way.
 
+use std::collections::BTreeMap;
+
 use history::Value;
 
 use super::{Call, Transitions};
@@ -12,6 +14,8 @@ pub(crate) fn known(model: &str) -> Option<Known> {
         "set" | "set-full" | "grow-only-set" => Known::Set,
         "counter" => Known::Counter,
         "mutex" => Known::Mutex,
+        "kv-append" => Known::Text,
+        "multi-register" => Known::Registers,
         _ => return None,
     })
 }
@@ -22,6 +26,8 @@ pub(crate) enum Known {
     Set,
     Counter,
     Mutex,
+    Text,
+    Registers,
 }
 
 impl Transitions for Known {
@@ -70,9 +76,54 @@ impl Transitions for Known {
             (Known::Mutex, "acquire") if !state.as_bool().unwrap_or(false) => vec![true.into()],
             (Known::Mutex, "release") if state.as_bool().unwrap_or(false) => vec![false.into()],
             (Known::Mutex, "acquire" | "release") => Vec::new(),
+            (Known::Text, "read" | "scan") => {
+                let read = call.result.as_ref().map(text).transpose()?;
+                let is_held = read.is_none_or(|read| Ok(read) == text(state));
+                if is_held { vec![state.clone()] } else { Vec::new() }
+            }
+            (Known::Text, "write") => vec![text(&call.value)?.into()],
+            (Known::Text, "append") => {
+                vec![[text(state)?, text(&call.value)?].concat().as_str().into()]
+            }
+            (Known::Text, "delete") => vec!["".into()],
+            (Known::Registers, "txn") => Vec::from_iter(transaction(state, call)?),
             _ => return Err(format!("the function {f} is unknown")),
         })
     }
+}
+
+/// The text in a value; null is the empty one.
+fn text(value: &Value) -> Result<&str, String> {
+    let empty = || value.is_null().then_some("");
+    value.as_str().or_else(empty).ok_or_else(|| format!("{value} is no text"))
+}
+
+/// The map of registers after a transaction. None if a read cannot have its result.
+fn transaction(state: &Value, call: &Call) -> Result<Option<Value>, String> {
+    // The keys of a map in JSON are texts, also for registers that are numbers.
+    let name = |register: &Value| match register {
+        Value::Text(_) => register.clone(),
+        other => other.to_string().as_str().into(),
+    };
+    let held = state.as_map().unwrap_or_default().iter();
+    let mut registers: BTreeMap<Value, Value> =
+        held.map(|(register, value)| (name(register), value.clone())).collect();
+    let steps = call.result.as_ref().unwrap_or(&call.value);
+    let unsuitable = || format!("{steps} is no list of reads and writes");
+    for step in steps.as_list().ok_or_else(unsuitable)? {
+        let Some([f, register, value]) = step.as_list() else { return Err(unsuitable()) };
+        match f.as_str() {
+            Some("write" | "w") => drop(registers.insert(name(register), value.clone())),
+            Some("read" | "r") => {
+                let held = registers.get(&name(register)).unwrap_or(&Value::Null);
+                if call.result.is_some() && held != value {
+                    return Ok(None);
+                }
+            }
+            _ => return Err(unsuitable()),
+        }
+    }
+    Ok(Some(Value::Map(registers.into_iter().collect())))
 }
 
 /// A list with its elements sorted.

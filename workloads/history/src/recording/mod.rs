@@ -11,6 +11,7 @@
 mod answers;
 mod order;
 mod pairs;
+mod stream;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ use super::{
 use answers::Answers;
 pub use order::EventOrder;
 use order::Indexes;
+pub use stream::{Examined, examine};
 
 /// Options for collecting operations.
 #[derive(Debug, Clone, Copy)]
@@ -138,6 +140,12 @@ pub enum RecordingError {
         /// The reason.
         why: String,
     },
+    /// The values of a stream have keys, which the reader was not told.
+    #[error(
+        "values are pairs of a key and a value, as in Jepsen's independent workloads\n\
+        hint: --independent"
+    )]
+    PairsInStream,
 }
 
 /// Collects the operations of a history. `go_on` gets the number of events from time to time, and

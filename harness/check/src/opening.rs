@@ -1,0 +1,78 @@
+//! The first events of a stream get the examination that `check` gives to a whole file. A mistake in
+//! the form of a history is in all of its events, so the later ones are only judged.
+
+use record::output;
+use workloads::checker::{Check, Verdict, doubt_vacuous};
+use workloads::history::{Event, EventOrder, RecordingError, examine};
+
+/// Number of events that are examined together.
+const EVENTS: usize = 10_000;
+
+/// Examines parts of a stream, until one has an operation that succeeded.
+pub(crate) struct Opening {
+    /// The name of the stream in notes.
+    name: String,
+    property: &'static str,
+    order: EventOrder,
+    events: Vec<Event>,
+    is_first_part: bool,
+    /// The reason why the events so far prove nothing.
+    vacuous: Option<String>,
+    is_out_of_order: bool,
+}
+
+impl Opening {
+    pub(crate) fn new(name: String, property: &'static str, order: EventOrder) -> Opening {
+        Opening {
+            name,
+            property,
+            order,
+            events: Vec::new(),
+            is_first_part: true,
+            vacuous: Some("no operation was recorded".to_owned()),
+            is_out_of_order: false,
+        }
+    }
+
+    /// Takes the next event.
+    pub(crate) fn push(&mut self, event: &Event) -> Result<(), RecordingError> {
+        if self.vacuous.is_some() {
+            self.events.push(event.clone());
+        }
+        if self.events.len() < EVENTS { Ok(()) } else { self.examine() }
+    }
+
+    /// Examines the events that wait, and prints the notes about the first ones. Must be called
+    /// before a violation is printed, and at the end.
+    pub(crate) fn examine(&mut self) -> Result<(), RecordingError> {
+        let events = std::mem::take(&mut self.events);
+        if events.is_empty() {
+            return Ok(());
+        }
+        let mut examined = examine(&events, self.order)?;
+        if examined.is_out_of_order && !std::mem::replace(&mut self.is_out_of_order, true) {
+            examined.notes.push(
+                "times go back, but a stream is judged in the order of its lines; `check` orders a \
+                file by time, and --order lines says that the lines are right"
+                    .to_owned(),
+            );
+        }
+        if std::mem::take(&mut self.is_first_part) {
+            for note in examined.notes {
+                output::note(&format!("{}: {note}", self.name));
+            }
+        }
+        if !examined.operations.is_empty() {
+            let mut check = Check::new(self.property, Verdict::Valid, String::new());
+            doubt_vacuous(&mut check, &examined.operations);
+            self.vacuous = (check.verdict == Verdict::Unknown).then_some(check.summary);
+        }
+        Ok(())
+    }
+
+    /// The reason why a stream without violations is not known to be valid.
+    pub(crate) fn doubt(self) -> Option<String> {
+        let order = || "the lines are not in the order of the times".to_owned();
+        self.vacuous.or_else(|| self.is_out_of_order.then(order))
+    }
+}
