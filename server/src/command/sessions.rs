@@ -57,6 +57,11 @@ impl SessionLimits {
         (open as u64) < max
     }
 
+    /// The revision up to which keep-alives are old enough.
+    pub(crate) fn silent_since(&self) -> u64 {
+        self.silent_since
+    }
+
     /// May a session be expired whose client said at this revision that it lives? 0: it never did.
     pub fn may_expire(&self, kept: u64) -> bool {
         kept == 0 || kept <= self.silent_since

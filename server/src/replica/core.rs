@@ -69,6 +69,7 @@ impl Replica {
             logger: config.logger.clone(),
         };
         let (log, reset) = (fitting.log, fitting.reset);
+        let session_expiry = SessionExpiry::new(config.tick, &log.entries);
         let engine = Engine::new(config.engine, &engine_config, log, state, reset)?;
         let newest = engine.newest_snapshot().map_or(engine.base().index, |newest| newest.index);
         let mut replica = Replica {
@@ -79,7 +80,7 @@ impl Replica {
             transfer: Transfer::default(),
             leases: Leases::new(&state.leases, config.tick),
             snapshots: Snapshots::new(config.compaction, newest),
-            session_expiry: SessionExpiry::new(config.tick),
+            session_expiry,
             versions: Versions::default(),
             applied: state.position.index,
             ticks: 0,

@@ -2,17 +2,26 @@
 //!
 //! The state machine has no clock. The leader counts the time, and writes into commands up to which
 //! revision sessions are old enough.
+//!
+//! A replica that has just started has counted no time yet. It begins with the revision that an
+//! earlier leader wrote into the log; otherwise a cluster whose sessions are all taken would refuse
+//! new clients for a minute after each restart.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use raft::eraftpb::{Entry, EntryType};
+
 use super::input::AppliedEntry;
 use super::leases::ticks;
+use crate::command::LogCommand;
 
 /// Time after which a session may be expired. Clients send keep-alives three times as often.
 const SILENCE_MS: u64 = 60_000;
 /// Revisions that are recorded during this time.
 const MARKS: u64 = 6;
+/// Number of entries at the end of the log that are searched at a start.
+const SEARCHED_MAX: usize = 20_000;
 
 /// The last applied revision at several points in time.
 #[derive(Debug, Clone, Hash)]
@@ -21,11 +30,23 @@ pub(super) struct SessionExpiry {
     interval: u64,
     /// Tick and revision, ascending.
     marks: VecDeque<(u64, u64)>,
+    /// A revision that was old enough before this replica started.
+    inherited: u64,
 }
 
 impl SessionExpiry {
-    pub(super) fn new(tick: Duration) -> SessionExpiry {
-        SessionExpiry { interval: ticks(SILENCE_MS / MARKS, tick), marks: VecDeque::new() }
+    pub(super) fn new(tick: Duration, log: &[Entry]) -> SessionExpiry {
+        let latest = log.iter().rev().take(SEARCHED_MAX);
+        let inherited = latest
+            .filter(|entry| entry.get_entry_type() == EntryType::EntryNormal)
+            .filter_map(|entry| LogCommand::decode_entry(entry.data.clone()).ok()?.session_limits)
+            .map(|limits| limits.silent_since())
+            .find(|revision| *revision > 0);
+        SessionExpiry {
+            interval: ticks(SILENCE_MS / MARKS, tick),
+            marks: VecDeque::new(),
+            inherited: inherited.unwrap_or(0),
+        }
     }
 
     /// Records the revision of entries that were just applied.
@@ -47,7 +68,7 @@ impl SessionExpiry {
     /// The last revision that is old enough; 0 if there is none.
     pub(super) fn since(&self, now: u64) -> u64 {
         let past = self.marks.iter().rev().find(|(tick, _)| self.is_past(*tick, now));
-        past.map_or(0, |(_, revision)| *revision)
+        past.map_or(0, |(_, revision)| *revision).max(self.inherited)
     }
 
     fn is_past(&self, tick: u64, now: u64) -> bool {
@@ -63,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_revision_expires_after_a_minute_and_not_before() {
-        let mut expiry = SessionExpiry::new(Duration::from_millis(100));
+        let mut expiry = SessionExpiry::new(Duration::from_millis(100), &[]);
         for tick in 0..3_000_u64 {
             let outcome = Outcome { revision: tick, ..Outcome::default() };
             expiry.applied(&[AppliedEntry { index: LogIndex(1), term: Term(1), outcome }], tick);

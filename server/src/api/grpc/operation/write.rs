@@ -63,7 +63,7 @@ pub(super) fn applied(
         OutcomeKind::WrongGroup => return Err(Refusal::wrong_group()),
         OutcomeKind::TooManySessions => {
             let max = reply_context.config.limits.sessions_max as u64;
-            let message = format!("{max} sessions are open, and the clients of all live");
+            let message = format!("{max} sessions are open, and none has been silent for a minute");
             return Err(Refusal { message, ..Refusal::over_limit("sessions", max, max + 1) });
         }
     };
