@@ -270,6 +270,7 @@ fn run(seed: u64, faults: &str, bug: Option<&str>) -> RunInfo {
 
 fn facts() -> RunFacts {
     RunFacts {
+        unrecovered: Vec::new(),
         workload_start: 500 * MS,
         final_heal: Some(57_200 * MS),
         recovery: Some(1_340 * MS),

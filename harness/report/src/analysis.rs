@@ -383,6 +383,14 @@ mod tests {
     }
 
     #[test]
+    fn the_nodes_that_did_not_recover_are_named() {
+        let unrecovered = vec!["n2 (no room)".to_owned(), "n3".to_owned()];
+        let facts = RunFacts { recovery: None, unrecovered, ..fixtures::facts() };
+        let summary = steady(&fixtures::run(&["partition"]), &facts, &installed()).recovery.summary;
+        assert!(summary.ends_with("within 10 s: n2 (no room), n3"), "{summary}");
+    }
+
+    #[test]
     fn too_late_or_never_is_not_recovered() {
         for recovery in [None, Some(11 * SECOND)] {
             let facts = RunFacts { recovery, ..fixtures::facts() };

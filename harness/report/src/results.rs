@@ -102,6 +102,9 @@ pub struct RunFacts {
     /// Time from the final heal until every node answered reads and writes again, in ns. None if
     /// that did not happen.
     pub recovery: Option<u64>,
+    /// The nodes that did not serve within the limit, each with its error if that is known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unrecovered: Vec<String>,
     /// The limit for this time, in ns.
     pub recovery_limit: u64,
     /// End of the last operation, in ns.

@@ -235,10 +235,15 @@ pub(crate) fn recovery(facts: &RunFacts) -> Recovery {
                 words::duration(time)
             ),
         ),
-        (Some(_), None) => (
-            RecoveryOutcome::NotRecovered,
-            format!("after the last heal not every node answered reads and writes within {limit}"),
-        ),
+        (Some(_), None) => {
+            let mut summary = format!(
+                "after the last heal not every node answered reads and writes within {limit}"
+            );
+            if !facts.unrecovered.is_empty() {
+                summary += &format!(": {}", facts.unrecovered.join(", "));
+            }
+            (RecoveryOutcome::NotRecovered, summary)
+        }
     };
     Recovery { outcome, time: facts.recovery, limit: facts.recovery_limit, summary }
 }

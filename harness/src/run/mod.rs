@@ -424,8 +424,10 @@ async fn record(
     facts.harness_failures.extend(cluster.disk_failures());
     let healed = began.elapsed();
     facts.final_heal = Some(healed.as_nanos() as u64);
-    let recovery = recovery(system, cluster, args.recovery_limit).await;
-    facts.recovery = recovery.map(|time| time.as_nanos() as u64);
+    match recovery(system, cluster, args.recovery_limit).await {
+        Ok(time) => facts.recovery = Some(time.as_nanos() as u64),
+        Err(nodes) => facts.unrecovered = nodes,
+    }
     if facts.harness_failures.is_empty()
         && let Err(error) = dispatcher.run_final().await
     {
@@ -446,20 +448,29 @@ async fn record(
     Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
 }
 
-/// Measures the time until every node has answered a write and a read again.
+/// Measures the time until every node has answered a write and a read again. The error has the nodes
+/// that did not.
 async fn recovery(
     system: &Arc<dyn System>,
     cluster: &Arc<Cluster>,
     limit: Duration,
-) -> Option<Duration> {
+) -> Result<Duration, Vec<String>> {
     let began = Instant::now();
     let probes = cluster.nodes().iter().map(|&node| async move {
-        while !system.serves(node, cluster.address(node)).await {
-            tokio::time::sleep(RECOVERY_POLL).await;
-        }
+        let serving = async {
+            while !system.serves(node, cluster.address(node)).await {
+                tokio::time::sleep(RECOVERY_POLL).await;
+            }
+        };
+        tokio::time::timeout(limit, serving).await.err()?;
+        Some(match system.refusal(node, cluster.address(node)).await {
+            Some(error) => format!("{node} ({error})"),
+            None => node.to_string(),
+        })
     });
-    let all = futures_util::future::join_all(probes);
-    tokio::time::timeout(limit, all).await.ok().map(|_| began.elapsed())
+    let unrecovered: Vec<String> =
+        futures_util::future::join_all(probes).await.into_iter().flatten().collect();
+    if unrecovered.is_empty() { Ok(began.elapsed()) } else { Err(unrecovered) }
 }
 
 /// Phase 5.

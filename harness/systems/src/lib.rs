@@ -461,19 +461,28 @@ pub trait System: Nodes {
 
     /// Whether a node serves clients again: by default, whether it writes and reads a register.
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
-        let mut client = self.client(node, address, Interface::Register);
-        Box::pin(async move {
-            let key = Some(RECOVERY_KEY.into());
-            let write = Invocation { f: "write", key: key.clone(), value: node.to_string().into() };
-            let read = Invocation { f: "read", key, value: Value::Null };
-            for invocation in [&write, &read] {
-                if client.invoke(invocation, SERVES_PATIENCE).await.kind != EventKind::Ok {
-                    return false;
-                }
-            }
-            true
-        })
+        let client = self.client(node, address, Interface::Register);
+        Box::pin(async move { register_error(node, client).await.is_none() })
     }
+
+    /// The error with which a node refuses clients, if the system can tell it.
+    fn refusal(&self, _node: NodeId, _address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async { None })
+    }
+}
+
+/// Writes and reads a register. Returns the first error.
+async fn register_error(node: NodeId, mut client: Box<dyn Client>) -> Option<String> {
+    let key = Some(RECOVERY_KEY.into());
+    let write = Invocation { f: "write", key: key.clone(), value: node.to_string().into() };
+    let read = Invocation { f: "read", key, value: Value::Null };
+    for invocation in [&write, &read] {
+        let completion = client.invoke(invocation, SERVES_PATIENCE).await;
+        if completion.kind != EventKind::Ok {
+            return Some(completion.error.unwrap_or_else(|| "no answer".to_owned()));
+        }
+    }
+    None
 }
 
 /// Key for checking whether a node serves. No workload uses it.

@@ -140,6 +140,10 @@ impl Etcd {
 }
 
 impl System for Etcd {
+    fn refusal(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        Box::pin(crate::register_error(node, self.client(node, address, Interface::Register)))
+    }
+
     fn adopt(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<String, String>> {
         let first = nodes.values().next().copied();
         Box::pin(async move {

@@ -154,6 +154,10 @@ impl Nodes for Store {
 }
 
 impl System for Store {
+    fn refusal(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        Box::pin(crate::register_error(node, self.client(node, address, Interface::Register)))
+    }
+
     fn background_clients(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BackgroundClients {
         let setup = self.options.setup.as_ref();
         setup.map_or_else(BackgroundClients::default, |setup| {
