@@ -406,7 +406,7 @@ async fn record(
         stop,
     );
     let mut facts = RunFacts {
-        recovery_limit: args.recovery_limit.as_nanos() as u64,
+        recovery_limit: options.recovery_limit().as_nanos() as u64,
         began_at: u64::try_from(began_at).ok(),
         ..RunFacts::default()
     };
@@ -424,7 +424,7 @@ async fn record(
     facts.harness_failures.extend(cluster.disk_failures());
     let healed = began.elapsed();
     facts.final_heal = Some(healed.as_nanos() as u64);
-    match recovery(system, cluster, args.recovery_limit).await {
+    match recovery(system, cluster, options.recovery_limit()).await {
         Ok(time) => facts.recovery = Some(time.as_nanos() as u64),
         Err(nodes) => facts.unrecovered = nodes,
     }

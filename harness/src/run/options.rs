@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, FaultKind, Requirement, is_all, parse_faults};
 use nemesis::faults::Moment;
@@ -126,6 +127,12 @@ impl RunOptions {
     /// Whether a fault of this run has this requirement.
     pub fn needs(&self, requirement: Requirement) -> bool {
         self.faults.iter().any(|kind| kind.requirements.contains(&requirement))
+    }
+
+    /// Time within which every node must serve again after the last fault.
+    pub fn recovery_limit(&self) -> Duration {
+        self.args.recovery_limit
+            + self.setup.as_ref().map_or(Duration::ZERO, processes::refusal_time)
     }
 
     /// Time limits of operations. The wall-clock limit is longer if clients may be paused.
@@ -484,6 +491,15 @@ mod tests {
 
     use super::*;
     use crate::cli::Cli;
+
+    #[test]
+    fn a_store_with_few_sessions_has_time_to_expire_them() {
+        let limit = |setup| {
+            let given = Cli::try_parse_from(["harness", "--setup", setup]).unwrap();
+            RunOptions::resolve(given.run).unwrap().recovery_limit().as_secs()
+        };
+        assert_eq!(["plain", "plain,visitors=5", "sessions=10000/60"].map(limit), [30, 30, 100]);
+    }
 
     #[test]
     fn fail_fast_is_offered_for_the_promises_of_workloads() {

@@ -37,7 +37,7 @@ pub(crate) fn run(options: &RunOptions) -> anyhow::Result<i32> {
         arguments: arguments(options)?,
         environment: environment(),
         seed: options.seed,
-        limit: options.args.time_limit + options.args.recovery_limit + MORE_TIME,
+        limit: options.args.time_limit + options.recovery_limit() + MORE_TIME,
         full_log: options.args.full_log,
         // By the plan, because a replay knows only the faults that were drawn.
         has_disks: options.plan.iter().any(|it| it.kind.requirements.contains(&Requirement::Disk)),

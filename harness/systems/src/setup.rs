@@ -214,6 +214,12 @@ impl Setup {
         found.map_or(0, |(_, values)| values[(node as u64 + starts) as usize % values.len()])
     }
 
+    /// The least value of a parameter on any node; none if the table lacks it.
+    pub fn least(&self, parameter: &Parameter) -> Option<u64> {
+        let (_, values) = self.0.iter().find(|(other, _)| other.name == parameter.name)?;
+        values.iter().copied().min()
+    }
+
     /// Whether this is a plain setup.
     pub fn is_plain(&self) -> bool {
         let is_usual = |parameter: &Parameter, values: &[u64]| matches!(values, [it] if parameter.plain.contains(it));

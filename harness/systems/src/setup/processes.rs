@@ -1,5 +1,7 @@
 //! The setup parameters of the Breakwater store with real processes.
 
+use std::time::Duration;
+
 use workloads::workload::Interface;
 
 use super::{Setup, SetupSpec};
@@ -20,6 +22,17 @@ parameters! {
     #[per_node] SESSIONS, "sessions", "sessions that are remembered", [10_000], [60, 200];
     #[per_node] TICK_MS, "tick-ms", "time between ticks", [50], [20, 100];
     #[per_node] SNAPSHOT_ENTRIES, "snapshot-entries", "entries between snapshots; 0: as --snapshot-entries", [0], [100, 1_000];
+}
+
+/// The store keeps the session of a client that has gone for a minute, which it counts in steps of
+/// ten seconds.
+const SESSION_EXPIRY: Duration = Duration::from_secs(70);
+
+/// The time for which a store with this setup may rightly refuse new clients. Each operation of
+/// unknown outcome leaves a session behind, and these can take all of a small number.
+pub fn refusal_time(setup: &Setup) -> Duration {
+    let is_small = setup.least(&SESSIONS).is_some_and(|least| least < SESSIONS.plain[0]);
+    if is_small { SESSION_EXPIRY } else { Duration::ZERO }
 }
 
 /// Draws the setup of a run with a workload of this interface.
