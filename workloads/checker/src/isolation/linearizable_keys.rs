@@ -1,10 +1,11 @@
 //! Serializable transactions on keys that are each linearizable, as some databases promise: no
 //! transaction reads a stale value, but transactions on different keys may seem to be reordered.
 
-use history::{Operation, Outcome, Value};
+use history::{Operation, Value};
 
 use super::level::Level;
 use super::table::check_level;
+use super::transactions::stated_steps;
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions, CheckerInfo, Verdict};
 
@@ -67,8 +68,7 @@ fn parts(operations: &[Operation]) -> Vec<Operation> {
     for operation in operations {
         let steps = |value: &Value| value.as_list().map(<[Value]>::to_vec).unwrap_or_default();
         let (asked, told) = (steps(&operation.invoked), steps(&operation.result));
-        let all = if operation.outcome == Outcome::Ok && !told.is_empty() { &told } else { &asked };
-        let mut keys: Vec<&Value> = all.iter().map(|step| &step[1]).collect();
+        let mut keys: Vec<&Value> = stated_steps(operation).iter().map(|step| &step[1]).collect();
         keys.sort_unstable();
         keys.dedup();
         for key in keys {

@@ -334,3 +334,14 @@ impl Interner {
             + self.others.len() * 66
     }
 }
+
+/// The steps of a transaction, from the event that states them. Some clients write them into one
+/// event only.
+pub(super) fn stated_steps(operation: &Operation) -> &[Value] {
+    let (invoked, returned) = (operation.invoked.as_list(), operation.result.as_list());
+    let steps = match operation.outcome {
+        Outcome::Ok => returned.or(invoked),
+        Outcome::Fail | Outcome::Info => invoked.or(returned),
+    };
+    steps.unwrap_or_default()
+}

@@ -4,7 +4,7 @@ use history::{EventKind, Operation, Outcome, Value};
 
 use super::kind::{Class, Kind, Variant};
 use super::level::{Level, Levels};
-use super::transactions::{Model, Transactions, shortened};
+use super::transactions::{Model, Transactions, shortened, stated_steps};
 use crate::{Anomaly, CounterexampleOperation, DependencyEdge};
 
 /// Most characters of a value that are shown.
@@ -42,11 +42,7 @@ pub(super) fn list(elements: &[Value]) -> String {
 /// Describes the steps of a transaction, such as `append 3 to x, read y = [1, 2]`. For a long one,
 /// only those on these keys.
 fn deeds(operation: &Operation, model: Model, keys: &[&Value]) -> String {
-    let steps = match operation.outcome {
-        Outcome::Ok => operation.result.as_list().or(operation.invoked.as_list()),
-        Outcome::Fail | Outcome::Info => operation.invoked.as_list().or(operation.result.as_list()),
-    };
-    let steps = steps.unwrap_or_default();
+    let steps = stated_steps(operation);
     let long = steps.len() > STEPS_SHOWN;
     let matters = |step: &&Value| {
         !long || keys.is_empty() || keys.iter().any(|&key| *key == step[1] || key[1] == step[1])

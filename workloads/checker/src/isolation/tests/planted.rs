@@ -287,3 +287,14 @@ fn keys_may_have_to_be_linearizable_although_transactions_are_only_serializable(
     assert_eq!(judge(causal), Verdict::Valid);
     assert_eq!(judge("0 0-9 ax1 ry_ ; 1 0-9 ay1 rx_ ; 2 10-11 rx1 ry1"), Verdict::Invalid);
 }
+
+#[test]
+fn a_write_that_only_its_timeout_names_counts_for_its_key() {
+    let mut operations = history("0 0-1 wx4 ; 1 2-3 rx4 ; 2 4-5 wx4");
+    let timed_out = &mut operations[0];
+    timed_out.result = std::mem::take(&mut timed_out.invoked);
+    timed_out.outcome = ::history::Outcome::Info;
+    let checker = crate::checker("rw-register", Some("serializable-linearizable-keys")).unwrap();
+    let check = (checker.check)(&operations, &crate::CheckOptions::default(), &super::Unlimited);
+    assert_ne!(check.unwrap().verdict, Verdict::Invalid);
+}
