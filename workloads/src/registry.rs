@@ -1,4 +1,4 @@
-//! The table of workloads. A new workload is one file and one line here.
+//! The table of workloads. ARCHITECTURE.md has the steps for a new one.
 
 use crate::workload::{self, Workload};
 
