@@ -88,8 +88,8 @@ fn fits(asked: &Value, told: &Value) -> bool {
         return false;
     }
     match (f, asked, told) {
-        // A poll of a log asks for no key.
-        (_, [], _) => true,
+        // A poll of a log asks for no key, or for a map that the answer fills.
+        (_, [], _) | (Some("poll"), _, _) => true,
         (Some("append"), asked, told) => asked == told,
         // The version of the write may follow.
         (Some("w"), asked, told) => told.starts_with(asked) && told.len() <= asked.len() + 1,

@@ -355,3 +355,11 @@ fn fields_and_functions_may_have_other_names() {
     let actual = read_with(text.as_bytes(), OPTIONS, names());
     assert_eq!(actual, "0- p1 txn [[\"w\",1,2],[\"r\",1,null]] -> null\n");
 }
+
+#[test]
+fn the_answer_to_a_poll_fills_the_logs_that_it_named() {
+    let text = r#"{"process":0,"type":"invoke","f":"poll","value":[["poll",{"2":[]}]]}
+        {"process":0,"type":"ok","f":"poll","value":[["poll",{"2":[[0,1]]}]]}"#;
+    let read = read_with(text.as_bytes(), OPTIONS, Names::default());
+    assert!(read.starts_with("0-1 p0 poll "), "{read}");
+}
