@@ -237,9 +237,9 @@ async fn malformed_streams_do_not_affect_other_clients() {
     let said = conversations(client_port, peer_port, http_port).await;
     let mut throws = JoinSet::new();
     for (port, said) in
-        [(client_port, said.clients), (peer_port, said.peers), (http_port, said.http)]
+        [(client_port, &said.clients), (peer_port, &said.peers), (http_port, &said.http)]
     {
-        for bytes in mutilated(&said, 100) {
+        for bytes in mutilated(said, 100) {
             if throws.len() >= 16 {
                 throws.join_next().await.unwrap().unwrap();
             }
@@ -249,8 +249,17 @@ async fn malformed_streams_do_not_affect_other_clients() {
     throws.join_all().await;
     assert_eq!(client.get("before").await.unwrap().found.unwrap().version, 1);
     client.put("after", "1").await.unwrap();
-    let refused = server.metrics().refusals(Refused::Peer);
-    assert!(refused > 0, "no broken handshake was refused");
+    // A busy server may see the end of a connection before it has read the handshake.
+    eventually("a broken handshake is refused", async || {
+        for bytes in mutilated(&said.peers, 100) {
+            if server.metrics().refusals(Refused::Peer) > 0 {
+                return Some(());
+            }
+            throw(peer_port, &bytes).await;
+        }
+        None
+    })
+    .await;
     // Unchanged conversations are still understood.
     conversations(client_port, peer_port, http_port).await;
     server.shutdown().await;
