@@ -234,7 +234,8 @@ fn create_directory(path: &Path) -> Result<(), DataDirError> {
         Some(_) | None => Path::new("."),
     };
     create_directory(parent)?;
-    fs::create_dir(path).map_err(io("create directory", path))?;
+    // Another node may create a shared parent at the same moment, which `create_dir` refuses.
+    fs::create_dir_all(path).map_err(io("create directory", path))?;
     sync_directory(parent)
 }
 

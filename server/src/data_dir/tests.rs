@@ -132,3 +132,20 @@ fn a_shard_map_is_kept_and_a_damaged_one_refused() {
     let error = directory.read_shards().unwrap_err();
     assert!(matches!(error, DataDirError::Shards { .. }), "{error}");
 }
+
+#[test]
+fn nodes_that_start_together_create_their_shared_parents() {
+    for _ in 0..20 {
+        let directory = tempfile::tempdir().unwrap();
+        let start = std::sync::Barrier::new(4);
+        std::thread::scope(|scope| {
+            for node in 1..=4 {
+                let (path, start) = (directory.path().join(format!("a/b/c/d/{node}")), &start);
+                scope.spawn(move || {
+                    start.wait();
+                    open(&path, "c", node).unwrap();
+                });
+            }
+        });
+    }
+}
