@@ -29,6 +29,8 @@ const TRAIN: PacketTrain = PacketTrain {
 };
 /// Tolerance for a delay on a busy machine.
 const LATE: Duration = Duration::from_millis(150);
+/// Time limit for bytes that TCP sends again. It doubles its pause after each loss.
+const RETRANSMITTED: Duration = Duration::from_secs(60);
 const NONE: LinkConditions = LinkConditions::NONE;
 
 /// Measures one link under these conditions and after them. All other links must stay unchanged.
@@ -148,22 +150,25 @@ pub(crate) fn connections_meet_conditions(
     let expected = sent.clone();
     let writer = std::thread::spawn(move || client.write_all(&sent).map(|()| client));
     let mut received = vec![0; expected.len()];
-    server.set_read_timeout(Some(Duration::from_secs(60))).expect("a valid timeout");
+    server.set_read_timeout(Some(RETRANSMITTED)).expect("a valid timeout");
     server.read_exact(&mut received).expect("all arrives in the end");
     assert!(received == expected, "bytes were changed");
-    let client = writer.join().expect("no panic").expect("all was sent");
+    let _client = writer.join().expect("no panic").expect("all was sent");
     assert!(fabric.tcp_counters(LINK.1)?.checksum_errors > 0);
     fabric.shape(&BTreeMap::new(), SEED)?;
 
     // An old connection stalls, while new ones do not. At the end the old one continues.
-    let (mut old_client, mut old_server) = (client, server);
+    // The connection above cannot be used: its losses may have raised the time between
+    // retransmissions to many seconds.
+    let (mut old_client, mut old_server) = connection(pids, address);
+    says(&mut old_client, &mut old_server, ARRIVES).expect("it works before the fault");
     shape(LinkConditions { connections: Connections::New, ..NONE })?;
     assert!(says(&mut old_client, &mut old_server, SILENCE).is_err(), "the old one is dead");
     let (mut client, mut server) = connection(pids, address);
     says(&mut client, &mut server, ARRIVES).expect("the new one is not");
     eventually("a segment of the old one is dropped", || fabric.carried().forgotten > 0);
     fabric.shape(&BTreeMap::new(), SEED)?;
-    old_server.set_read_timeout(Some(ARRIVES)).expect("a valid timeout");
+    old_server.set_read_timeout(Some(RETRANSMITTED)).expect("a valid timeout");
     old_server.read_exact(&mut [0; 4]).expect("the word arrives after all");
 
     // Both ends of a connection are informed of its reset.
