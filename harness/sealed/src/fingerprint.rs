@@ -5,7 +5,7 @@ use std::fs;
 
 use serde::{Deserialize, Serialize};
 
-use crate::log::hash;
+use crate::log::hash_file;
 
 /// The machine and the programs of a world.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -25,8 +25,8 @@ impl Fingerprint {
         let processor =
             processor.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-        let content = |path: &String| match fs::read(path) {
-            Ok(bytes) => format!("{:016x}", hash(0, &bytes)),
+        let content = |path: &String| match hash_file(path.as_ref()) {
+            Ok(hash) => format!("{hash:016x}"),
             Err(error) => error.to_string(),
         };
         Fingerprint {

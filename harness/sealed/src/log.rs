@@ -4,13 +4,17 @@
 //! long run stays small, and two logs can still be compared call by call.
 
 use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, Read, Write};
 use std::path::Path;
 
 /// Size of a record in the file.
 pub(crate) const RECORD: usize = 32;
 /// First bytes of a log, with the version of its format.
 pub(crate) const MAGIC: &[u8; 32] = b"breakwater system calls format 1";
+/// The multiplier of the hash.
+const FACTOR: u64 = 0x9fb2_1c65_1e98_df25;
+/// Bytes of a file that are hashed at once; a multiple of 8.
+const BLOCK: usize = 1 << 16;
 
 /// One traced system call, or an event of the world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -92,19 +96,53 @@ impl Log {
 
 /// Mixes bytes into a hash. Fast, and good enough to notice a difference.
 pub(crate) fn hash(seed: u64, bytes: &[u8]) -> u64 {
-    const FACTOR: u64 = 0x9fb2_1c65_1e98_df25;
-    let mut hash = seed ^ (bytes.len() as u64).wrapping_mul(FACTOR);
-    let (words, rest) = bytes.as_chunks::<8>();
+    mix_last(seed ^ (bytes.len() as u64).wrapping_mul(FACTOR), bytes)
+}
+
+/// The [`hash`] of a file with the seed 0. Programs are large, so it is read in blocks.
+pub(crate) fn hash_file(path: &Path) -> io::Result<u64> {
+    let file = File::open(path)?;
+    let mut hash = file.metadata()?.len().wrapping_mul(FACTOR);
+    let mut block = Vec::with_capacity(BLOCK);
+    while (&file).take(BLOCK as u64).read_to_end(&mut block)? == BLOCK {
+        hash = mix(hash, block.as_chunks().0);
+        block.clear();
+    }
+    Ok(mix_last(hash, &block))
+}
+
+fn mix(hash: u64, words: &[[u8; 8]]) -> u64 {
+    words.iter().fold(hash, |hash, word| {
+        let hash = (hash ^ u64::from_le_bytes(*word)).wrapping_mul(FACTOR);
+        hash ^ hash >> 32
+    })
+}
+
+/// Mixes in the last bytes, which zeros fill up to a whole word.
+fn mix_last(hash: u64, bytes: &[u8]) -> u64 {
+    let (words, rest) = bytes.as_chunks();
     let mut last = [0; 8];
     last[..rest.len()].copy_from_slice(rest);
-    for word in words.iter().chain([&last]) {
-        hash = (hash ^ u64::from_le_bytes(*word)).wrapping_mul(FACTOR);
-        hash ^= hash >> 32;
-    }
-    hash
+    mix(mix(hash, words), &[last])
 }
 
 /// The lower half of a hash.
 pub(crate) fn short(hash: u64) -> u32 {
     (hash ^ hash >> 32) as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_has_the_hash_of_its_bytes() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("program");
+        for length in [0, 7, BLOCK, BLOCK + 1, 3 * BLOCK - 8] {
+            let bytes: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            std::fs::write(&path, &bytes).unwrap();
+            assert_eq!(hash_file(&path).unwrap(), hash(0, &bytes), "{length} bytes");
+        }
+    }
 }
