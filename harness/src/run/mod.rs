@@ -23,6 +23,7 @@ pub mod memory_watch;
 pub mod options;
 pub mod progress;
 pub mod recorder;
+mod recovery;
 mod replicas;
 pub mod role_watch;
 pub mod run_folder;
@@ -104,8 +105,6 @@ pub enum RunError {
 
 /// Time for removing the data of a run from a cluster that the harness does not run.
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
-/// Pause between recovery probes of one node.
-const RECOVERY_POLL: Duration = Duration::from_millis(50);
 
 /// Makes one run. Returns the exit code.
 pub async fn run(options: RunOptions, chosen: ChosenPlatform) -> Result<i32, RunError> {
@@ -406,7 +405,7 @@ async fn record(
         stop,
     );
     let mut facts = RunFacts {
-        recovery_limit: options.recovery_limit().as_nanos() as u64,
+        recovery_limit: options.args.recovery_limit.as_nanos() as u64,
         began_at: u64::try_from(began_at).ok(),
         ..RunFacts::default()
     };
@@ -424,10 +423,7 @@ async fn record(
     facts.harness_failures.extend(cluster.disk_failures());
     let healed = began.elapsed();
     facts.final_heal = Some(healed.as_nanos() as u64);
-    match recovery(system, cluster, options.recovery_limit()).await {
-        Ok(time) => facts.recovery = Some(time.as_nanos() as u64),
-        Err(nodes) => facts.unrecovered = nodes,
-    }
+    recovery::measure(system.as_ref(), cluster, options, &mut facts).await;
     if facts.harness_failures.is_empty()
         && let Err(error) = dispatcher.run_final().await
     {
@@ -446,31 +442,6 @@ async fn record(
         node_checks.push(upgrade::check(&old, &versions().await));
     }
     Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
-}
-
-/// Measures the time until every node has answered a write and a read again. The error has the nodes
-/// that did not.
-async fn recovery(
-    system: &Arc<dyn System>,
-    cluster: &Arc<Cluster>,
-    limit: Duration,
-) -> Result<Duration, Vec<String>> {
-    let began = Instant::now();
-    let probes = cluster.nodes().iter().map(|&node| async move {
-        let serving = async {
-            while !system.serves(node, cluster.address(node)).await {
-                tokio::time::sleep(RECOVERY_POLL).await;
-            }
-        };
-        tokio::time::timeout(limit, serving).await.err()?;
-        Some(match system.refusal(node, cluster.address(node)).await {
-            Some(error) => format!("{node} ({error})"),
-            None => node.to_string(),
-        })
-    });
-    let unrecovered: Vec<String> =
-        futures_util::future::join_all(probes).await.into_iter().flatten().collect();
-    if unrecovered.is_empty() { Ok(began.elapsed()) } else { Err(unrecovered) }
 }
 
 /// Phase 5.

@@ -129,7 +129,7 @@ impl RunOptions {
         self.faults.iter().any(|kind| kind.requirements.contains(&requirement))
     }
 
-    /// Time within which every node must serve again after the last fault.
+    /// Longest time for which a node may refuse clients after the last fault.
     pub fn recovery_limit(&self) -> Duration {
         self.args.recovery_limit
             + self.setup.as_ref().map_or(Duration::ZERO, processes::refusal_time)

@@ -35,6 +35,11 @@ pub fn refusal_time(setup: &Setup) -> Duration {
     if is_small { SESSION_EXPIRY } else { Duration::ZERO }
 }
 
+/// Whether this error of the store says that all its sessions are taken.
+pub fn is_refusal_of_sessions(error: &str) -> bool {
+    error.contains(" sessions are open")
+}
+
 /// Draws the setup of a run with a workload of this interface.
 pub fn draw(seed: u64, spec: &SetupSpec, interface: Interface) -> Setup {
     use rand::SeedableRng;
