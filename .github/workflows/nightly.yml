@@ -59,7 +59,16 @@ jobs:
           BUDGET: ${{ inputs.budget || '60m' }}
 
       - name: Look for violations that no run of the suite shows
+        if: ${{ !cancelled() }}
         run: cargo run -p harness -- hunt --budget 20m
+
+      - name: Keep the findings of the search
+        if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: hunt-results
+          path: results/hunt
+          retention-days: 30
 
       # Runs with the same seed must be the same, byte for byte.
       - name: Repeat runs in the sealed world
