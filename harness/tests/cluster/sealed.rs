@@ -17,6 +17,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
     ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
     ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
+    ("sealed::a_search_is_continued", a_search_is_continued),
 ];
 
 /// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
@@ -224,5 +225,27 @@ fn what_does_not_work_there_is_refused() -> Result<(), Skipped> {
         assert!(refused.stderr.contains(words), "{}", refused.stderr);
         assert!(refused.stderr.contains("hint: "), "{}", refused.stderr);
     }
+    Ok(())
+}
+
+fn a_search_is_continued() -> Result<(), Skipped> {
+    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+    let dir = TestFolder::new();
+    // A run is started only if 12 s are left behind its time limit.
+    let limits = ["--world=sealed", "--side-by-side=1", "--time-limit=7s", "--budget=23s"];
+    let first = dir.run(&[&["hunt", "--system=etcd", "--seed=1"][..], &limits].concat());
+    skip_if_forbidden(&first.stderr)?;
+    let (_, folder) = first.stdout.rsplit_once("--continue ").expect("a command");
+    let folder = std::path::Path::new(folder.trim());
+    let runs = || fs::read_dir(folder.join("runs")).expect("it has runs").count();
+    let before = runs();
+    let second =
+        dir.run(&[&["hunt", "--continue", &folder.to_string_lossy()][..], &limits].concat());
+    assert!(before > 0 && runs() > before, "{}", second.stderr);
+    let told = format!("runs        {} in ", runs());
+    assert!(second.stdout.contains(&told), "{}", second.stdout);
+    assert!(second.stdout.contains("of which 0 could not be made"), "{}", second.stdout);
+    assert!(fs::read_to_string(folder.join("index.html")).is_ok_and(|it| it.contains(" in etcd")));
+    dir.run(&["hunt", "--continue", "results"]).assert_code(254);
     Ok(())
 }

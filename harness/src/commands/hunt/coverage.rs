@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nemesis::fault::FaultKind;
 use nemesis::record::{FaultOutcome, FaultRecord};
 use report::results::{RoleSample, elections};
+use serde::{Deserialize, Serialize};
 
 use super::trial::Trial;
 
@@ -13,7 +13,7 @@ const SKIPS_MAX: u32 = 3;
 const ELECTION: &str = "a change of the leader";
 
 /// The combinations so far. Only faults whose effect was confirmed count.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Coverage {
     /// For each kind of fault the workloads, faults and events that it met.
     met: BTreeMap<String, BTreeSet<String>>,
@@ -54,36 +54,32 @@ impl Coverage {
     }
 
     /// False for a fault that this system or machine does not seem to have.
-    pub(super) fn is_usable(&self, kind: &FaultKind) -> bool {
-        self.met.contains_key(kind.name)
-            || self.skipped.get(kind.name).is_none_or(|(runs, _)| *runs < SKIPS_MAX)
+    pub(super) fn is_usable(&self, kind: &str) -> bool {
+        self.met.contains_key(kind)
+            || self.skipped.get(kind).is_none_or(|(runs, _)| *runs < SKIPS_MAX)
     }
 
-    fn has_met(&self, kind: &FaultKind, other: &str) -> bool {
-        self.met.get(kind.name).is_some_and(|met| met.contains(other))
+    fn has_met(&self, kind: &str, other: &str) -> bool {
+        self.met.get(kind).is_some_and(|met| met.contains(other))
     }
 
     /// Number of new combinations that a trial can reach.
     pub(super) fn new_in(&self, trial: &Trial) -> usize {
-        let others = || trial.faults.iter().map(|kind| kind.name).chain([trial.workload]);
+        let others = || trial.faults.iter().chain([&trial.workload]);
         trial.faults.iter().map(|kind| others().filter(|it| !self.has_met(kind, it)).count()).sum()
     }
 
     /// The missing combinations of each kind of fault.
-    pub(super) fn gaps(
-        &self,
-        kinds: &[&'static FaultKind],
-        workloads: &[&'static str],
-    ) -> Vec<Gap> {
-        let gap = |&kind: &&'static FaultKind| {
+    pub(super) fn gaps(&self, kinds: &[&'static str], workloads: &[&'static str]) -> Vec<Gap> {
+        let gap = |&kind: &&'static str| {
             let is_missing = |other: &&str| !self.has_met(kind, other);
             let others = kinds.iter().filter(|&&it| it != kind && self.is_usable(it));
-            let reason = self.skipped.get(kind.name).map_or("", |(_, reason)| reason);
+            let reason = self.skipped.get(kind).map_or("", |(_, reason)| reason);
             Gap {
-                fault: kind.name,
-                never_acted: (!self.met.contains_key(kind.name)).then(|| reason.to_owned()),
+                fault: kind,
+                never_acted: (!self.met.contains_key(kind)).then(|| reason.to_owned()),
                 workloads: workloads.iter().copied().filter(is_missing).collect(),
-                events: others.map(|it| it.name).chain([ELECTION]).filter(is_missing).collect(),
+                events: others.copied().chain([ELECTION]).filter(is_missing).collect(),
             }
         };
         kinds.iter().map(gap).collect()
@@ -92,14 +88,13 @@ impl Coverage {
 
 #[cfg(test)]
 mod tests {
-    use nemesis::fault::parse_faults;
     use report::fixtures::fault;
 
     use super::*;
 
     #[test]
     fn only_faults_that_acted_at_the_same_time_have_met() {
-        let kinds = parse_faults("partition,kill,pause,wipe").unwrap();
+        let kinds = ["partition", "kill", "pause", "wipe"];
         let acted = |kind| fault(kind, FaultOutcome::Installed);
         let early = FaultRecord { installed_time: Some(1), healed_time: Some(2), ..acted("pause") };
         let faults =

@@ -1,11 +1,10 @@
 //! Violations that were found, each kind once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
 
 use report::{exit_code, recorded_run, terminal, words};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use workloads::checker::{Verdict, checker};
 
 use super::behaviour::shape;
@@ -17,13 +16,16 @@ const STEPS_MAX: usize = 6;
 const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
 
 /// A kind of violation, described by the first one.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Finding {
     /// The check, and for checks without explanations the shape of its summary.
     kind: String,
     /// The kinds of anomaly. One defect often shows as several, so one in common is enough. The
     /// guarantees of watches and revisions break one by one, so only the first anomaly counts there.
     anomalies: BTreeSet<String>,
+    /// Further violations in its runs, such as `watch: reliable`, each with the folder of the first
+    /// run that had it. They may be consequences, or defects that this one would otherwise hide.
+    pub(super) also: BTreeMap<String, String>,
     /// Time from the start of the search to the first one, in seconds.
     pub(super) after: f64,
     /// The broken promise.
@@ -62,7 +64,7 @@ impl Finding {
         let expected = expected.iter().find(|it| it.property == check.name);
         let is_of_watches = expected.is_some_and(|it| it.model == "watch");
         let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
-        Some(Finding {
+        let mut finding = Finding {
             kind: if explanation.is_empty() { shape(&summary) } else { check.name.clone() },
             anomalies: match cause {
                 Some(cause) if is_of_watches => BTreeSet::from([cause.kind.clone()]),
@@ -76,7 +78,23 @@ impl Finding {
             folder: run.folder.clone(),
             seed: run.seed,
             ..Finding::default()
-        })
+        };
+        let invalid = results.checks.iter().filter(|it| it.verdict == Verdict::Invalid);
+        let mut others: BTreeSet<String> = invalid
+            .flat_map(|it| symptoms(&it.name, it.anomalies.iter().map(|it| &it.kind)))
+            .collect();
+        for own in symptoms(&check.name, finding.anomalies.iter()) {
+            others.remove(&own);
+        }
+        finding.also = others.into_iter().zip(run.folder.iter().cloned().cycle()).collect();
+        Some(finding)
+    }
+
+    /// All violations of its run, its own included.
+    pub(super) fn symptoms(&self) -> BTreeSet<String> {
+        let mut all = symptoms(&self.kind, self.anomalies.iter());
+        all.extend(self.also.keys().cloned());
+        all
     }
 
     /// The violation of a simulated cluster. `more` has further arguments of its command.
@@ -110,18 +128,45 @@ impl Finding {
     }
 }
 
+/// Names of the violations of a check: one for each kind of anomaly, or else that of the check.
+fn symptoms<'a>(check: &str, anomalies: impl Iterator<Item = &'a String>) -> BTreeSet<String> {
+    let mut names: BTreeSet<String> = anomalies.map(|kind| format!("{check}: {kind}")).collect();
+    if names.is_empty() {
+        names.insert(check.to_owned());
+    }
+    names
+}
+
+/// The part of a violation that is new, with a text for people.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Novelty {
+    Finding(String),
+    /// It is a known finding, but its run has another violation that no run had before.
+    Symptom(String),
+    None,
+}
+
 /// All findings.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Findings(pub(super) Vec<Finding>);
 
 impl Findings {
-    /// Adds a violation. Returns the text for people if its kind is new.
-    pub(super) fn add(&mut self, finding: Finding, after: Duration) -> Option<String> {
-        if let Some(known) = self.0.iter_mut().find(|known| known.is_like(&finding)) {
+    /// Adds a violation that was found after so many seconds.
+    pub(super) fn add(&mut self, mut finding: Finding, after: f64) -> Novelty {
+        let took = words::duration((after * 1e9) as u64);
+        let seen: BTreeSet<String> = self.0.iter().flat_map(Finding::symptoms).collect();
+        finding.also.retain(|symptom, _| !seen.contains(symptom));
+        let also = finding.also.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+        if let Some((number, known)) = (1..).zip(&mut self.0).find(|(_, it)| it.is_like(&finding)) {
             known.times += 1;
-            return None;
+            known.also.append(&mut finding.also);
+            if also.is_empty() {
+                return Novelty::None;
+            }
+            return Novelty::Symptom(format!(
+                "\nafter {took}: a run with finding {number} also violates {also}\n"
+            ));
         }
-        let took = words::duration(after.as_nanos() as u64);
         let mut text =
             format!("\nfinding {} after {took}: {}\n", self.0.len() + 1, finding.summary);
         for operation in &finding.operations {
@@ -130,9 +175,16 @@ impl Findings {
         for (number, step) in (1..).zip(finding.explanation.iter().take(STEPS_MAX)) {
             text += &format!("  {number}. {step}\n");
         }
+        if !also.is_empty() {
+            text += &format!("  also    {also}\n");
+        }
         text += &format!("  repeat  {}\n", finding.command);
-        self.0.push(Finding { after: after.as_secs_f64(), times: 1, ..finding });
-        Some(text)
+        let own = symptoms(&finding.kind, finding.anomalies.iter());
+        for known in &mut self.0 {
+            known.also.retain(|symptom, _| !own.contains(symptom));
+        }
+        self.0.push(Finding { after, times: 1, ..finding });
+        Novelty::Finding(text)
     }
 
     /// Counts a repetition of the run with this seed, with the violation that it had.
@@ -145,8 +197,12 @@ impl Findings {
 
     /// The last lines: each kind with its number of runs.
     pub(super) fn summary(&self) -> String {
-        let lines = self.0.iter().map(|it| format!("  {} ({})\n", it.summary, it.frequency()));
-        lines.collect()
+        let mut text = String::new();
+        for finding in &self.0 {
+            text += &format!("  {} ({})\n", finding.summary, finding.frequency());
+            text.extend(finding.also.keys().map(|symptom| format!("    also {symptom}\n")));
+        }
+        text
     }
 }
 
@@ -154,28 +210,47 @@ impl Findings {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_second_violation_of_a_kind_is_counted_and_not_told() {
-        let finding = |kind: &str, anomalies: &[&str]| Finding {
+    fn finding(kind: &str, anomalies: &[&str], also: &[&str]) -> Finding {
+        Finding {
             kind: kind.to_owned(),
             anomalies: anomalies.iter().map(|&it| it.to_owned()).collect(),
+            also: also.iter().map(|&it| (it.to_owned(), "runs/1".to_owned())).collect(),
             summary: kind.to_owned(),
             explanation: vec!["A was lost.".to_owned()],
             ..Finding::default()
-        };
+        }
+    }
+
+    #[test]
+    fn a_second_violation_of_a_kind_is_counted_and_not_told() {
         let mut findings = Findings::default();
-        let mut add = |kind, all| findings.add(finding(kind, all), Duration::from_millis(1_500));
-        let told = add("watch", &["reliable", "bookmarkable"]).unwrap();
+        let mut add = |kind, all| findings.add(finding(kind, all, &[]), 1.5);
+        let Novelty::Finding(told) = add("append", &["G0", "G1c"]) else { panic!("it is new") };
         assert!(
             told.contains("finding 1 after 1.5 s") && told.contains("1. A was lost."),
             "{told}"
         );
-        assert!(add("watch", &["bookmarkable"]).is_none());
-        assert!(add("watch", &["unique"]).is_some());
-        assert!(add("linearizable", &[]).is_some());
-        assert!(add("linearizable", &[]).is_none());
-        findings.add_repetition(0, Some(&finding("watch", &["reliable"])));
+        assert_eq!(add("append", &["G1c"]), Novelty::None);
+        assert_ne!(add("append", &["G2"]), Novelty::None);
+        assert_ne!(add("linearizable", &[]), Novelty::None);
+        assert_eq!(add("linearizable", &[]), Novelty::None);
+        findings.add_repetition(0, Some(&finding("append", &["G0"], &[])));
         findings.add_repetition(0, None);
-        assert!(findings.summary().starts_with("  watch (in 2 runs, and in 1 of 2 repetitions)"));
+        assert!(findings.summary().starts_with("  append (in 2 runs, and in 1 of 2 repetitions)"));
+    }
+
+    #[test]
+    fn a_known_finding_hides_no_other_violation_of_its_run() {
+        let mut findings = Findings::default();
+        let both = || finding("watch", &["bookmarkable"], &["watch: reliable"]);
+        findings.add(finding("watch", &["bookmarkable"], &[]), 1.0);
+        let Novelty::Symptom(told) = findings.add(both(), 2.0) else { panic!("a part is new") };
+        assert!(told.contains("a run with finding 1 also violates watch: reliable"), "{told}");
+        assert_eq!(findings.add(both(), 3.0), Novelty::None);
+        assert!(findings.summary().contains("also watch: reliable"));
+
+        let alone = findings.add(finding("watch", &["reliable"], &[]), 4.0);
+        assert!(matches!(alone, Novelty::Finding(_)));
+        assert!(!findings.summary().contains("also"), "it is a finding of its own now");
     }
 }

@@ -8,14 +8,17 @@
 //! ```
 //!
 //! Runs that show nothing new are forgotten. Combinations that no run has reached are preferred
-//! (`coverage`). Violations of one kind are one finding.
+//! (`coverage`). Violations of one kind are one finding. The `State` is written after each run, and
+//! a later command can continue from it.
 
 mod behaviour;
 mod command;
 mod coverage;
+mod driver;
 mod findings;
 mod page;
 mod search;
+mod state;
 mod trial;
 
 pub use command::{HuntArgs, run};

@@ -4,17 +4,13 @@ use maud::{Markup, html};
 use report::words;
 
 use super::coverage::Gap;
-use super::findings::{Finding, Findings};
+use super::findings::Finding;
+use super::state::State;
 use crate::commands::suite::{page, report_link};
 
-/// Renders the page. `news` has the number of new behaviours in each part of the time.
-pub(super) fn render(
-    system: &str,
-    runs: &str,
-    findings: &Findings,
-    news: &[usize],
-    gaps: &[Gap],
-) -> String {
+/// Renders the page.
+pub(super) fn render(state: &State, gaps: &[Gap]) -> String {
+    let (State { system, findings, .. }, runs, news) = (state, state.effort(), state.curve());
     let title = format!("{} in {system}", words::counted(findings.0.len() as u64, "finding"));
     let most = news.iter().max().unwrap_or(&0);
     let body = html! {
@@ -52,6 +48,13 @@ fn finding(number: usize, finding: &Finding) -> Markup {
                 h3 { "Observation" }
                 ul.plain { @for operation in &finding.operations { li { code { (operation) } } } }
                 ol { @for step in &finding.explanation { li { (step) } } }
+            }
+            @if !finding.also.is_empty() {
+                h3 { "Other violations in its runs" }
+                p { "They may have the same cause. One that comes first in a run is a finding of its own." }
+                ul { @for (symptom, folder) in &finding.also {
+                    li { a href=(report_link(folder)) { (symptom) } }
+                } }
             }
             h3 { "Reproduction" }
             p { code { (finding.command) } }

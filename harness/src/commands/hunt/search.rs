@@ -1,5 +1,5 @@
-//! Chooses the runs: first each workload once, then variations of runs that behaved in a new way,
-//! mixed with runs that can reach new combinations.
+//! Chooses the runs: first a short one of each workload, then variations of runs that behaved in a
+//! new way, mixed with runs that can reach new combinations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,12 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
+use serde::{Deserialize, Serialize};
 use systems::SystemEntry;
 use workloads::registry::WORKLOADS;
 
 use super::coverage::{Coverage, Gap};
-use super::trial::Trial;
+use super::trial::{Ranges, Trial};
 use crate::cli::World;
 use crate::commands::suite::{Job, SEEDS};
 use crate::sealed_world;
@@ -21,104 +22,166 @@ use crate::sealed_world;
 const FIRST: [&str; 7] = ["revisions", "watch", "append", "lock", "lease", "kv-append", "set-full"];
 /// Number of random trials of which the one with most new combinations is made.
 const CANDIDATES: usize = 3;
-/// If both worlds are used, one of so many runs is real: for faults of packets, overload and races.
+/// If both worlds are used by one run at a time, one of so many runs is real.
 const REAL_EVERY: u64 = 10;
 /// Number of runs that repeat a finding.
 const CONFIRMATIONS: u32 = 3;
 
+/// The inputs of a search.
+pub(super) struct Plan {
+    pub(super) seed: u64,
+    pub(super) system: &'static SystemEntry,
+    /// The world of all runs; none for both.
+    pub(super) world: Option<World>,
+    pub(super) side_by_side: usize,
+    /// Arguments of every run.
+    pub(super) arguments: Vec<String>,
+}
+
 /// A run that behaved in a new way.
+#[derive(Debug, Serialize, Deserialize)]
 struct Parent {
     trial: Trial,
     /// Its share of the variations. It shrinks with each, so that the first runs do not get all.
     weight: f64,
 }
 
+/// The knowledge from all runs so far.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Corpus {
+    pub(super) coverage: Coverage,
+    parents: Vec<Parent>,
+    pub(super) behaviours: BTreeSet<String>,
+    /// Number of trials that were drawn.
+    trials: u64,
+}
+
 /// The search for runs with new behaviour.
 pub(super) struct Search {
-    rng: ChaCha8Rng,
-    system: &'static str,
-    /// Arguments of every run.
-    arguments: Vec<String>,
-    /// The world of all runs; none for both.
-    pub(super) world: Option<World>,
-    pub(super) coverage: Coverage,
+    pub(super) plan: Plan,
     workloads: Vec<&'static str>,
     /// Runs that have not ended, by seed.
     started: BTreeMap<u64, (Trial, Job)>,
     repetitions: Vec<Job>,
-    parents: Vec<Parent>,
-    seen: BTreeSet<String>,
-    runs: u64,
+    /// Whether a sealed run has ended.
+    had_sealed_run: bool,
 }
 
 impl Search {
-    pub(super) fn new(
-        seed: u64,
-        system: &'static SystemEntry,
-        world: Option<World>,
-        arguments: Vec<String>,
-    ) -> Search {
-        let offered = WORKLOADS.iter().filter(|it| system.interfaces.contains(&it.interface));
+    pub(super) fn new(plan: Plan) -> Search {
+        let offered = WORKLOADS.iter().filter(|it| plan.system.interfaces.contains(&it.interface));
         let mut workloads: Vec<&str> = offered.map(|workload| workload.name).collect();
         let rank = |name: &&str| FIRST.iter().position(|first| first == name);
         workloads.sort_by_key(|name| rank(name).unwrap_or(FIRST.len()));
-        Search {
-            rng: ChaCha8Rng::seed_from_u64(seed),
-            system: system.name,
-            arguments,
-            world,
-            coverage: Coverage::default(),
-            workloads,
-            started: BTreeMap::new(),
-            repetitions: Vec::new(),
-            parents: Vec::new(),
-            seen: BTreeSet::new(),
-            runs: 0,
-        }
+        let (started, repetitions) = Default::default();
+        Search { plan, workloads, started, repetitions, had_sealed_run: false }
+    }
+
+    /// The next run that confirms a finding, if one is due.
+    pub(super) fn next_repetition(&mut self) -> Option<Job> {
+        self.repetitions.pop()
     }
 
     /// The next run.
-    pub(super) fn next(&mut self) -> Job {
-        if let Some(job) = self.repetitions.pop() {
-            return job;
-        }
-        let untried = self.workloads.get(self.runs as usize).copied();
-        self.runs += 1;
-        let in_turn =
-            if self.runs.is_multiple_of(REAL_EVERY) { World::Real } else { World::Sealed };
-        let world = self.world.unwrap_or(in_turn);
-        let mut kinds = kinds(world);
-        kinds.retain(|kind| self.coverage.is_usable(kind));
-        let mut trial = self.draw(untried, &kinds);
+    pub(super) fn next(&mut self, corpus: &mut Corpus) -> Job {
+        let untried = self.workloads.get(corpus.trials as usize).copied();
+        corpus.trials += 1;
+        // A stream for each trial, so that a continued search does not repeat its first runs.
+        let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
+        rng.set_stream(corpus.trials);
+        let world = self.world(corpus.trials);
+        let mut faults = faults(world);
+        faults.retain(|kind| corpus.coverage.is_usable(kind));
+        let ranges = Ranges {
+            system: self.plan.system.name,
+            world,
+            workload: untried.unwrap_or_else(|| self.workload(&mut rng)),
+            faults: &faults,
+            is_short: untried.is_some(),
+        };
+        let trials = (0..CANDIDATES).map(|_| Trial::draw(&mut rng, &ranges));
+        let mut trial =
+            trials.max_by_key(|trial| corpus.coverage.new_in(trial)).expect("there are candidates");
         if untried.is_none()
-            && self.rng.random_bool(0.5)
-            && let Some(parent) = self.parent(&kinds)
+            && rng.random_bool(0.5)
+            && let Some(parent) = corpus.parent(&ranges, &mut rng)
         {
-            trial = parent.mixed_with(trial, &mut self.rng);
+            trial = parent.mixed_with(trial, &mut rng);
         }
-        trial.options.insert("world", world.to_string());
-        let seed = self.rng.random_range(0..SEEDS);
-        let slot = format!("{:04}-{}-{seed}", self.runs, trial.workload);
-        let job = Job { case: trial.case(&self.arguments), seed, repetition: false, slot };
+        let seed = rng.random_range(0..SEEDS);
+        let slot = format!("{:04}-{}-{seed}", corpus.trials, trial.workload);
+        let job = Job { case: trial.case(&self.plan.arguments), seed, repetition: false, slot };
         self.started.insert(seed, (trial, job.clone()));
         job
     }
 
-    fn draw(&mut self, workload: Option<&'static str>, kinds: &[&'static FaultKind]) -> Trial {
-        let best = self.workloads.iter().filter(|name| FIRST.contains(name)).count();
-        let among = if best > 0 && self.rng.random_bool(0.5) { best } else { self.workloads.len() };
-        let drawn = self.workloads[..among].choose(&mut self.rng).expect("a system has workloads");
-        let workload = workload.unwrap_or(drawn);
-        let trials =
-            (0..CANDIDATES).map(|_| Trial::draw(&mut self.rng, self.system, workload, kinds));
-        trials.max_by_key(|trial| self.coverage.new_in(trial)).expect("there are candidates")
+    /// A sealed run keeps a core busy, and a real one mostly waits, so each world gets half of the
+    /// places.
+    fn world(&self, number: u64) -> World {
+        let real = self.started.values().filter(|(trial, _)| trial.is_in(World::Real)).count();
+        let is_real = match self.plan.side_by_side {
+            1 => number.is_multiple_of(REAL_EVERY),
+            places => number > 1 && real < places / 2,
+        };
+        self.plan.world.unwrap_or(if is_real { World::Real } else { World::Sealed })
     }
 
-    /// Draws an earlier run that has only faults of these kinds.
-    fn parent(&mut self, kinds: &[&'static FaultKind]) -> Option<Trial> {
-        let fits = |parent: &Parent| parent.trial.faults.iter().all(|kind| kinds.contains(kind));
+    fn workload(&self, rng: &mut ChaCha8Rng) -> &'static str {
+        let best = self.workloads.iter().filter(|name| FIRST.contains(name)).count();
+        let among = if best > 0 && rng.random_bool(0.5) { best } else { self.workloads.len() };
+        self.workloads[..among].choose(rng).expect("a system has workloads")
+    }
+
+    /// Makes the run with this seed again, before any other. Must be called before `ended`.
+    pub(super) fn confirm(&mut self, seed: u64) {
+        let Some((_, job)) = self.started.get(&seed) else { return };
+        self.repetitions.extend(job.repetitions(CONFIRMATIONS));
+    }
+
+    /// Makes only real runs from now on, if the failed run with this seed was the first sealed one.
+    /// Returns whether it was. Must be called before `ended`.
+    pub(super) fn gives_up_sealed_world(&mut self, seed: u64) -> bool {
+        let is_sealed = self.started.get(&seed).is_some_and(|(it, _)| it.is_in(World::Sealed));
+        let gives_up = is_sealed && !self.had_sealed_run && self.plan.world.is_none();
+        if gives_up {
+            self.plan.world = Some(World::Real);
+        }
+        gives_up
+    }
+
+    /// Notes the end of the run with this seed, and returns its trial.
+    pub(super) fn ended(&mut self, seed: u64) -> Option<Trial> {
+        let (trial, _) = self.started.remove(&seed)?;
+        self.had_sealed_run |= trial.is_in(World::Sealed);
+        Some(trial)
+    }
+
+    /// The combinations that no run has reached.
+    pub(super) fn gaps(&self, corpus: &Corpus) -> Vec<Gap> {
+        corpus.coverage.gaps(&faults(World::Real), &self.workloads)
+    }
+}
+
+impl Corpus {
+    /// Learns from a run that took so many seconds. Returns the number of behaviours that were new.
+    pub(super) fn learn(&mut self, trial: Trial, behaviour: BTreeSet<String>, took: f64) -> usize {
+        let before = self.behaviours.len();
+        self.behaviours.extend(behaviour);
+        let novelty = self.behaviours.len() - before;
+        if novelty > 0 {
+            self.parents.push(Parent { trial, weight: (novelty as f64 / took.max(1.0)).sqrt() });
+        }
+        novelty
+    }
+
+    /// Draws an earlier run that fits the world and the faults of these ranges.
+    fn parent(&mut self, ranges: &Ranges<'_>, rng: &mut ChaCha8Rng) -> Option<Trial> {
+        let fits = |Parent { trial, .. }: &Parent| {
+            trial.is_in(ranges.world)
+                && trial.faults.iter().all(|kind| ranges.faults.contains(&kind.as_str()))
+        };
         let all: f64 = self.parents.iter().filter(|it| fits(it)).map(|it| it.weight).sum();
-        let mut left = self.rng.random::<f64>() * all;
+        let mut left = rng.random::<f64>() * all;
         let parent = self.parents.iter_mut().filter(|it| fits(it)).find(|parent| {
             left -= parent.weight;
             left <= 0.0
@@ -126,67 +189,41 @@ impl Search {
         parent.weight /= 2.0;
         Some(parent.trial.clone())
     }
-
-    /// Makes the run with this seed again, before any other. Must be called before `learn`.
-    pub(super) fn confirm(&mut self, seed: u64) {
-        let Some((_, job)) = self.started.get(&seed) else { return };
-        self.repetitions.extend(job.repetitions(CONFIRMATIONS));
-    }
-
-    /// Learns from the run with this seed, which drew this setup. Returns the number of behaviours that
-    /// were new.
-    pub(super) fn learn(
-        &mut self,
-        seed: u64,
-        setup: Option<String>,
-        behaviour: BTreeSet<String>,
-    ) -> usize {
-        let before = self.seen.len();
-        self.seen.extend(behaviour);
-        let novelty = self.seen.len() - before;
-        if let Some((mut trial, _)) = self.started.remove(&seed).filter(|_| novelty > 0) {
-            trial.options.extend(setup.map(|setup| ("setup", setup)));
-            self.parents.push(Parent { trial, weight: (novelty as f64).sqrt() });
-        }
-        novelty
-    }
-
-    pub(super) fn behaviours(&self) -> usize {
-        self.seen.len()
-    }
-
-    /// The combinations that no run has reached.
-    pub(super) fn gaps(&self) -> Vec<Gap> {
-        self.coverage.gaps(&kinds(World::Real), &self.workloads)
-    }
 }
 
 /// The kinds of fault that a world has.
-fn kinds(world: World) -> Vec<&'static FaultKind> {
+fn faults(world: World) -> Vec<&'static str> {
     let has = |kind: &FaultKind| world == World::Real || sealed_world::missing(kind).is_none();
-    FAULTS.iter().copied().filter(|kind| !kind.needs_adapter() && has(kind)).collect()
+    FAULTS.iter().filter(|kind| !kind.needs_adapter() && has(kind)).map(|it| it.name).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn search() -> Search {
-        Search::new(1, systems::system("etcd").unwrap(), None, Vec::new())
+    fn search(world: Option<World>, side_by_side: usize) -> Search {
+        let system = systems::system("etcd").unwrap();
+        Search::new(Plan { seed: 1, system, world, side_by_side, arguments: Vec::new() })
+    }
+
+    fn has(job: &Job, argument: &str) -> bool {
+        job.case.arguments.iter().any(|it| it == argument)
     }
 
     #[test]
-    fn every_workload_comes_once_and_then_variations_of_what_was_new() {
-        let mut search = search();
+    fn every_workload_comes_once_and_then_variations_of_new_behaviour() {
+        let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
         let workloads = search.workloads.clone();
-        let first: Vec<Job> = workloads.iter().map(|_| search.next()).collect();
+        let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus)).collect();
         assert!(first.iter().map(|job| &job.case.workload).eq(&workloads));
+        assert!(first.iter().all(|job| has(job, "--time-limit=10s")));
         assert_eq!(workloads[0], "revisions", "the one that finds most");
 
-        let seen = || BTreeSet::from(["a".to_owned()]);
-        assert_eq!(search.learn(first[0].seed, None, seen()), 1);
-        assert_eq!(search.learn(first[1].seed, None, seen()), 0);
-        let later: Vec<Job> = (0..100).map(|_| search.next()).collect();
+        for (job, new) in first.iter().zip([1, 0]) {
+            let trial = search.ended(job.seed).unwrap();
+            assert_eq!(corpus.learn(trial, BTreeSet::from(["a".to_owned()]), 5.0), new);
+        }
+        let later: Vec<Job> = (0..100).map(|_| search.next(&mut corpus)).collect();
         let like =
             |old: &Job| later.iter().filter(|job| job.case.faults == old.case.faults).count();
         assert!((15..60).contains(&like(&first[0])));
@@ -194,17 +231,50 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_is_repeated_first_and_sealed_runs_have_no_faults_of_packets() {
-        let mut search = search();
-        let found = search.next();
+    fn a_finding_is_repeated_and_sealed_runs_have_no_faults_of_packets() {
+        let (mut search, mut corpus) = (search(None, 1), Corpus::default());
+        let found = search.next(&mut corpus);
         search.confirm(found.seed);
-        let jobs: Vec<Job> = (0..200).map(|_| search.next()).collect();
-        assert!(jobs[..3].iter().all(|job| job.repetition && job.seed == found.seed));
-        let of_packets: Vec<_> =
-            jobs.iter().filter(|job| job.case.faults.contains("reset")).collect();
-        assert!(!of_packets.is_empty());
-        assert!(
-            of_packets.iter().all(|job| job.case.arguments.iter().any(|it| it == "--world=real"))
-        );
+        let again: Vec<Job> = std::iter::from_fn(|| search.next_repetition()).collect();
+        assert!(again.len() == 3 && again.iter().all(|it| it.repetition && it.seed == found.seed));
+        let jobs = (0..400).map(|_| search.next(&mut corpus));
+        let of_packets: Vec<_> = jobs.filter(|job| job.case.faults.contains("reset")).collect();
+        assert!(!of_packets.is_empty() && of_packets.iter().all(|job| has(job, "--world=real")));
+    }
+
+    #[test]
+    fn half_of_the_places_have_real_runs() {
+        let (mut search, mut corpus) = (search(None, 4), Corpus::default());
+        let jobs: Vec<Job> = (0..4).map(|_| search.next(&mut corpus)).collect();
+        assert_eq!(jobs.iter().filter(|job| has(job, "--world=real")).count(), 2);
+        for job in jobs {
+            search.ended(job.seed);
+            let next = search.next(&mut corpus);
+            assert_eq!(has(&next, "--world=real"), has(&job, "--world=real"));
+        }
+    }
+
+    #[test]
+    fn a_machine_without_sealed_worlds_makes_real_runs() {
+        let (mut search, mut corpus) = (search(None, 2), Corpus::default());
+        let [sealed, real] = [(); 2].map(|()| search.next(&mut corpus));
+        assert!(!search.gives_up_sealed_world(real.seed));
+        assert!(search.gives_up_sealed_world(sealed.seed));
+        assert!((0..5).all(|_| has(&search.next(&mut corpus), "--world=real")));
+    }
+
+    #[test]
+    fn a_continued_search_goes_on_as_if_it_had_not_ended() {
+        let (mut whole, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+        for number in 0..40 {
+            let job = whole.next(&mut corpus);
+            corpus.learn(whole.ended(job.seed).unwrap(), BTreeSet::from([number.to_string()]), 1.0);
+        }
+        let mut read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
+        let mut continued = search(Some(World::Sealed), 1);
+        for _ in 0..20 {
+            let (one, other) = (whole.next(&mut corpus), continued.next(&mut read));
+            assert_eq!((one.slot, one.case), (other.slot, other.case));
+        }
     }
 }

@@ -1,0 +1,192 @@
+//! Makes the runs and the simulations of a search, and records their results.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use platform::output;
+use report::recorded_run::RecordedRun;
+use report::{exit_code, files, words};
+
+use super::behaviour::behaviour;
+use super::findings::{Finding, Novelty};
+use super::page;
+use super::search::{Plan, Search};
+use super::state::State;
+use crate::commands::suite::{Job, Limits, RunRecord, execute};
+use crate::run::child_runs::ChildRuns;
+use crate::run::command_line;
+
+const INDEX: &str = "index.html";
+
+/// A search that is running.
+pub(super) struct Hunt {
+    folder: PathBuf,
+    began: Instant,
+    /// Time of the search before this command, in seconds.
+    earlier: f64,
+    /// The simulation shares them with the runs.
+    shared: Mutex<(State, Search)>,
+    has_ended: AtomicBool,
+}
+
+impl Hunt {
+    pub(super) fn new(folder: PathBuf, state: State, plan: Plan) -> Hunt {
+        Hunt {
+            folder,
+            began: Instant::now(),
+            earlier: state.seconds,
+            shared: Mutex::new((state, Search::new(plan))),
+            has_ended: AtomicBool::new(false),
+        }
+    }
+
+    /// Searches until the budget is used up or there are enough findings. Returns the exit code.
+    pub(super) fn run(&self, budget: Duration, enough: Option<usize>) -> anyhow::Result<i32> {
+        let runs = ChildRuns::prepare()?;
+        let side_by_side = self.lock().1.plan.side_by_side;
+        let limits = Limits { side_by_side, deadline: Some(self.began + budget), reruns: 0 };
+        let made = std::thread::scope(|scope| {
+            #[cfg(feature = "simulation")]
+            if self.lock().0.system == "store" {
+                scope.spawn(|| self.simulate());
+            }
+            #[cfg(not(feature = "simulation"))]
+            let _ = scope;
+            let more = || Vec::from_iter(self.next(enough));
+            let made = execute(&runs, &self.folder, Vec::new(), limits, more, |run| {
+                self.learn(&run);
+                self.save().map_err(std::io::Error::other)
+            });
+            self.has_ended.store(true, Ordering::Relaxed);
+            made
+        });
+        made?;
+        self.save()?;
+        output::result(&self.summary());
+        let state = &self.lock().0;
+        Ok(match state.findings.0.len() {
+            0 if state.runs > 0 && state.failed == state.runs => exit_code::HARNESS_FAILURE,
+            0 => exit_code::VALID,
+            _ => exit_code::INVALID,
+        })
+    }
+
+    /// The state, with the time brought up to date, and the search.
+    fn lock(&self) -> MutexGuard<'_, (State, Search)> {
+        let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        shared.0.seconds = self.earlier + self.began.elapsed().as_secs_f64();
+        shared
+    }
+
+    fn next(&self, enough: Option<usize>) -> Option<Job> {
+        let (state, search) = &mut *self.lock();
+        let wants_more = enough.is_none_or(|enough| state.findings.0.len() < enough);
+        search.next_repetition().or_else(|| wants_more.then(|| search.next(&mut state.corpus)))
+    }
+
+    /// Reads a run: its violation, and its behaviour.
+    fn learn(&self, run: &RunRecord) {
+        let found = Finding::of_run(&self.folder, run);
+        let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
+        let (state, search) = &mut *self.lock();
+        state.runs += 1;
+        let has_failed = matches!(run.exit_code, exit_code::HARNESS_FAILURE | exit_code::BAD_USAGE);
+        state.failed += u64::from(has_failed);
+        if has_failed && search.gives_up_sealed_world(run.seed) {
+            output::note("the first sealed run failed; all further runs are real");
+        }
+        let mut is_needed = !matches!(run.exit_code, exit_code::VALID | exit_code::UNKNOWN);
+        let symptoms = found.as_ref().map(Finding::symptoms).unwrap_or_default();
+        if run.repetition {
+            state.findings.add_repetition(run.seed, found.as_ref());
+            is_needed = false;
+        } else if let (Some(found), Some(folder)) = (found, &folder) {
+            let novelty = state.findings.add(found, state.seconds);
+            if let Novelty::Finding(text) | Novelty::Symptom(text) = &novelty {
+                output::result(&format!(
+                    "{text}  report  {}\n",
+                    folder.join("report.html").display()
+                ));
+            }
+            if matches!(novelty, Novelty::Finding(_)) {
+                search.confirm(run.seed);
+            }
+        }
+        let trial = if run.repetition { None } else { search.ended(run.seed) };
+        let Some(folder) = folder else { return };
+        if let (Some(mut trial), Ok(read)) = (trial, RecordedRun::read(&folder)) {
+            state.corpus.coverage.add(&read.info.workload, &read.faults, &read.facts.roles);
+            trial.options.extend(read.info.setup.clone().map(|it| ("setup".to_owned(), it)));
+            let mut seen = behaviour(&folder, &read);
+            seen.extend(symptoms.iter().map(|symptom| format!("violation {symptom}")));
+            let new = state.corpus.learn(trial, seen, run.seconds);
+            state.novelties.extend((new > 0).then_some((state.seconds, new)));
+        }
+        if !is_needed {
+            // The user may delete a folder that is left.
+            let _ = std::fs::remove_dir_all(folder);
+        }
+    }
+
+    /// Writes the files of the search, so that an interrupted one loses only its last runs.
+    fn save(&self) -> Result<(), files::WriteError> {
+        let (state, search) = &*self.lock();
+        state.write(&self.folder)?;
+        let page = page::render(state, &search.gaps(&state.corpus));
+        files::write_atomically(&self.folder.join(INDEX), page.as_bytes())
+    }
+
+    fn summary(&self) -> String {
+        let (state, search) = &*self.lock();
+        let gaps = search.gaps(&state.corpus);
+        let (never, acted): (Vec<_>, Vec<_>) = gaps.iter().partition(|it| it.never_acted.is_some());
+        let missing: usize = acted.iter().map(|gap| gap.workloads.len() + gap.events.len()).sum();
+        let again = format!("hunt --continue {}", command_line::quoted(self.folder.as_os_str()));
+        format!(
+            "\nruns        {}\n\
+            behaviours  {}, new in each tenth of the time: {}\n\
+            not reached {} of {} kinds of fault, and {missing} combinations of the others\n\
+            findings    {}\n{}results     {}\nindex       {}\ncontinue    {}\n",
+            state.effort(),
+            words::count(state.corpus.behaviours.len() as u64),
+            state.curve().map(|new| new.to_string()).join(" "),
+            never.len(),
+            gaps.len(),
+            state.findings.0.len(),
+            state.findings.summary(),
+            self.folder.display(),
+            self.folder.join(INDEX).display(),
+            command_line::with_arguments(&[again]),
+        )
+    }
+
+    /// Simulates clusters of the store on one core until the search ends.
+    #[cfg(feature = "simulation")]
+    fn simulate(&self) {
+        use crate::simulation::{SimulationOptions, first_violation};
+
+        /// Seeds that are run between two looks at the end of the search.
+        const SEEDS: u64 = 4;
+        let (seed, bug) = {
+            let state = &self.lock().0;
+            (state.seed, state.bug.clone())
+        };
+        let mut options = SimulationOptions::standard(seed);
+        options.bug = bug.as_deref().and_then(planted_bugs::Bug::from_name);
+        let again = bug.map_or_else(String::new, |bug| format!(" --bug {bug}"));
+        while !self.has_ended.load(Ordering::Relaxed) {
+            let next = seed % crate::commands::suite::SEEDS + self.lock().0.simulated;
+            let found = first_violation(next..next + SEEDS, &options);
+            let state = &mut self.lock().0;
+            state.simulated += found.as_ref().map_or(SEEDS, |(seed, _)| seed + 1 - next);
+            if let Some((seed, violation)) = found
+                && let found = Finding::simulated(seed, &violation.to_string(), &again)
+                && let Novelty::Finding(text) = state.findings.add(found, state.seconds)
+            {
+                output::result(&text);
+            }
+        }
+    }
+}

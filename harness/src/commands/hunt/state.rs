@@ -1,0 +1,108 @@
+//! `hunt.json`: everything that a later command needs to continue a search.
+
+use std::path::Path;
+
+use report::{files, words};
+use serde::{Deserialize, Serialize};
+
+use super::findings::Findings;
+use super::search::Corpus;
+use crate::usage::BadUsage;
+
+const FILE: &str = "hunt.json";
+/// Version of the file.
+const FORMAT: u32 = 1;
+/// Parts of the time for which new behaviours are counted.
+const PARTS: usize = 10;
+
+/// The state of a search.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct State {
+    format: u32,
+    pub(super) system: String,
+    pub(super) bug: Option<String>,
+    pub(super) seed: u64,
+    /// Time of the search so far, in seconds.
+    pub(super) seconds: f64,
+    /// Number of runs, and of those that could not be made.
+    pub(super) runs: u64,
+    pub(super) failed: u64,
+    /// Number of simulated clusters.
+    pub(super) simulated: u64,
+    /// For each run with new behaviours: its time in the search, and their number.
+    pub(super) novelties: Vec<(f64, usize)>,
+    pub(super) findings: Findings,
+    pub(super) corpus: Corpus,
+}
+
+impl State {
+    pub(super) fn new(system: String, bug: Option<String>, seed: u64) -> State {
+        State { format: FORMAT, system, bug, seed, ..State::default() }
+    }
+
+    /// Reads the state of the search in this folder.
+    pub(super) fn read(folder: &Path) -> Result<State, BadUsage> {
+        let path = folder.join(FILE);
+        let refusal = |reason: String| {
+            BadUsage(format!(
+                "read {}: {reason}\nhint: --continue needs the folder of a search, such as \
+                results/hunt/<date>",
+                path.display()
+            ))
+        };
+        let text = std::fs::read(&path).map_err(|error| refusal(error.to_string()))?;
+        match serde_json::from_slice::<State>(&text).map_err(|it| refusal(it.to_string()))? {
+            state if state.format == FORMAT => Ok(state),
+            State { format, .. } => Err(refusal(format!("its format {format} is not known"))),
+        }
+    }
+
+    pub(super) fn write(&self, folder: &Path) -> Result<(), files::WriteError> {
+        files::write_json(&folder.join(FILE), self)?;
+        files::write_json(&folder.join("findings.json"), &self.findings)
+    }
+
+    /// The number of new behaviours in each part of the time.
+    pub(super) fn curve(&self) -> [usize; PARTS] {
+        let mut parts = [0; PARTS];
+        for (time, new) in &self.novelties {
+            parts[((time / self.seconds * PARTS as f64) as usize).min(PARTS - 1)] += new;
+        }
+        parts
+    }
+
+    /// Such as `40 in 5 min, of which 0 could not be made; 900 simulated clusters`.
+    pub(super) fn effort(&self) -> String {
+        let time = words::duration((self.seconds * 1e9) as u64);
+        let runs = format!("{} in {time}, of which {} could not be made", self.runs, self.failed);
+        match self.simulated {
+            0 => runs,
+            count => format!("{runs}; {}", words::counted(count, "simulated cluster")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_curve_covers_the_time_of_all_commands() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut state = State::new("etcd".to_owned(), None, 7);
+        (state.seconds, state.novelties) = (50.0, vec![(1.0, 30), (4.0, 2), (50.0, 1)]);
+        assert_eq!(state.curve(), [32, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+        state.write(folder.path()).unwrap();
+        let continued = State { seconds: 100.0, ..State::read(folder.path()).unwrap() };
+        assert_eq!(continued.curve(), [32, 0, 0, 0, 0, 1, 0, 0, 0, 0]);
+    }
+
+    #[test]
+    fn a_folder_without_a_known_state_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let reason = || State::read(folder.path()).unwrap_err().0;
+        assert!(reason().contains("hunt.json: No such file"), "{}", reason());
+        State { format: 2, ..State::default() }.write(folder.path()).unwrap();
+        assert!(reason().contains("format 2"), "{}", reason());
+    }
+}
