@@ -226,7 +226,7 @@ mod tests {
         let later: Vec<Job> = (0..100).map(|_| search.next(&mut corpus)).collect();
         let like =
             |old: &Job| later.iter().filter(|job| job.case.faults == old.case.faults).count();
-        assert!((15..60).contains(&like(&first[0])));
+        assert!((8..60).contains(&like(&first[0])));
         assert_eq!(like(&first[1]), 0);
     }
 
@@ -240,6 +240,23 @@ mod tests {
         let jobs = (0..400).map(|_| search.next(&mut corpus));
         let of_packets: Vec<_> = jobs.filter(|job| job.case.faults.contains("reset")).collect();
         assert!(!of_packets.is_empty() && of_packets.iter().all(|job| has(job, "--world=real")));
+    }
+
+    #[test]
+    fn every_run_about_leases_changes_the_leader() {
+        let (mut search, mut corpus) = (search(None, 1), Corpus::default());
+        let mut about_leases = 0;
+        for number in 0..300 {
+            let job = search.next(&mut corpus);
+            corpus.learn(
+                search.ended(job.seed).unwrap(),
+                BTreeSet::from([number.to_string()]),
+                1.0,
+            );
+            about_leases += u32::from(job.case.workload == "lease");
+            assert!(job.case.workload != "lease" || job.case.faults.starts_with("transfer,"));
+        }
+        assert!(about_leases > 10);
     }
 
     #[test]

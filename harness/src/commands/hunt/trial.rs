@@ -28,6 +28,24 @@ const PACES: [(&str, &str); 5] =
 /// real one.
 const SEALED_RATES: [&str; 5] = ["40", "40", "80", "80", "200"];
 const REAL_RATES: [&str; 3] = ["150", "300", "500"];
+/// Every run has one of these faults, if the system has them. Most others only slow a cluster down.
+const STRONG: &[&str] = &[
+    "partition",
+    "kill",
+    "pause",
+    "restart",
+    "power-loss",
+    "transfer",
+    "membership",
+    "wipe",
+    "snapshot",
+];
+/// The same for workloads whose promises depend on a certain event: leases on a change of the leader,
+/// and watches on a node that falls behind.
+const STRONG_FOR: [(&[&str], &[&str]); 2] = [
+    (&["lease", "lock", "lock-set"], &["transfer"]),
+    (&["watch", "revisions"], &["partition", "kill", "pause", "wipe"]),
+];
 /// Most kinds of fault in a run. With few kinds each occurs often, and together with the others.
 const KINDS_MAX: usize = 4;
 
@@ -49,10 +67,21 @@ pub(super) struct Ranges<'a> {
     pub(super) is_short: bool,
 }
 
+impl Ranges<'_> {
+    fn draw_faults(&self, rng: &mut ChaCha8Rng) -> Vec<String> {
+        let own = STRONG_FOR.iter().find(|(workloads, _)| workloads.contains(&self.workload));
+        let mut strong = own.map_or(STRONG, |(_, faults)| faults).to_vec();
+        strong.retain(|kind| self.faults.contains(kind));
+        let first = strong.choose(rng);
+        let count = rng.random_range(2..=KINDS_MAX);
+        let others = self.faults.sample(rng, count).filter(|&kind| Some(kind) != first);
+        first.into_iter().chain(others).take(count).map(|&kind| kind.to_owned()).collect()
+    }
+}
+
 impl Trial {
     pub(super) fn draw(rng: &mut ChaCha8Rng, ranges: &Ranges<'_>) -> Trial {
-        let count = rng.random_range(2..=KINDS_MAX);
-        let faults = ranges.faults.sample(rng, count).map(|&kind| kind.to_owned()).collect();
+        let faults = ranges.draw_faults(rng);
         let pace = if ranges.is_short { 0 } else { rng.random_range(0..PACES.len()) };
         let (interval, time_limit) = PACES[pace];
         let rates = if ranges.world == World::Sealed { &SEALED_RATES[..] } else { &REAL_RATES };
@@ -75,10 +104,16 @@ impl Trial {
     /// This trial with one part of another: its workload, one of its faults, or its options.
     pub(super) fn mixed_with(mut self, other: Trial, rng: &mut ChaCha8Rng) -> Trial {
         match rng.random_range(0..3) {
-            0 => self.workload = other.workload,
+            0 => {
+                // The first fault belongs to the workload.
+                self.faults.retain(|kind| Some(kind) != other.faults.first());
+                self.faults.splice(..0, other.faults.into_iter().take(1));
+                self.faults.truncate(KINDS_MAX);
+                self.workload = other.workload;
+            }
             1 => {
                 self.faults.truncate(KINDS_MAX - 1);
-                let new = other.faults.into_iter().find(|kind| !self.faults.contains(kind));
+                let new = other.faults.into_iter().rfind(|kind| !self.faults.contains(kind));
                 self.faults.extend(new);
             }
             _ => self.options = other.options,
