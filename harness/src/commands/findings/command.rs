@@ -10,8 +10,10 @@ use systems::{Settings, system};
 use super::page;
 use super::record::{FindingsRecord, RowRecord, Status};
 use super::table::{Expected, Row, rows};
+use crate::cli::World;
 use crate::commands::suite::{End, Job, Limits, SEEDS, SuiteFolder, SuiteRunFolder, execute};
 use crate::run::child_runs::ChildRuns;
+use crate::sealed_world;
 use crate::usage::unknown;
 use systems::seed::stream;
 
@@ -30,6 +32,9 @@ pub struct FindingsArgs {
     /// Seed from which all others are derived [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
+    /// The world of the runs; in a sealed one the same seed gives the same findings
+    #[arg(long, value_enum, default_value = "real")]
+    pub world: World,
     /// Folder for results
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     pub out: PathBuf,
@@ -48,7 +53,8 @@ pub fn run(args: &FindingsArgs) -> anyhow::Result<i32> {
             return Err(unknown("finding", name, known).into());
         }
     }
-    let meant: Vec<Row> = all.into_iter().filter(|row| row.is_meant(&args.only)).collect();
+    let meant = all.into_iter().filter(|row| row.is_meant(&args.only));
+    let meant: Vec<Row> = meant.map(|row| row.in_world(args.world)).collect();
     if args.list {
         output::result(&listing(&meant)?);
         return Ok(exit_code::VALID);
@@ -122,6 +128,9 @@ fn cannot_run(row: &Row) -> Option<String> {
     let Some(entry) = system(&row.system) else {
         return Some(format!("{} is not built in; `harness list systems`", row.system));
     };
+    if let (true, Err(refusal)) = (row.is_sealed(), sealed_world::check_system(entry.name)) {
+        return Some(refusal.0.replace('\n', "; "));
+    }
     let settings = Settings::parse(&row.settings, entry.settings).ok()?;
     entry.check_run(&settings, row.nodes()).err().map(|error| error.to_string().replace('\n', "; "))
 }
@@ -212,5 +221,15 @@ mod tests {
     fn what_is_not_built_in_is_skipped_with_the_reason() {
         let row = Row { system: "abacus".to_owned(), ..rows().unwrap().remove(0) };
         assert!(cannot_run(&row).unwrap().starts_with("abacus is not built in"));
+    }
+
+    #[test]
+    fn rows_can_run_in_a_sealed_world_unless_it_refuses_their_system() {
+        let first = || rows().unwrap().remove(0);
+        assert_eq!(first().in_world(World::Real).command().ok(), first().command().ok());
+        let sealed = first().in_world(World::Sealed);
+        assert!(sealed.command().unwrap().ends_with(" --world sealed"));
+        let refused = Row { system: "consul".to_owned(), ..sealed };
+        assert!(cannot_run(&refused).unwrap().contains("its nodes need UDP"));
     }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use toml::Value;
 
+use crate::cli::World;
 use crate::commands::suite::{Case, arguments};
 use crate::scenario::Scenario;
 
@@ -133,6 +134,18 @@ fn parse(text: &str) -> Result<Vec<Row>, TableError> {
 }
 
 impl Row {
+    /// The same row in this world.
+    pub(super) fn in_world(mut self, world: World) -> Row {
+        if world == World::Sealed {
+            self.options.insert("world".to_owned(), Value::String(world.to_string()));
+        }
+        self
+    }
+
+    pub(super) fn is_sealed(&self) -> bool {
+        self.options.get("world") == Some(&Value::String(World::Sealed.to_string()))
+    }
+
     /// The run as a case of a suite.
     ///
     /// # Errors
