@@ -26,9 +26,11 @@ const PROBES: u32 = 3;
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 /// Differences from real machines, for the report.
-pub(super) const NOTES: [&str; 6] = [
+pub(super) const NOTES: [&str; 7] = [
+    "a sealed world: the unchanged server programs ran under a tracer, one thread at a time, with \
+     a virtual clock; all times of the run are virtual",
     "exact: the same seed, programs and machine give the same history, byte for byte; `harness \
-     replay` repeats the run and says so",
+     replay FOLDER` repeats the run and compares the two",
     "exact: faults begin and end at the planned moment of virtual time",
     "not exact: computing takes no time, so overload and long pauses of a garbage collector never \
      show",

@@ -36,7 +36,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                     dd {
                         (run.platform)
                         @if !run.platform_notes.is_empty() {
-                            ul.notes { @for note in &run.platform_notes { li { (note) } } }
+                            ul.notes { @for note in &run.platform_notes { li { (evidence::prose(note)) } } }
                         }
                     }
                 }
