@@ -44,6 +44,11 @@ pub trait NodeControl: Send + Sync {
         0
     }
 
+    /// Whether a node may end with this status after its disk has failed.
+    fn gives_up_with(&self, status: i32) -> bool {
+        status == 1
+    }
+
     /// Whether the node answers clients.
     fn serves(&self, node: NodeId) -> bool;
 

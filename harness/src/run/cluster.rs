@@ -19,6 +19,8 @@ use systems::{
 };
 use tokio::runtime::Handle;
 
+use super::node_logs::{cause_of_end, findings_in_log, tail};
+
 /// Time for a node to exit by itself at the end of a run.
 const STOP_PATIENCE: Duration = Duration::from_secs(3);
 /// Time limit of an operator command.
@@ -302,7 +304,9 @@ impl Cluster {
             let was_killed = self.killed().contains(&node);
             if let (ProcessState::Gone { status }, false) = (process.state(node), was_killed) {
                 let status = status.map_or("no status".to_owned(), |code| format!("status {code}"));
-                findings.push(format!("{node} ended by itself with {status}"));
+                let cause = cause_of_end(&self.log(node)).map(|line| format!(": {line}"));
+                let cause = cause.unwrap_or_default();
+                findings.push(format!("{node} ended by itself with {status}{cause}"));
             }
         }
         std::thread::scope(|scope| {
@@ -442,6 +446,10 @@ impl NodeControl for ClusterControl {
         self.cluster.system.shutdown_status()
     }
 
+    fn gives_up_with(&self, status: i32) -> bool {
+        self.cluster.system.gives_up_with(status)
+    }
+
     fn serves(&self, node: NodeId) -> bool {
         let system = &self.cluster.system;
         let status = system.status(self.cluster.address(node), system.status_patience());
@@ -516,78 +524,4 @@ fn empty_folder(folder: &Path) -> std::io::Result<u64> {
         }
     }
     Ok(bytes)
-}
-
-/// Most findings that are reported for one node.
-const FINDINGS_MAX: usize = 3;
-
-/// Log lines that a healthy node never writes, panics first. Errors in the excused ranges are left
-/// out.
-fn findings_in_log(node: NodeId, log: &Path, excused: &[Range<u64>]) -> Vec<String> {
-    let Ok(bytes) = std::fs::read(log) else { return Vec::new() };
-    let mut end = 0;
-    let mut panics = Vec::new();
-    let mut errors = Vec::new();
-    for line in bytes.split_inclusive(|&byte| byte == b'\n') {
-        let begin = end;
-        end += line.len() as u64;
-        let line = String::from_utf8_lossy(line);
-        if is_panic(&line) {
-            panics.push(line);
-        } else if is_error(&line) && !excused.iter().any(|part| part.contains(&begin)) {
-            errors.push(line);
-        }
-    }
-    panics
-        .into_iter()
-        .chain(errors)
-        .take(FINDINGS_MAX)
-        .map(|line| format!("{node} logged: {}", line.trim()))
-        .collect()
-}
-
-/// Matches `thread 'raft' (17) panicked at src/core.rs:7:9:`
-fn is_panic(line: &str) -> bool {
-    line.starts_with("thread '") && line.contains(" panicked at ")
-}
-
-/// Matches `2026-11-22T13:05:01.123456Z ERROR server::driver: ...`. The word ERROR elsewhere in a
-/// line has no meaning.
-fn is_error(line: &str) -> bool {
-    let mut words = line.split_ascii_whitespace();
-    let time = words.next().unwrap_or_default();
-    time.starts_with(|first: char| first.is_ascii_digit()) && words.next() == Some("ERROR")
-}
-
-fn tail(log: &Path, lines: usize) -> String {
-    let text = std::fs::read(log).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
-    let all: Vec<&str> = text.lines().collect();
-    all[all.len().saturating_sub(lines)..].join("\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_level_of_a_line_makes_it_an_error() {
-        let folder = tempfile::tempdir().unwrap();
-        let log = folder.path().join("log");
-        let lines = [
-            "2026-11-22T13:05:01.1Z  INFO server: the peer answered ERROR once, retrying",
-            "2026-11-22T13:05:01.2Z  WARN server: a key named panicked at noon",
-            "2026-11-22T13:05:01.3Z ERROR server::driver: the disk is gone",
-            "thread 'raft' (17) panicked at src/core.rs:7:9:",
-        ];
-        std::fs::write(&log, lines.join("\n")).unwrap();
-        assert_eq!(
-            findings_in_log(NodeId(2), &log, &[]),
-            [format!("n2 logged: {}", lines[3]), format!("n2 logged: {}", lines[2])]
-        );
-        // A node may log errors while its disk fails, but must not panic.
-        let panic = [format!("n2 logged: {}", lines[3])];
-        let excused = std::slice::from_ref(&(10..u64::MAX));
-        assert_eq!(findings_in_log(NodeId(2), &log, excused), panic);
-    }
 }

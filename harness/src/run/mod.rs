@@ -20,6 +20,7 @@ pub mod command_line;
 pub mod find_runs;
 pub mod live_run;
 pub mod memory_watch;
+mod node_logs;
 pub mod options;
 pub mod progress;
 pub mod recorder;

@@ -389,6 +389,12 @@ pub trait Nodes: Send + Sync {
         0
     }
 
+    /// Whether a node may end with this status after its disk has failed. Most systems have no
+    /// status for that: they abort or panic on purpose.
+    fn gives_up_with(&self, _status: i32) -> bool {
+        true
+    }
+
     /// Time limit of a status request.
     fn status_patience(&self) -> Duration {
         STATUS_PATIENCE

@@ -15,6 +15,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_violation_is_explained_and_shrunk", a_violation_is_explained_and_shrunk),
     ("sealed::drawn_runs_side_by_side_repeat", drawn_runs_side_by_side_repeat),
     ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
+    ("sealed::etcd_may_panic_on_a_full_disk", etcd_may_panic_on_a_full_disk),
     ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
     ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
     ("sealed::a_search_is_continued", a_search_is_continued),
@@ -109,6 +110,19 @@ fn etcd_is_compacted_and_compared() -> Result<(), Skipped> {
     assert!(run.text("nodes/n1/log").contains("finished scheduled compaction"));
     let judged_again = dir.run(&["report", run.path()]).stdout;
     assert!(judged_again.contains("replicas: 3 nodes have the same"), "{judged_again}");
+    Ok(())
+}
+
+fn etcd_may_panic_on_a_full_disk() -> Result<(), Skipped> {
+    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "7s", rate = 50, snapshot-entries = 20, seed = "7" }
+        step = [{ at = "1s", for = "3s", fault = "disk-full", variant = "one" }]
+    "#;
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, 0)?;
+    assert!(run.text("schedule.jsonl").contains("gave up (status 2) and was started again"));
     Ok(())
 }
 

@@ -13,7 +13,7 @@ pub const DISK_ERROR: FaultKind = FaultKind {
     help: "\
 How: the data directory is on a file system of the harness (FUSE), which fails a random third of \
 the writes, or of the fsyncs, with EIO. After a failed fsync, nothing became durable. During the \
-fault a node may exit with status 74 (EX_IOERR) and log errors. It is started again when the disk \
+fault a node may exit (the store with status 74) and log errors. It is started again when the disk \
 works.
 Evidence: a write, or an fsync, of the harness on the same disk fails; after the fault an fsync \
 succeeds. The record has the number of failed operations of the node.

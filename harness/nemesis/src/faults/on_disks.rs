@@ -19,8 +19,6 @@ use crate::record::FaultRecord;
 
 /// Exit code of a node that gives up on its disk: EX_IOERR of `sysexits.h`.
 const EXIT_STORAGE: i32 = 74;
-/// Exit code of a node that cannot start, for instance on a full disk.
-const EXIT_START: i32 = 1;
 /// Timeout of a probe. An intact disk answers at once, except on a loaded machine.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Time after which a hanging fsync counts as stuck.
@@ -272,7 +270,8 @@ fn bring_back(
     }
     match process.state(node) {
         ProcessState::Gone { status: Some(status) }
-            if status == EXIT_STORAGE || (status == EXIT_START && failures > 0) =>
+            if status == EXIT_STORAGE
+                || (failures > 0 && context.control.gives_up_with(status)) =>
         {
             let restarted = context.control.restart(node);
             restarted.map_err(|error| HealProblem::NotStarted(error.to_string()))?;

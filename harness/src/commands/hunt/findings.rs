@@ -5,7 +5,7 @@ use std::path::Path;
 
 use report::{exit_code, recorded_run, terminal, words};
 use serde::{Deserialize, Serialize};
-use workloads::checker::{Verdict, checker};
+use workloads::checker::{Check, Verdict, checker};
 
 use super::behaviour::shape;
 use crate::commands::suite::RunRecord;
@@ -65,7 +65,7 @@ impl Finding {
         let is_of_watches = expected.is_some_and(|it| it.model == "watch");
         let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
         let mut finding = Finding {
-            kind: if explanation.is_empty() { shape(&summary) } else { check.name.clone() },
+            kind: kind(check),
             anomalies: match cause {
                 Some(cause) if is_of_watches => BTreeSet::from([cause.kind.clone()]),
                 _ => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
@@ -81,9 +81,9 @@ impl Finding {
         };
         let invalid = results.checks.iter().filter(|it| it.verdict == Verdict::Invalid);
         let mut others: BTreeSet<String> = invalid
-            .flat_map(|it| symptoms(&it.name, it.anomalies.iter().map(|it| &it.kind)))
+            .flat_map(|it| symptoms(&kind(it), it.anomalies.iter().map(|it| &it.kind)))
             .collect();
-        for own in symptoms(&check.name, finding.anomalies.iter()) {
+        for own in symptoms(&finding.kind, finding.anomalies.iter()) {
             others.remove(&own);
         }
         finding.also = others.into_iter().zip(run.folder.iter().cloned().cycle()).collect();
@@ -125,6 +125,17 @@ impl Finding {
             0 => runs,
             all => format!("{runs}, and in {} of {all} repetitions", self.confirmed),
         }
+    }
+}
+
+/// The name of a check. A check without explanations, such as `crash`, can fail for unrelated causes,
+/// so the shape of its first cause is added.
+fn kind(check: &Check) -> String {
+    if check.anomalies.is_empty() && check.counterexamples.is_empty() {
+        let first = check.summary.split(" (and ").next().unwrap_or_default();
+        shape(&format!("{}: {first}", check.name))
+    } else {
+        check.name.clone()
     }
 }
 
@@ -237,6 +248,15 @@ mod tests {
         findings.add_repetition(0, Some(&finding("append", &["G0"], &[])));
         findings.add_repetition(0, None);
         assert!(findings.summary().starts_with("  append (in 2 runs, and in 1 of 2 repetitions)"));
+    }
+
+    #[test]
+    fn crashes_are_told_apart_by_their_first_cause() {
+        let of = |summary: &str| kind(&Check::new("crash", Verdict::Invalid, summary.to_owned()));
+        let lost = of("n1 ended by itself with status 2: panic: page 5 is lost");
+        let twice = "n3 ended by itself with status 2: panic: page 7 is lost (and 1 more finding)";
+        assert_eq!(of(twice), lost);
+        assert_ne!(of("n1 ended by itself with status 2: panic: no such member"), lost);
     }
 
     #[test]
