@@ -189,7 +189,7 @@ impl<'a> Judge<'a, '_> {
                     ),
                 ),
                 (_, Some(bookmark)) if last.is_none_or(|last| change.revision > last) => (
-                    "reliable",
+                    "bookmarkable",
                     format!("was told that all up to revision {bookmark} had been delivered"),
                 ),
                 _ => ("reliable", format!("got changes up to revision {}", last.unwrap_or(to))),

@@ -28,8 +28,8 @@
 //! ordered       revisions never go down
 //! unique        a change comes once
 //! atomic        a revision is not split over two responses
-//! bookmarkable  after a bookmark nothing comes that it covers
-//! reliable      nothing is left out between the first change and the last, or the last bookmark
+//! bookmarkable  all that a bookmark covers has come before it
+//! reliable      nothing is left out between the first change and the last
 //! resumable     nothing is left out between the revision asked for and the first change
 //! prev-kv       the previous value is that of the change before
 //! is-create     a change creates its key if that was not there

@@ -93,9 +93,9 @@ fn reliable() {
 fn a_bookmark_promises_what_is_before_it() {
     let events = [(1, "a", 1), (2, "a", 2)];
     let promised = [response(&[events[0]]), r#"{"progress":2}"#.to_owned()];
-    invalid(&[all(0, &events), watch(1, "{}", &promised)], "reliable");
+    invalid(&[all(0, &events), watch(1, "{}", &promised)], "bookmarkable");
     let nothing = [r#"{"progress":2}"#.to_owned()];
-    invalid(&[all(0, &events), watch(1, r#"{"from":1}"#, &nothing)], "reliable");
+    invalid(&[all(0, &events), watch(1, r#"{"from":1}"#, &nothing)], "bookmarkable");
     valid(&[all(0, &events), watch(1, r#"{"from":3}"#, &nothing)]);
 }
 
