@@ -12,8 +12,11 @@ pub const LEASE_MS: u64 = 1_000;
 
 /// A pause that exceeds the lease, in ms.
 const PAUSE_MS: u64 = LEASE_MS + 100;
-/// Time between two operations for which a client holds on to a lock, with renewals, in ms.
-const HOLD_MS: u64 = LEASE_MS + 500;
+/// Times for which a client holds on to a lock with renewals, in ms: a little longer than its lease,
+/// or through a whole fault. A run has one of them.
+const HOLDS_MS: [u64; 2] = [LEASE_MS + 500, 8_000];
+/// Renewals in a row that may fail before a client that holds on gives its lock up.
+const FAILURES_MAX: u32 = 5;
 /// Clients that share a lock.
 const CLIENTS_PER_KEY: usize = 5;
 /// Percentage of acquisitions after which the client pauses, or holds on, for longer than its
@@ -48,11 +51,15 @@ struct Client {
     /// Times at which it got its lock, and at which its last operation ended, in ns.
     since: u64,
     now: u64,
+    /// Renewals that have failed since the last one that succeeded.
+    failures: u32,
 }
 
 impl Client {
-    fn may_release(&self) -> bool {
-        !self.holds_on || self.now.saturating_sub(self.since) >= HOLD_MS * 1_000_000
+    /// Whether it has a lock that it does not want to release yet.
+    fn keeps_lock(&self, hold_ms: u64) -> bool {
+        let held = self.now.saturating_sub(self.since);
+        self.holds.is_some() && self.holds_on && held < hold_ms * 1_000_000
     }
 }
 
@@ -61,6 +68,7 @@ impl Client {
 pub struct LockGenerator {
     keys: KeyGroups,
     protection: Protection,
+    hold_ms: u64,
     clients: Vec<Client>,
     rng: ChaCha8Rng,
 }
@@ -69,10 +77,12 @@ impl LockGenerator {
     /// A generator.
     pub fn new(options: &GeneratorOptions, protection: Protection) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
+        let hold_ms = HOLDS_MS[rng.clone().random_range(0..HOLDS_MS.len())];
         rng.set_stream(MIX_STREAM);
         Self {
             keys: KeyGroups::new(options, CLIENTS_PER_KEY),
             protection,
+            hold_ms,
             clients: (0..options.concurrency).map(|_| Client::default()).collect(),
             rng,
         }
@@ -80,7 +90,13 @@ impl LockGenerator {
 
     fn acquire(&mut self, worker: usize) -> Invocation {
         let group = self.keys.group(worker);
-        self.keys.use_key(group);
+        // A lease that ends early shows only if other clients still ask for its key.
+        let mut clients = self.clients.iter().enumerate();
+        if !clients
+            .any(|(other, it)| self.keys.group(other) == group && it.keeps_lock(self.hold_ms))
+        {
+            self.keys.use_key(group);
+        }
         let key = Some(Value::from(self.keys.key(group)));
         let pauses = self.rng.random_range(0..100) < PAUSE_PERCENT;
         self.clients[worker].holds_on = pauses && self.protection == Protection::Renewal;
@@ -113,7 +129,9 @@ impl Generator for LockGenerator {
         let draw = self.rng.random_range(0..100);
         let client = &self.clients[worker];
         match (&client.holds, &client.held) {
-            (Some((key, given)), _) if draw < RELEASE_PERCENT && client.may_release() => {
+            (Some((key, given)), _)
+                if draw < RELEASE_PERCENT && !client.keeps_lock(self.hold_ms) =>
+            {
                 Invocation { f: "release", key: Some(key.clone()), value: given.clone() }
             }
             (Some(grant), _) => self.protect(grant.clone()),
@@ -132,11 +150,17 @@ impl Generator for LockGenerator {
         match (completion.f.as_str(), completion.kind) {
             ("acquire", EventKind::Ok) => {
                 let key = completion.key.clone().unwrap_or_default();
+                client.failures = 0;
                 // The result of a renewal has no token.
                 if client.holds.is_none() {
                     client.holds = Some((key, completion.value.clone()));
                     client.since = completion.time;
                 }
+            }
+            ("acquire", EventKind::Fail)
+                if client.keeps_lock(self.hold_ms) && client.failures < FAILURES_MAX =>
+            {
+                client.failures += 1;
             }
             ("use", EventKind::Ok) => {}
             _ => client.held = client.holds.take().or(client.held.take()),
@@ -231,9 +255,9 @@ mod tests {
         assert_eq!((next.f, next.value), ("acquire", Value::Null));
     }
 
-    #[test]
-    fn some_leases_are_held_for_longer_than_they_live_without_renewals() {
-        let options = GeneratorOptions { concurrency: 1, keys: 1, seed: 3 };
+    /// The times in ms for which one client holds its leases in a minute.
+    fn held_ms(seed: u64) -> Vec<u64> {
+        let options = GeneratorOptions { concurrency: 1, keys: 1, seed };
         let mut generator = LockGenerator::new(&options, Protection::Renewal);
         let given: Value = r#"{"lease":5}"#.parse().unwrap();
         let mut held_ms = Vec::new();
@@ -249,7 +273,35 @@ mod tests {
             let completion = completion_at(time, &invocation, EventKind::Ok, given.clone());
             generator.observe(0, &completion);
         }
-        let long = held_ms.iter().filter(|&&held| held > HOLD_MS).count();
-        assert!(long > 5 && long < held_ms.len() / 2, "{held_ms:?}");
+        held_ms
+    }
+
+    #[test]
+    fn some_leases_are_held_for_longer_than_they_live_without_renewals() {
+        let runs: Vec<Vec<u64>> = (0..10).map(held_ms).collect();
+        for held_ms in &runs {
+            let long = held_ms.iter().filter(|&&held| held > LEASE_MS).count();
+            assert!(long > 3 && long < held_ms.len() / 2, "{held_ms:?}");
+        }
+        let through_faults = runs.iter().filter(|run| run.iter().any(|&it| it >= HOLDS_MS[1]));
+        assert!((1..runs.len()).contains(&through_faults.count()));
+    }
+
+    #[test]
+    fn a_client_that_holds_on_repeats_failed_renewals_but_none_in_doubt() {
+        let renewals = |kind| {
+            let options = GeneratorOptions { concurrency: 1, keys: 1, seed: 3 };
+            let mut generator = LockGenerator::new(&options, Protection::Renewal);
+            let (acquire, given) = (generator.next(0), r#"{"lease":5}"#.parse().unwrap());
+            generator.clients[0].holds_on = true;
+            generator.observe(0, &completion(&acquire, EventKind::Ok, given));
+            let renews = |_: &u32| {
+                let next = generator.next(0);
+                generator.observe(0, &completion(&next, kind, Value::Null));
+                next.value != Value::Null
+            };
+            (0..100).take_while(renews).count() as u32
+        };
+        assert_eq!([EventKind::Fail, EventKind::Info].map(renewals), [1 + FAILURES_MAX, 1]);
     }
 }
