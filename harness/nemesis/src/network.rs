@@ -54,6 +54,12 @@ impl Network {
         NetworkClaim { network: Arc::clone(self), owner }
     }
 
+    /// Whether a fault cuts any link.
+    pub(super) fn has_cuts(&self) -> bool {
+        let claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        claims.by_owner.values().any(|effects| !effects.cut.is_empty())
+    }
+
     /// Changes the claim of `owner`, and applies the union of all claims.
     fn change(
         &self,

@@ -177,7 +177,7 @@ impl ActiveFault for Changed {
         context: &FaultContext<'_>,
         record: &mut FaultRecord,
     ) -> Observation {
-        let mut changes = Changes::new(context, RETURN_PATIENCE);
+        let mut changes = Changes::repair(context, RETURN_PATIENCE);
         if let Some(change) = self.unfinished
             && let Err(reason) = change.make(&mut changes, &self.nodes, &self.before)
         {

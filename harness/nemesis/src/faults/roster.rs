@@ -11,6 +11,9 @@ use crate::context::{FaultContext, NodeControl};
 
 /// Pause between two attempts at a change, since another change may have to complete first.
 const PAUSE: Duration = Duration::from_millis(150);
+/// Time limit of a repair while other faults are in force, which may prevent it. They cannot be healed
+/// before the attempt has ended.
+const DISTURBED_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The members of every group, indexed by the group's number.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -53,6 +56,12 @@ impl<'a> Changes<'a> {
     /// Changes that are attempted for `patience` at most.
     pub(super) fn new(context: &'a FaultContext<'a>, patience: Duration) -> Changes<'a> {
         Changes { context, deadline: Instant::now() + patience, reason: None }
+    }
+
+    /// The same for changes that heal a fault, and are attempted again after each other fault.
+    pub(super) fn repair(context: &'a FaultContext<'a>, patience: Duration) -> Changes<'a> {
+        let is_disturbed = !context.held.is_empty() || context.network.has_cuts();
+        Changes::new(context, if is_disturbed { DISTURBED_PATIENCE } else { patience })
     }
 
     /// Removes a node from each of its groups.

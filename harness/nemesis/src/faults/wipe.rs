@@ -129,7 +129,7 @@ pub(super) struct Wiped {
 
 impl Wiped {
     fn bring_back(&mut self, context: &FaultContext<'_>) -> Result<Value, String> {
-        let mut changes = Changes::new(context, RETURN_PATIENCE);
+        let mut changes = Changes::repair(context, RETURN_PATIENCE);
         while let Some(&node) = self.waiting.last() {
             let failed = |error: PlatformError| format!("bring {node} back: {error}");
             // Anything that the node wrote since then comes from a member without its votes.
