@@ -17,7 +17,7 @@ use super::background::Background;
 use super::roster::Roster;
 use crate::context::{FaultContext, Installed, NodeControl, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault};
-use crate::record::FaultRecord;
+use crate::record::{FaultOutcome, FaultRecord};
 
 /// Most commands of one fault.
 const COMMANDS_MAX: u32 = 10_000;
@@ -162,6 +162,10 @@ impl ActiveFault for ActiveLoop {
             let reason = "the thread that gave the commands ended by itself".to_owned();
             return Observation::Unconfirmed { reason, evidence: json!({}) };
         };
+        // The first command may have come during an election.
+        if done.succeeded > 0 {
+            (record.outcome, record.reason) = (FaultOutcome::Installed, None);
+        }
         // These commands do not change the members. The list may be unavailable, and is optional.
         let members = Roster::read(context.control.as_ref()).ok();
         let (succeeded, failed) = (done.succeeded, done.failed);
