@@ -54,6 +54,11 @@ impl Nodes for OmniPaxos {
         ENTRY.name
     }
 
+    /// A node ends with 74 then, or with 1 if it cannot start.
+    fn gives_up_with(&self, status: i32) -> bool {
+        matches!(status, 1 | 74)
+    }
+
     fn node_command(&self, context: &NodeContext) -> NodeCommand {
         let peers: Vec<String> =
             context.peers.iter().map(|(node, address)| format!("{}={address}", node.0)).collect();
