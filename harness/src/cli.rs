@@ -123,7 +123,7 @@ pub enum Table {
     Systems,
     /// Defects that can be planted in the store, for --bug.
     Bugs,
-    /// Setup parameters of the store, for --setup.
+    /// Setup parameters of the store and of etcd, for --setup.
     Setups,
     /// Models for `check --model`, with the properties of each.
     Models,
@@ -286,7 +286,7 @@ pub struct RunArgs {
     /// Number of log entries between two snapshots of a node
     #[arg(long, default_value_t = SNAPSHOT_ENTRIES, value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_entries: u64,
-    /// How the store is set up and used: `plain`, `drawn` from the seed, or with parameters such as
+    /// How the store or etcd is set up and used: `plain`, `drawn` from the seed, or with parameters such as
     /// `sessions=60/200` fixed, where settings with several values differ between nodes and change
     /// at restarts
     #[arg(long, default_value = "plain", value_name = "SETUP")]

@@ -43,7 +43,7 @@ pub struct RunInfo {
     pub platform: String,
     /// Differences of the platform from real machines that weaken the test.
     pub platform_notes: Vec<String>,
-    /// Setup of the store, if it differs from the default.
+    /// Setup of the store or of etcd, if it differs from the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<String>,
     /// The planted bug, if any.
@@ -74,6 +74,7 @@ const STORE_OPTIONS: &[&str] = &["storage", "shards", "snapshot_entries", "setup
 pub(crate) fn ignores_option(system: &str, option: &str) -> bool {
     match system {
         "store" => false,
+        "etcd" if matches!(option, "setup" | "snapshot_entries") => false,
         "postgres" => STORE_OPTIONS.contains(&option),
         _ => option == "fsync" || STORE_OPTIONS.contains(&option),
     }

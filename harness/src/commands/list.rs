@@ -9,7 +9,7 @@ use crate::bundled::{BundledScenario, SCENARIOS, scenario};
 use crate::cli::Table;
 use crate::scenario::Scenario;
 use crate::usage::{BadUsage, unknown};
-use systems::setup::processes;
+use systems::setup::{etcd, processes};
 
 /// Prints a table with one line for each row, or the full description of one row.
 ///
@@ -81,7 +81,8 @@ fn rows(table: Table) -> Vec<(String, String)> {
         Table::Bugs => bugs(),
         Table::Setups => {
             let real = processes::PARAMETERS.iter().map(|parameter| parameter.row("run"));
-            real.chain(simulated_parts()).collect()
+            let of_etcd = etcd::PARAMETERS.iter().map(|parameter| parameter.row("etcd"));
+            real.chain(of_etcd).chain(simulated_parts()).collect()
         }
         Table::Scenarios => {
             SCENARIOS.iter().map(|it| (it.name.to_owned(), about_scenario(it))).collect()

@@ -20,7 +20,7 @@ use crate::scenario::{self, Scenario, Setting};
 use crate::usage::{BadUsage, check_bug, unknown};
 use check::promise::{self, Promise};
 use systems::seed::stream;
-use systems::setup::{Setup, SetupSpec, processes};
+use systems::setup::{Setup, SetupSpec, etcd, processes};
 
 /// Limits of `--rate`, in operations per second.
 const RATE_MIN: f64 = 0.001;
@@ -47,7 +47,7 @@ pub struct RunOptions {
     pub system: &'static SystemEntry,
     /// The chosen settings of the system.
     pub settings: Settings,
-    /// Setup of the Breakwater store; none for the default one.
+    /// Setup of the Breakwater store or of etcd; none for the default one.
     pub setup: Option<Setup>,
     /// The adapter file, for the systems `command` and `external`.
     pub adapter: Option<Arc<Adapter>>,
@@ -131,8 +131,12 @@ impl RunOptions {
 
     /// Longest time for which a node may refuse clients after the last fault.
     pub fn recovery_limit(&self) -> Duration {
-        self.args.recovery_limit
-            + self.setup.as_ref().map_or(Duration::ZERO, processes::refusal_time)
+        self.args.recovery_limit + self.refusal_time()
+    }
+
+    /// The part of it that only a node without a free session gets.
+    pub(super) fn refusal_time(&self) -> Duration {
+        self.setup.as_ref().map_or(Duration::ZERO, processes::refusal_time)
     }
 
     /// Time limits of operations. The wall-clock limit is longer if clients may be paused.
@@ -334,14 +338,14 @@ fn setup(args: &RunArgs, seed: u64, workload: &Workload) -> Result<Option<Setup>
     if args.setup == SetupSpec::plain() {
         return Ok(None);
     }
-    if args.system != "store" {
-        let message = format!("--setup {} applies to the system store only", args.setup);
-        return Err(BadUsage(message));
-    }
-    args.setup
-        .check(processes::PARAMETERS)
-        .map_err(|error| BadUsage(format!("--setup: {error}")))?;
-    Ok(Some(processes::draw(seed, &args.setup, workload.interface)))
+    let spec = &args.setup;
+    let (table, setup) = match args.system.as_str() {
+        "store" => (processes::PARAMETERS, processes::draw(seed, spec, workload.interface)),
+        "etcd" => (etcd::PARAMETERS, Setup::from_seed(etcd::PARAMETERS, spec, seed)),
+        _ => return Err(BadUsage(format!("--setup {spec} applies to store and etcd only"))),
+    };
+    spec.check(table).map_err(|error| BadUsage(format!("--setup: {error}")))?;
+    Ok(Some(setup))
 }
 
 fn system(name: &str, workload: &Workload) -> Result<&'static SystemEntry, BadUsage> {

@@ -32,7 +32,7 @@ pub(super) async fn measure(
     facts: &mut RunFacts,
 ) {
     let (began, limit) = (Instant::now(), options.args.recovery_limit);
-    let more = options.recovery_limit().saturating_sub(limit);
+    let more = options.refusal_time();
     let outcomes = join_all(cluster.nodes().iter().map(|&node| {
         let serving = move || async move {
             while !system.serves(node, cluster.address(node)).await {

@@ -246,7 +246,7 @@ pub struct SystemOptions {
     pub shards: u16,
     /// Number of log entries between two snapshots of a node.
     pub snapshot_entries: u64,
-    /// Setup of the Breakwater store; none for the default one.
+    /// Setup of the Breakwater store or of etcd; none for the default one.
     pub setup: Option<Setup>,
     /// The planted bug, if any.
     pub bug: Option<String>,

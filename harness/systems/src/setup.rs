@@ -32,15 +32,21 @@ macro_rules! parameters {
 }
 pub use crate::parameters;
 
+pub mod etcd;
 pub mod processes;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::{Mutex, PoisonError};
 
-use rand::RngExt;
+use platform::NodeId;
 use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 use serde::{Serialize, Serializer};
+
+use crate::seed;
 
 /// A parameter of a setup.
 #[derive(Debug)]
@@ -76,6 +82,20 @@ pub struct SetupSpec {
 /// A complete setup. A parameter has several values if nodes differ in it.
 #[derive(Debug, Clone)]
 pub struct Setup(Vec<(&'static Parameter, Vec<u64>)>);
+
+/// Number of starts of each node.
+#[derive(Debug, Default)]
+pub(crate) struct Starts(Mutex<BTreeMap<NodeId, u64>>);
+
+impl Starts {
+    /// Counts a start. Returns the number of those before it.
+    pub(crate) fn count(&self, node: NodeId) -> u64 {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let starts = all.entry(node).or_default();
+        *starts += 1;
+        *starts - 1
+    }
+}
 
 /// An invalid specification of a setup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -182,7 +202,7 @@ impl Setup {
     pub fn draw(
         table: &[&'static Parameter],
         spec: &SetupSpec,
-        mut stream: impl FnMut(&str) -> rand_chacha::ChaCha8Rng,
+        mut stream: impl FnMut(&str) -> ChaCha8Rng,
     ) -> Setup {
         let is_plain = spec.is_plain || stream("setup").random_ratio(PLAIN_PERCENT, 100);
         let draw = |parameter: &&'static Parameter| {
@@ -200,6 +220,12 @@ impl Setup {
             (*parameter, spec.fixed.get(parameter.name).cloned().unwrap_or(values))
         };
         Setup(table.iter().map(draw).collect())
+    }
+
+    /// Draws the setup of a run with this seed.
+    pub fn from_seed(table: &[&'static Parameter], spec: &SetupSpec, seed: u64) -> Setup {
+        let own = seed::stream(seed, "setup");
+        Setup::draw(table, spec, |name| ChaCha8Rng::seed_from_u64(seed::stream(own, name)))
     }
 
     /// The value of a parameter that all nodes share.
@@ -253,9 +279,6 @@ fn format_values(values: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rand::SeedableRng;
-    use rand_chacha::ChaCha8Rng;
-
     use super::*;
 
     const GROUPS: Parameter =

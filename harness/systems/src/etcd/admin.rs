@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,6 +42,8 @@ type Addresses = BTreeMap<NodeId, SocketAddr>;
 pub(super) struct Operators {
     /// Entries between two snapshots.
     pub(super) snapshot_entries: u64,
+    /// For each member that is silent, the commit index of the leader when that was first seen.
+    silent_since: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 /// A member that has answered.
@@ -174,6 +177,29 @@ async fn within<T>(
 }
 
 impl Operators {
+    pub(super) fn new(snapshot_entries: u64) -> Operators {
+        Operators { snapshot_entries, silent_since: Mutex::default() }
+    }
+
+    /// The member that is furthest behind the leader, and the least number of entries that it lacks.
+    fn last(
+        &self,
+        nodes: &Addresses,
+        members: &BTreeMap<NodeId, Member>,
+        leader: &Member,
+    ) -> Option<(NodeId, u64)> {
+        let mut since = self.silent_since.lock().unwrap_or_else(PoisonError::into_inner);
+        since.retain(|node, _| !members.contains_key(node));
+        let behind = |&node: &NodeId| {
+            let committed = match members.get(&node) {
+                Some(member) => member.committed,
+                None => *since.entry(node).or_insert(leader.committed),
+            };
+            (node, leader.committed.saturating_sub(committed))
+        };
+        nodes.keys().map(behind).max_by_key(|&(_, behind)| behind)
+    }
+
     async fn act(&self, nodes: &Addresses, action: AdminAction) -> Result<String, Failure> {
         let members = ask_all(nodes, STATUS_PATIENCE, Member::ask).await;
         let leader = leader(&members)?;
@@ -188,9 +214,7 @@ impl Operators {
                 Ok(format!("{node} leads"))
             }
             AdminAction::Snapshot { node } => {
-                let (last, its) =
-                    members.iter().min_by_key(|(_, it)| it.committed).ok_or(SILENT)?;
-                let behind = leader.committed - its.committed;
+                let (last, behind) = self.last(nodes, &members, leader).ok_or(SILENT)?;
                 if behind < BEHIND || self.snapshot_entries > ENTRIES_KEPT {
                     return members.get(&node).ok_or(SILENT)?.compact(node).await;
                 }

@@ -1,4 +1,4 @@
-//! etcd as packaged by distributions, with its default settings.
+//! etcd as packaged by distributions, with its default settings unless the run has a setup.
 //!
 //! ```text
 //! nodes.rs       how a member starts, and who leads; measurements use it too
@@ -44,6 +44,7 @@ use super::{
     SNAPSHOT_ENTRIES, STATUS_PATIENCE, Settings, System, SystemEntry, http_date,
 };
 use crate::access::Access;
+use crate::setup::{self, Setup, Starts};
 
 /// Generated from `etcd.proto`.
 pub mod wire {
@@ -72,7 +73,9 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
             access: Access::of(&options),
             sessions: Mutex::default(),
             read_mode: options.read_mode,
-            operators: admin::Operators { snapshot_entries: options.snapshot_entries },
+            operators: admin::Operators::new(options.snapshot_entries),
+            setup: options.setup,
+            starts: Starts::default(),
             settings: Arc::new(options.settings),
         })
     },
@@ -88,6 +91,8 @@ struct Etcd {
     sessions: Mutex<BTreeMap<SocketAddr, Session>>,
     read_mode: ReadMode,
     operators: admin::Operators,
+    setup: Option<Setup>,
+    starts: Starts,
     settings: Arc<Settings>,
 }
 
@@ -102,6 +107,13 @@ impl Nodes for Etcd {
         let entries = self.operators.snapshot_entries;
         if entries != SNAPSHOT_ENTRIES {
             command.argv.push(format!("--snapshot-count={entries}").into());
+        }
+        if let Some(setup) = &self.setup {
+            let (member, starts) =
+                (usize::from(context.node.0) - 1, self.starts.count(context.node));
+            command
+                .argv
+                .extend(setup::etcd::arguments(setup, member, starts).into_iter().map(Into::into));
         }
         command
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use workloads::workload::Interface;
 
 use super::{Setup, SetupSpec};
-use crate::seed;
 
 parameters! {
     pub,
@@ -42,11 +41,7 @@ pub fn is_refusal_of_sessions(error: &str) -> bool {
 
 /// Draws the setup of a run with a workload of this interface.
 pub fn draw(seed: u64, spec: &SetupSpec, interface: Interface) -> Setup {
-    use rand::SeedableRng;
-    let own = seed::stream(seed, "setup");
-    let mut setup = Setup::draw(PARAMETERS, spec, |name| {
-        rand_chacha::ChaCha8Rng::seed_from_u64(seed::stream(own, name))
-    });
+    let mut setup = Setup::from_seed(PARAMETERS, spec, seed);
     let of_single_keys = [Interface::Register, Interface::SizedRegister, Interface::KeyValue];
     if !of_single_keys.contains(&interface) {
         // Scans, watches and transactions need all keys in one group.

@@ -17,7 +17,6 @@ mod replica;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use platform::{NodeCommand, NodeId};
@@ -30,7 +29,7 @@ use super::{
     Admin, BackgroundClients, BoxFuture, Client, FsyncMode, NodeContext, NodeStatus, Nodes,
     ReplicaState, StorageMode, System, SystemEntry, SystemOptions,
 };
-use crate::setup::processes;
+use crate::setup::{Starts, processes};
 
 pub(super) const ENTRY: SystemEntry = SystemEntry {
     name: "store",
@@ -41,7 +40,7 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
     install: "nothing: it is in this binary",
     build: |options| {
         let operators = Operators { groups: options.shards, has_learners: true };
-        Box::new(Store { options, operators, starts: Mutex::default() })
+        Box::new(Store { options, operators, starts: Starts::default() })
     },
     ..SystemEntry::PLAIN
 };
@@ -49,17 +48,15 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
 struct Store {
     options: SystemOptions,
     operators: Operators,
-    /// Number of starts of each node.
-    starts: Mutex<BTreeMap<NodeId, u64>>,
+    starts: Starts,
 }
 
 impl Store {
     /// The settings that the setup of the run gives to a node at its current start.
     fn drawn_settings(&self, node: NodeId) -> Vec<String> {
         let Some(setup) = &self.options.setup else { return Vec::new() };
-        let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = starts.entry(node).or_default();
-        let value = |parameter| setup.of_node(parameter, usize::from(node.0) - 1, *before);
+        let before = self.starts.count(node);
+        let value = |parameter| setup.of_node(parameter, usize::from(node.0) - 1, before);
         let mut settings = vec![
             format!("limits.sessions={}", value(&processes::SESSIONS)),
             format!("limits.connections={}", value(&processes::CONNECTIONS)),
@@ -70,7 +67,6 @@ impl Store {
             0 => {}
             entries => settings.push(format!("snapshot.entries={entries}")),
         }
-        *before += 1;
         settings
     }
 }
