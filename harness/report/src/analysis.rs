@@ -1,6 +1,8 @@
 //! Computes the [`Results`] of a run from its recorded data: verdict, exit code, measurements and
 //! summary.
 
+use std::path::Path;
+
 use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
@@ -8,11 +10,25 @@ use workloads::history::Event;
 use crate::exit_code;
 use crate::numbers::{LatencyScope, RecoveryOutcome};
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
-use crate::{background, coverage, foreign_answer, measure, operations, run_checks, words};
+use crate::{
+    background, coverage, foreign_answer, measure, node_log, operations, run_checks, words,
+};
 
 /// Judges a run. `checks` are those of the workload, already run on the history; this function adds
 /// the checks of the run itself (`faults`, `exercised-under-fault`, `crash`).
 pub fn analyze(
+    run: &RunInfo,
+    facts: &RunFacts,
+    events: &[Event],
+    faults: &[FaultRecord],
+    checks: Vec<Check>,
+) -> Results {
+    analyze_with_logs(None, run, facts, events, faults, checks)
+}
+
+/// Like [`analyze`]. The summary of a violation also uses the node logs in the folder of the run.
+pub fn analyze_with_logs(
+    folder: Option<&Path>,
     run: &RunInfo,
     facts: &RunFacts,
     events: &[Event],
@@ -50,7 +66,7 @@ pub fn analyze(
         facts: facts.clone(),
     };
     results.exit_code = code(&results, facts);
-    results.summary = summary(run, facts, events, faults, &results);
+    results.summary = summary(folder, run, facts, events, faults, &results);
     results
 }
 
@@ -74,6 +90,7 @@ fn code(results: &Results, facts: &RunFacts) -> i32 {
 
 /// Summarises the findings, the conditions and the system's behaviour in a few sentences.
 fn summary(
+    folder: Option<&Path>,
     run: &RunInfo,
     facts: &RunFacts,
     events: &[Event],
@@ -88,7 +105,9 @@ fn summary(
     if let Some(explained) = first_counterexample(results) {
         sentences.extend(foreign_answer::in_counterexample(explained, events));
         sentences.extend(circumstances(explained, results));
-        sentences.extend(background::of(explained, faults, &facts.roles));
+        let installed =
+            folder.map(|it| node_log::snapshots_installed(it, facts)).unwrap_or_default();
+        sentences.extend(background::of(explained, faults, &facts.roles, &installed));
     }
     sentences.push(setting(run, facts, results));
     match results.recovery.outcome {

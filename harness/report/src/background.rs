@@ -1,4 +1,4 @@
-//! The faults and elections that the nodes of a counterexample went through before it.
+//! The faults, elections and snapshots that the nodes of a counterexample went through before it.
 //!
 //! The cause of a violation is often a fault that has already ended, such as a restart.
 
@@ -20,6 +20,7 @@ pub(crate) fn of(
     operations: &[CounterexampleOperation],
     faults: &[FaultRecord],
     roles: &[RoleSample],
+    snapshots_installed: &[(u64, NodeId)],
 ) -> Option<String> {
     let (from, to) = CounterexampleOperation::span(operations)?;
     let nodes: BTreeSet<&str> = operations.iter().filter_map(|it| it.node.as_deref()).collect();
@@ -28,6 +29,8 @@ pub(crate) fn of(
     for fault in faults.iter().filter(|fault| fault.targets.iter().any(is_involved)) {
         events.extend(fault.healed_time.map(|end| (end, format!("`{}` ended", fault.description))));
     }
+    let installed = snapshots_installed.iter().filter(|(_, node)| is_involved(node));
+    events.extend(installed.map(|(time, node)| (*time, format!("{node} installed a snapshot"))));
     let mut leaders = BTreeSet::new();
     for (number, sample) in roles.iter().enumerate() {
         for (node, now) in sample.nodes.iter().filter(|(node, _)| is_involved(node)) {
@@ -55,7 +58,7 @@ mod tests {
     use crate::results::NodeRole;
 
     #[test]
-    fn earlier_faults_and_elections_of_the_nodes_involved_are_named() {
+    fn earlier_faults_elections_and_snapshots_of_the_nodes_involved_are_named() {
         let operations = &fixtures::invalid_check().counterexamples[0].operations;
         let kill = |node, seconds: u64| FaultRecord {
             description: format!("kill n{node}"),
@@ -68,10 +71,12 @@ mod tests {
             RoleSample { time, nodes: [(NodeId(1), role)].into() }
         };
         let roles = [sample(0, "follower"), sample(3_500_000_000, "leader")];
+        let installed = [(3_200_000_000, NodeId(1)), (3_300_000_000, NodeId(2))];
         assert_eq!(
-            of(operations, &[kill(1, 3)], &roles).unwrap(),
-            "On its nodes `kill n1` ended at 3.000 s and n1 became the leader at 3.500 s"
+            of(operations, &[kill(1, 3)], &roles, &installed).unwrap(),
+            "On its nodes `kill n1` ended at 3.000 s, n1 installed a snapshot at 3.200 s and n1 \
+            became the leader at 3.500 s"
         );
-        assert_eq!(of(operations, &[kill(2, 3), kill(1, 9)], &roles[1..]), None);
+        assert_eq!(of(operations, &[kill(2, 3), kill(1, 9)], &roles[1..], &installed[1..]), None);
     }
 }

@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 use jiff::Timestamp;
+use record::NodeId;
 
 use crate::results::RunFacts;
 
@@ -14,6 +15,9 @@ const LINES_MAX: usize = 400;
 const READ_MAX: usize = 1_000_000;
 /// Longest text of a line in characters.
 const TEXT_MAX: usize = 240;
+
+/// Words with which the store and etcd log that they have installed a snapshot of another node.
+const INSTALLED: [&str; 2] = ["installed a snapshot", "applied snapshot"];
 
 /// Severity of a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,13 +59,30 @@ fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec<LogLine> {
     let mut all = Vec::new();
     for log in logs.iter().filter(|log| log.ends_with("/log")) {
         let Some(node) = log.split('/').nth(1) else { continue };
-        let Ok(file) = std::fs::File::open(folder.join(log)) else { continue };
-        let lines = BufReader::new(file).split(b'\n').take(READ_MAX).map_while(Result::ok);
-        let lines = lines.filter_map(|line| parse(&String::from_utf8_lossy(&line), node, began_at));
+        let lines = lines(&folder.join(log)).filter_map(|line| parse(&line, node, began_at));
         all.extend(thin(lines.collect()));
     }
     all.sort_by_key(|line| line.time);
     all
+}
+
+/// The times in a run at which nodes logged that they had installed a snapshot of another node.
+pub fn snapshots_installed(folder: &Path, facts: &RunFacts) -> Vec<(u64, NodeId)> {
+    let of_log = |log: &String| {
+        let node = log.strip_prefix("nodes/")?.strip_suffix("/log")?;
+        let (node, began_at) = (NodeId::try_from(node.to_owned()).ok()?, facts.began_at?);
+        let told =
+            lines(&folder.join(log)).filter(|it| INSTALLED.iter().any(|words| it.contains(words)));
+        Some(told.filter_map(move |line| Some((parse(&line, "", began_at)?.time, node))))
+    };
+    crate::files::node_logs(folder).iter().filter_map(of_log).flatten().collect()
+}
+
+/// The lines of a file; none if it cannot be opened.
+fn lines(log: &Path) -> impl Iterator<Item = String> + use<> {
+    let file = std::fs::File::open(log).map(BufReader::new).into_iter();
+    let lines = file.flat_map(|file| file.split(b'\n')).take(READ_MAX).map_while(Result::ok);
+    lines.map(|line| String::from_utf8_lossy(&line).into_owned())
 }
 
 /// Times without a zone, which are read as UTC: the number of words before each, and its format.

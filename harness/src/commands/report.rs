@@ -16,7 +16,14 @@ pub fn report(folder: &Path) -> anyhow::Result<i32> {
     let mut checks =
         promise::checks(workload, Promise::of_run(&run.info, workload)?, &run.events, &budget);
     checks.extend(recorded_run::node_checks(folder)?);
-    let results = analysis::analyze(&run.info, &run.facts, &run.events, &run.faults, checks);
+    let results = analysis::analyze_with_logs(
+        Some(folder),
+        &run.info,
+        &run.facts,
+        &run.events,
+        &run.faults,
+        checks,
+    );
     files::write_results(folder, &run.info, &run.facts, &results, &run.events, &run.faults)?;
     if let Some(line) = run.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));

@@ -20,7 +20,7 @@ pub mod command_line;
 pub mod find_runs;
 pub mod live_run;
 pub mod memory_watch;
-mod node_logs;
+pub(crate) mod node_logs;
 pub mod options;
 pub mod progress;
 pub mod recorder;
@@ -35,7 +35,7 @@ pub mod scheduler;
 pub mod stop;
 mod upgrade;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -236,7 +236,7 @@ pub(crate) async fn conclude(
     mut recorded: Recorded,
     run_folder: &RunFolder,
 ) -> i32 {
-    let results = judge(options, info, &mut recorded).await;
+    let results = judge(options, info, &mut recorded, &run_folder.path()).await;
     let written = files::write_results(
         &run_folder.path(),
         info,
@@ -274,7 +274,7 @@ fn disks(
     options: &RunOptions,
     chosen: &ChosenPlatform,
     nodes: &[NodeId],
-    root: &std::path::Path,
+    root: &Path,
 ) -> Disks {
     if !options.needs(Requirement::Disk) {
         return Disks::none("this run has no disks that can fail");
@@ -446,7 +446,12 @@ async fn record(
 }
 
 /// Phase 5.
-async fn judge(options: &RunOptions, info: &RunInfo, recorded: &mut Recorded) -> Results {
+async fn judge(
+    options: &RunOptions,
+    info: &RunInfo,
+    recorded: &mut Recorded,
+    folder: &Path,
+) -> Results {
     let budget =
         CheckBudget::start(options.args.check_time_budget, options.args.check_memory_budget);
     let (workload, promise) = (options.workload, options.promise);
@@ -458,7 +463,8 @@ async fn judge(options: &RunOptions, info: &RunInfo, recorded: &mut Recorded) ->
         vec![promise::checker_panicked()]
     });
     checks.append(&mut recorded.node_checks);
-    analysis::analyze(info, &recorded.facts, &recorded.events, &recorded.faults, checks)
+    let Recorded { facts, events, faults, .. } = recorded;
+    analysis::analyze_with_logs(Some(folder), info, facts, events, faults, checks)
 }
 
 fn print_results(

@@ -60,7 +60,7 @@ pub(super) fn cause_of_end(log: &Path) -> Option<String> {
 }
 
 /// The last lines of a log.
-pub(super) fn tail(log: &Path, lines: usize) -> String {
+pub(crate) fn tail(log: &Path, lines: usize) -> String {
     let text = std::fs::read(log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let all: Vec<&str> = text.lines().collect();

@@ -1,7 +1,6 @@
 //! The part of a run that happens outside of its sealed world.
 
 use std::ffi::OsString;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use sealed::{Branch, Ended, WorldOptions};
 use super::platform::NOTES;
 use crate::run::options::RunOptions;
 use crate::run::progress::ProgressPrinter;
-use crate::run::{self, Recorded};
+use crate::run::{self, Recorded, node_logs};
 use report::recorded_run::{self, RecordedRun};
 
 /// Facts about the world, in the folder of the run.
@@ -53,7 +52,7 @@ pub(crate) fn run(options: &RunOptions) -> anyhow::Result<i32> {
         exit_code::UNKNOWN => return Ok(exit_code::UNKNOWN),
         status => anyhow::bail!(
             "the harness inside of the sealed world ended with code {status}:\n{}",
-            last_words(&folder)
+            node_logs::tail(&folder.join(sealed::OUTPUT), LAST_WORDS)
         ),
     }
     say(options, &ended);
@@ -98,11 +97,4 @@ fn say(options: &RunOptions, ended: &Ended) {
         ended.real_time.as_secs_f64(),
         ended.calls
     ));
-}
-
-fn last_words(folder: &Path) -> String {
-    let text = std::fs::read(folder.join(sealed::OUTPUT)).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(LAST_WORDS)..].join("\n")
 }

@@ -15,6 +15,8 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_violation_is_explained_and_shrunk", a_violation_is_explained_and_shrunk),
     ("sealed::drawn_runs_side_by_side_repeat", drawn_runs_side_by_side_repeat),
     ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
+    ("sealed::a_paused_leader_of_etcd_needs_a_snapshot", a_paused_leader_of_etcd_needs_a_snapshot),
+    ("sealed::a_blocked_repair_lets_other_faults_heal", a_blocked_repair_lets_other_faults_heal),
     ("sealed::etcd_may_panic_on_a_full_disk", etcd_may_panic_on_a_full_disk),
     ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
     ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
@@ -110,6 +112,37 @@ fn etcd_is_compacted_and_compared() -> Result<(), Skipped> {
     assert!(run.text("nodes/n1/log").contains("finished scheduled compaction"));
     let judged_again = dir.run(&["report", run.path()]).stdout;
     assert!(judged_again.contains("replicas: 3 nodes have the same"), "{judged_again}");
+    Ok(())
+}
+
+fn a_paused_leader_of_etcd_needs_a_snapshot() -> Result<(), Skipped> {
+    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+    // The first command finds no leader.
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "11s", rate = 50, snapshot-entries = 20, setup = "plain,pre-vote=1", seed = "7" }
+        step = [{ at = "1s", for = "7s", fault = "pause", variant = "leader" }, { at = "1100ms", for = "6s", fault = "snapshot" }]
+    "#;
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, 0)?;
+    assert!(run.text("schedule.jsonl").contains("no member leads"));
+    assert_eq!(run.installed("snapshot").len(), 1);
+    let facts = serde_json::from_str(&run.text("facts.json")).expect("it has facts");
+    assert_eq!(report::node_log::snapshots_installed(run.path().as_ref(), &facts).len(), 1);
+    assert!(run.text("nodes/n1/log").contains(r#""pre-vote":true"#));
+    Ok(())
+}
+
+fn a_blocked_repair_lets_other_faults_heal() -> Result<(), Skipped> {
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", nodes = 3, time-limit = "8s", rate = 50, seed = "7" }
+        step = [{ at = "1s", for = "1s", fault = "wipe", variant = "one, stays-away" }, { at = "1500ms", for = "2s", fault = "partition", variant = "shattered" }]
+    "#;
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, 0)?;
+    let healed = |kind| run.installed(kind)[0]["healed_time"].as_u64().expect("it was healed");
+    assert!(healed("partition") < 7_000_000_000 && healed("partition") < healed("wipe"));
     Ok(())
 }
 
