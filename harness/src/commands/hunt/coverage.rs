@@ -1,8 +1,10 @@
-//! Combinations that runs have reached: a fault with a workload, with another fault, or with an election.
+//! Combinations that runs have reached: a fault with a workload, with another fault, with an election,
+//! or with a node that installs a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::record::{FaultOutcome, FaultRecord};
+use platform::NodeId;
 use report::results::{RoleSample, elections};
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +13,7 @@ use super::trial::Trial;
 /// Number of runs after which a fault that was always skipped is not tried again.
 const SKIPS_MAX: u32 = 3;
 const ELECTION: &str = "a change of the leader";
+pub(super) const INSTALLATION: &str = "the installation of a snapshot";
 
 /// The combinations so far. Only faults whose effect was confirmed count.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -31,7 +34,13 @@ pub(super) struct Gap {
 }
 
 impl Coverage {
-    pub(super) fn add(&mut self, workload: &str, faults: &[FaultRecord], roles: &[RoleSample]) {
+    pub(super) fn add(
+        &mut self,
+        workload: &str,
+        faults: &[FaultRecord],
+        roles: &[RoleSample],
+        installed: &[(u64, NodeId)],
+    ) {
         let with = |outcome| faults.iter().filter(move |fault| fault.outcome == outcome);
         let skipped: BTreeMap<_, _> =
             with(FaultOutcome::Skipped).map(|it| (&it.kind, it)).collect();
@@ -41,15 +50,15 @@ impl Coverage {
         }
         let span =
             |it: &FaultRecord| it.installed_time.unwrap_or(0)..it.healed_time.unwrap_or(u64::MAX);
-        let elections = elections(roles);
+        let elections = elections(roles).into_iter().map(|time| (time, ELECTION));
+        let installations = installed.iter().map(|&(time, _)| (time, INSTALLATION));
+        let events: Vec<(u64, &str)> = elections.chain(installations).collect();
         for fault in with(FaultOutcome::Installed) {
             let (met, own) = (self.met.entry(fault.kind.clone()).or_default(), span(fault));
             met.insert(workload.to_owned());
             let overlaps = |it: &&FaultRecord| span(it).start < own.end && own.start < span(it).end;
             met.extend(with(FaultOutcome::Installed).filter(overlaps).map(|it| it.kind.clone()));
-            if elections.iter().any(|time| own.contains(time)) {
-                met.insert(ELECTION.to_owned());
-            }
+            met.extend(events.iter().filter(|it| own.contains(&it.0)).map(|it| it.1.to_owned()));
         }
     }
 
@@ -63,10 +72,12 @@ impl Coverage {
         self.met.get(kind).is_some_and(|met| met.contains(other))
     }
 
-    /// Number of new combinations that a trial can reach.
-    pub(super) fn new_in(&self, trial: &Trial) -> usize {
+    /// The share of a trial's combinations that are new. Their number would favour many faults.
+    pub(super) fn percent_new(&self, trial: &Trial) -> usize {
         let others = || trial.faults.iter().chain([&trial.workload]);
-        trial.faults.iter().map(|kind| others().filter(|it| !self.has_met(kind, it)).count()).sum()
+        let new =
+            trial.faults.iter().map(|kind| others().filter(|it| !self.has_met(kind, it)).count());
+        100 * new.sum::<usize>() / (trial.faults.len() * others().count()).max(1)
     }
 
     /// The missing combinations of each kind of fault.
@@ -79,7 +90,11 @@ impl Coverage {
                 fault: kind,
                 never_acted: (!self.met.contains_key(kind)).then(|| reason.to_owned()),
                 workloads: workloads.iter().copied().filter(is_missing).collect(),
-                events: others.copied().chain([ELECTION]).filter(is_missing).collect(),
+                events: others
+                    .copied()
+                    .chain([ELECTION, INSTALLATION])
+                    .filter(is_missing)
+                    .collect(),
             }
         };
         kinds.iter().map(gap).collect()
@@ -102,12 +117,13 @@ mod tests {
         let mut coverage = Coverage::default();
         for _ in 0..SKIPS_MAX {
             assert!(coverage.is_usable(kinds[3]));
-            coverage.add("set", &faults, &[]);
+            coverage.add("set", &faults, &[], &[(1, NodeId(1))]);
         }
         assert!(!coverage.is_usable(kinds[3]));
         let gaps = coverage.gaps(&kinds, &["set", "watch"]);
         assert_eq!(gaps[0].workloads, ["watch"]);
-        assert_eq!(gaps[0].events, ["pause", ELECTION]);
+        assert_eq!(gaps[0].events, ["pause", ELECTION, INSTALLATION]);
+        assert_eq!(gaps[2].events, ["partition", "kill", ELECTION]);
         assert!(gaps[0].never_acted.is_none() && gaps[3].never_acted.is_some());
     }
 }

@@ -1,19 +1,21 @@
 //! Makes the runs and the simulations of a search, and records their results.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use platform::output;
 use report::recorded_run::RecordedRun;
-use report::{exit_code, files, words};
+use report::{exit_code, files, node_log, words};
 
 use super::behaviour::behaviour;
-use super::findings::{Finding, Novelty};
+use super::finding::Finding;
+use super::findings::Novelty;
 use super::page;
 use super::search::{Plan, Search};
 use super::state::State;
+use super::trial::Trial;
 use crate::commands::suite::{Job, Limits, RunRecord, execute};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
@@ -83,50 +85,70 @@ impl Hunt {
     fn next(&self, enough: Option<usize>) -> Option<Job> {
         let (state, search) = &mut *self.lock();
         let wants_more = enough.is_none_or(|enough| state.findings.0.len() < enough);
-        search.next_repetition().or_else(|| wants_more.then(|| search.next(&mut state.corpus)))
+        let State { corpus, findings, .. } = state;
+        let repetition = search.next_repetition(corpus, findings);
+        repetition.or_else(|| wants_more.then(|| search.next(corpus, findings)))
     }
 
-    /// Reads a run: its violation, and its behaviour.
+    /// Learns from a run, and removes its folder unless a person will want to read it.
     fn learn(&self, run: &RunRecord) {
-        let found = Finding::of_run(&self.folder, run);
         let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
+        let found = Finding::of_run(&self.folder, run);
+        let trial = self.count(run);
+        let is_needed = match (&folder, trial) {
+            (Some(folder), Some(trial)) => self.learn_from_trial(run, folder, trial, found),
+            _ if run.repetition => {
+                self.lock().0.findings.add_repetition(run.seed, found.as_ref());
+                false
+            }
+            _ => true,
+        };
+        if let Some(folder) = folder.filter(|_| !is_needed) {
+            // The user may delete a folder that is left.
+            let _ = std::fs::remove_dir_all(folder);
+        }
+    }
+
+    /// Counts a run. Returns its trial, unless it is a repetition.
+    fn count(&self, run: &RunRecord) -> Option<Trial> {
         let (state, search) = &mut *self.lock();
-        state.runs += 1;
         let has_failed = matches!(run.exit_code, exit_code::HARNESS_FAILURE | exit_code::BAD_USAGE);
+        state.runs += 1;
         state.failed += u64::from(has_failed);
         if has_failed && search.gives_up_sealed_world(run.seed) {
             output::note("the first sealed run failed; all further runs are real");
         }
-        let mut is_needed = !matches!(run.exit_code, exit_code::VALID | exit_code::UNKNOWN);
-        let symptoms = found.as_ref().map(Finding::symptoms).unwrap_or_default();
-        if run.repetition {
-            state.findings.add_repetition(run.seed, found.as_ref());
-            is_needed = false;
-        } else if let (Some(found), Some(folder)) = (found, &folder) {
-            let novelty = state.findings.add(found, state.seconds);
-            if let Novelty::Finding(text) | Novelty::Symptom(text) = &novelty {
-                output::result(&format!(
-                    "{text}  report  {}\n",
-                    folder.join("report.html").display()
-                ));
+        search.ended(run.seed)
+    }
+
+    /// Records the violation and the behaviour of a run. Returns whether its folder is needed.
+    fn learn_from_trial(
+        &self,
+        run: &RunRecord,
+        folder: &Path,
+        mut trial: Trial,
+        found: Option<Finding>,
+    ) -> bool {
+        let Ok(read) = RecordedRun::read(folder) else { return true };
+        let mut seen = behaviour(folder, &read);
+        seen.extend(found.iter().flat_map(Finding::symptoms).map(|it| format!("violation {it}")));
+        let installed = node_log::snapshots_installed(folder, &read.facts);
+        let found = found.map(|found| found.of_trial(trial.clone(), !installed.is_empty()));
+        // Variations have other seeds, and keep the setup that this one drew.
+        trial.options.extend(read.info.setup.clone().map(|it| ("setup".to_owned(), it)));
+
+        let state = &mut self.lock().0;
+        state.corpus.coverage.add(&read.info.workload, &read.faults, &read.facts.roles, &installed);
+        let new = state.corpus.learn(trial, seen, run.seconds);
+        state.novelties.extend((new > 0).then_some((state.seconds, new)));
+        match found.map(|found| state.findings.add(found, state.seconds)) {
+            Some(Novelty::Finding(text) | Novelty::Symptom(text)) => {
+                let report = folder.join("report.html");
+                output::result(&format!("{text}  report  {}\n", report.display()));
+                true
             }
-            if matches!(novelty, Novelty::Finding(_)) {
-                search.confirm(run.seed);
-            }
-        }
-        let trial = if run.repetition { None } else { search.ended(run.seed) };
-        let Some(folder) = folder else { return };
-        if let (Some(mut trial), Ok(read)) = (trial, RecordedRun::read(&folder)) {
-            state.corpus.coverage.add(&read.info.workload, &read.faults, &read.facts.roles);
-            trial.options.extend(read.info.setup.clone().map(|it| ("setup".to_owned(), it)));
-            let mut seen = behaviour(&folder, &read);
-            seen.extend(symptoms.iter().map(|symptom| format!("violation {symptom}")));
-            let new = state.corpus.learn(trial, seen, run.seconds);
-            state.novelties.extend((new > 0).then_some((state.seconds, new)));
-        }
-        if !is_needed {
-            // The user may delete a folder that is left.
-            let _ = std::fs::remove_dir_all(folder);
+            Some(novelty) => novelty == Novelty::Example,
+            None => !matches!(run.exit_code, exit_code::VALID | exit_code::UNKNOWN),
         }
     }
 

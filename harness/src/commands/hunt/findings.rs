@@ -1,152 +1,15 @@
 //! Violations that were found, each kind once.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::collections::BTreeSet;
 
-use report::{exit_code, recorded_run, terminal, words};
+use report::words;
 use serde::{Deserialize, Serialize};
-use workloads::checker::{Check, Verdict, checker};
 
-use super::behaviour::shape;
-use crate::commands::suite::RunRecord;
+use super::finding::Finding;
+use super::trial::Trial;
 
 /// Most steps of an explanation that are printed.
 const STEPS_MAX: usize = 6;
-/// The promise of the checks that are not about the history.
-const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
-
-/// A kind of violation, described by the first one.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Finding {
-    /// The check, and for checks without explanations the shape of its summary.
-    kind: String,
-    /// The kinds of anomaly. One defect often shows as several, so one in common is enough. The
-    /// guarantees of watches and revisions break one by one, so only the first anomaly counts there.
-    anomalies: BTreeSet<String>,
-    /// Further violations in its runs, such as `watch: reliable`, each with the folder of the first
-    /// run that had it. They may be consequences, or defects that this one would otherwise hide.
-    pub(super) also: BTreeMap<String, String>,
-    /// Time from the start of the search to the first one, in seconds.
-    pub(super) after: f64,
-    /// The broken promise.
-    pub(super) promise: String,
-    pub(super) summary: String,
-    /// The operations that the explanation names.
-    pub(super) operations: Vec<String>,
-    pub(super) explanation: Vec<String>,
-    /// The command that repeats it.
-    pub(super) command: String,
-    /// The folder of the run, relative to that of the search; none for a simulated cluster.
-    pub(super) folder: Option<String>,
-    seed: u64,
-    /// Number of runs with it, without repetitions.
-    times: u64,
-    /// Number of repetitions, and of those that had the violation again.
-    repeated: u32,
-    confirmed: u32,
-}
-
-impl Finding {
-    /// The violation of a run, if it has one.
-    pub(super) fn of_run(root: &Path, run: &RunRecord) -> Option<Finding> {
-        let folder =
-            root.join(run.folder.as_ref().filter(|_| run.exit_code == exit_code::INVALID)?);
-        let results = recorded_run::results(&folder).ok()?;
-        let check = results.checks.iter().find(|check| check.verdict == Verdict::Invalid)?;
-        // An early progress notification also makes changes seem to be missing.
-        let cause = check.anomalies.iter().min_by_key(|it| it.kind != "bookmarkable");
-        let anomaly = cause.map(|it| (&it.operations[..], &it.explanation[..]));
-        let other =
-            check.counterexamples.first().map(|it| (&it.operations[..], &it.explanation[..]));
-        let (operations, explanation) = anomaly.or(other).unwrap_or_default();
-        let summary = format!("{}: {}", check.name, check.summary);
-        let expected = ::check::promise::expectations_of_run(&folder).unwrap_or_default();
-        let expected = expected.iter().find(|it| it.property == check.name);
-        let is_of_watches = expected.is_some_and(|it| it.model == "watch");
-        let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
-        let mut finding = Finding {
-            kind: kind(check),
-            anomalies: match cause {
-                Some(cause) if is_of_watches => BTreeSet::from([cause.kind.clone()]),
-                _ => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
-            },
-            promise: checker.map_or(HEALTHY_NODES, |it| it.about).to_owned(),
-            summary,
-            operations: operations.iter().map(terminal::operation_line).collect(),
-            explanation: explanation.to_vec(),
-            command: run.command.clone(),
-            folder: run.folder.clone(),
-            seed: run.seed,
-            ..Finding::default()
-        };
-        let invalid = results.checks.iter().filter(|it| it.verdict == Verdict::Invalid);
-        let mut others: BTreeSet<String> = invalid
-            .flat_map(|it| symptoms(&kind(it), it.anomalies.iter().map(|it| &it.kind)))
-            .collect();
-        for own in symptoms(&finding.kind, finding.anomalies.iter()) {
-            others.remove(&own);
-        }
-        finding.also = others.into_iter().zip(run.folder.iter().cloned().cycle()).collect();
-        Some(finding)
-    }
-
-    /// All violations of its run, its own included.
-    pub(super) fn symptoms(&self) -> BTreeSet<String> {
-        let mut all = symptoms(&self.kind, self.anomalies.iter());
-        all.extend(self.also.keys().cloned());
-        all
-    }
-
-    /// The violation of a simulated cluster. `more` has further arguments of its command.
-    #[cfg(feature = "simulation")]
-    pub(super) fn simulated(seed: u64, violation: &str, more: &str) -> Finding {
-        let mut lines = violation.lines().map(str::to_owned);
-        let summary = lines.next().unwrap_or_default();
-        let arguments = [format!("simulate --seeds {seed} --trace{more}")];
-        Finding {
-            kind: format!("simulated: {}", shape(&summary)),
-            promise: "The invariants of Raft hold, and the history is linearizable.".to_owned(),
-            summary: format!("in a simulated cluster: {summary}"),
-            explanation: lines.collect(),
-            command: crate::run::command_line::with_arguments(&arguments),
-            ..Finding::default()
-        }
-    }
-
-    fn is_like(&self, other: &Finding) -> bool {
-        self.kind == other.kind
-            && (self.anomalies == other.anomalies || !self.anomalies.is_disjoint(&other.anomalies))
-    }
-
-    /// Such as `in 4 runs, and in 3 of 3 repetitions`.
-    pub(super) fn frequency(&self) -> String {
-        let runs = format!("in {}", words::counted(self.times, "run"));
-        match self.repeated {
-            0 => runs,
-            all => format!("{runs}, and in {} of {all} repetitions", self.confirmed),
-        }
-    }
-}
-
-/// The name of a check. A check without explanations, such as `crash`, can fail for unrelated causes,
-/// so the shape of its first cause is added.
-fn kind(check: &Check) -> String {
-    if check.anomalies.is_empty() && check.counterexamples.is_empty() {
-        let first = check.summary.split(" (and ").next().unwrap_or_default();
-        shape(&format!("{}: {first}", check.name))
-    } else {
-        check.name.clone()
-    }
-}
-
-/// Names of the violations of a check: one for each kind of anomaly, or else that of the check.
-fn symptoms<'a>(check: &str, anomalies: impl Iterator<Item = &'a String>) -> BTreeSet<String> {
-    let mut names: BTreeSet<String> = anomalies.map(|kind| format!("{check}: {kind}")).collect();
-    if names.is_empty() {
-        names.insert(check.to_owned());
-    }
-    names
-}
 
 /// The part of a violation that is new, with a text for people.
 #[derive(Debug, PartialEq, Eq)]
@@ -154,6 +17,8 @@ pub(super) enum Novelty {
     Finding(String),
     /// It is a known finding, but its run has another violation that no run had before.
     Symptom(String),
+    /// It is a known finding, and its run is one of the examples that are kept.
+    Example,
     None,
 }
 
@@ -169,10 +34,9 @@ impl Findings {
         finding.also.retain(|symptom, _| !seen.contains(symptom));
         let also = finding.also.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
         if let Some((number, known)) = (1..).zip(&mut self.0).find(|(_, it)| it.is_like(&finding)) {
-            known.times += 1;
-            known.also.append(&mut finding.also);
+            let is_example = known.merge(finding);
             if also.is_empty() {
-                return Novelty::None;
+                return if is_example { Novelty::Example } else { Novelty::None };
             }
             return Novelty::Symptom(format!(
                 "\nafter {took}: a run with finding {number} also violates {also}\n"
@@ -190,19 +54,29 @@ impl Findings {
             text += &format!("  also    {also}\n");
         }
         text += &format!("  repeat  {}\n", finding.command);
-        let own = symptoms(&finding.kind, finding.anomalies.iter());
+        let own = finding.own_symptoms();
         for known in &mut self.0 {
             known.also.retain(|symptom, _| !own.contains(symptom));
         }
-        self.0.push(Finding { after, times: 1, ..finding });
+        (finding.after, finding.times) = (after, 1);
+        self.0.push(finding);
         Novelty::Finding(text)
+    }
+
+    /// Number of findings whose choices this trial has too.
+    pub(super) fn expected_in(&self, trial: &Trial) -> usize {
+        self.0.iter().filter(|it| it.is_expected_in(trial)).count()
+    }
+
+    /// The trial, the seed and the number of a repetition that is due.
+    pub(super) fn start_repetition(&mut self) -> Option<(&Trial, u64, u32)> {
+        self.0.iter_mut().find_map(Finding::start_repetition)
     }
 
     /// Counts a repetition of the run with this seed, with the violation that it had.
     pub(super) fn add_repetition(&mut self, seed: u64, found: Option<&Finding>) {
         if let Some(known) = self.0.iter_mut().find(|known| known.seed == seed) {
-            known.repeated += 1;
-            known.confirmed += u32::from(found.is_some_and(|found| known.is_like(found)));
+            known.end_repetition(found);
         }
     }
 
@@ -222,14 +96,12 @@ mod tests {
     use super::*;
 
     fn finding(kind: &str, anomalies: &[&str], also: &[&str]) -> Finding {
-        Finding {
-            kind: kind.to_owned(),
-            anomalies: anomalies.iter().map(|&it| it.to_owned()).collect(),
-            also: also.iter().map(|&it| (it.to_owned(), "runs/1".to_owned())).collect(),
-            summary: kind.to_owned(),
-            explanation: vec!["A was lost.".to_owned()],
-            ..Finding::default()
-        }
+        let mut finding = Finding::default();
+        (finding.kind, finding.summary) = (kind.to_owned(), kind.to_owned());
+        finding.anomalies = anomalies.iter().map(|&it| it.to_owned()).collect();
+        finding.also = also.iter().map(|&it| (it.to_owned(), "runs/1".to_owned())).collect();
+        finding.explanation = vec!["A was lost.".to_owned()];
+        finding
     }
 
     #[test]
@@ -241,22 +113,42 @@ mod tests {
             told.contains("finding 1 after 1.5 s") && told.contains("1. A was lost."),
             "{told}"
         );
-        assert_eq!(add("append", &["G1c"]), Novelty::None);
-        assert_ne!(add("append", &["G2"]), Novelty::None);
-        assert_ne!(add("linearizable", &[]), Novelty::None);
-        assert_eq!(add("linearizable", &[]), Novelty::None);
+        assert_eq!(add("append", &["G1c"]), Novelty::Example);
+        assert!(matches!(add("append", &["G2"]), Novelty::Finding(_)));
+        assert!(matches!(add("linearizable", &[]), Novelty::Finding(_)));
+        let later = [(); 3].map(|()| add("linearizable", &[]));
+        assert_eq!(later, [Novelty::Example, Novelty::Example, Novelty::None]);
         findings.add_repetition(0, Some(&finding("append", &["G0"], &[])));
         findings.add_repetition(0, None);
         assert!(findings.summary().starts_with("  append (in 2 runs, and in 1 of 2 repetitions)"));
     }
 
+    /// A violation in a run with this seed in this world.
+    fn in_world(world: &str, seed: u64) -> Finding {
+        let options = [("world".to_owned(), world.to_owned())].into();
+        let trial = Trial { workload: "set".to_owned(), faults: Vec::new(), options };
+        let mut found = finding("set", &[], &[]).of_trial(trial, false);
+        found.seed = seed;
+        found
+    }
+
     #[test]
-    fn crashes_are_told_apart_by_their_first_cause() {
-        let of = |summary: &str| kind(&Check::new("crash", Verdict::Invalid, summary.to_owned()));
-        let lost = of("n1 ended by itself with status 2: panic: page 5 is lost");
-        let twice = "n3 ended by itself with status 2: panic: page 7 is lost (and 1 more finding)";
-        assert_eq!(of(twice), lost);
-        assert_ne!(of("n1 ended by itself with status 2: panic: no such member"), lost);
+    fn a_finding_is_repeated_until_it_is_confirmed_also_in_a_continued_search() {
+        let mut findings = Findings::default();
+        findings.add(in_world("real", 1), 1.0);
+        assert!(findings.start_repetition().is_some() && findings.start_repetition().is_none());
+        findings = serde_json::from_str(&serde_json::to_string(&findings).unwrap()).unwrap();
+        let repeat = |findings: &mut Findings, found: Option<Finding>| {
+            while let Some((_, seed, _)) = findings.start_repetition() {
+                findings.add_repetition(seed, found.as_ref());
+            }
+            (findings.0[0].seed, findings.0[0].frequency())
+        };
+        assert_eq!(repeat(&mut findings, None), (1, "in 1 run, and in 0 of 8 repetitions".into()));
+
+        findings.add(in_world("sealed", 2), 2.0);
+        let exact = repeat(&mut findings, Some(in_world("sealed", 2)));
+        assert_eq!(exact, (2, "in 2 runs, and in 3 of 3 repetitions".into()));
     }
 
     #[test]
@@ -266,7 +158,7 @@ mod tests {
         findings.add(finding("watch", &["bookmarkable"], &[]), 1.0);
         let Novelty::Symptom(told) = findings.add(both(), 2.0) else { panic!("a part is new") };
         assert!(told.contains("a run with finding 1 also violates watch: reliable"), "{told}");
-        assert_eq!(findings.add(both(), 3.0), Novelty::None);
+        assert_eq!(findings.add(both(), 3.0), Novelty::Example);
         assert!(findings.summary().contains("also watch: reliable"));
 
         let alone = findings.add(finding("watch", &["reliable"], &[]), 4.0);

@@ -15,6 +15,7 @@ mod behaviour;
 mod command;
 mod coverage;
 mod driver;
+mod finding;
 mod findings;
 mod page;
 mod search;

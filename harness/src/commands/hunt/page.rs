@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use report::words;
 
 use super::coverage::Gap;
-use super::findings::Finding;
+use super::finding::Finding;
 use super::state::State;
 use crate::commands::suite::{page, report_link};
 
@@ -48,6 +48,11 @@ fn finding(number: usize, finding: &Finding) -> Markup {
                 h3 { "Observation" }
                 ul.plain { @for operation in &finding.operations { li { code { (operation) } } } }
                 ol { @for step in &finding.explanation { li { (step) } } }
+            }
+            @if !finding.conditions().is_empty() {
+                h3 { "Conditions" }
+                p { "All its runs had these. With few runs, some are there by chance." }
+                ul { @for condition in finding.conditions() { li { code { (condition) } } } }
             }
             @if !finding.also.is_empty() {
                 h3 { "Other violations in its runs" }

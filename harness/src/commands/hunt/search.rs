@@ -1,11 +1,13 @@
 //! Chooses the runs: first a short one of each workload, then variations of runs that behaved in a
-//! new way, mixed with runs that can reach new combinations.
+//! new way, mixed with runs that can reach new combinations. Workloads with findings get more runs,
+//! which avoid the choices that lead to the known findings.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::fault::{FAULTS, FaultKind};
 use rand::RngExt;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use serde::{Deserialize, Serialize};
@@ -13,19 +15,23 @@ use systems::SystemEntry;
 use workloads::registry::WORKLOADS;
 
 use super::coverage::{Coverage, Gap};
-use super::trial::{Ranges, Trial};
+use super::finding::Finding;
+use super::findings::Findings;
+use super::trial::{Course, Ranges, Trial};
 use crate::cli::World;
 use crate::commands::suite::{Job, SEEDS};
 use crate::sealed_world;
 
 /// Workloads that found most of the known defects come first, and are drawn more often.
 const FIRST: [&str; 7] = ["revisions", "watch", "append", "lock", "lease", "kv-append", "set-full"];
-/// Number of random trials of which the one with most new combinations is made.
+/// Number of random trials of which the best is made.
 const CANDIDATES: usize = 3;
 /// If both worlds are used by one run at a time, one of so many runs is real.
 const REAL_EVERY: u64 = 10;
-/// Number of runs that repeat a finding.
-const CONFIRMATIONS: u32 = 3;
+/// Share of the runs that have the workload of a finding: defects are often close to each other.
+const NEAR_FINDINGS: f64 = 0.4;
+/// Share of the runs that avoid known findings. The others can show a defect with the same conditions.
+const AVOIDING: f64 = 0.7;
 
 /// The inputs of a search.
 pub(super) struct Plan {
@@ -61,8 +67,7 @@ pub(super) struct Search {
     pub(super) plan: Plan,
     workloads: Vec<&'static str>,
     /// Runs that have not ended, by seed.
-    started: BTreeMap<u64, (Trial, Job)>,
-    repetitions: Vec<Job>,
+    started: BTreeMap<u64, Trial>,
     /// Whether a sealed run has ended.
     had_sealed_run: bool,
 }
@@ -73,17 +78,18 @@ impl Search {
         let mut workloads: Vec<&str> = offered.map(|workload| workload.name).collect();
         let rank = |name: &&str| FIRST.iter().position(|first| first == name);
         workloads.sort_by_key(|name| rank(name).unwrap_or(FIRST.len()));
-        let (started, repetitions) = Default::default();
-        Search { plan, workloads, started, repetitions, had_sealed_run: false }
+        Search { plan, workloads, started: BTreeMap::new(), had_sealed_run: false }
     }
 
     /// The next run that confirms a finding, if one is due.
-    pub(super) fn next_repetition(&mut self) -> Option<Job> {
-        self.repetitions.pop()
+    pub(super) fn next_repetition(&self, corpus: &Corpus, findings: &mut Findings) -> Option<Job> {
+        let (trial, seed, number) = findings.start_repetition()?;
+        let job = self.job(corpus, trial, seed);
+        Some(Job { repetition: true, slot: format!("{}-again-{number}", job.slot), ..job })
     }
 
     /// The next run.
-    pub(super) fn next(&mut self, corpus: &mut Corpus) -> Job {
+    pub(super) fn next(&mut self, corpus: &mut Corpus, findings: &Findings) -> Job {
         let untried = self.workloads.get(corpus.trials as usize).copied();
         corpus.trials += 1;
         // A stream for each trial, so that a continued search does not repeat its first runs.
@@ -92,33 +98,41 @@ impl Search {
         let world = self.world(corpus.trials);
         let mut faults = faults(world);
         faults.retain(|kind| corpus.coverage.is_usable(kind));
-        let ranges = Ranges {
-            system: self.plan.system.name,
-            world,
-            workload: untried.unwrap_or_else(|| self.workload(&mut rng)),
-            faults: &faults,
-            is_short: untried.is_some(),
+        let near = findings.0.iter().filter_map(Finding::workload).choose(&mut rng);
+        let given = untried.or(near.filter(|_| rng.random_bool(NEAR_FINDINGS)));
+        let workload = given.unwrap_or_else(|| self.workload(&mut rng));
+        let course = match untried {
+            Some(_) => Course::Short,
+            None => Course::draw(&mut rng, workload, faults.contains(&"snapshot")),
         };
-        let trials = (0..CANDIDATES).map(|_| Trial::draw(&mut rng, &ranges));
-        let mut trial =
-            trials.max_by_key(|trial| corpus.coverage.new_in(trial)).expect("there are candidates");
-        if untried.is_none()
-            && rng.random_bool(0.5)
-            && let Some(parent) = corpus.parent(&ranges, &mut rng)
-        {
-            trial = parent.mixed_with(trial, &mut rng);
-        }
-        let seed = rng.random_range(0..SEEDS);
-        let slot = format!("{:04}-{}-{seed}", corpus.trials, trial.workload);
-        let job = Job { case: trial.case(&self.plan.arguments), seed, repetition: false, slot };
-        self.started.insert(seed, (trial, job.clone()));
+        let ranges =
+            Ranges { system: self.plan.system.name, world, workload, faults: &faults, course };
+        let varies = given.is_none() && rng.random_bool(0.5);
+        let parent = varies.then(|| corpus.parent(&ranges, &mut rng)).flatten();
+        let avoids = rng.random_bool(AVOIDING);
+        let candidate = |_| {
+            let drawn = Trial::draw(&mut rng, &ranges);
+            parent.iter().fold(drawn, |drawn, it| it.clone().mixed_with(drawn, &mut rng))
+        };
+        let merit = |trial: &Trial| {
+            let known = if avoids { findings.expected_in(trial) } else { 0 };
+            (Reverse(known), corpus.coverage.percent_new(trial))
+        };
+        let trial = (0..CANDIDATES).map(candidate).max_by_key(merit).expect("there are candidates");
+        let job = self.job(corpus, &trial, rng.random_range(0..SEEDS));
+        self.started.insert(job.seed, trial);
         job
+    }
+
+    fn job(&self, corpus: &Corpus, trial: &Trial, seed: u64) -> Job {
+        let slot = format!("{:04}-{}-{seed}", corpus.trials, trial.workload);
+        Job { case: trial.case(&self.plan.arguments), seed, repetition: false, slot }
     }
 
     /// A sealed run keeps a core busy, and a real one mostly waits, so each world gets half of the
     /// places.
     fn world(&self, number: u64) -> World {
-        let real = self.started.values().filter(|(trial, _)| trial.is_in(World::Real)).count();
+        let real = self.started.values().filter(|trial| trial.is_in(World::Real)).count();
         let is_real = match self.plan.side_by_side {
             1 => number.is_multiple_of(REAL_EVERY),
             places => number > 1 && real < places / 2,
@@ -132,16 +146,10 @@ impl Search {
         self.workloads[..among].choose(rng).expect("a system has workloads")
     }
 
-    /// Makes the run with this seed again, before any other. Must be called before `ended`.
-    pub(super) fn confirm(&mut self, seed: u64) {
-        let Some((_, job)) = self.started.get(&seed) else { return };
-        self.repetitions.extend(job.repetitions(CONFIRMATIONS));
-    }
-
     /// Makes only real runs from now on, if the failed run with this seed was the first sealed one.
     /// Returns whether it was. Must be called before `ended`.
     pub(super) fn gives_up_sealed_world(&mut self, seed: u64) -> bool {
-        let is_sealed = self.started.get(&seed).is_some_and(|(it, _)| it.is_in(World::Sealed));
+        let is_sealed = self.started.get(&seed).is_some_and(|it| it.is_in(World::Sealed));
         let gives_up = is_sealed && !self.had_sealed_run && self.plan.world.is_none();
         if gives_up {
             self.plan.world = Some(World::Real);
@@ -151,7 +159,7 @@ impl Search {
 
     /// Notes the end of the run with this seed, and returns its trial.
     pub(super) fn ended(&mut self, seed: u64) -> Option<Trial> {
-        let (trial, _) = self.started.remove(&seed)?;
+        let trial = self.started.remove(&seed)?;
         self.had_sealed_run |= trial.is_in(World::Sealed);
         Some(trial)
     }
@@ -201,6 +209,8 @@ fn faults(world: World) -> Vec<&'static str> {
 mod tests {
     use super::*;
 
+    static NONE: Findings = Findings(Vec::new());
+
     fn search(world: Option<World>, side_by_side: usize) -> Search {
         let system = systems::system("etcd").unwrap();
         Search::new(Plan { seed: 1, system, world, side_by_side, arguments: Vec::new() })
@@ -214,7 +224,7 @@ mod tests {
     fn every_workload_comes_once_and_then_variations_of_new_behaviour() {
         let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
         let workloads = search.workloads.clone();
-        let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus)).collect();
+        let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus, &NONE)).collect();
         assert!(first.iter().map(|job| &job.case.workload).eq(&workloads));
         assert!(first.iter().all(|job| has(job, "--time-limit=10s")));
         assert_eq!(workloads[0], "revisions", "the one that finds most");
@@ -223,7 +233,7 @@ mod tests {
             let trial = search.ended(job.seed).unwrap();
             assert_eq!(corpus.learn(trial, BTreeSet::from(["a".to_owned()]), 5.0), new);
         }
-        let later: Vec<Job> = (0..100).map(|_| search.next(&mut corpus)).collect();
+        let later: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &NONE)).collect();
         let like =
             |old: &Job| later.iter().filter(|job| job.case.faults == old.case.faults).count();
         assert!((8..60).contains(&like(&first[0])));
@@ -231,15 +241,29 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_is_repeated_and_sealed_runs_have_no_faults_of_packets() {
+    fn sealed_runs_have_no_faults_of_packets() {
         let (mut search, mut corpus) = (search(None, 1), Corpus::default());
-        let found = search.next(&mut corpus);
-        search.confirm(found.seed);
-        let again: Vec<Job> = std::iter::from_fn(|| search.next_repetition()).collect();
-        assert!(again.len() == 3 && again.iter().all(|it| it.repetition && it.seed == found.seed));
-        let jobs = (0..400).map(|_| search.next(&mut corpus));
+        let jobs = (0..400).map(|_| search.next(&mut corpus, &NONE));
         let of_packets: Vec<_> = jobs.filter(|job| job.case.faults.contains("reset")).collect();
         assert!(!of_packets.is_empty() && of_packets.iter().all(|job| has(job, "--world=real")));
+    }
+
+    #[test]
+    fn runs_near_a_finding_avoid_its_condition() {
+        let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+        let (mut findings, mut of_bank, mut with_finding) = (Findings::default(), 0, 0);
+        for _ in 0..1_000 {
+            let job = search.next(&mut corpus, &findings);
+            let trial = search.ended(job.seed).unwrap();
+            of_bank += u32::from(trial.workload == "bank");
+            if trial.workload == "bank" && has(&job, "--keys=1") {
+                with_finding += 1;
+                findings.add(Finding::default().of_trial(trial, false), 1.0);
+            }
+        }
+        assert!(of_bank > 250, "{of_bank}");
+        assert!(with_finding < of_bank / 3, "{with_finding} of {of_bank}");
+        assert_eq!(findings.0[0].conditions(), ["--keys=1", "--workload=bank", "--world=sealed"]);
     }
 
     #[test]
@@ -247,7 +271,7 @@ mod tests {
         let (mut search, mut corpus) = (search(None, 1), Corpus::default());
         let mut about_leases = 0;
         for number in 0..300 {
-            let job = search.next(&mut corpus);
+            let job = search.next(&mut corpus, &NONE);
             corpus.learn(
                 search.ended(job.seed).unwrap(),
                 BTreeSet::from([number.to_string()]),
@@ -262,11 +286,11 @@ mod tests {
     #[test]
     fn half_of_the_places_have_real_runs() {
         let (mut search, mut corpus) = (search(None, 4), Corpus::default());
-        let jobs: Vec<Job> = (0..4).map(|_| search.next(&mut corpus)).collect();
+        let jobs: Vec<Job> = (0..4).map(|_| search.next(&mut corpus, &NONE)).collect();
         assert_eq!(jobs.iter().filter(|job| has(job, "--world=real")).count(), 2);
         for job in jobs {
             search.ended(job.seed);
-            let next = search.next(&mut corpus);
+            let next = search.next(&mut corpus, &NONE);
             assert_eq!(has(&next, "--world=real"), has(&job, "--world=real"));
         }
     }
@@ -274,23 +298,23 @@ mod tests {
     #[test]
     fn a_machine_without_sealed_worlds_makes_real_runs() {
         let (mut search, mut corpus) = (search(None, 2), Corpus::default());
-        let [sealed, real] = [(); 2].map(|()| search.next(&mut corpus));
+        let [sealed, real] = [(); 2].map(|()| search.next(&mut corpus, &NONE));
         assert!(!search.gives_up_sealed_world(real.seed));
         assert!(search.gives_up_sealed_world(sealed.seed));
-        assert!((0..5).all(|_| has(&search.next(&mut corpus), "--world=real")));
+        assert!((0..5).all(|_| has(&search.next(&mut corpus, &NONE), "--world=real")));
     }
 
     #[test]
     fn a_continued_search_goes_on_as_if_it_had_not_ended() {
         let (mut whole, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
         for number in 0..40 {
-            let job = whole.next(&mut corpus);
+            let job = whole.next(&mut corpus, &NONE);
             corpus.learn(whole.ended(job.seed).unwrap(), BTreeSet::from([number.to_string()]), 1.0);
         }
         let mut read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
         let mut continued = search(Some(World::Sealed), 1);
         for _ in 0..20 {
-            let (one, other) = (whole.next(&mut corpus), continued.next(&mut read));
+            let (one, other) = (whole.next(&mut corpus, &NONE), continued.next(&mut read, &NONE));
             assert_eq!((one.slot, one.case), (other.slot, other.case));
         }
     }

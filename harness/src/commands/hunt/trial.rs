@@ -1,9 +1,9 @@
 //! The choices for one run, and the ranges from which they are drawn.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -18,12 +18,17 @@ const OPTIONS: &[(&str, &[&str], &[&str])] = &[
     ("keys", &["1", "3"], &[]),
     ("nodes", &["3", "3", "3", "5"], &["store", "omnipaxos", "etcd", "nats"]),
     ("snapshot-entries", &["20", "200", "10000"], &["store", "omnipaxos", "etcd"]),
-    ("setup", &["plain", "drawn"], &["store"]),
+    ("setup", &["plain", "drawn"], &["store", "etcd"]),
     ("settings", &["progress=on", "progress=off"], &["etcd"]),
 ];
 /// Intervals between faults, each with a time limit that has room for four of them.
 const PACES: [(&str, &str); 5] =
     [("2s", "10s"), ("2s", "10s"), ("3s", "14s"), ("4s", "18s"), ("7s", "30s")];
+/// Options with which all faults of a run are in force together, for some seconds.
+const TOGETHER: [(&str, &str); 4] =
+    [("program", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];
+/// Faults that keep a node from its leader. Together with `snapshot`, the node must install one.
+const HOLDING_BACK: [&str; 4] = ["partition", "partition", "pause", "kill"];
 /// An operation costs several times as much in a sealed world, so most high rates are left to the
 /// real one.
 const SEALED_RATES: [&str; 5] = ["40", "40", "80", "80", "200"];
@@ -40,12 +45,19 @@ const STRONG: &[&str] = &[
     "wipe",
     "snapshot",
 ];
-/// The same for workloads whose promises depend on a certain event: leases on a change of the leader,
-/// and watches on a node that falls behind.
-const STRONG_FOR: [(&[&str], &[&str]); 2] = [
-    (&["lease", "lock", "lock-set"], &["transfer"]),
-    (&["watch", "revisions"], &["partition", "kill", "pause", "wipe"]),
-];
+/// Workloads whose promises depend on a change of the leader. Their first fault is `transfer`, and
+/// their faults last longer than a lease.
+const OF_LEASES: [&str; 3] = ["lease", "lock", "lock-set"];
+/// Their second fault, during which a lease or a leadership can end without its owner knowing it.
+const STALLING: [&str; 4] = ["pause", "partition", "stuck-disk", "client-pause"];
+/// Workloads whose promises depend on a node that falls behind. Their first fault holds a node back.
+const OF_WATCHES: [&str; 2] = ["watch", "revisions"];
+/// Shares of the runs in which a node must catch up by a snapshot: with watches, and without.
+const CATCH_UP_SHARES: (f64, f64) = (0.4, 0.1);
+/// Share of the other runs whose faults are in force together.
+const TOGETHER_SHARE: f64 = 0.15;
+/// Share of the runs with a second strong fault.
+const SECOND_SHARE: f64 = 0.5;
 /// Most kinds of fault in a run. With few kinds each occurs often, and together with the others.
 const KINDS_MAX: usize = 4;
 
@@ -63,38 +75,106 @@ pub(super) struct Ranges<'a> {
     pub(super) world: World,
     pub(super) workload: &'a str,
     pub(super) faults: &'a [&'static str],
-    /// Whether the run must be one of the shortest.
-    pub(super) is_short: bool,
+    pub(super) course: Course,
+}
+
+/// The way in which the faults of a run follow each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Course {
+    /// In intervals, in one of the shortest runs.
+    Short,
+    /// In intervals of any length.
+    Intervals,
+    /// All at the same time.
+    Together,
+    /// All at the same time, so that a node falls behind the others' logs.
+    CatchUp,
+}
+
+impl Course {
+    pub(super) fn draw(rng: &mut ChaCha8Rng, workload: &str, has_snapshots: bool) -> Course {
+        let (with_watches, without) = CATCH_UP_SHARES;
+        let share = if OF_WATCHES.contains(&workload) { with_watches } else { without };
+        if has_snapshots && !OF_LEASES.contains(&workload) && rng.random_bool(share) {
+            Course::CatchUp
+        } else if rng.random_bool(TOGETHER_SHARE) {
+            Course::Together
+        } else {
+            Course::Intervals
+        }
+    }
 }
 
 impl Ranges<'_> {
     fn draw_faults(&self, rng: &mut ChaCha8Rng) -> Vec<String> {
-        let own = STRONG_FOR.iter().find(|(workloads, _)| workloads.contains(&self.workload));
-        let mut strong = own.map_or(STRONG, |(_, faults)| faults).to_vec();
-        strong.retain(|kind| self.faults.contains(kind));
-        let first = strong.choose(rng);
-        let count = rng.random_range(2..=KINDS_MAX);
-        let others = self.faults.sample(rng, count).filter(|&kind| Some(kind) != first);
-        first.into_iter().chain(others).take(count).map(|&kind| kind.to_owned()).collect()
+        let catches_up = self.course == Course::CatchUp;
+        let first = match self.workload {
+            workload if OF_LEASES.contains(&workload) => &["transfer"][..],
+            workload if OF_WATCHES.contains(&workload) || catches_up => &HOLDING_BACK,
+            _ => STRONG,
+        };
+        let mut faults = Vec::from_iter(self.one_of(first, &[], rng));
+        faults.extend(catches_up.then(|| "snapshot".to_owned()));
+        if OF_LEASES.contains(&self.workload) {
+            faults.extend(self.one_of(&STALLING, &faults, rng));
+        } else if rng.random_bool(SECOND_SHARE) {
+            faults.extend(self.one_of(STRONG, &faults, rng));
+        }
+        let most = match self.course {
+            Course::Short | Course::Intervals => KINDS_MAX,
+            Course::Together => 3,
+            Course::CatchUp => 2,
+        };
+        for _ in faults.len()..rng.random_range(2..=most) {
+            faults.extend(self.one_of(self.faults, &faults, rng));
+        }
+        faults
+    }
+
+    /// One of these kinds that is in the ranges and not yet taken.
+    fn one_of(&self, kinds: &[&str], taken: &[String], rng: &mut ChaCha8Rng) -> Option<String> {
+        let is_free =
+            |kind: &&&str| self.faults.contains(kind) && !taken.iter().any(|it| it == *kind);
+        kinds.iter().filter(is_free).choose(rng).map(|&kind| kind.to_owned())
     }
 }
 
 impl Trial {
     pub(super) fn draw(rng: &mut ChaCha8Rng, ranges: &Ranges<'_>) -> Trial {
         let faults = ranges.draw_faults(rng);
-        let pace = if ranges.is_short { 0 } else { rng.random_range(0..PACES.len()) };
-        let (interval, time_limit) = PACES[pace];
+        let mut trial =
+            Trial { workload: ranges.workload.to_owned(), faults, options: BTreeMap::new() };
         let rates = if ranges.world == World::Sealed { &SEALED_RATES[..] } else { &REAL_RATES };
         let offered =
             OPTIONS.iter().filter(|(_, _, of)| of.is_empty() || of.contains(&ranges.system));
-        let options = offered
-            .map(|&(name, values, _)| (name, values))
-            .chain([("rate", rates)])
-            .filter_map(|(name, values)| Some((name, values.choose(rng)?.to_string())))
-            .chain([("interval", interval.to_owned()), ("time-limit", time_limit.to_owned())])
-            .chain([("world", ranges.world.to_string())])
-            .map(|(name, value)| (name.to_owned(), value));
-        Trial { workload: ranges.workload.to_owned(), faults, options: options.collect() }
+        let options = offered.map(|&(name, values, _)| (name, values)).chain([("rate", rates)]);
+        trial.set(options.filter_map(|(name, values)| Some((name, *values.choose(rng)?))));
+        let (interval, time_limit) = match ranges.course {
+            Course::Short => PACES[0],
+            _ if OF_LEASES.contains(&ranges.workload) => PACES[PACES.len() - 1],
+            _ => PACES[rng.random_range(0..PACES.len())],
+        };
+        let world = ranges.world.to_string();
+        trial.set([("interval", interval), ("time-limit", time_limit), ("world", &world)]);
+        if matches!(ranges.course, Course::Together | Course::CatchUp) {
+            trial.set(TOGETHER);
+        }
+        if ranges.course == Course::CatchUp && trial.options.contains_key("snapshot-entries") {
+            trial.set([("snapshot-entries", "20")]);
+        }
+        trial
+    }
+
+    fn set<'a>(&mut self, options: impl IntoIterator<Item = (&'a str, &'a str)>) {
+        self.options.extend(options.into_iter().map(|(name, it)| (name.to_owned(), it.to_owned())));
+    }
+
+    /// Each choice as an argument, such as `--faults=kill`.
+    pub(super) fn choices(&self) -> BTreeSet<String> {
+        let options = self.options.iter().map(|(name, value)| (name.as_str(), value));
+        let faults = self.faults.iter().map(|kind| ("faults", kind));
+        let all = options.chain(faults).chain([("workload", &self.workload)]);
+        all.map(|(name, value)| format!("--{name}={value}")).collect()
     }
 
     pub(super) fn is_in(&self, world: World) -> bool {

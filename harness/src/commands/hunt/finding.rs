@@ -1,0 +1,252 @@
+//! One kind of violation: how it is read from a run, and which others are like it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use report::{exit_code, recorded_run, terminal, words};
+use serde::{Deserialize, Serialize};
+use workloads::checker::{Check, Verdict, checker};
+
+use super::behaviour::shape;
+use super::coverage::INSTALLATION;
+use super::trial::Trial;
+use crate::cli::World;
+use crate::commands::suite::RunRecord;
+
+/// The promise of the checks that are not about the history.
+const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
+/// The promise of a run that did not recover.
+const RECOVERY: &str = "After the last fault, every node serves clients again.";
+/// Anomalies of watches, each before its possible consequences. An early progress notification, for
+/// example, makes changes seem to be missing, and a missing change makes a previous value seem wrong.
+const CAUSES: [&str; 6] = ["bookmarkable", "unique", "ordered", "filter", "reliable", "resumable"];
+/// A run is repeated until it has had its violation so often again, or until the most repetitions.
+const CONFIRMATIONS: u32 = 3;
+const REPETITIONS_MAX: u32 = 8;
+/// Number of runs of a finding that are kept, and from which their common choices mean something.
+const FEW_RUNS: u64 = 3;
+
+/// A kind of violation, described by its first run, or by its first sealed one.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Finding {
+    /// The check, and for checks without explanations the shape of its summary.
+    pub(super) kind: String,
+    /// The kinds of anomaly. One defect often shows as several, so one in common is enough. The
+    /// guarantees of watches and revisions break one by one, so only the first anomaly counts there.
+    pub(super) anomalies: BTreeSet<String>,
+    /// Further violations in its runs, such as `watch: reliable`, each with the folder of the first
+    /// run that had it. They may be consequences, or defects that this one would otherwise hide.
+    pub(super) also: BTreeMap<String, String>,
+    /// Time from the start of the search to the first one, in seconds.
+    pub(super) after: f64,
+    /// The broken promise.
+    pub(super) promise: String,
+    pub(super) summary: String,
+    /// The operations that the explanation names.
+    pub(super) operations: Vec<String>,
+    pub(super) explanation: Vec<String>,
+    /// The command that repeats it.
+    pub(super) command: String,
+    /// The folder of the run, relative to that of the search; none for a simulated cluster.
+    pub(super) folder: Option<String>,
+    pub(super) seed: u64,
+    /// The choices for that run; none for a simulated cluster.
+    trial: Option<Trial>,
+    /// The choices and events that all its runs had.
+    common: BTreeSet<String>,
+    /// Number of runs with it, without repetitions.
+    pub(super) times: u64,
+    /// Number of repetitions, and of those that had the violation again.
+    repeated: u32,
+    confirmed: u32,
+    #[serde(skip)]
+    is_being_repeated: bool,
+}
+
+impl Finding {
+    /// The violation of a run, if it has one.
+    pub(super) fn of_run(root: &Path, run: &RunRecord) -> Option<Finding> {
+        let has_one = matches!(run.exit_code, exit_code::INVALID | exit_code::NOT_RECOVERED);
+        let folder = root.join(run.folder.as_ref().filter(|_| has_one)?);
+        let results = recorded_run::results(&folder).ok()?;
+        let of_run = Finding {
+            command: run.command.clone(),
+            folder: run.folder.clone(),
+            seed: run.seed,
+            ..Finding::default()
+        };
+        let Some(check) = results.checks.iter().find(|it| it.verdict == Verdict::Invalid) else {
+            // A cluster need not recover while an operator has not brought a node back.
+            let faults = recorded_run::faults(&folder).ok()?;
+            if faults.iter().any(|it| it.installed_time.is_some() && it.healed_time.is_none()) {
+                return None;
+            }
+            let (kind, summary) = ("recovery".to_owned(), results.recovery.summary);
+            return Some(Finding { kind, promise: RECOVERY.to_owned(), summary, ..of_run });
+        };
+        let rank = |kind: &str| CAUSES.iter().position(|it| *it == kind).unwrap_or(CAUSES.len());
+        let cause = check.anomalies.iter().min_by_key(|it| rank(&it.kind));
+        let anomaly = cause.map(|it| (&it.operations[..], &it.explanation[..]));
+        let other =
+            check.counterexamples.first().map(|it| (&it.operations[..], &it.explanation[..]));
+        let (operations, explanation) = anomaly.or(other).unwrap_or_default();
+        let summary = format!("{}: {}", check.name, check.summary);
+        let expected = ::check::promise::expectations_of_run(&folder).unwrap_or_default();
+        let expected = expected.iter().find(|it| it.property == check.name);
+        let is_of_watches = expected.is_some_and(|it| it.model == "watch");
+        let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
+        let mut finding = Finding {
+            kind: kind(check),
+            anomalies: match cause {
+                Some(cause) if is_of_watches => BTreeSet::from([cause.kind.clone()]),
+                _ => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
+            },
+            promise: checker.map_or(HEALTHY_NODES, |it| it.about).to_owned(),
+            summary,
+            operations: operations.iter().map(terminal::operation_line).collect(),
+            explanation: explanation.to_vec(),
+            ..of_run
+        };
+        let invalid = results.checks.iter().filter(|it| it.verdict == Verdict::Invalid);
+        let mut others: BTreeSet<String> = invalid
+            .flat_map(|it| symptoms(&kind(it), it.anomalies.iter().map(|it| &it.kind)))
+            .collect();
+        for own in finding.own_symptoms() {
+            others.remove(&own);
+        }
+        finding.also = others.into_iter().zip(run.folder.iter().cloned().cycle()).collect();
+        Some(finding)
+    }
+
+    /// Adds the choices for its run, and whether a node installed a snapshot in it.
+    pub(super) fn of_trial(self, trial: Trial, had_installation: bool) -> Finding {
+        let mut common = trial.choices();
+        common.extend(had_installation.then(|| INSTALLATION.to_owned()));
+        Finding { trial: Some(trial), common, ..self }
+    }
+
+    pub(super) fn workload(&self) -> Option<&str> {
+        self.trial.as_ref().map(|trial| trial.workload.as_str())
+    }
+
+    /// The choices and events that all its runs had; none before there are a few runs.
+    pub(super) fn conditions(&self) -> Vec<&str> {
+        self.common.iter().filter(|_| self.times >= FEW_RUNS).map(String::as_str).collect()
+    }
+
+    fn is_sealed(&self) -> bool {
+        self.trial.as_ref().is_some_and(|trial| trial.is_in(World::Sealed))
+    }
+
+    /// Counts a further run. Returns whether that run is worth keeping.
+    pub(super) fn merge(&mut self, mut other: Finding) -> bool {
+        self.times += 1;
+        self.also.append(&mut other.also);
+        self.common.retain(|it| other.common.contains(it));
+        // Only a sealed run repeats exactly.
+        let is_better = other.is_sealed() && !self.is_sealed() && self.confirmed < self.repeated;
+        if is_better {
+            let Finding { anomalies, also, after, common, times, .. } = std::mem::take(self);
+            *self = Finding { anomalies, also, after, common, times, ..other };
+        }
+        is_better || self.times <= FEW_RUNS
+    }
+
+    /// Whether this trial has all choices that its runs had in common.
+    pub(super) fn is_expected_in(&self, trial: &Trial) -> bool {
+        let (conditions, choices) = (self.conditions(), trial.choices());
+        !conditions.is_empty()
+            && conditions.iter().all(|&it| it == INSTALLATION || choices.contains(it))
+    }
+
+    /// The trial, the seed and the number of its next repetition, if one is due.
+    pub(super) fn start_repetition(&mut self) -> Option<(&Trial, u64, u32)> {
+        let is_open = self.confirmed < CONFIRMATIONS && self.repeated < REPETITIONS_MAX;
+        let trial = self.trial.as_ref().filter(|_| is_open && !self.is_being_repeated)?;
+        self.is_being_repeated = true;
+        Some((trial, self.seed, self.repeated + 1))
+    }
+
+    /// Counts a repetition, with the violation that it had.
+    pub(super) fn end_repetition(&mut self, found: Option<&Finding>) {
+        self.is_being_repeated = false;
+        self.repeated += 1;
+        self.confirmed += u32::from(found.is_some_and(|found| self.is_like(found)));
+    }
+
+    /// The names of its own violations.
+    pub(super) fn own_symptoms(&self) -> BTreeSet<String> {
+        symptoms(&self.kind, self.anomalies.iter())
+    }
+
+    /// All violations of its run, its own included.
+    pub(super) fn symptoms(&self) -> BTreeSet<String> {
+        let mut all = self.own_symptoms();
+        all.extend(self.also.keys().cloned());
+        all
+    }
+
+    /// The violation of a simulated cluster. `more` has further arguments of its command.
+    #[cfg(feature = "simulation")]
+    pub(super) fn simulated(seed: u64, violation: &str, more: &str) -> Finding {
+        let mut lines = violation.lines().map(str::to_owned);
+        let summary = lines.next().unwrap_or_default();
+        let arguments = [format!("simulate --seeds {seed} --trace{more}")];
+        Finding {
+            kind: format!("simulated: {}", shape(&summary)),
+            promise: "The invariants of Raft hold, and the history is linearizable.".to_owned(),
+            summary: format!("in a simulated cluster: {summary}"),
+            explanation: lines.collect(),
+            command: crate::run::command_line::with_arguments(&arguments),
+            ..Finding::default()
+        }
+    }
+
+    pub(super) fn is_like(&self, other: &Finding) -> bool {
+        self.kind == other.kind
+            && (self.anomalies == other.anomalies || !self.anomalies.is_disjoint(&other.anomalies))
+    }
+
+    /// Such as `in 4 runs, and in 3 of 3 repetitions`.
+    pub(super) fn frequency(&self) -> String {
+        let runs = format!("in {}", words::counted(self.times, "run"));
+        match self.repeated {
+            0 => runs,
+            all => format!("{runs}, and in {} of {all} repetitions", self.confirmed),
+        }
+    }
+}
+
+/// The name of a check. A check without explanations, such as `crash`, can fail for unrelated causes,
+/// so the shape of its first cause is added.
+fn kind(check: &Check) -> String {
+    if check.anomalies.is_empty() && check.counterexamples.is_empty() {
+        let first = check.summary.split(" (and ").next().unwrap_or_default();
+        shape(&format!("{}: {first}", check.name))
+    } else {
+        check.name.clone()
+    }
+}
+
+/// Names of the violations of a check: one for each kind of anomaly, or else that of the check.
+fn symptoms<'a>(check: &str, anomalies: impl Iterator<Item = &'a String>) -> BTreeSet<String> {
+    let mut names: BTreeSet<String> = anomalies.map(|kind| format!("{check}: {kind}")).collect();
+    if names.is_empty() {
+        names.insert(check.to_owned());
+    }
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn crashes_are_told_apart_by_their_first_cause() {
+        let of = |summary: &str| kind(&Check::new("crash", Verdict::Invalid, summary.to_owned()));
+        let lost = of("n1 ended by itself with status 2: panic: page 5 is lost");
+        let twice = "n3 ended by itself with status 2: panic: page 7 is lost (and 1 more finding)";
+        assert_eq!(of(twice), lost);
+        assert_ne!(of("n1 ended by itself with status 2: panic: no such member"), lost);
+    }
+}
