@@ -15,7 +15,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_violation_is_explained_and_shrunk", a_violation_is_explained_and_shrunk),
     ("sealed::drawn_runs_side_by_side_repeat", drawn_runs_side_by_side_repeat),
     ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
-    ("sealed::a_paused_leader_of_etcd_needs_a_snapshot", a_paused_leader_of_etcd_needs_a_snapshot),
+    ("sealed::a_killed_leader_of_etcd_needs_a_snapshot", a_killed_leader_of_etcd_needs_a_snapshot),
     ("sealed::a_blocked_repair_lets_other_faults_heal", a_blocked_repair_lets_other_faults_heal),
     ("sealed::etcd_may_panic_on_a_full_disk", etcd_may_panic_on_a_full_disk),
     ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
@@ -115,17 +115,17 @@ fn etcd_is_compacted_and_compared() -> Result<(), Skipped> {
     Ok(())
 }
 
-fn a_paused_leader_of_etcd_needs_a_snapshot() -> Result<(), Skipped> {
+fn a_killed_leader_of_etcd_needs_a_snapshot() -> Result<(), Skipped> {
     systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
     // The first command finds no leader.
     let scenario = r#"
         format = 1
         options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "11s", rate = 50, snapshot-entries = 20, setup = "plain,pre-vote=1", seed = "7" }
-        step = [{ at = "1s", for = "7s", fault = "pause", variant = "leader" }, { at = "1100ms", for = "6s", fault = "snapshot" }]
+        step = [{ at = "1s", for = "7s", fault = "kill", variant = "leader" }, { at = "1100ms", for = "6s", fault = "snapshot" }]
     "#;
     let dir = TestFolder::new();
     let run = run_scenario(&dir, scenario, 0)?;
-    assert!(run.text("schedule.jsonl").contains("no member leads"));
+    assert!(run.text("schedule.jsonl").contains("no leader was there"));
     assert_eq!(run.installed("snapshot").len(), 1);
     let facts = serde_json::from_str(&run.text("facts.json")).expect("it has facts");
     assert_eq!(report::node_log::snapshots_installed(run.path().as_ref(), &facts).len(), 1);
@@ -137,7 +137,7 @@ fn a_blocked_repair_lets_other_faults_heal() -> Result<(), Skipped> {
     let scenario = r#"
         format = 1
         options = { world = "sealed", nodes = 3, time-limit = "8s", rate = 50, seed = "7" }
-        step = [{ at = "1s", for = "1s", fault = "wipe", variant = "one, stays-away" }, { at = "1500ms", for = "2s", fault = "partition", variant = "shattered" }]
+        step = [{ at = "1s", for = "1s", fault = "wipe", variant = "one, stays-away" }, { at = "1500ms", for = "2s", fault = "partition", variant = "shattered, both" }]
     "#;
     let dir = TestFolder::new();
     let run = run_scenario(&dir, scenario, 0)?;

@@ -125,8 +125,13 @@ impl Finding {
         Finding { trial: Some(trial), common, ..self }
     }
 
-    pub(super) fn workload(&self) -> Option<&str> {
-        self.trial.as_ref().map(|trial| trial.workload.as_str())
+    pub(super) fn trial(&self) -> Option<&Trial> {
+        self.trial.as_ref()
+    }
+
+    /// Whether its run has failed to repeat it, so that a sealed one would be better.
+    pub(super) fn needs_sealed_run(&self) -> bool {
+        !self.is_sealed() && self.confirmed < self.repeated
     }
 
     /// The choices and events that all its runs had; none before there are a few runs.
@@ -143,8 +148,7 @@ impl Finding {
         self.times += 1;
         self.also.append(&mut other.also);
         self.common.retain(|it| other.common.contains(it));
-        // Only a sealed run repeats exactly.
-        let is_better = other.is_sealed() && !self.is_sealed() && self.confirmed < self.repeated;
+        let is_better = other.is_sealed() && self.needs_sealed_run();
         if is_better {
             let Finding { anomalies, also, after, common, times, .. } = std::mem::take(self);
             *self = Finding { anomalies, also, after, common, times, ..other };

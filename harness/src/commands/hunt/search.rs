@@ -15,7 +15,6 @@ use systems::SystemEntry;
 use workloads::registry::WORKLOADS;
 
 use super::coverage::{Coverage, Gap};
-use super::finding::Finding;
 use super::findings::Findings;
 use super::trial::{Course, Ranges, Trial};
 use crate::cli::World;
@@ -98,8 +97,9 @@ impl Search {
         let world = self.world(corpus.trials);
         let mut faults = faults(world);
         faults.retain(|kind| corpus.coverage.is_usable(kind));
-        let near = findings.0.iter().filter_map(Finding::workload).choose(&mut rng);
-        let given = untried.or(near.filter(|_| rng.random_bool(NEAR_FINDINGS)));
+        let near = findings.0.iter().filter_map(|it| Some((it, it.trial()?))).choose(&mut rng);
+        let near = near.filter(|_| untried.is_none() && rng.random_bool(NEAR_FINDINGS));
+        let given = untried.or(near.map(|(_, trial)| trial.workload.as_str()));
         let workload = given.unwrap_or_else(|| self.workload(&mut rng));
         let course = match untried {
             Some(_) => Course::Short,
@@ -118,7 +118,14 @@ impl Search {
             let known = if avoids { findings.expected_in(trial) } else { 0 };
             (Reverse(known), corpus.coverage.percent_new(trial))
         };
-        let trial = (0..CANDIDATES).map(candidate).max_by_key(merit).expect("there are candidates");
+        let mut trial =
+            (0..CANDIDATES).map(candidate).max_by_key(merit).expect("there are candidates");
+        if let Some((finding, real)) = near
+            && finding.needs_sealed_run()
+            && world == World::Sealed
+        {
+            trial = real.moved_to(&trial, &faults);
+        }
         let job = self.job(corpus, &trial, rng.random_range(0..SEEDS));
         self.started.insert(job.seed, trial);
         job
@@ -207,6 +214,7 @@ fn faults(world: World) -> Vec<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::finding::Finding;
     use super::*;
 
     static NONE: Findings = Findings(Vec::new());
@@ -264,6 +272,20 @@ mod tests {
         assert!(of_bank > 250, "{of_bank}");
         assert!(with_finding < of_bank / 3, "{with_finding} of {of_bank}");
         assert_eq!(findings.0[0].conditions(), ["--keys=1", "--workload=bank", "--world=sealed"]);
+    }
+
+    #[test]
+    fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
+        let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+        let faults = ["loss", "slow-disk", "client-pause"].map(str::to_owned).into();
+        let options = [("world".to_owned(), "real".to_owned())].into();
+        let real = Trial { workload: "bank".to_owned(), faults, options };
+        let mut findings = Findings::default();
+        findings.add(Finding::default().of_trial(real, false), 1.0);
+        findings.add_repetition(0, None);
+        let jobs: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &findings)).collect();
+        assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
+        assert!(jobs.iter().filter(|job| job.case.faults == "slow-disk,client-pause").count() > 15);
     }
 
     #[test]

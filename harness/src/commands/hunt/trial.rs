@@ -181,6 +181,17 @@ impl Trial {
         self.options.get("world") == Some(&world.to_string())
     }
 
+    /// This trial in the world of another, with those of its faults that exist there.
+    pub(super) fn moved_to(&self, other: &Trial, faults: &[&str]) -> Trial {
+        let mut trial = self.clone();
+        trial.faults.retain(|kind| faults.contains(&kind.as_str()));
+        if trial.faults.is_empty() {
+            trial.faults.clone_from(&other.faults);
+        }
+        trial.set(["world", "rate"].map(|name| (name, other.options[name].as_str())));
+        trial
+    }
+
     /// This trial with one part of another: its workload, one of its faults, or its options.
     pub(super) fn mixed_with(mut self, other: Trial, rng: &mut ChaCha8Rng) -> Trial {
         match rng.random_range(0..3) {
