@@ -49,6 +49,9 @@ pub trait NodeControl: Send + Sync {
         status == 1
     }
 
+    /// Notes that this node is down because of a fault, so that its end is no finding.
+    fn excuse_end(&self, _node: NodeId) {}
+
     /// Whether the node answers clients.
     fn serves(&self, node: NodeId) -> bool;
 

@@ -419,6 +419,10 @@ impl NodeControl for ClusterControl {
         self.cluster.start_node(node)
     }
 
+    fn excuse_end(&self, node: NodeId) {
+        self.cluster.killed().insert(node);
+    }
+
     fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         locked(&self.cluster.joining).insert(node);
         self.restart(node)

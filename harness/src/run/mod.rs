@@ -270,12 +270,7 @@ async fn release(options: &RunOptions, system: &Arc<dyn System>, cluster: &Clust
 }
 
 /// Creates disks that can fail, if a fault of the run needs them and this machine supports them.
-fn disks(
-    options: &RunOptions,
-    chosen: &ChosenPlatform,
-    nodes: &[NodeId],
-    root: &Path,
-) -> Disks {
+fn disks(options: &RunOptions, chosen: &ChosenPlatform, nodes: &[NodeId], root: &Path) -> Disks {
     if !options.needs(Requirement::Disk) {
         return Disks::none("this run has no disks that can fail");
     }

@@ -27,7 +27,8 @@ likely, and otherwise each byte; parts with only zeros are avoided. Files that c
 last two seconds are spared, because lost records at the end of a log look like a torn write. \
 Then the nodes are started. A node may refuse to start or exit later, and may log errors while \
 the fault lasts. When the fault heals, the node is killed if it runs, the same bit or end is \
-restored unless the node has written or removed the file since, and the node is started again.
+restored unless the node has written or removed the file since, and the node is started again. \
+A node that refuses to start both times stays down; the cluster then does not recover.
 Evidence: the file on the disk differs. The record also has whether the node started on it. \
 Damage in a place that is never read rightly stays unnoticed.
 Finds: records and blocks without checksums, or with checksums that are not checked; and logs \
@@ -43,6 +44,8 @@ Always affects at most a minority, so that good copies remain. Needs --storage r
 /// Time for a node to read its files, after which it serves or has ended. Later reactions show when
 /// the fault heals.
 const NOTICE_PATIENCE: Duration = Duration::from_secs(10);
+/// Time in which a node that has refused its damaged file may refuse the repaired one too.
+const REFUSAL_PATIENCE: Duration = Duration::from_secs(3);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
@@ -143,6 +146,27 @@ fn reaction(node: NodeId, context: &FaultContext<'_>, deadline: Instant) -> Stri
     }
 }
 
+fn has_ended(node: NodeId, context: &FaultContext<'_>) -> bool {
+    matches!(context.platform.process().state(node), ProcessState::Gone { .. })
+}
+
+/// Nodes that refuse to start also after the repair, which is no violation: etcd, for example, has
+/// renamed the damaged file by then. They stay down.
+struct Refusing(Vec<NodeId>);
+
+impl ActiveFault for Refusing {
+    fn holds(&self) -> &[NodeId] {
+        &self.0
+    }
+
+    fn heal(self: Box<Self>, context: &FaultContext<'_>, _: &mut FaultRecord) -> Observation {
+        self.0.iter().for_each(|&node| context.control.excuse_end(node));
+        let names: Vec<String> = self.0.iter().map(NodeId::to_string).collect();
+        let reason = format!("{} refused to start also after the repair", names.join(", "));
+        Observation::Deferred { reason, fault: self }
+    }
+}
+
 /// Nodes with damaged files.
 struct Corrupt {
     nodes: Vec<NodeId>,
@@ -162,9 +186,12 @@ impl ActiveFault for Corrupt {
 
     fn heal(self: Box<Self>, context: &FaultContext<'_>, record: &mut FaultRecord) -> Observation {
         let mut evidence = BTreeMap::new();
-        let mut sentences = Vec::new();
+        let (mut sentences, mut refusing) = (Vec::new(), Vec::new());
         for (&node, (disk, damage)) in &self.damaged {
             let process = context.platform.process();
+            if has_ended(node, context) {
+                refusing.push(node);
+            }
             let reaction = reaction(node, context, Instant::now());
             let repaired = process.kill(node).and_then(|_| match damage {
                 Some(damage) => disk.repair(damage),
@@ -188,6 +215,14 @@ impl ActiveFault for Corrupt {
                     record.heal_failure = Some(format!("bring {node} back: {error}"));
                 }
             }
+        }
+        let deadline = Instant::now() + REFUSAL_PATIENCE;
+        refusing.retain(|&node| {
+            reaction(node, context, deadline);
+            has_ended(node, context)
+        });
+        if !refusing.is_empty() && record.heal_failure.is_none() {
+            return Box::new(Refusing(refusing)).heal(context, record);
         }
         record.healed_time = Some(context.now());
         let evidence = json!(evidence);
