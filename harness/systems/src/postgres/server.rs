@@ -57,7 +57,7 @@ const SYNCHRONOUS: (&str, &str) = ("synchronous_standby_names", "ANY 1 (walrecei
 const NODE: &str = r#"
 initdb=$1 data=$2 origin=$3 copy=$4 postgres=$5 user=$6
 shift 6
-mkdir -p -m 700 "$data"
+mkdir -p "$data" && chmod 700 "$data"
 while :; do
     if [ -e "$origin" ]; then
         tries=240
