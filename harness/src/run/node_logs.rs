@@ -52,8 +52,8 @@ fn is_error(line: &str) -> bool {
 
 /// The line with which a server has probably said why it ends: a panic of Go, or a fatal error.
 pub(super) fn cause_of_end(log: &Path) -> Option<String> {
-    const MARKS: [&str; 6] =
-        ["panic: ", "fatal error: ", r#""level":"fatal""#, "FATAL", "PANIC", "[FTL]"];
+    const MARKS: [&str; 7] =
+        ["panic: ", "fatal error: ", r#""level":"fatal""#, "FATAL", "PANIC", "[FTL]", "[ERROR]"];
     let tail = tail(log, LAST_LINES);
     let line = tail.lines().rev().find(|line| MARKS.iter().any(|mark| line.contains(mark)))?;
     Some(line.trim().chars().take(CAUSE_MAX).collect())
