@@ -90,19 +90,18 @@ impl Finding {
         let other =
             check.counterexamples.first().map(|it| (&it.operations[..], &it.explanation[..]));
         let (operations, explanation) = anomaly.or(other).unwrap_or_default();
-        let summary = format!("{}: {}", check.name, check.summary);
         let expected = ::check::promise::expectations_of_run(&folder).unwrap_or_default();
         let expected = expected.iter().find(|it| it.property == check.name);
-        let is_of_watches = expected.is_some_and(|it| it.model == "watch");
+        let cause = cause.filter(|_| expected.is_some_and(|it| it.model == "watch"));
         let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
         let mut finding = Finding {
             kind: kind(check),
             anomalies: match cause {
-                Some(cause) if is_of_watches => BTreeSet::from([cause.kind.clone()]),
-                _ => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
+                Some(cause) => BTreeSet::from([cause.kind.clone()]),
+                None => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
             },
             promise: checker.map_or(HEALTHY_NODES, |it| it.about).to_owned(),
-            summary,
+            summary: format!("{}: {}", check.name, cause.map_or(&check.summary, |it| &it.kind)),
             operations: operations.iter().map(terminal::operation_line).collect(),
             explanation: explanation.to_vec(),
             ..of_run

@@ -63,9 +63,9 @@ impl Findings {
         Novelty::Finding(text)
     }
 
-    /// Number of findings whose choices this trial has too.
-    pub(super) fn expected_in(&self, trial: &Trial) -> usize {
-        self.0.iter().filter(|it| it.is_expected_in(trial)).count()
+    /// Number of runs with the findings whose choices this trial has too.
+    pub(super) fn expected_in(&self, trial: &Trial) -> u64 {
+        self.0.iter().filter(|it| it.is_expected_in(trial)).map(|it| it.times).sum()
     }
 
     /// The trial, the seed and the number of a repetition that is due.

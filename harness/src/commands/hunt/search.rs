@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
         let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
-        let faults = ["loss", "slow-disk", "client-pause"].map(str::to_owned).into();
+        let faults = ["reset", "slow-disk", "client-pause"].map(str::to_owned).into();
         let options = [("world".to_owned(), "real".to_owned())].into();
         let real = Trial { workload: "bank".to_owned(), faults, options };
         let mut findings = Findings::default();

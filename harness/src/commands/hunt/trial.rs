@@ -21,9 +21,10 @@ const OPTIONS: &[(&str, &[&str], &[&str])] = &[
     ("setup", &["plain", "drawn"], &["store", "etcd"]),
     ("settings", &["progress=on", "progress=off"], &["etcd"]),
 ];
-/// Intervals between faults, each with a time limit that has room for four of them.
+/// Intervals between faults, each with a time limit. The first 3 s and the last 2 s of a run have no
+/// faults, so only the first runs of a search take the shortest.
 const PACES: [(&str, &str); 5] =
-    [("2s", "10s"), ("2s", "10s"), ("3s", "14s"), ("4s", "18s"), ("7s", "30s")];
+    [("2s", "10s"), ("2s", "17s"), ("2s", "17s"), ("3s", "20s"), ("7s", "30s")];
 /// Options with which all faults of a run are in force together, for some seconds.
 const TOGETHER: [(&str, &str); 4] =
     [("program", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];
@@ -152,7 +153,7 @@ impl Trial {
         let (interval, time_limit) = match ranges.course {
             Course::Short => PACES[0],
             _ if OF_LEASES.contains(&ranges.workload) => PACES[PACES.len() - 1],
-            _ => PACES[rng.random_range(0..PACES.len())],
+            _ => PACES[rng.random_range(1..PACES.len())],
         };
         let world = ranges.world.to_string();
         trial.set([("interval", interval), ("time-limit", time_limit), ("world", &world)]);
