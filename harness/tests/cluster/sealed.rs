@@ -19,6 +19,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_blocked_repair_lets_other_faults_heal", a_blocked_repair_lets_other_faults_heal),
     ("sealed::etcd_may_panic_on_a_full_disk", etcd_may_panic_on_a_full_disk),
     ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
+    ("sealed::clients_of_etcd_campaign", clients_of_etcd_campaign),
     ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
     ("sealed::a_search_is_continued", a_search_is_continued),
 ];
@@ -175,6 +176,21 @@ fn a_member_of_etcd_is_replaced() -> Result<(), Skipped> {
     Ok(())
 }
 
+fn clients_of_etcd_campaign() -> Result<(), Skipped> {
+    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", system = "etcd", workload = "lease", settings = "election=service,renewal=late", nodes = 3, keys = 1, time-limit = "6s", rate = 30, seed = "7" }
+        step = [{ at = "2s", for = "2s", fault = "transfer" }]
+    "#;
+    let dir = TestFolder::new();
+    let history = run_scenario(&dir, scenario, 0)?.text("history.jsonl");
+    assert!(history.matches(r#""token""#).count() > 5, "several clients were elected");
+    assert!(history.contains("another client holds the key"), "a candidate withdrew");
+    assert!(history.contains(r#""lease-ms":1000"#), "etcd told the rest of a lease of 2 s");
+    Ok(())
+}
+
 fn open_watches_and_pages_outlast_faults() -> Result<(), Skipped> {
     let scenario = r#"
         format = 1
@@ -188,6 +204,7 @@ fn open_watches_and_pages_outlast_faults() -> Result<(), Skipped> {
     };
     assert!(any("poll", r#""value":"""#, 1), "a watch has delivered an empty value");
     assert!(any("scan", "entries", 3), "a scan had three pages");
+    assert!(any("status", "revision", 1), "a node has told its revision");
     Ok(())
 }
 

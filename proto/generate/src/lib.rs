@@ -27,7 +27,8 @@ fn the_store() -> Result<()> {
 
 #[test]
 fn the_part_of_etcd_that_the_harness_speaks() -> Result<()> {
-    let descriptors = protox::compile(["etcd.proto", "etcd_lock.proto"], ["../../harness/systems"])?;
+    let files = ["etcd.proto", "etcd_election.proto", "etcd_lock.proto"];
+    let descriptors = protox::compile(files, ["../../harness/systems"])?;
     let fresh = generate(&descriptors, false)?;
     compare(fresh.path(), Path::new("../../harness/systems/src/etcd/generated"))
 }

@@ -4,6 +4,7 @@
 //! put [key, value], delete key               -> {"revision": _}
 //! read-put [key, value, revision]            a transaction: reads the key at the revision, then puts
 //! scan {"prefix": _, "page": _, "at": _}     -> pages of at most so many keys; "at" is optional
+//! status                                     -> {"revision": _}, which the node has reached
 //! compact revision                           forgets the history before the revision
 //! watch {"prefix": _, "from": _, "others": _}  stays open, with so many others on its stream
 //! poll limit                                 -> responses, of at most so many that the stream has
@@ -119,6 +120,7 @@ impl RevisionsGenerator {
             48..52 if self.features.transactions => {
                 ("read-put", Value::list([key, value, Value::from(self.old_revision())]))
             }
+            52..55 => ("status", Value::Null),
             _ => ("put", Value::list([key, value])),
         };
         Invocation { f, key: None, value }

@@ -11,7 +11,8 @@ use crate::cli::World;
 use crate::commands::suite::Case;
 
 /// Options that change no promise of a system: the name, the values, and the systems that have the
-/// option, unless all do. A value that stands twice is drawn twice as often.
+/// option, unless all do. A value that stands twice is drawn twice as often. The values of rows with
+/// one name are joined by commas.
 const OPTIONS: &[(&str, &[&str], &[&str])] = &[
     ("program", &["mix", "swarm"], &[]),
     ("faults-at-once", &["2", "3"], &[]),
@@ -20,6 +21,8 @@ const OPTIONS: &[(&str, &[&str], &[&str])] = &[
     ("snapshot-entries", &["20", "200", "10000"], &["store", "omnipaxos", "etcd"]),
     ("setup", &["plain", "drawn"], &["store", "etcd"]),
     ("settings", &["progress=on", "progress=off"], &["etcd"]),
+    ("settings", &["election=key", "election=service"], &["etcd"]),
+    ("settings", &["renewal=always", "renewal=late"], &["etcd"]),
 ];
 /// Intervals between faults, each with a time limit. The first 3 s and the last 2 s of a run have no
 /// faults, so only the first runs of a search take the shortest.
@@ -149,7 +152,12 @@ impl Trial {
         let offered =
             OPTIONS.iter().filter(|(_, _, of)| of.is_empty() || of.contains(&ranges.system));
         let options = offered.map(|&(name, values, _)| (name, values)).chain([("rate", rates)]);
-        trial.set(options.filter_map(|(name, values)| Some((name, *values.choose(rng)?))));
+        for (name, value) in options.filter_map(|(name, values)| Some((name, *values.choose(rng)?)))
+        {
+            let joined = trial.options.entry(name.to_owned()).or_default();
+            *joined += if joined.is_empty() { "" } else { "," };
+            *joined += value;
+        }
         let (interval, time_limit) = match ranges.course {
             Course::Short => PACES[0],
             _ if OF_LEASES.contains(&ranges.workload) => PACES[PACES.len() - 1],
@@ -172,9 +180,12 @@ impl Trial {
 
     /// Each choice as an argument, such as `--faults=kill`.
     pub(super) fn choices(&self) -> BTreeSet<String> {
-        let options = self.options.iter().map(|(name, value)| (name.as_str(), value));
-        let faults = self.faults.iter().map(|kind| ("faults", kind));
-        let all = options.chain(faults).chain([("workload", &self.workload)]);
+        let options = self.options.iter().flat_map(|(name, value)| {
+            let parts = if name == "settings" { usize::MAX } else { 1 };
+            value.splitn(parts, ',').map(|part| (name.as_str(), part))
+        });
+        let faults = self.faults.iter().map(|kind| ("faults", kind.as_str()));
+        let all = options.chain(faults).chain([("workload", self.workload.as_str())]);
         all.map(|(name, value)| format!("--{name}={value}")).collect()
     }
 

@@ -5,18 +5,39 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::once;
+use tokio::time::timeout;
 use workloads::generator::Invocation;
 use workloads::generator::lock::LEASE_MS;
 use workloads::history::Value;
 
+use super::election_wire::CampaignRequest;
+use super::election_wire::election_client::ElectionClient;
 use super::operations::{Connection, equal, name};
 use super::wire::compare::{CompareTarget, TargetUnion};
 use super::wire::lease_client::LeaseClient;
 use super::wire::request_op::Request;
 use super::wire::{
-    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest, RequestOp, TxnRequest,
+    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
+    PutRequest, RequestOp, TxnRequest,
 };
 use crate::outcome::{Failure, map};
+use crate::settings::Setting;
+
+pub(super) const ELECTION: Setting = Setting {
+    name: "election",
+    about: "lease: does a client create the key in a transaction, or campaign in etcd's election \
+            service?",
+    values: &["key", "service"],
+};
+pub(super) const RENEWAL: Setting = Setting {
+    name: "renewal",
+    about: "lease: does a holder always send a keep-alive, or does it ask for the time to live and \
+            rely on the answer until less than a second is left?",
+    values: &["always", "late"],
+};
+
+/// Time that a candidate waits for the leaders before it.
+const CAMPAIGN_TIME: Duration = Duration::from_millis(200);
 
 pub(super) async fn apply(
     connection: &mut Connection,
@@ -27,14 +48,11 @@ pub(super) async fn apply(
     match (invocation.f, lease) {
         ("acquire", None) => create(connection, key.into()).await,
         ("acquire", Some(lease)) => {
-            let seconds = keep_alive(connection, lease).await?;
+            let seconds = renew(connection, lease).await?;
             Ok(map([("lease-ms", milliseconds(seconds)), ("lease", Value::from(lease))]))
         }
         ("release", Some(lease)) => {
-            let mut leases = LeaseClient::new(connection.session.channel.clone());
-            connection.change.requested();
-            let request = connection.session.request(LeaseRevokeRequest { id: lease });
-            leases.lease_revoke(request).await?;
+            revoke(connection, lease).await?;
             Ok(invocation.value.clone())
         }
         _ => Err(Failure::unknown(invocation)),
@@ -47,21 +65,66 @@ async fn create(connection: &mut Connection, key: Bytes) -> Result<Value, Failur
     let mut leases = LeaseClient::new(connection.session.channel.clone());
     let granted = leases.lease_grant(connection.session.request(LeaseGrantRequest { ttl })).await;
     let granted = granted.map_err(Failure::without_effect)?.into_inner();
+    let token = match connection.settings.get(ELECTION.name) {
+        "service" => campaign(connection, key, granted.id).await?,
+        _ => create_if_free(connection, key, granted.id).await?,
+    };
+    Ok(map([
+        ("token", Value::from(token.ok_or(Failure::Refused("another client holds the key"))?)),
+        ("lease-ms", milliseconds(granted.ttl)),
+        ("lease", Value::from(granted.id)),
+    ]))
+}
+
+/// Returns the revision of the new key.
+async fn create_if_free(
+    connection: &mut Connection,
+    key: Bytes,
+    lease: i64,
+) -> Result<Option<i64>, Failure> {
     let is_free = equal(key.clone(), CompareTarget::Create, TargetUnion::CreateRevision(0));
-    let put = PutRequest { key, value: Bytes::new(), lease: granted.id };
+    let put = PutRequest { key, value: Bytes::new(), lease };
     let create = TxnRequest {
         compare: vec![is_free],
         success: vec![RequestOp { request: Some(Request::RequestPut(put)) }],
         failure: Vec::new(),
     };
-    match connection.change(create).await? {
-        Some(revision) => Ok(map([
-            ("token", Value::from(revision)),
-            ("lease-ms", milliseconds(granted.ttl)),
-            ("lease", Value::from(granted.id)),
-        ])),
-        None => Err(Failure::Refused("another client holds the key")),
+    connection.change(create).await
+}
+
+/// Returns the revision of the candidate's key if it leads soon. Otherwise the candidate withdraws.
+async fn campaign(
+    connection: &mut Connection,
+    name: Bytes,
+    lease: i64,
+) -> Result<Option<i64>, Failure> {
+    let mut elections = ElectionClient::new(connection.session.channel.clone());
+    connection.change.requested();
+    let campaign = elections.campaign(connection.session.request(CampaignRequest { name, lease }));
+    match timeout(CAMPAIGN_TIME, campaign).await {
+        Ok(answer) => Ok(answer?.into_inner().leader.map(|key| key.rev)),
+        Err(_) => revoke(connection, lease).await.map(|()| None),
     }
+}
+
+async fn revoke(connection: &mut Connection, lease: i64) -> Result<(), Failure> {
+    let mut leases = LeaseClient::new(connection.session.channel.clone());
+    connection.change.requested();
+    leases.lease_revoke(connection.session.request(LeaseRevokeRequest { id: lease })).await?;
+    Ok(())
+}
+
+/// Returns the seconds for which the lease is promised to live.
+async fn renew(connection: &Connection, lease: i64) -> Result<i64, Failure> {
+    if connection.settings.get(RENEWAL.name) == "late" {
+        let mut leases = LeaseClient::new(connection.session.channel.clone());
+        let request = connection.session.request(LeaseTimeToLiveRequest { id: lease });
+        let answer = leases.lease_time_to_live(request).await.map_err(Failure::without_effect)?;
+        if let left @ 1.. = answer.into_inner().ttl {
+            return Ok(left);
+        }
+    }
+    keep_alive(connection, lease).await
 }
 
 /// Returns the seconds that the lease now has. A keep-alive has no effect that other clients see.

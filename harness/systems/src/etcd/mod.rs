@@ -36,6 +36,7 @@ use platform::{NodeCommand, NodeId};
 use workloads::workload::Interface;
 
 use self::client::EtcdClient;
+use self::leases::{ELECTION, RENEWAL};
 pub use self::nodes::{EtcdNodes, version};
 use self::session::Session;
 use self::wire::kv_client::KvClient;
@@ -57,6 +58,12 @@ pub(crate) mod lock_wire {
     include!("generated/v3lockpb.rs");
 }
 
+/// Generated from `etcd_election.proto`.
+#[expect(unreachable_pub, reason = "the visibility of generated code cannot be configured")]
+mod election_wire {
+    include!("generated/v3electionpb.rs");
+}
+
 pub(super) const ENTRY: SystemEntry = SystemEntry {
     name: "etcd",
     about: "etcd 3.4 or newer. With --read-mode local its reads are serializable, which it \
@@ -66,8 +73,14 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
     version,
     install: "apt-get install etcd-server",
     least_version: "3.4",
-    settings: &[locks::KEEP_ALIVE, locks::GUARD, watches::PROGRESS],
-    client_settings: &[locks::KEEP_ALIVE.name, locks::GUARD.name, watches::PROGRESS.name],
+    settings: &[locks::KEEP_ALIVE, locks::GUARD, watches::PROGRESS, ELECTION, RENEWAL],
+    client_settings: &[
+        locks::KEEP_ALIVE.name,
+        locks::GUARD.name,
+        watches::PROGRESS.name,
+        ELECTION.name,
+        RENEWAL.name,
+    ],
     build: |options| {
         Box::new(Etcd {
             access: Access::of(&options),

@@ -5,8 +5,9 @@ use workloads::generator::Invocation;
 use workloads::history::Value;
 
 use super::operations::{Connection, json, put, revision, value};
+use super::wire::maintenance_client::MaintenanceClient;
 use super::wire::request_op::Request;
-use super::wire::{CompactionRequest, RangeRequest, RequestOp, TxnRequest};
+use super::wire::{CompactionRequest, RangeRequest, RequestOp, StatusRequest, TxnRequest};
 use crate::outcome::{Failure, map};
 use crate::watching::{self, PAGES_MAX};
 
@@ -39,6 +40,11 @@ pub(super) async fn apply(
             read_put(connection, key.into(), &asked[1], at).await?
         }
         ("scan", _, _) => return scan(connection, asked).await,
+        ("status", _, _) => {
+            let mut member = MaintenanceClient::new(connection.session.channel.clone());
+            let status = member.status(connection.session.request(StatusRequest {})).await?;
+            revision(status.into_inner().header)
+        }
         ("compact", _, Some(revision)) => {
             let request = connection.session.request(CompactionRequest { revision });
             connection.change.requested();

@@ -10,6 +10,8 @@
 //!
 //! A scan is invoked like a watch, with `"at"` for an old revision. Its result is a list of pages such
 //! as `{"revision":7,"entries":[{"revision":5,"key":"a","value":1}]}`, in the order of the keys.
+//! A `status` has a result such as `{"revision":7}`. It may be stale, but later writes and scans must
+//! not fall below it.
 
 use history::plural::counted;
 use history::{Operation, Outcome, Value};
@@ -136,7 +138,12 @@ impl<'a> Judge<'a, '_> {
             }
         }
         let operations = self.operations;
-        let mut ended = told.clone();
+        let reached = |(position, it): (usize, &Operation)| {
+            let is_status = it.f == "status" && it.outcome == Outcome::Ok;
+            Some((position, it.result.get("revision").filter(|_| is_status)?.as_i64()?))
+        };
+        let mut ended: Vec<_> = operations.iter().enumerate().filter_map(reached).collect();
+        ended.extend(&told);
         ended.sort_by_key(|&(position, _)| operations[position].complete_time);
         told.sort_by_key(|&(position, _)| operations[position].invoke_time);
         let mut ended = ended.into_iter().peekable();
@@ -274,6 +281,16 @@ mod tests {
         finds(r#"2 read-put ["b",4,1] ! ; 1 scan {}"#, &seen, &["failed-write"]);
         finds(r#"2 put ["b",4] ! ; 2 put ["b",4] ? ; 1 scan {}"#, &seen, &[]);
         finds(r#"2 put ["c",4] -> {"revision":3} ; 1 watch {}"#, &[], &["duplicate-revision"]);
+    }
+
+    #[test]
+    fn a_status_may_be_stale_but_no_later_write_falls_below_it() {
+        let with = |status| {
+            let write = r#"2 put ["c",4] -> {"revision":4}"#;
+            format!(r#"2 status null -> {{"revision":{status}}} ; {write} ; 1 watch {{}}"#)
+        };
+        finds(&with(1), &[], &[]);
+        finds(&with(5), &[], &["stale-revision"]);
     }
 
     #[test]

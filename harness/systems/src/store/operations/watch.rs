@@ -1,6 +1,6 @@
 //! Watches and scans of a range of keys, and the puts and deletes that change it.
 
-use proto::client::{Change, Changes, Keys, Watch};
+use proto::client::{Change, Changes, Keys, ReadMode, Watch};
 use tokio::time::{Instant, timeout_at};
 use workloads::generator::Invocation;
 use workloads::generator::revisions::NO_OLD_REVISIONS;
@@ -49,6 +49,10 @@ pub(super) async fn apply(
         ("poll", _) => poll(&mut connection.memory.watch, value.as_u64().unwrap_or(0)).await,
         ("scan", _) if number("at").is_none() => {
             scan(connection, keys, number("page").unwrap_or(0) as u32).await
+        }
+        ("status", _) => {
+            let read = connection.kv.get_with(PREFIX, ReadMode::Local).await?;
+            Ok(map([("revision", Value::from(read.header.revision))]))
         }
         ("scan" | "compact" | "read-put", _) => Err(Failure::Refused(NO_OLD_REVISIONS)),
         _ => Err(Failure::unknown(invocation)),
