@@ -77,7 +77,12 @@ fn all_draws_as_many_faults_as_the_page_says() {
 
 #[test]
 fn every_planted_bug_has_a_row_with_options_that_exist() {
-    let headings = ["## Found by simulation", "## Found by a workload", "## Found under a fault"];
+    let headings = [
+        "## Found by simulation",
+        "## Found by a workload",
+        "## Found under a fault",
+        "## Rare bugs",
+    ];
     let rows: Vec<_> = headings.iter().flat_map(|it| table(PLANTED_BUGS, it)).collect();
     let mut found: Vec<_> = rows.iter().map(|row| (codes(row[0])[0], row[1])).collect();
     found.sort_unstable();

@@ -78,7 +78,7 @@ fn print_child(line: &str) {
 #[cfg(feature = "planted-bugs")]
 mod planted {
     use harness::simulation::{Checks, SimulationOptions, Violation, run};
-    use planted_bugs::Bug;
+    use planted_bugs::{Bug, RARE_BUGS};
 
     /// Checks that the clients' histories reveal the bug within `seeds` seeds.
     #[track_caller]
@@ -185,5 +185,38 @@ mod planted {
     #[test]
     fn read_before_apply_is_found_in_the_history() {
         is_found(Bug::ReadBeforeApply, 300);
+    }
+
+    #[test]
+    fn each_rare_bug_breaks_a_seed_that_is_valid_without_it() {
+        let known = [
+            (Bug::ChangeClearsVote, 1_090),
+            (Bug::InstallClearsVote, 2_063),
+            (Bug::TransferOverridesVote, 3_601),
+            (Bug::EmptyLogVote, 654),
+            (Bug::TransferSkipsLogCheck, 185),
+            (Bug::OldVoteCounted, 454),
+            (Bug::VoteCommitUnchecked, 626),
+            (Bug::HintAsMatch, 433),
+            (Bug::LearnerInQuorum, 774),
+            (Bug::RejectedAppendCommits, 1_304),
+            (Bug::ReplacedAsDurable, 148),
+            (Bug::OldSnapshotTerm, 1_467),
+            (Bug::SnapshotBehindCommit, 1_969),
+            (Bug::TermFromLog, 988),
+            (Bug::ReadDuringTransfer, 957),
+            (Bug::RevokedLeaseRenewed, 4_613),
+            (Bug::KeepAliveAfterTransfer, 905),
+            (Bug::OldWriteAfterSnapshot, 1_146),
+            (Bug::JointKept, 1_008),
+            (Bug::LeasesKept, 730),
+        ];
+        assert_eq!(known.map(|(bug, _)| bug), RARE_BUGS);
+        for (bug, seed) in known {
+            let correct = SimulationOptions::standard(seed);
+            assert_eq!(run(&correct).violation, None, "seed {seed} without a bug");
+            let buggy = SimulationOptions { bug: Some(bug), ..correct };
+            assert!(run(&buggy).violation.is_some(), "seed {seed} with {}", bug.name());
+        }
     }
 }

@@ -89,7 +89,31 @@ bugs! {
     TokenGoesBack, "token-goes-back", "every other token of a lock is smaller by 1000 than it should be";
     TokenShared, "token-shared", "locks that are taken within 10000 log entries have the same token";
     KeepAliveIgnored, "keep-alive-ignored", "a keep-alive is answered, but the lease ends as if there had been none";
+    ChangeClearsVote, "change-clears-vote", "a node that switched its configuration in a term votes a second time in that term";
+    InstallClearsVote, "install-clears-vote", "a node that is installing a snapshot votes a second time in a term";
+    TransferOverridesVote, "transfer-overrides-vote", "a candidate to which leadership is handed over gets votes that were cast already";
+    EmptyLogVote, "empty-log-vote", "a voter whose entries are all compacted votes for a log of the same length and an earlier term";
+    TransferSkipsLogCheck, "transfer-skips-log-check", "a candidate to which leadership is handed over gets votes however old its log is";
+    OldVoteCounted, "old-vote-counted", "a candidate counts a delayed vote of an earlier election";
+    VoteCommitUnchecked, "vote-commit-unchecked", "in the term of an installed snapshot, a node takes the commit index of an election message without comparing terms";
+    HintAsMatch, "hint-as-match", "a leader takes the hint in a rejection from a learner or an outgoing voter for an acknowledgement";
+    LearnerInQuorum, "learner-in-quorum", "a leader that hands over during a change of members counts learners towards the quorum";
+    RejectedAppendCommits, "rejected-append-commits", "a leader that has stepped down takes the commit index from an append that it rejects";
+    ReplacedAsDurable, "replaced-as-durable", "entries that replace durable entries of a later term are acknowledged before they are written";
+    OldSnapshotTerm, "old-snapshot-term", "a candidate follows the sender of a delayed snapshot back into an earlier term";
+    SnapshotBehindCommit, "snapshot-behind-commit", "a restarted node compares a snapshot with its applied index instead of its commit index";
+    TermFromLog, "term-from-log", "a candidate that restarts with uncommitted entries of several terms takes its term from the last entry";
+    ReadDuringTransfer, "read-during-transfer", "a leader that has told its successor to campaign during a change of members answers reads alone";
+    RevokedLeaseRenewed, "revoked-lease-renewed", "a leader that is leaving the voters renews a lease whose revocation it has proposed";
+    KeepAliveAfterTransfer, "keep-alive-after-transfer", "a leader that steps down during a transfer confirms the keep-alives that still wait";
+    OldWriteAfterSnapshot, "old-write-after-snapshot", "the first entries after a snapshot apply a delayed write that its session has left behind";
+    JointKept, "joint-kept", "a snapshot does not replace a joint configuration by another one with the same members";
+    LeasesKept, "leases-kept", "if a node installs two snapshots right after its start and the second has no leases, those of the first stay";
 }
+
+/// The bugs that random faults reveal in about one of a thousand simulated runs, or in fewer. They
+/// are the end of the table.
+pub const RARE_BUGS: &[Bug] = BUGS.split_at(Bug::ChangeClearsVote as usize).1;
 
 impl Bug {
     /// The bug of this name.

@@ -10,6 +10,7 @@
 //! commands, old_state   log entries, their outcomes, and queries
 //! log                   the log store
 //! process               what surrounds a node: signals, its data directory, its peers
+//! rare                  a replica, its state machine and its log, for the rare bugs
 //! ```
 //!
 //! [`Planted`] makes the layers of one node. Real nodes start with [`run`]; the simulated and the
@@ -34,11 +35,13 @@ mod process;
 #[cfg(feature = "plant")]
 mod raft_state;
 #[cfg(feature = "plant")]
+mod rare;
+#[cfg(feature = "plant")]
 mod replica;
 #[cfg(feature = "plant")]
 mod requests;
 
-pub use bug::{BUGS, Bug};
+pub use bug::{BUGS, Bug, RARE_BUGS};
 #[cfg(feature = "plant")]
 pub use planted::Planted;
 #[cfg(all(feature = "plant", feature = "store"))]

@@ -10,6 +10,7 @@ use server::types::{GroupId, LogIndex};
 
 use crate::Bug;
 use crate::planted::Shared;
+use crate::rare;
 
 /// With `volatile-log`, the time that a batch stays in memory at least.
 const VOLATILE: Duration = Duration::from_secs(1);
@@ -44,7 +45,7 @@ impl BuggyLog {
             (Bug::InterruptedStart, Some(applied)) if self.shared.was_interrupted() => {
                 up_to(log, applied)
             }
-            _ => log,
+            _ => rare::recovered(&self.shared, log),
         }
     }
 }

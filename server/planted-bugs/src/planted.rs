@@ -11,11 +11,11 @@ use server::layers::{Forwarded, Layers, NoLayers, ReplicaLayer, StateMachineLaye
 use server::log_store::LogStore;
 use server::types::{GroupId, NodeId};
 
-use crate::Bug;
 use crate::commands::Commands;
 use crate::log::BuggyLog;
 use crate::old_state::KeptState;
-use crate::{replica, requests};
+use crate::rare::RareState;
+use crate::{Bug, RARE_BUGS, replica, requests};
 
 /// A write of the log, with its sync, that takes longer than this is late.
 const LATE_WRITE: Duration = Duration::from_millis(200);
@@ -91,6 +91,7 @@ impl Layers for Planted {
                 Box::new(KeptState::new(self.shared.bug))
             }
             bug if Commands::has(bug) => Box::new(Commands::new(Arc::clone(&self.shared))),
+            bug if RARE_BUGS.contains(&bug) => Box::new(RareState::new(bug)),
             _ => Box::new(NoLayers),
         }
     }

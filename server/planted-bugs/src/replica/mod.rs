@@ -11,9 +11,10 @@ use server::layers::{NoLayers, ReplicaLayer};
 use server::replica::{Effects, Input, Replica, Reply};
 use server::types::{LogIndex, Role};
 
-use crate::Bug;
 use crate::planted::Shared;
 use crate::raft_state::RaftState;
+use crate::rare::RareReplica;
+use crate::{Bug, RARE_BUGS};
 
 use acknowledgements::{DroppedWrites, EarlyAcks, UncheckedErrors};
 use keep_alives::{IgnoredKeepAlives, UnconfirmedKeepAlives};
@@ -47,6 +48,7 @@ pub(crate) fn layer(shared: &Arc<Shared>) -> Box<dyn ReplicaLayer> {
         | Bug::VolatileLog
         | Bug::MissingFsync
         | Bug::InterruptedStart => Box::new(RaftState::new(shared.bug)),
+        bug if RARE_BUGS.contains(&bug) => Box::new(RareReplica::new(shared)),
         _ => Box::new(NoLayers),
     }
 }
