@@ -40,7 +40,22 @@ impl RaftEngine {
             }
             MessageType::MsgSnapshot => !self.is_installing() && is_whole(message),
             MessageType::MsgAppendResponse => self.admits_append_response(message),
+            MessageType::MsgRequestPreVoteResponse => {
+                self.keep_commit_of_refusal(message);
+                true
+            }
             _ => true,
+        }
+    }
+
+    /// raft-rs drops a refusal from an earlier term, and with it the commit index of its sender. A
+    /// leader that was removed or demoted may be the only node that knows this change to be
+    /// committed. It never campaigns and stays in its term, and it refuses candidates with a
+    /// shorter log, which would wait for its vote for ever.
+    fn keep_commit_of_refusal(&self, message: &mut Message) {
+        let raft = &self.node.raft;
+        if message.reject && message.commit > raft.raft_log.committed {
+            message.term = message.term.max(raft.term);
         }
     }
 

@@ -37,7 +37,12 @@ impl RaftEngine {
         while self.node.has_ready() {
             let mut ready = self.node.ready();
             let number = ready.number();
-            self.outbox.append(&mut ready.take_messages());
+            let term = self.node.raft.term;
+            let mut messages = ready.take_persisted_messages();
+            // raft-rs lets a leader send at once. The only voter of a group leads before its term
+            // is durable, and would use that term for other entries after a crash.
+            let queue = if term > self.durable_term { &mut messages } else { &mut self.outbox };
+            queue.append(&mut ready.take_messages());
             let committed = ready.take_committed_entries();
             out.reads.extend(
                 ready
@@ -47,13 +52,16 @@ impl RaftEngine {
             );
             let entries = ready.take_entries();
             let mut hard_state = ready.hs().cloned();
-            let messages = ready.take_persisted_messages();
             let install = (!ready.snapshot().is_empty()).then(|| install_of(ready.snapshot()));
             if let Some(install) = &install {
                 self.node.mut_store().reset(install.position);
             }
             self.node.mut_store().append(&entries);
-            let must_sync = ready.must_sync();
+            // A replica that forgets the commit of a change returns to the old configuration, and
+            // may need the votes of nodes that are gone.
+            let commits_change = (hard_state.is_some() || self.unwritten.is_some())
+                && committed.iter().any(|it| it.get_entry_type() != EntryType::EntryNormal);
+            let must_sync = ready.must_sync() || commits_change;
             self.node.advance_append_async(ready);
 
             let last_entry = entries.last().map(|entry| (entry.index, entry.term));
@@ -79,6 +87,7 @@ impl RaftEngine {
                 number: self.persistence.last_number(),
                 ready: number,
                 has_writes,
+                term,
                 last_entry,
                 reset: reset.map(|position| position.index.0),
                 messages,

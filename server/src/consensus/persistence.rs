@@ -25,6 +25,8 @@ pub(super) struct PendingReady {
     /// raft-rs' number.
     pub(super) ready: u64,
     pub(super) has_writes: bool,
+    /// The replica's term at that time.
+    pub(super) term: u64,
     /// Index and term of its last entry, as raft-rs remembers them until the ready is durable.
     pub(super) last_entry: Option<(u64, u64)>,
     /// The snapshot that it resets the log to.
@@ -36,8 +38,9 @@ pub(super) struct PendingReady {
 /// Readies that became durable.
 #[derive(Debug, Default)]
 pub(super) struct Done {
-    /// raft-rs' number of the last one.
+    /// raft-rs' number of the last one, and its term.
     pub(super) ready: u64,
+    pub(super) term: u64,
     /// The last snapshot that the log was reset to.
     pub(super) reset: Option<u64>,
     pub(super) messages: Vec<Message>,
@@ -106,7 +109,7 @@ impl Persistence {
             self.pending.pop_front_if(|front| front.number <= number || !front.has_writes)
         {
             let all: &mut Done = done.get_or_insert_default();
-            all.ready = front.ready;
+            (all.ready, all.term) = (front.ready, front.term);
             all.reset = front.reset.or(all.reset);
             all.messages.extend(front.messages);
         }

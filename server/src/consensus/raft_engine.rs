@@ -89,8 +89,11 @@ pub struct RaftEngine {
     /// Set by a model checker: every draw gives this.
     election_timeout_pinned: Option<usize>,
     pub(super) persistence: Persistence,
+    /// The term that a restart would find.
+    pub(super) durable_term: u64,
     /// A commit index that moved and was not written yet. It is written with the next batch,
     /// because a loss does no harm: applied entries are committed, and the rest is learned again.
+    /// The exception is a change of the configuration; see [`Self::take_ready`].
     pub(super) unwritten: Option<HardState>,
     /// The commit index that every follower was told.
     announced: u64,
@@ -155,6 +158,7 @@ impl RaftEngine {
         let node = RawNode::new(&raft_config, cache, &config.logger)?;
         let mut engine = RaftEngine {
             seen: (node.raft.term, node.raft.state),
+            durable_term: node.raft.term,
             node,
             election_ticks: config.election_ticks,
             rng: ChaCha8Rng::seed_from_u64(config.seed),
@@ -268,6 +272,7 @@ impl RaftEngine {
     /// Readies became durable.
     pub(super) fn on_done(&mut self, done: Done) {
         self.node.on_persist_ready(done.ready);
+        self.durable_term = done.term;
         if let Some(index) = done.reset {
             // The state was switched before the log was reset.
             self.node.advance_apply_to(index);

@@ -1,7 +1,9 @@
 //! Members come and go.
 
+use raft::eraftpb::{Message, MessageType};
+
 use super::cluster::{Cluster, ELECTION_TICKS, rejected};
-use crate::replica::{MemberChange, MemberError, MemberRole, Rejection, Reply};
+use crate::replica::{Input, MemberChange, MemberError, MemberRole, Rejection, Reply};
 use crate::types::{NodeId, Role};
 
 fn add(node: u64, stay_learner: bool) -> MemberChange {
@@ -147,6 +149,68 @@ fn a_leader_that_removes_itself_answers_and_another_leads_at_once() {
     let status = cluster.node(1).replica.status();
     assert!(status.removed && status.role == Role::Follower, "{status:?}");
     assert!(matches!(cluster.put(leader, "key", "value"), Some(Reply::Applied { .. })));
+}
+
+#[test]
+fn a_successor_learns_from_the_removed_leader_that_the_removal_is_committed() {
+    let mut were_stuck = 0;
+    for delivered in 0..12 {
+        let mut cluster = Cluster::led(2);
+        cluster.messages_left = Some(delivered);
+        cluster.change(1, remove(1));
+        cluster.messages_left = Some(0);
+        // Only the leader gets this entry. Then a late acknowledgement commits the removal.
+        cluster.put(1, "key", "lost");
+        let status = cluster.node(2).replica.status();
+        let message = |kind, from, to| {
+            let mut message = Message { from, to, term: status.term.0, ..Message::default() };
+            message.set_msg_type(kind);
+            Input::Message(Message { index: status.last_index.0, ..message })
+        };
+        cluster.step(1, message(MessageType::MsgAppendResponse, 2, 1));
+        cluster.step(2, message(MessageType::MsgTimeoutNow, 1, 2));
+
+        let [old, new] = [1, 2].map(|id| cluster.node(id).replica.status());
+        let needs_old = new.voters.contains(&old.id) && new.last_index < old.last_index;
+        were_stuck += u32::from(needs_old && old.removed && old.term < new.term);
+        // Its request for a vote is lost, so the old leader does not learn the new term.
+        cluster.messages_left = None;
+        cluster.until("a node leads the new term", |cluster| {
+            cluster.leader().is_some_and(|id| cluster.node(id).replica.term() >= new.term)
+        });
+    }
+    assert!(were_stuck > 0);
+}
+
+#[test]
+fn a_removal_outlasts_a_crash_that_loses_the_applied_state() {
+    let mut cluster = Cluster::led(2);
+    let old_state = cluster.node(1).disk.state.clone();
+    cluster.change_wholly(1, remove(2));
+    cluster.stop(2);
+    cluster.stop(1).state = old_state;
+    cluster.start(1).unwrap();
+    cluster.until("the remaining node leads", |cluster| cluster.leader() == Some(1));
+}
+
+#[test]
+fn the_only_voter_sends_nothing_in_a_term_that_is_not_durable() {
+    let mut cluster = Cluster::led(1);
+    cluster.join(2);
+    cluster.change_wholly(1, add(2, true));
+    let old_term = cluster.node(1).replica.term();
+    // A heartbeat of a later term deposes it.
+    let mut message = Message { from: 2, to: 1, term: old_term.0 + 1, ..Message::default() };
+    message.set_msg_type(MessageType::MsgHeartbeat);
+    cluster.step(1, Input::Message(message));
+
+    let replica = &mut cluster.nodes.get_mut(&1).unwrap().replica;
+    (0..2 * ELECTION_TICKS + 1).for_each(|_| replica.step(Input::Tick));
+    assert_eq!((replica.role(), replica.term().0), (Role::Leader, old_term.0 + 2));
+    let effects = replica.take_effects();
+    assert_eq!(effects.messages, []);
+    replica.step(Input::Persisted(effects.persist.last().unwrap().number));
+    assert!(!replica.take_effects().messages.is_empty());
 }
 
 #[test]
