@@ -52,10 +52,12 @@ fn is_error(line: &str) -> bool {
 
 /// The line with which a server has probably said why it ends: a panic of Go, or a fatal error.
 pub(super) fn cause_of_end(log: &Path) -> Option<String> {
-    const MARKS: [&str; 7] =
-        ["panic: ", "fatal error: ", r#""level":"fatal""#, "FATAL", "PANIC", "[FTL]", "[ERROR]"];
+    const MARKS: [&str; 6] =
+        ["panic: ", "fatal error: ", r#""level":"fatal""#, "FATAL", "PANIC", "[FTL]"];
     let tail = tail(log, LAST_LINES);
-    let line = tail.lines().rev().find(|line| MARKS.iter().any(|mark| line.contains(mark)))?;
+    let fatal = tail.lines().rev().find(|line| MARKS.iter().any(|mark| line.contains(mark)));
+    // Consul ends with an ordinary error. An earlier one may be unrelated.
+    let line = fatal.or(tail.lines().rev().take(2).find(|line| line.contains("[ERROR]")))?;
     Some(line.trim().chars().take(CAUSE_MAX).collect())
 }
 
@@ -81,7 +83,8 @@ mod tests {
         };
         let panic = "started\npanic: page 5 is free\n\ngoroutine 1 [running]:\nmain.main()\n";
         assert_eq!(cause(panic).unwrap(), "panic: page 5 is free");
-        assert_eq!(cause("started\nserving\n"), None);
+        assert_eq!(cause("[ERROR] no node ID\n[INFO] exit\n").unwrap(), "[ERROR] no node ID");
+        assert_eq!(cause("[ERROR] no leader\nstarted\nserving\n"), None);
     }
 
     #[test]
