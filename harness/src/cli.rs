@@ -99,6 +99,9 @@ pub enum Command {
     /// Simulate the store's replicas on virtual time; a seed always gives the same trace
     #[cfg(feature = "simulation")]
     Simulate(crate::worlds::SimulateArgs),
+    /// Search simulated clusters of the store for a violation, guided by the states that they reach
+    #[cfg(feature = "simulation")]
+    Explore(crate::simulation::ExploreArgs),
     /// Explore all interleavings of a small cluster of replicas, up to a bound
     #[cfg(feature = "simulation")]
     ModelCheck(crate::worlds::ModelCheckArgs),

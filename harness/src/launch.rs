@@ -109,6 +109,8 @@ fn perform(cli: Cli) -> i32 {
         Some(Command::Hunt(args)) => usage_or_failure(commands::hunt::run(&args)),
         Some(Command::Partial(args)) => usage_or_failure(commands::partial::run(&args)),
         #[cfg(feature = "simulation")]
+        Some(Command::Explore(args)) => usage_or_failure(crate::simulation::explore(&args)),
+        #[cfg(feature = "simulation")]
         Some(Command::Simulate(args)) => {
             (crate::worlds::run_simulation(args), exit_code::BAD_USAGE)
         }

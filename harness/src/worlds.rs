@@ -89,12 +89,12 @@ fn threads() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-fn bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
+pub(crate) fn bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
     check_bug(name)?;
     Ok(name.and_then(Bug::from_name))
 }
 
-fn seeds(text: &str) -> Result<Range<u64>, String> {
+pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     let hint = || format!("{text:?} is not a range of seeds; hint: such as 7 or 0..1000");
     let (first, end) = match text.split_once("..") {
         Some((first, end)) => {

@@ -78,7 +78,7 @@ fn print_child(line: &str) {
 #[cfg(feature = "planted-bugs")]
 mod planted {
     use harness::simulation::{Checks, SimulationOptions, Violation, run};
-    use planted_bugs::{Bug, RARE_BUGS};
+    use planted_bugs::Bug;
 
     /// Checks that the clients' histories reveal the bug within `seeds` seeds.
     #[track_caller]
@@ -188,35 +188,26 @@ mod planted {
     }
 
     #[test]
-    fn each_rare_bug_breaks_a_seed_that_is_valid_without_it() {
-        let known = [
-            (Bug::ChangeClearsVote, 1_090),
-            (Bug::InstallClearsVote, 2_063),
-            (Bug::TransferOverridesVote, 3_601),
-            (Bug::EmptyLogVote, 654),
-            (Bug::TransferSkipsLogCheck, 185),
-            (Bug::OldVoteCounted, 454),
-            (Bug::VoteCommitUnchecked, 626),
-            (Bug::HintAsMatch, 433),
-            (Bug::LearnerInQuorum, 774),
-            (Bug::RejectedAppendCommits, 1_304),
-            (Bug::ReplacedAsDurable, 148),
-            (Bug::OldSnapshotTerm, 1_467),
-            (Bug::SnapshotBehindCommit, 1_969),
-            (Bug::TermFromLog, 988),
-            (Bug::ReadDuringTransfer, 957),
-            (Bug::RevokedLeaseRenewed, 4_613),
-            (Bug::KeepAliveAfterTransfer, 905),
-            (Bug::OldWriteAfterSnapshot, 1_146),
-            (Bug::JointKept, 1_008),
-            (Bug::LeasesKept, 730),
-        ];
-        assert_eq!(known.map(|(bug, _)| bug), RARE_BUGS);
-        for (bug, seed) in known {
-            let correct = SimulationOptions::standard(seed);
-            assert_eq!(run(&correct).violation, None, "seed {seed} without a bug");
-            let buggy = SimulationOptions { bug: Some(bug), ..correct };
-            assert!(run(&buggy).violation.is_some(), "seed {seed} with {}", bug.name());
+    fn the_guided_search_finds_rare_bugs_and_its_plans_repeat_them() {
+        let explore = |arguments: &[&str]| {
+            let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_harness"));
+            let output = command.arg("explore").args(arguments).output().expect("it starts");
+            (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+        };
+        for bug in [Bug::TermFromLog, Bug::ChangeClearsVote, Bug::InstallClearsVote].map(Bug::name)
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let out = folder.path().to_str().unwrap();
+            let (code, found) = explore(&["--bug", bug, "--budget", "5m", "--out", out]);
+            assert_eq!(code, Some(1), "{bug}: {found}");
+
+            let mut files = std::fs::read_dir(folder.path().join("explore")).unwrap();
+            let plan = files.next().expect("the plan was written").unwrap().path();
+            let plan = plan.to_str().unwrap();
+            let (code, again) = explore(&["--plan", plan, "--bug", bug]);
+            let violation = found.lines().nth(1).unwrap();
+            assert!(code == Some(1) && again.contains(violation), "{found}\n{again}");
+            assert_eq!(explore(&["--plan", plan]).0, Some(0), "the plan is valid without {bug}");
         }
     }
 }

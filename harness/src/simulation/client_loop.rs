@@ -18,10 +18,20 @@ impl World {
     /// The client waits before its next operation.
     pub(super) fn think(&mut self, client: usize) {
         let delay = match self.healed_at {
-            None => self.client_rng.random_range(10_000..220_000),
+            None => self.client_rng.random_range(self.think_max / 22..self.think_max),
             Some(_) => self.client_rng.random_range(1_000..30_000),
         };
         self.wait(client, delay);
+    }
+
+    /// About half of the idle clients send their next operation to this node at once.
+    pub(super) fn hurry_clients(&mut self, node: usize) {
+        for client in 0..self.clients.len() {
+            if self.clients[client].open.is_none() && self.client_rng.random() {
+                self.clients[client].home = node;
+                self.wait(client, 0);
+            }
+        }
     }
 
     fn wait(&mut self, client: usize, delay: u64) {

@@ -9,7 +9,7 @@ use server::log_store::{
     LogBatch, LogPosition, LogStore, LogStoreError, MemoryLogStore, RecoveredLog,
 };
 use server::replica::Persist;
-use server::types::{GroupId, LogIndex, PersistNumber};
+use server::types::{GroupId, LogIndex, PersistNumber, Term};
 
 use super::log_digest::{EntryDigest, LogDigest};
 
@@ -97,6 +97,11 @@ impl Disk {
         Some(sync)
     }
 
+    /// Whether a write is in progress.
+    pub(super) fn is_writing(&self) -> bool {
+        self.busy.is_some()
+    }
+
     /// Completes the current write. Returns its last batch, which may now be reported.
     pub(super) fn finish_write(&mut self) -> PersistNumber {
         let (count, sync) = self.busy.take().expect("a write that is done was started");
@@ -167,6 +172,16 @@ impl Disk {
     /// The first configuration of the group.
     pub(super) fn first_configuration(&self) -> &ConfState {
         &self.configuration
+    }
+
+    /// The term that a restart would find.
+    pub(super) fn term(&self) -> Term {
+        Term(self.hard_state.term)
+    }
+
+    /// The commit index that a restart would find.
+    pub(super) fn committed(&self) -> LogIndex {
+        LogIndex(self.hard_state.commit)
     }
 
     /// The durable log.

@@ -11,6 +11,7 @@ use super::nemesis::FaultId;
 use super::network::Flight;
 use super::node::ReplicaId;
 use super::snapshots::Sending;
+use super::steering::Triggered;
 
 /// A scheduled event. Nodes and clients are numbered from 0.
 #[derive(Debug)]
@@ -117,6 +118,8 @@ pub(super) enum Event {
     },
     Operate,
     Strike,
+    /// A rule of the plan acts.
+    Act(Triggered),
     Isolate {
         node: usize,
         duration: u64,

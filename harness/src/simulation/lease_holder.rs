@@ -33,6 +33,16 @@ impl World {
         self.schedule(delay, Event::LeaseHolder { holder, attempt });
     }
 
+    /// The holders without an open request send their next one to this node at once.
+    pub(super) fn hurry_lease_holders(&mut self, node: usize) {
+        for holder in 0..self.holders.len() {
+            if self.holders[holder].awaiting.is_none() {
+                self.holders[holder].node = node;
+                self.lease_holder_waits(holder, 0);
+            }
+        }
+    }
+
     /// A wait has ended; if a request was open, it got no answer.
     pub(super) fn lease_holder_wakes(&mut self, holder: usize, attempt: u64) {
         if self.holders[holder].attempt != attempt {

@@ -9,7 +9,9 @@
 //!   history ──> judge                             invariants, after every step
 //! ```
 //!
-//! The setup of the cluster is drawn from the seed (`setup`).
+//! The setup of the cluster is drawn from the seed (`setup`). A run may have a plan instead of the
+//! random nemesis: rules that inject faults at signals of the replicas (`plan`, `steering`). The
+//! guided search makes such plans (`search`).
 //!
 //! A run has a safety phase, in which the nemesis acts, and a liveness phase: all faults are
 //! healed, and the cluster must elect a leader and serve every client within a time limit.
@@ -19,6 +21,7 @@
 //! every process. Replicas, state machines, snapshots, watches, the API's operations and the steps
 //! that add groups are the production code; only time, network, disk and threads are simulated.
 
+mod behaviour;
 mod client;
 mod client_loop;
 mod command;
@@ -37,13 +40,18 @@ mod node_loop;
 mod observe;
 mod operator;
 mod options;
+mod plan;
 mod replacement;
 mod report;
 mod requests;
 mod resharding;
+mod search;
 mod seeds;
+mod sensing;
 mod setup;
+mod signal;
 mod snapshots;
+mod steering;
 mod streams;
 mod trace;
 mod visitors;
@@ -55,6 +63,8 @@ pub use command::{SimulateCommand, simulate};
 pub use coverage::{Counter, Coverage};
 pub use invariants::InvariantViolation;
 pub use options::{Checks, FaultIntensity, SimulationOptions, TraceMode};
+pub use search::{ExploreArgs, explore};
+pub(crate) use search::{Found, Search};
 pub use seeds::{Finding, SeedsSummary, first_violation, run_seeds};
 pub(crate) use setup::{NODES, PARAMETERS};
 pub use world::run;

@@ -24,7 +24,7 @@ pub(super) enum FaultId {
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy)]
-enum Fault {
+pub(super) enum Fault {
     Halves,
     IsolateOne,
     IsolateLeader,
@@ -98,23 +98,33 @@ impl World {
         let fault = self.nemesis.choose();
         self.trace.line(self.now, format_args!("nemesis {fault:?}"));
         let duration = self.nemesis.rng.random_range(100_000..900_000);
-        self.install(fault, duration);
+        let group = self.one_group();
+        self.install(fault, group, None, duration);
         let pause = self.nemesis.rng.random_range(150_000..1_000_000);
         self.schedule(pause, Event::Strike);
     }
 
-    fn install(&mut self, fault: Fault, duration: u64) {
-        // Isolating nodes that are not members would prove little.
+    /// The nodes that faults of a group are aimed at. Faults of other nodes would prove little.
+    pub(super) fn affected(&self, group: GroupId) -> Vec<usize> {
+        let members = self.members(group);
+        if members.len() < 3 { (0..self.nodes.len()).collect() } else { members }
+    }
+
+    /// Injects a fault into a group. A `target` takes the place of the leader and of a random node.
+    pub(super) fn install(
+        &mut self,
+        fault: Fault,
+        group: GroupId,
+        target: Option<usize>,
+        duration: u64,
+    ) {
         let everybody = 0..self.nodes.len();
-        let group = self.one_group();
-        let mut order = self.members(group);
-        if order.len() < 3 {
-            order = everybody.clone().collect();
-        }
-        let count = order.len();
+        let mut order = self.affected(group);
         order.shuffle(&mut self.nemesis.rng);
-        let one = order[0];
-        let leader = self.leader(group).unwrap_or(one);
+        order.retain(|node| Some(*node) != target);
+        order.splice(..0, target);
+        let (count, one) = (order.len(), order[0]);
+        let leader = target.or(self.leader(group)).unwrap_or(one);
         match fault {
             Fault::Halves => {
                 let (minority, majority) = order.split_at(count / 2);
@@ -139,13 +149,13 @@ impl World {
                 self.schedule(before, Event::Isolate { node: leader, duration });
             }
             Fault::Deaf => {
-                let target = self.leader_or(group, one);
+                let target = self.either(leader, one);
                 let links: Vec<_> =
                     everybody.filter(|n| *n != target).map(|n| (n, target)).collect();
                 self.partition(Counter::PartitionsDeaf, &links, duration);
             }
             Fault::Mute => {
-                let target = self.leader_or(group, one);
+                let target = self.either(leader, one);
                 let links: Vec<_> =
                     everybody.filter(|n| *n != target).map(|n| (target, n)).collect();
                 self.partition(Counter::PartitionsMute, &links, duration);
@@ -237,7 +247,7 @@ impl World {
     }
 
     /// Chooses the group whose members are affected.
-    fn one_group(&mut self) -> GroupId {
+    pub(super) fn one_group(&mut self) -> GroupId {
         let groups = self.living_groups();
         match groups[..] {
             [only] => only,
@@ -256,8 +266,8 @@ impl World {
         self.network.cut_behind_flights(&links);
     }
 
-    fn leader_or(&mut self, group: GroupId, other: usize) -> usize {
-        if self.nemesis.rng.random_bool(0.5) { self.leader(group).unwrap_or(other) } else { other }
+    fn either(&mut self, one: usize, other: usize) -> usize {
+        if self.nemesis.rng.random_bool(0.5) { one } else { other }
     }
 
     fn partition(&mut self, counter: Counter, links: &[(usize, usize)], duration: u64) {

@@ -41,6 +41,8 @@ pub(super) struct Network {
     cut_loses_flights: bool,
     /// For each node the period in which messages to it get slower and slower.
     congested: Vec<Range<u64>>,
+    /// For each link the time before which no new message arrives.
+    held_until: Vec<u64>,
     sent: Vec<u64>,
     arrived: Vec<u64>,
 }
@@ -65,6 +67,7 @@ impl Network {
             cut: vec![false; nodes * nodes],
             cut_loses_flights: true,
             congested: vec![0..0; nodes],
+            held_until: vec![0; nodes * nodes],
             sent: vec![0; nodes * nodes],
             arrived: vec![0; nodes * nodes],
         }
@@ -89,7 +92,7 @@ impl Network {
         }
         let congested = &self.congested[to];
         let slower = if congested.contains(&now) { (now - congested.start) * 2 / 3 } else { 0 };
-        let now = now + slower;
+        let now = (now + slower).max(self.held_until[link]);
         let first = Flight { arrival: now + self.delay(quality, coverage), position };
         let mut second = None;
         if self.rng.random_bool(quality.duplication) {
@@ -158,6 +161,13 @@ impl Network {
         self.congested[node] = during;
     }
 
+    /// Holds new messages on these directed links (from, to) back until this time.
+    pub(super) fn hold(&mut self, links: impl Iterator<Item = (usize, usize)>, until: u64) {
+        for (from, to) in links {
+            self.held_until[from * self.nodes + to] = until;
+        }
+    }
+
     pub(super) fn heal(&mut self) {
         self.cut.fill(false);
     }
@@ -174,6 +184,7 @@ impl Network {
     pub(super) fn become_calm(&mut self) {
         self.heal();
         self.congested.fill(0..0);
+        self.held_until.fill(0);
         self.storms = 0;
         self.quality = Quality { loss: 0.0, duplication: 0.0, tail: 0.01, stuck: 0.0 };
     }

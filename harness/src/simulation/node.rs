@@ -38,7 +38,7 @@ use super::requests::Ticket;
 use super::setup::NodeSettings;
 use super::snapshots::BegunSnapshot;
 
-const ELECTION_TICKS: usize = 10;
+pub(super) const ELECTION_TICKS: usize = 10;
 const HEARTBEAT_TICKS: usize = 2;
 /// Timeout of a request (microseconds).
 const REQUEST_TIMEOUT: u64 = 600_000;

@@ -5,18 +5,19 @@
 
 use raft::eraftpb::Message;
 use rand::RngExt;
-use server::replica::{Effects, Input};
+use server::replica::{Effects, Input, Replica};
 use server::state_machine::Applied;
-use server::types::{GroupId, LogIndex};
+use server::types::{GroupId, LogIndex, Role};
 
 use super::coverage::Counter;
 use super::disk::Crash;
 use super::event::Event;
 use super::network::Flight;
-use super::node::ReplicaId;
+use super::node::{ELECTION_TICKS, ReplicaId};
 use super::observe::DisplayMessage;
 use super::report::Violation;
 use super::setup::settings;
+use super::signal::ReplicaEvent;
 use super::world::World;
 
 /// Most missed ticks that are delivered late, together with the next one.
@@ -66,6 +67,7 @@ impl World {
             let result = self.group_mut(at.group).watch.restarted(id, term);
             self.must_hold(result);
         }
+        self.sense(at, ReplicaEvent::Start);
         self.wake_soon(at);
     }
 
@@ -88,6 +90,9 @@ impl World {
             Crash::PowerLoss => Counter::PowerLosses,
         });
         self.trace.line(self.now, format_args!("n{} down {crash:?} lost {lost}", node + 1));
+        for group in Vec::from_iter(self.nodes[node].hosted.keys().copied()) {
+            self.sense(ReplicaId { node, group }, ReplicaEvent::Crash);
+        }
     }
 
     pub(super) fn tick(&mut self, node: usize) {
@@ -106,6 +111,23 @@ impl World {
             }
             self.step(at, Input::Idle);
             self.leave_log_out(at);
+        }
+    }
+
+    /// Lets the clock of a replica jump to its election timeout. A leader's clock stays right,
+    /// because it counts the time of leases.
+    pub(super) fn time_out(&mut self, at: ReplicaId) {
+        if self.nodes[at.node].paused_until > self.now {
+            return;
+        }
+        for tick in 0..2 * ELECTION_TICKS {
+            let waits = |replica: &Replica| {
+                replica.role() != Role::Leader && (tick == 0 || replica.election_elapsed() > 0)
+            };
+            if !self.running(at).is_some_and(|running| waits(&running.replica)) {
+                return;
+            }
+            self.step(at, Input::Tick);
         }
     }
 
@@ -210,6 +232,7 @@ impl World {
                 let delay = self.disk_rng.random_range(100..3_000);
                 self.schedule(delay, Event::LogRead { at, boot, first });
             }
+            self.sense_effects(at, &effects);
             self.perform(at, effects);
             self.look(at);
         }
@@ -242,7 +265,13 @@ impl World {
             if let Some(first) = batch.entries.first() {
                 let truncated = running.log.append(&batch.entries) > 0;
                 self.coverage.add(Counter::Truncations, u64::from(truncated));
-                result = group.watch.appended(id, &running.log, first.index);
+                // The only voter of a group leads before its term is durable. Its entries stay
+                // private until then, and a crash may give their places to others.
+                let is_private = running.replica.role() == Role::Leader
+                    && running.replica.term() > hosted.disk.term();
+                if !is_private {
+                    result = group.watch.appended(id, &running.log, first.index);
+                }
             }
             hosted.disk.queue(batch, reset.map(|(_, digest)| digest), self.now);
             self.must_hold(result);
@@ -252,8 +281,7 @@ impl World {
             let result = self.group_mut(at.group).watch.sent(&message);
             self.must_hold(result);
             let to = message.to as usize - 1;
-            let flights = self.network.send(self.now, at.node, to, &mut self.coverage);
-            if let [Some(first), second] = flights {
+            if let [Some(first), second] = self.flights(at.node, &message) {
                 if let Some(second) = second {
                     let message = Box::new(message.clone());
                     self.send(at, to, second, message);
@@ -300,6 +328,7 @@ impl World {
     }
 
     pub(super) fn step(&mut self, at: ReplicaId, input: Input) {
+        self.sense_input(at, &input);
         let stepped = self.guarded(at.node, |world| {
             let running = world.running_mut(at)?;
             running.layer.step(&mut running.replica, input);

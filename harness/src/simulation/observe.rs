@@ -33,7 +33,8 @@ impl World {
             log,
             newly_elected,
         };
-        if before != view.role {
+        let has_new_role = before != view.role;
+        if has_new_role {
             let (role, term) = (view.role.name(), view.term);
             self.trace.line(self.now, format_args!("{at} {role} of {term}"));
         }
@@ -42,6 +43,7 @@ impl World {
             self.coverage.count(Counter::LeaderChanges);
         }
         self.must_hold(result);
+        self.sense_conditions(at, has_new_role);
     }
 
     /// Passes the applied state to the invariants, after changes of leases.

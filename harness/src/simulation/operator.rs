@@ -15,9 +15,9 @@ use super::coverage::Counter;
 use super::disk::Crash;
 use super::event::Event;
 use super::nemesis::FaultId;
-use super::node::ReplicaId;
+use super::node::{ReplicaId, Running};
 use super::requests::Ticket;
-use super::world::{World, address};
+use super::world::{Group, World, address};
 
 /// Ticks that the operator waits for a change.
 pub(super) const PATIENCE_TICKS: u64 = 150;
@@ -33,7 +33,7 @@ const LAG_MAX: u64 = 15;
 
 /// A task of the operator.
 #[derive(Debug, Clone, PartialEq)]
-enum Task {
+pub(super) enum Task {
     Change(MemberChange),
     Transfer(Option<NodeId>),
     Snapshot,
@@ -99,16 +99,29 @@ impl World {
         self.schedule(pause, Event::Operate);
         let groups = self.living_groups();
         let Some(&group) = groups.choose(&mut self.operator.rng) else { return };
+        self.do_some_task(group);
+    }
+
+    /// Chooses a task for a group and executes it, if the members of this cluster change.
+    pub(super) fn do_some_task(&mut self, group: GroupId) {
+        if !self.operates {
+            return;
+        }
         let others = self.groups.iter().filter(|(other, _)| **other != group);
         let others = others.flat_map(|(_, it)| it.latest.1.members()).collect();
         let configuration = &self.groups[&group].latest.1;
         // Only `ctl rebalance` creates replicas of an added group on further nodes.
         let able = self.nodes.iter().filter(|node| node.hosted.contains_key(&group));
         let able = able.map(|node| node.id).collect();
-        let task = self.operator.choose(configuration, able, &others);
-        let Some(task) = task else { return };
+        if let Some(task) = self.operator.choose(configuration, able, &others) {
+            self.execute(group, task);
+        }
+    }
+
+    pub(super) fn execute(&mut self, group: GroupId, task: Task) {
         if let Task::Wipe(node) = task {
-            if !self.is_still_member(node) {
+            // The node may be a founder of a group that is being added.
+            if !self.is_still_member(node) && self.resharding_left().is_empty() {
                 self.wipe(node.0 as usize - 1);
             }
             return;
@@ -122,12 +135,19 @@ impl World {
         });
     }
 
-    /// Whether another node still counts a removed node as a member. Of two voters, the one that
-    /// stays may need the other until it has heard that the removal is committed.
+    /// Whether another node still counts a removed node as a member, or may do so after a crash. Of
+    /// two voters, the one that stays may need the other until it has stored that the removal is
+    /// committed.
     fn is_still_member(&self, removed: NodeId) -> bool {
         let others = self.nodes.iter().filter(|node| node.id != removed);
-        let mut running = others.flat_map(|node| node.hosted.values()).flat_map(|it| &it.running);
-        running.any(|it| it.replica.configuration().members().contains(&removed))
+        let mut replicas = others.flat_map(|node| node.hosted.iter().map(|it| (node.id, it)));
+        replicas.any(|(id, (group, hosted))| {
+            let may_forget = self.groups.get(group).is_some_and(|Group { latest, .. }| {
+                latest.1.voters.contains(&id.0) && hosted.disk.committed() < latest.0
+            });
+            let counts = |it: &Running| it.replica.configuration().members().contains(&removed);
+            may_forget || hosted.running.as_ref().is_some_and(counts)
+        })
     }
 
     /// Sends a request of the operator to the leader of a group, if it has one.
@@ -137,8 +157,17 @@ impl World {
         description: &dyn fmt::Debug,
         input: impl FnOnce(RequestId) -> Input,
     ) {
-        let Some(node) = self.leader(group) else { return };
-        let at = ReplicaId { node, group };
+        if let Some(node) = self.leader(group) {
+            self.ask_replica(ReplicaId { node, group }, description, input);
+        }
+    }
+
+    pub(super) fn ask_replica(
+        &mut self,
+        at: ReplicaId,
+        description: &dyn fmt::Debug,
+        input: impl FnOnce(RequestId) -> Input,
+    ) {
         let Some(running) = self.running_mut(at) else { return };
         let request = running.request(Ticket::Operator);
         self.trace.line(self.now, format_args!("operator at {at} {description:?}"));

@@ -99,7 +99,7 @@ impl World {
         };
         let least = self.setup.get(&setup::SEND_MS) * 1_000;
         let transfer = least + self.disk_rng.random_range(1_000..80_000);
-        let [first, second] = self.network.send(self.now, at.node, to, &mut self.coverage);
+        let [first, second] = self.flights(at.node, &send.message);
         if first.is_none() {
             self.coverage.count(Counter::SnapshotsLost);
             return self

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Duration;
 
+use planted_bugs::Bug;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use server::log_store::LogPosition;
@@ -11,6 +12,7 @@ use server::shard::{ShardGroup, ShardMap};
 use server::types::{GroupId, LogIndex, NodeId};
 use workloads::history::{Event as HistoryEvent, EventKind, Process, Value};
 
+use super::behaviour::Behaviour;
 use super::client::Client;
 use super::coverage::{Counter, Coverage};
 use super::event::{Event, Scheduled};
@@ -22,11 +24,13 @@ use super::nemesis::Nemesis;
 use super::network::Network;
 use super::node::{HostedReplica, Node, ReplicaId, Running};
 use super::operator::Operator;
-use super::options::{Checks, FaultIntensity, SimulationOptions};
+use super::options::{Checks, FaultIntensity, SimulationOptions, TraceMode};
+use super::plan::Plan;
 use super::replacement::Replacement;
 use super::report::{SimulationReport, Violation};
 use super::resharding::Resharding;
 use super::setup::{self, settings};
+use super::steering::Steering;
 use super::streams::stream;
 use super::trace::Trace;
 use super::watcher::Watcher;
@@ -35,6 +39,8 @@ use systems::setup::Setup;
 /// Most events of one run; a run with more is in a loop.
 const EVENTS_MAX: u64 = 5_000_000;
 
+/// Longest pause of a client between two operations, without a plan (microseconds).
+const THINK_MAX: u64 = 220_000;
 /// Number of additional nodes that are not members at first, if membership changes.
 const SPARES: u64 = 2;
 /// Number of clients that hold leases.
@@ -97,7 +103,13 @@ pub(super) struct World {
     pub(super) states_seen: u64,
     event_names: Vec<String>,
     /// Whether the operator is active.
-    operates: bool,
+    pub(super) operates: bool,
+    /// The rules that replace the nemesis, if the run has a plan.
+    pub(super) steering: Option<Steering>,
+    /// Longest pause of a client between two operations (microseconds).
+    pub(super) think_max: u64,
+    /// Number of events so far.
+    events: u64,
 }
 
 /// Runs one simulation.
@@ -105,6 +117,25 @@ pub fn run(options: &SimulationOptions) -> SimulationReport {
     let mut world = World::new(options.clone());
     let recovery = world.run();
     world.into_report(recovery)
+}
+
+/// The result of a run with a plan.
+pub(super) struct PlannedRun {
+    pub(super) report: SimulationReport,
+    pub(super) behaviour: Behaviour,
+    pub(super) events: u64,
+}
+
+/// Runs one simulation whose faults follow a plan.
+pub(super) fn run_plan(plan: &Plan, bug: Option<Bug>, trace: TraceMode) -> PlannedRun {
+    let (setup, safety) = (plan.setup.clone(), Duration::from_millis(plan.faults_ms.into()));
+    let standard = SimulationOptions::standard(plan.seed.into());
+    let mut world = World::new(SimulationOptions { setup, safety, bug, trace, ..standard });
+    world.steering = Some(Steering::new(plan));
+    world.think_max = u64::from(plan.think_ms) * 1_000;
+    let recovery = world.run();
+    let behaviour = world.steering.take().map(|it| it.behaviour).unwrap_or_default();
+    PlannedRun { behaviour, events: world.events, report: world.into_report(recovery) }
 }
 
 impl World {
@@ -160,6 +191,9 @@ impl World {
             nemesis: Nemesis::new(stream(seed, "nemesis")),
             operator: Operator::new(stream(seed, "operator")),
             operates,
+            steering: None,
+            think_max: THINK_MAX,
+            events: 0,
             groups,
             lost_logs: BTreeMap::new(),
             replacement: None,
@@ -223,7 +257,9 @@ impl World {
         if self.setup.get(&setup::ADDED_GROUPS) > 0 {
             self.schedule(600_000, Event::Coordinate);
         }
-        if self.options.faults == FaultIntensity::Storm {
+        if self.steering.is_some() {
+            self.start_rules();
+        } else if self.options.faults == FaultIntensity::Storm {
             self.schedule(500_000, Event::Strike);
         }
         if self.setup.get(&setup::LOST_DISKS) > 0 {
@@ -236,11 +272,10 @@ impl World {
         let safety = self.options.safety.as_micros() as u64;
         self.schedule(safety, Event::Heal);
         let end = safety + self.options.liveness_bound.as_micros() as u64;
-        let mut events = 0;
         while self.violation.is_none() {
             let Some(Scheduled { time, event, .. }) = self.queue.pop() else { break };
-            events += 1;
-            if time > end || events > EVENTS_MAX {
+            self.events += 1;
+            if time > end || self.events > EVENTS_MAX {
                 break;
             }
             self.now = time;
@@ -307,6 +342,7 @@ impl World {
             Event::ReplaceNode { node } => self.replace_node(node),
             Event::Operate => self.operate(),
             Event::Strike => self.strike(),
+            Event::Act(triggered) => self.act(triggered),
             Event::Isolate { node, duration } => self.isolate(node, duration),
             Event::Undo(fault) => self.undo(fault),
             Event::Heal => self.heal(),

@@ -52,7 +52,11 @@ impl Hunt {
         let made = std::thread::scope(|scope| {
             #[cfg(feature = "simulation")]
             if self.lock().0.system == "store" {
-                scope.spawn(|| self.simulate());
+                scope.spawn(|| {
+                    if let Err(error) = self.simulate() {
+                        output::note(&format!("the simulation ended: {}", output::chain(&error)));
+                    }
+                });
             }
             #[cfg(not(feature = "simulation"))]
             let _ = scope;
@@ -184,31 +188,28 @@ impl Hunt {
         )
     }
 
-    /// Simulates clusters of the store on one core until the search ends.
+    /// Searches simulated clusters of the store on one core until the search ends.
     #[cfg(feature = "simulation")]
-    fn simulate(&self) {
-        use crate::simulation::{SimulationOptions, first_violation};
-
-        /// Seeds that are run between two looks at the end of the search.
-        const SEEDS: u64 = 4;
-        let (seed, bug) = {
-            let state = &self.lock().0;
-            (state.seed, state.bug.clone())
+    fn simulate(&self) -> Result<(), files::WriteError> {
+        let mut search = {
+            let State { seed, bug, simulated, .. } = &self.lock().0;
+            let bug = bug.as_deref().and_then(planted_bugs::Bug::from_name);
+            // A continued search must not make the same runs again.
+            crate::simulation::Search::new(seed.wrapping_add(*simulated), bug)
         };
-        let mut options = SimulationOptions::standard(seed);
-        options.bug = bug.as_deref().and_then(planted_bugs::Bug::from_name);
-        let again = bug.map_or_else(String::new, |bug| format!(" --bug {bug}"));
         while !self.has_ended.load(Ordering::Relaxed) {
-            let next = seed % crate::commands::suite::SEEDS + self.lock().0.simulated;
-            let found = first_violation(next..next + SEEDS, &options);
+            let found = search.step();
+            self.lock().0.simulated += 1;
+            let Some(found) = found else { continue };
+            let mut finding = Finding::simulated(&found);
+            if !self.lock().0.findings.0.iter().any(|known| known.is_like(&finding)) {
+                finding = Finding::simulated_in_full(found, &self.folder)?;
+            }
             let state = &mut self.lock().0;
-            state.simulated += found.as_ref().map_or(SEEDS, |(seed, _)| seed + 1 - next);
-            if let Some((seed, violation)) = found
-                && let found = Finding::simulated(seed, &violation.to_string(), &again)
-                && let Novelty::Finding(text) = state.findings.add(found, state.seconds)
-            {
+            if let Novelty::Finding(text) = state.findings.add(finding, state.seconds) {
                 output::result(&text);
             }
         }
+        Ok(())
     }
 }

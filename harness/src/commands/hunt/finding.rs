@@ -12,6 +12,8 @@ use super::coverage::INSTALLATION;
 use super::trial::Trial;
 use crate::cli::World;
 use crate::commands::suite::RunRecord;
+#[cfg(feature = "simulation")]
+use crate::simulation::{Found, Violation};
 
 /// The promise of the checks that are not about the history.
 const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
@@ -42,7 +44,7 @@ pub(super) struct Finding {
     /// The broken promise.
     pub(super) promise: String,
     pub(super) summary: String,
-    /// The operations that the explanation names.
+    /// The operations that the explanation names, or the last events in a simulated cluster.
     pub(super) operations: Vec<String>,
     pub(super) explanation: Vec<String>,
     /// The command that repeats it.
@@ -189,20 +191,35 @@ impl Finding {
         all
     }
 
-    /// The violation of a simulated cluster. `more` has further arguments of its command.
+    /// The violation of a simulated cluster, with enough to compare it with known findings.
     #[cfg(feature = "simulation")]
-    pub(super) fn simulated(seed: u64, violation: &str, more: &str) -> Finding {
-        let mut lines = violation.lines().map(str::to_owned);
-        let summary = lines.next().unwrap_or_default();
-        let arguments = [format!("simulate --seeds {seed} --trace{more}")];
-        Finding {
-            kind: format!("simulated: {}", shape(&summary)),
+    pub(super) fn simulated(found: &Found) -> Finding {
+        let kind = match &found.violation {
+            Violation::Crash { .. } | Violation::Recovery { .. } => {
+                shape(&found.violation.to_string())
+            }
+            other => other.check().to_owned(),
+        };
+        Finding { kind: format!("simulated: {kind}"), ..Finding::default() }
+    }
+
+    /// The same for a new finding: its plan is shortened, repeated, and written to this folder.
+    #[cfg(feature = "simulation")]
+    pub(super) fn simulated_in_full(
+        mut found: Found,
+        folder: &Path,
+    ) -> Result<Finding, report::files::WriteError> {
+        let finding = Finding::simulated(&found);
+        found.shorten();
+        Ok(Finding {
             promise: "The invariants of Raft hold, and the history is linearizable.".to_owned(),
-            summary: format!("in a simulated cluster: {summary}"),
-            explanation: lines.collect(),
-            command: crate::run::command_line::with_arguments(&arguments),
-            ..Finding::default()
-        }
+            summary: format!("in a simulated cluster: {}", found.violation),
+            operations: found.last_events(),
+            command: found.write(folder)?,
+            repeated: CONFIRMATIONS,
+            confirmed: (0..CONFIRMATIONS).map(|_| u32::from(found.repeats())).sum(),
+            ..finding
+        })
     }
 
     pub(super) fn is_like(&self, other: &Finding) -> bool {

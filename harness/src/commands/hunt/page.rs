@@ -44,7 +44,7 @@ fn finding(number: usize, finding: &Finding) -> Markup {
             p { "First seen after " (words::duration((finding.after * 1e9) as u64)) "; seen " (finding.frequency()) "." }
             h3 { "Promise" }
             p { (finding.promise) }
-            @if !finding.explanation.is_empty() {
+            @if !finding.explanation.is_empty() || !finding.operations.is_empty() {
                 h3 { "Observation" }
                 ul.plain { @for operation in &finding.operations { li { code { (operation) } } } }
                 ol { @for step in &finding.explanation { li { (step) } } }

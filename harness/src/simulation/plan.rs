@@ -1,0 +1,189 @@
+//! A plan: the setup of a simulated cluster and the rules for its faults. It replaces the random
+//! nemesis, and is stored as TOML.
+
+use std::path::Path;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use systems::setup::SetupSpec;
+
+use super::setup::PARAMETERS;
+use super::signal::{Condition, ReplicaEvent, Signal, listed};
+
+/// Version of the file.
+pub(super) const FORMAT: u32 = 1;
+/// Most rules of each kind.
+pub(super) const RULES_MAX: usize = 32;
+
+/// All inputs of a run, except for a planted bug. Times are virtual.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) struct Plan {
+    pub(super) format: u32,
+    pub(super) seed: u32,
+    #[serde(deserialize_with = "setup")]
+    pub(super) setup: SetupSpec,
+    /// Length of the phase with faults.
+    pub(super) faults_ms: u16,
+    /// Longest pause of a client between two operations.
+    pub(super) think_ms: u16,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) rules: Vec<Rule>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) messages: Vec<MessageRule>,
+}
+
+/// A fault or an action of the operator, and its trigger.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) struct Rule {
+    /// The signal of any replica that triggers the rule. Without one, the rule repeats by itself.
+    pub(super) on: Option<Signal>,
+    /// The conditions and the recent events that this replica must have.
+    #[serde(rename = "while", default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) conditions: Vec<Condition>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) after: Vec<ReplicaEvent>,
+    pub(super) action: Action,
+    pub(super) node: Target,
+    /// Longest time from the signal to the action.
+    #[serde(default)]
+    pub(super) within_ms: u16,
+    /// Mean length of the fault.
+    pub(super) for_ms: u16,
+    /// Mean time after the action in which the rule is not triggered again.
+    pub(super) rest_ms: u16,
+}
+
+listed! {
+    /// The effect of a rule. The first ones have a duration.
+    Action {
+        Isolate,
+        /// Messages to the node get slower and slower, and then it is isolated.
+        Congest,
+        Deaf,
+        Mute,
+        /// The node is in the smaller half of a partition.
+        Halves,
+        /// The node is the only link between two halves.
+        Bridge,
+        /// Messages to the node arrive when the fault ends.
+        DelayIncoming,
+        DelayOutgoing,
+        Storm,
+        Kill,
+        PowerLoss,
+        Blackout,
+        Pause,
+        SlowDisk,
+        SlowApply,
+        /// The election timeout of the node ends at once, unless the node leads.
+        TimeOut,
+        /// Idle clients and lease holders send a request to the node.
+        Requests,
+        /// The leader hands over to the node.
+        Transfer,
+        Snapshot,
+        /// The operator changes the members, if the setup has `members-change=1`.
+        ChangeMembers,
+    }
+}
+
+impl Action {
+    /// Whether it has a duration.
+    pub(super) fn lasts(self) -> bool {
+        (self as usize) < Self::TimeOut as usize
+    }
+}
+
+/// The nodes that an action is aimed at.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Target {
+    /// The node with the signal.
+    Same,
+    /// The sender of the message that is the signal.
+    Sender,
+    Leader,
+    /// All members but the leader.
+    Followers,
+    Any,
+}
+
+/// A fault of single messages.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) struct MessageRule {
+    pub(super) kind: ReplicaEvent,
+    pub(super) percent: u8,
+    pub(super) fate: Fate,
+    /// Longest delay of the message, or of its copy.
+    #[serde(default)]
+    pub(super) within_ms: u16,
+}
+
+listed! {
+    /// The effect of a fault on a message.
+    Fate {
+        Lose,
+        Delay,
+        Repeat,
+    }
+}
+
+fn setup<'de, D: Deserializer<'de>>(text: D) -> Result<SetupSpec, D::Error> {
+    let spec = String::deserialize(text)?.parse::<SetupSpec>();
+    spec.and_then(|it| it.check(PARAMETERS).map(|()| it)).map_err(serde::de::Error::custom)
+}
+
+impl Plan {
+    /// Reads a plan. The error names the file and the cause.
+    pub(super) fn read(path: &Path) -> Result<Plan, String> {
+        let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+        let plan = text.and_then(|text| Plan::parse(&text));
+        plan.map_err(|cause| format!("read the plan {}: {cause}", path.display()))
+    }
+
+    fn parse(text: &str) -> Result<Plan, String> {
+        let plan: Plan = toml::from_str(text).map_err(|error| error.to_string())?;
+        let nodes = plan.setup.fixed.get(super::NODES.name).into_iter().flatten();
+        let problem = if plan.format != FORMAT {
+            format!("its format {} is not known", plan.format)
+        } else if plan.rules.len().max(plan.messages.len()) > RULES_MAX {
+            format!("it has more than {RULES_MAX} rules")
+        } else if nodes.into_iter().any(|count| !(3..=9).contains(count)) {
+            "`nodes` must be from 3 to 9".to_owned()
+        } else if plan.faults_ms == 0 || plan.think_ms == 0 {
+            "`faults-ms` and `think-ms` must be at least 1".to_owned()
+        } else if plan.messages.iter().any(|it| !ReplicaEvent::MESSAGES.contains(&it.kind)) {
+            "the `kind` of a rule for messages is no message".to_owned()
+        } else {
+            return Ok(plan);
+        };
+        Err(problem)
+    }
+
+    /// The content of its file.
+    pub(super) fn to_toml(&self) -> String {
+        toml::to_string(self).expect("a plan has only values that TOML has")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HEAD: &str = "format = 1\nseed = 1\nsetup = 'plain'\nfaults-ms = 9\nthink-ms = 9\n";
+
+    #[test]
+    fn a_wrong_plan_is_refused_with_its_cause() {
+        let cause = |text: String| Plan::parse(&text).unwrap_err();
+        assert!(Plan::parse(&format!("\u{feff}{}", HEAD.replace('\n', "\r\n"))).is_ok());
+        assert!(cause(HEAD.replace("format = 1", "format = 2")).contains("format 2"));
+        assert!(cause(HEAD.replace("plain", "grups=2")).contains("no \"grups\""));
+        assert!(cause(HEAD.replace("plain", "nodes=0")).contains("from 3 to 9"));
+        assert!(cause(HEAD.replace("think-ms = 9", "think-ms = 0")).contains("at least 1"));
+        assert!(cause(format!("{HEAD}[[rules]]\naction = 'kil'")).contains("`power-loss`"));
+        let no_message = "[[messages]]\nkind = 'crash'\npercent = 5\nfate = 'lose'";
+        assert!(cause(format!("{HEAD}{no_message}")).contains("no message"));
+    }
+}

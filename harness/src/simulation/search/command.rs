@@ -1,0 +1,187 @@
+//! The subcommand `explore`.
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike;
+use planted_bugs::Bug;
+use platform::output;
+use report::{exit_code, words};
+
+use super::super::options::{SimulationOptions, TraceMode};
+use super::super::plan::Plan;
+use super::super::world::{run, run_plan};
+use super::{Found, Search};
+use crate::run::command_line;
+use crate::usage::{BadUsage, duration};
+use crate::worlds::{bug, seeds};
+
+/// With `--random`, the search with seed N simulates the seeds from N times this number on.
+const SEEDS_OF_A_SEARCH: u64 = 1_000_000;
+
+/// Options of `explore`.
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct ExploreArgs {
+    /// Seeds, such as `7` or `0..10`; each begins a search of its own
+    #[arg(long, default_value = "0", value_parser = seeds)]
+    pub seeds: Range<u64>,
+    /// Processor time after which a search ends without a violation
+    #[arg(long, default_value = "1m", value_parser = duration, value_name = "TIME")]
+    pub budget: Duration,
+    /// Use the random faults of `simulate` instead, for a comparison
+    #[arg(long)]
+    pub random: bool,
+    /// Do not search, but repeat the run of this file
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "budget", "random", "out"])]
+    pub plan: Option<PathBuf>,
+    /// Print the whole trace of that run
+    #[arg(long, requires = "plan")]
+    pub trace: bool,
+    /// Plant a defect in the store; see `list bugs`
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// Folder for results
+    #[arg(long, default_value = "results", value_name = "FOLDER")]
+    pub out: PathBuf,
+}
+
+/// Makes a search with each seed, or repeats a run. Returns the exit code.
+pub fn explore(args: &ExploreArgs) -> anyhow::Result<i32> {
+    let bug = bug(args.bug.as_deref())?;
+    if let Some(path) = &args.plan {
+        return repeat(path, bug, args.trace);
+    }
+    let mut times = Vec::new();
+    for seed in args.seeds.clone() {
+        let search = if args.random { search_at_random } else { search_with_guidance };
+        times.push(search(args, seed, bug)?);
+    }
+    let found = times.iter().flatten().count();
+    if times.len() > 1 {
+        let median = match median(&times) {
+            Some(time) => seconds(time),
+            None => format!("more than {}", seconds(args.budget)),
+        };
+        let all = times.len();
+        output::result(&format!(
+            "\n{found} of {all} searches found a violation; median: {median}\n"
+        ));
+    }
+    Ok(if found > 0 { exit_code::INVALID } else { exit_code::VALID })
+}
+
+fn repeat(path: &Path, bug: Option<Bug>, has_trace: bool) -> anyhow::Result<i32> {
+    let plan = Plan::read(path).map_err(BadUsage)?;
+    let mode = if has_trace { TraceMode::Text } else { TraceMode::Hash };
+    let report = run_plan(&plan, bug, mode).report;
+    output::result(&report.trace.unwrap_or_default());
+    output::result(&format!("trace hash: {:016x}\n", report.trace_hash));
+    let Some(violation) = report.violation else {
+        output::result("valid\n");
+        return Ok(exit_code::VALID);
+    };
+    output::result(&describe(&Found { plan, bug, violation }));
+    Ok(exit_code::INVALID)
+}
+
+/// Returns the time to the first violation.
+fn search_with_guidance(
+    args: &ExploreArgs,
+    seed: u64,
+    bug: Option<Bug>,
+) -> anyhow::Result<Option<Duration>> {
+    let mut search = Search::new(seed, bug);
+    let Some((time, mut found)) = first(seed, args.budget, |_| search.step())? else {
+        output::result(&format!("  {} behaviours\n", words::count(search.features() as u64)));
+        return Ok(None);
+    };
+    found.shorten();
+    let folder = args.out.join("explore");
+    std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
+    let command = found.write(&folder)?;
+    output::result(&format!("{}  repeat  {command}\n", describe(&found)));
+    Ok(Some(time))
+}
+
+fn search_at_random(
+    args: &ExploreArgs,
+    seed: u64,
+    bug: Option<Bug>,
+) -> anyhow::Result<Option<Duration>> {
+    let attempt = |number| {
+        let seed = seed.wrapping_mul(SEEDS_OF_A_SEARCH).wrapping_add(number);
+        Some((
+            seed,
+            run(&SimulationOptions { bug, ..SimulationOptions::standard(seed) }).violation?,
+        ))
+    };
+    let Some((time, (seed, violation))) = first(seed, args.budget, attempt)? else {
+        return Ok(None);
+    };
+    let bug = bug.map_or_else(String::new, |bug| format!(" --bug {}", bug.name()));
+    let command = command_line::with_arguments(&[format!("simulate --seeds {seed}{bug}")]);
+    output::result(&format!("  {violation}\n  repeat  {command}\n"));
+    Ok(Some(time))
+}
+
+/// Makes attempts, numbered from 0, until one finds something or the budget is used up. Prints the
+/// effort.
+fn first<T>(
+    seed: u64,
+    budget: Duration,
+    mut attempt: impl FnMut(u64) -> Option<T>,
+) -> nix::Result<Option<(Duration, T)>> {
+    let (began, mut runs) = (processor_time()?, 0);
+    loop {
+        let found = attempt(runs);
+        runs += 1;
+        let time = processor_time()?.saturating_sub(began);
+        if found.is_some() || time >= budget {
+            let result = if found.is_some() { "a violation" } else { "no violation" };
+            let (took, runs) = (seconds(time), words::counted(runs, "run"));
+            output::result(&format!("seed {seed}: {result} after {took} and {runs}\n"));
+            return Ok(found.map(|found| (time, found)));
+        }
+    }
+}
+
+/// The time that this thread has run. Other work on the machine hardly changes it.
+fn processor_time() -> nix::Result<Duration> {
+    let usage = getrusage(UsageWho::RUSAGE_THREAD)?;
+    let microseconds = (usage.user_time() + usage.system_time()).num_microseconds();
+    Ok(Duration::from_micros(microseconds.unsigned_abs()))
+}
+
+fn describe(found: &Found) -> String {
+    let events: String = found.last_events().iter().map(|it| format!("{it}\n")).collect();
+    format!("  {}\n  last events before it:\n{events}", found.violation)
+}
+
+fn seconds(time: Duration) -> String {
+    format!("{:.1} s", time.as_secs_f64())
+}
+
+/// The median, where a search without a violation counts as longer than all others.
+fn median(times: &[Option<Duration>]) -> Option<Duration> {
+    let mut found: Vec<Duration> = times.iter().copied().flatten().collect();
+    found.sort();
+    Some((*found.get((times.len() - 1) / 2)? + *found.get(times.len() / 2)?) / 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn searches_without_a_violation_count_for_the_median() {
+        let after = |seconds| Some(Duration::from_secs(seconds));
+        assert_eq!(median(&[after(9), None, after(1), after(3)]), after(6));
+        assert_eq!(median(&[after(9), None, after(1)]), after(9));
+        assert_eq!(median(&[after(9), None]), None);
+    }
+}

@@ -1,0 +1,82 @@
+//! A violation that the search found: its plan as a file, and the events that led to it.
+
+use std::path::Path;
+
+use planted_bugs::Bug;
+use report::files;
+
+use super::super::options::TraceMode;
+use super::super::plan::Plan;
+use super::super::report::Violation;
+use super::super::setup::PARAMETERS;
+use super::super::world::run_plan;
+use crate::run::command_line;
+
+/// Most events that are told of a run.
+const EVENTS_MAX: usize = 12;
+/// Words of the lines in a trace that are about faults, roles, members and snapshots.
+const NOTABLE: [&str; 9] =
+    ["nemesis", "operator", "members", "starts", "down", "leader", "installs", "loses", "heal"];
+
+/// A violation with the inputs of its run.
+pub(crate) struct Found {
+    pub(super) plan: Plan,
+    pub(super) bug: Option<Bug>,
+    pub(crate) violation: Violation,
+}
+
+impl Found {
+    /// Removes each rule without which the same check still fails.
+    pub(crate) fn shorten(&mut self) {
+        let is_implied = |name: &str, values: &[u64]| {
+            PARAMETERS.iter().any(|it| it.name == name && it.plain == values && values.len() == 1)
+        };
+        self.plan.setup.fixed.retain(|name, values| !is_implied(name, values));
+        for place in (0..self.plan.messages.len()).rev() {
+            self.try_change(|plan| drop(plan.messages.remove(place)));
+        }
+        for place in (0..self.plan.rules.len()).rev() {
+            self.try_change(|plan| drop(plan.rules.remove(place)));
+        }
+    }
+
+    fn try_change(&mut self, change: impl FnOnce(&mut Plan)) {
+        let mut plan = self.plan.clone();
+        change(&mut plan);
+        let violation = run_plan(&plan, self.bug, TraceMode::Hash).report.violation;
+        if let Some(violation) = violation.filter(|it| it.check() == self.violation.check()) {
+            (self.plan, self.violation) = (plan, violation);
+        }
+    }
+
+    /// Whether another run of the plan has the same violation.
+    pub(crate) fn repeats(&self) -> bool {
+        let again = run_plan(&self.plan, self.bug, TraceMode::Hash).report.violation;
+        again.as_ref() == Some(&self.violation)
+    }
+
+    /// Writes the plan to a file in this folder. Returns the command that repeats the run.
+    pub(crate) fn write(&self, folder: &Path) -> Result<String, files::WriteError> {
+        let path = folder.join(format!("{}-{}.toml", self.violation.check(), self.plan.seed));
+        files::write_atomically(&path, self.plan.to_toml().as_bytes())?;
+        let bug = self.bug.map_or_else(String::new, |bug| format!(" --bug {}", bug.name()));
+        let path = command_line::quoted(path.as_os_str());
+        Ok(command_line::with_arguments(&[format!("explore --plan {path}{bug}")]))
+    }
+
+    /// The last faults and changes of roles before the violation, from a repetition of the run.
+    pub(crate) fn last_events(&self) -> Vec<String> {
+        let trace =
+            run_plan(&self.plan, self.bug, TraceMode::Text).report.trace.unwrap_or_default();
+        let tell = |line: &str| {
+            let (time, text) = line.trim_start().split_once(' ')?;
+            let seconds = time.parse::<f64>().ok()? / 1e6;
+            let is_notable = text.split(' ').take(2).any(|word| NOTABLE.contains(&word));
+            is_notable.then(|| format!("  {seconds:>7.3} s  {text}"))
+        };
+        let mut events: Vec<String> =
+            trace.lines().rev().filter_map(tell).take(EVENTS_MAX).collect();
+        events.reverse();
+        events
+    }
+}
