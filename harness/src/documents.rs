@@ -91,7 +91,7 @@ fn every_planted_bug_has_a_row_with_options_that_exist() {
     assert_eq!(found, planted);
 
     let (mut workloads, mut faults) = (BTreeSet::new(), BTreeSet::new());
-    for options in rows.iter().flat_map(|row| codes(row[2])) {
+    for options in rows.iter().filter_map(|row| row.get(2)).flat_map(|cell| codes(cell)) {
         let args = run_args(options);
         workloads.insert(args.workload);
         match args.scenario {

@@ -77,7 +77,7 @@ impl RaftEngine {
                     Persist { reset, hard_state, entries, must_sync, ..Persist::default() };
                 if let Some(install) = install {
                     self.configuration = install.configuration.clone();
-                    self.configuration_index = install.position.index;
+                    self.configured_at(install.position.index);
                     out.persist.append(&mut self.persistence.hold());
                     out.install = Some(install);
                 }
@@ -139,9 +139,15 @@ impl RaftEngine {
             self.configuration = configuration;
             self.step_down_if_not_voter();
         }
-        self.configuration_index = index;
+        self.configured_at(index);
         let configuration = Some(self.configuration.clone());
         CommittedEntry { index, term, data: bytes::Bytes::new(), configuration }
+    }
+
+    /// Records the index as of which the configuration holds.
+    pub(super) fn configured_at(&mut self, index: LogIndex) {
+        self.configuration_index = index;
+        self.node.mut_store().set_learners(&self.configuration.learners, index);
     }
 
     /// A leader that is not a voter any more stops leading at once, because raft-rs counts on its

@@ -48,6 +48,8 @@ pub(crate) struct LogCache {
     snapshot: Option<(LogPosition, Configuration)>,
     /// Did raft-rs ask for a snapshot that there is not?
     snapshot_wanted: Cell<bool>,
+    /// The learners of the current configuration, and its index.
+    learners: (Vec<u64>, LogIndex),
 }
 
 /// Entries that raft-rs asked for and that are not in memory.
@@ -76,6 +78,7 @@ impl LogCache {
             reads: RefCell::default(),
             snapshot,
             snapshot_wanted: Cell::new(false),
+            learners: (Vec::new(), LogIndex(0)),
         };
         cache.append(&recovered.entries);
         cache
@@ -157,6 +160,11 @@ impl LogCache {
     /// Did raft-rs ask for a snapshot that there is not, since the last call?
     pub(crate) fn take_snapshot_wanted(&self) -> bool {
         self.snapshot_wanted.take()
+    }
+
+    /// Records the learners of the configuration at this index.
+    pub(crate) fn set_learners(&mut self, learners: &[u64], index: LogIndex) {
+        self.learners = (learners.to_vec(), index);
     }
 
     /// Compacts the log up to `index`. Returns the new base, if it changed.
@@ -314,11 +322,15 @@ impl raft::Storage for LogCache {
     }
 
     /// The newest snapshot, if `to` is a member in it: a node that is not would refuse it.
+    ///
+    /// A learner gets no snapshot from before the current configuration. It may have the ID of a
+    /// voter that lost its disk, and would vote or lead in that voter's place.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
+        let (learners, since) = &self.learners;
+        let least = request_index.max(if learners.contains(&to) { since.0 } else { 0 });
         match &self.snapshot {
             Some(snapshot)
-                if snapshot.0.index.0 >= request_index
-                    && snapshot.1.members().contains(&NodeId(to)) =>
+                if snapshot.0.index.0 >= least && snapshot.1.members().contains(&NodeId(to)) =>
             {
                 Ok(message_of(snapshot))
             }

@@ -174,6 +174,7 @@ impl RaftEngine {
             owed: 0,
             logger: config.logger.clone(),
         };
+        engine.configured_at(state.position.index);
         engine.draw_election_timeout();
         engine.after_call();
         Ok(engine)

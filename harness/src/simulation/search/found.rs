@@ -33,10 +33,10 @@ impl Found {
         };
         self.plan.setup.fixed.retain(|name, values| !is_implied(name, values));
         for place in (0..self.plan.messages.len()).rev() {
-            self.try_change(|plan| drop(plan.messages.remove(place)));
+            self.try_change(|plan| _ = plan.messages.remove(place));
         }
         for place in (0..self.plan.rules.len()).rev() {
-            self.try_change(|plan| drop(plan.rules.remove(place)));
+            self.try_change(|plan| _ = plan.rules.remove(place));
         }
     }
 

@@ -214,6 +214,30 @@ fn the_only_voter_sends_nothing_in_a_term_that_is_not_durable() {
 }
 
 #[test]
+fn a_node_with_a_new_disk_gets_no_snapshot_in_which_it_was_a_voter() {
+    let mut cluster = Cluster::led(1);
+    cluster.join(2);
+    cluster.change_wholly(1, add(2, true));
+    cluster.until("the learner has the state", |it| it.node(2).machine.applied().index.0 > 0);
+    let (_, taken) = cluster.ask(2, |request| Input::TakeSnapshot { request });
+    assert!(matches!(taken, Some(Reply::SnapshotTaken { .. })), "{taken:?}");
+    cluster.tick(ELECTION_TICKS);
+    cluster.change_wholly(1, MemberChange::Promote { node: NodeId(2) });
+    cluster.change_wholly(1, remove(1));
+    cluster.until("the other node leads", |cluster| cluster.leader() == Some(2));
+    cluster.tick(ELECTION_TICKS);
+
+    cluster.stop(1);
+    cluster.join(1);
+    cluster.change_wholly(2, add(1, true));
+    cluster.tick(2 * ELECTION_TICKS);
+    cluster.assert_equal(&[1, 2]);
+    let is_snapshot = |it: &&Message| it.to == 1 && it.get_msg_type() == MessageType::MsgSnapshot;
+    let sent = cluster.delivered.iter().find(is_snapshot).expect("a new node needs a snapshot");
+    assert_eq!(sent.get_snapshot().get_metadata().get_conf_state().voters, [2]);
+}
+
+#[test]
 fn a_removed_node_that_was_not_told_does_not_disturb_the_others() {
     let mut cluster = Cluster::led(3);
     cluster.isolated.insert(3);
