@@ -53,7 +53,7 @@ impl RaftEngine {
             }
         }
         self.persistence.fingerprint(hasher);
-        self.unwritten.is_some().hash(hasher);
+        (self.unwritten.is_some(), self.durable_term).hash(hasher);
         let deferred = self.deferred.as_ref();
         deferred.map(|(message, left)| (message.term, message.from, left)).hash(hasher);
         self.rng.get_word_pos().hash(hasher);

@@ -187,9 +187,20 @@ impl RaftEngine {
         } else {
             self.node.raft.election_elapsed += 1;
         }
+        self.forget_silent_leader();
         self.deferred =
             self.deferred.take().and_then(|(it, left)| Some((it, left.checked_sub(1)?)));
         self.after_call();
+    }
+
+    /// raft-rs forgets a leader only by campaigning. A learner would name its leader for ever, also
+    /// if it has missed its own removal. A replica that knows of its removal keeps the name, for the
+    /// clients that still come to it.
+    fn forget_silent_leader(&mut self) {
+        let is_removed = || !self.is_new() && self.node.raft.prs().get(self.id().0).is_none();
+        if self.election_elapsed() >= 2 * self.election_ticks && !is_removed() {
+            self.node.raft.leader_id = raft::INVALID_ID;
+        }
     }
 
     /// A message of a peer. What does not fit is dropped, as a network may.

@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use prost::Message;
 use proto::raft::groups_client::GroupsClient;
 use proto::raft::{GroupRefusal, GroupReply, GroupRequest, group_reply, group_request};
@@ -27,6 +29,8 @@ use super::{ReshardingConfig, ShardMapCache};
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit for one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for the other members' shard maps after the first one has arrived.
+const FURTHER_MAPS_TIMEOUT: Duration = Duration::from_millis(250);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -179,25 +183,32 @@ impl GroupClient {
         }
     }
 
-    /// The shard map of the first group, as this node or a member sees it. It may be outdated. None
-    /// if no member answers.
-    pub(super) async fn read_map(&self) -> Option<MapAnswer> {
+    /// A shard map that is newer than the cached one, from this node's replica of the first group or
+    /// from a member. It may be outdated too.
+    pub(super) async fn read_newer_map(&self) -> Option<MapAnswer> {
         let shards = self.view.get();
         let first = shards.first();
+        let is_newer = |answer: &MapAnswer| answer.version > shards.map().version;
         let query = ShardQuery { question: Some(ShardQuestion::Map(MapQuestion {})) };
         // A replica that waits to be added has no map yet, and one that was removed has an old one.
         if self.node.status(first).is_some_and(|it| it.is_up_to_date()) {
             let reply = self.node.read_local(first, Query::Shards(query)).await.ok()?;
-            return found(reply.reply).ok().and_then(map_answer);
+            return found(reply.reply).ok().and_then(map_answer).filter(is_newer);
         }
-        for member in shards.members(first) {
-            let ask = group_request::Ask::LocalQuery(query.encode_to_vec().into());
-            let sent = self.send(member, first, ask);
-            let answer = tokio::time::timeout(ATTEMPT_TIMEOUT, sent).await;
-            if let Ok(Ok(group_reply::Reply::Found(bytes))) = answer
+        // Any of the cached members may have been removed, and then its map never changes again.
+        let ask = group_request::Ask::LocalQuery(query.encode_to_vec().into());
+        let members = shards.members(first).into_iter();
+        let mut replies: FuturesUnordered<_> =
+            members.map(|member| self.send(member, first, ask.clone())).collect();
+        let mut deadline = Instant::now() + ATTEMPT_TIMEOUT;
+        while let Ok(Some(reply)) = tokio::time::timeout_at(deadline.into(), replies.next()).await {
+            if let Ok(group_reply::Reply::Found(bytes)) = reply
                 && let Some(map) = decode(bytes).ok().and_then(map_answer)
             {
-                return Some(map);
+                if is_newer(&map) {
+                    return Some(map);
+                }
+                deadline = deadline.min(Instant::now() + FURTHER_MAPS_TIMEOUT);
             }
         }
         None

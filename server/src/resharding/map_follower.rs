@@ -36,9 +36,7 @@ pub(super) async fn run(shared: &Shared) {
 }
 
 async fn look(shared: &Shared) -> Result<(), String> {
-    if let Some(answer) = shared.group_client.read_map().await
-        && answer.version > shared.view.get().map().version
-    {
+    if let Some(answer) = shared.group_client.read_newer_map().await {
         let map = ShardMap::decode_map(&answer.map).map_err(|error| error.to_string())?;
         shared.view.learn(map).map_err(|error| error.to_string())?;
     }

@@ -66,6 +66,21 @@ fn a_learner_can_stay_one_and_has_no_vote() {
 }
 
 #[test]
+fn a_learner_that_missed_its_removal_does_not_count_as_up_to_date() {
+    let mut cluster = Cluster::led(2);
+    cluster.join(3);
+    cluster.change_wholly(1, add(3, true));
+    cluster.tick(10 * ELECTION_TICKS);
+    assert!(cluster.node(3).replica.status().is_up_to_date());
+    cluster.isolated.insert(3);
+    cluster.change_wholly(1, remove(3));
+    cluster.isolated.clear();
+    cluster.tick(2 * ELECTION_TICKS);
+    let status = cluster.node(3).replica.status();
+    assert!(!status.removed && !status.is_up_to_date(), "{status:?}");
+}
+
+#[test]
 fn a_change_of_address_keeps_the_member_s_role() {
     let mut cluster = Cluster::led(2);
     cluster.join(3);
