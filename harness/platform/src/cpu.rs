@@ -50,7 +50,16 @@ pub fn time_of_process(pid: i32) -> Duration {
 
 /// User and system time of this process.
 pub fn of_self() -> Duration {
-    let Ok(usage) = getrusage(UsageWho::RUSAGE_SELF) else { return Duration::ZERO };
+    time_of(UsageWho::RUSAGE_SELF)
+}
+
+/// User and system time of the calling thread.
+pub fn of_thread() -> Duration {
+    time_of(UsageWho::RUSAGE_THREAD)
+}
+
+fn time_of(scope: UsageWho) -> Duration {
+    let Ok(usage) = getrusage(scope) else { return Duration::ZERO };
     [usage.user_time(), usage.system_time()]
         .iter()
         .map(|time| {

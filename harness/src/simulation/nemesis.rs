@@ -279,10 +279,15 @@ impl World {
 
     fn take_down(&mut self, nodes: Vec<usize>, crash: Crash, duration: u64) {
         for node in nodes {
-            self.crash_node(node, crash);
             let later = self.nemesis.rng.random_range(0..200_000);
-            self.schedule(duration / 2 + later, Event::Undo(FaultId::Down(node)));
+            self.restart(node, crash, duration / 2 + later);
         }
+    }
+
+    /// Crashes a node, and starts it again after this time.
+    pub(super) fn restart(&mut self, node: usize, crash: Crash, duration: u64) {
+        self.crash_node(node, crash);
+        self.schedule(duration, Event::Undo(FaultId::Down(node)));
     }
 
     fn pause(&mut self, node: usize, duration: u64) {

@@ -11,7 +11,7 @@ use server::replica::Input;
 use super::behaviour::Behaviour;
 use super::disk::Crash;
 use super::event::Event;
-use super::nemesis::{Fault, FaultId};
+use super::nemesis::Fault;
 use super::network::Flight;
 use super::node::ReplicaId;
 use super::operator::Task;
@@ -185,11 +185,6 @@ impl World {
             Action::ChangeMembers => return self.do_some_task(group),
         };
         self.install(fault, group, Some(node), duration);
-    }
-
-    fn restart(&mut self, node: usize, crash: Crash, duration: u64) {
-        self.crash_node(node, crash);
-        self.schedule(duration, Event::Undo(FaultId::Down(node)));
     }
 
     /// The copies of a message that will arrive, after the network and the rules for messages.

@@ -6,17 +6,15 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
-use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::TimeValLike;
 use planted_bugs::Bug;
-use platform::output;
+use platform::{cpu, output};
 use report::{exit_code, words};
 
 use super::super::options::{SimulationOptions, TraceMode};
 use super::super::plan::Plan;
 use super::super::world::{run, run_plan};
+use super::found::command_with_bug;
 use super::{Found, Search};
-use crate::run::command_line;
 use crate::usage::{BadUsage, duration};
 use crate::worlds::{bug, seeds};
 
@@ -58,8 +56,11 @@ pub fn explore(args: &ExploreArgs) -> anyhow::Result<i32> {
     }
     let mut times = Vec::new();
     for seed in args.seeds.clone() {
-        let search = if args.random { search_at_random } else { search_with_guidance };
-        times.push(search(args, seed, bug)?);
+        times.push(if args.random {
+            search_at_random(args, seed, bug)
+        } else {
+            search_with_guidance(args, seed, bug)?
+        });
     }
     let found = times.iter().flatten().count();
     if times.len() > 1 {
@@ -96,7 +97,7 @@ fn search_with_guidance(
     bug: Option<Bug>,
 ) -> anyhow::Result<Option<Duration>> {
     let mut search = Search::new(seed, bug);
-    let Some((time, mut found)) = first(seed, args.budget, |_| search.step())? else {
+    let Some((time, mut found)) = first(seed, args.budget, |_| search.step()) else {
         output::result(&format!("  {} behaviours\n", words::count(search.features() as u64)));
         return Ok(None);
     };
@@ -108,11 +109,7 @@ fn search_with_guidance(
     Ok(Some(time))
 }
 
-fn search_at_random(
-    args: &ExploreArgs,
-    seed: u64,
-    bug: Option<Bug>,
-) -> anyhow::Result<Option<Duration>> {
+fn search_at_random(args: &ExploreArgs, seed: u64, bug: Option<Bug>) -> Option<Duration> {
     let attempt = |number| {
         let seed = seed.wrapping_mul(SEEDS_OF_A_SEARCH).wrapping_add(number);
         Some((
@@ -120,41 +117,31 @@ fn search_at_random(
             run(&SimulationOptions { bug, ..SimulationOptions::standard(seed) }).violation?,
         ))
     };
-    let Some((time, (seed, violation))) = first(seed, args.budget, attempt)? else {
-        return Ok(None);
-    };
-    let bug = bug.map_or_else(String::new, |bug| format!(" --bug {}", bug.name()));
-    let command = command_line::with_arguments(&[format!("simulate --seeds {seed}{bug}")]);
+    let (time, (seed, violation)) = first(seed, args.budget, attempt)?;
+    let command = command_with_bug(&format!("simulate --seeds {seed}"), bug);
     output::result(&format!("  {violation}\n  repeat  {command}\n"));
-    Ok(Some(time))
+    Some(time)
 }
 
 /// Makes attempts, numbered from 0, until one finds something or the budget is used up. Prints the
-/// effort.
+/// effort. It is measured in processor time, which other work on the machine hardly changes.
 fn first<T>(
     seed: u64,
     budget: Duration,
     mut attempt: impl FnMut(u64) -> Option<T>,
-) -> nix::Result<Option<(Duration, T)>> {
-    let (began, mut runs) = (processor_time()?, 0);
+) -> Option<(Duration, T)> {
+    let (began, mut runs) = (cpu::of_thread(), 0);
     loop {
         let found = attempt(runs);
         runs += 1;
-        let time = processor_time()?.saturating_sub(began);
+        let time = cpu::of_thread().saturating_sub(began);
         if found.is_some() || time >= budget {
             let result = if found.is_some() { "a violation" } else { "no violation" };
             let (took, runs) = (seconds(time), words::counted(runs, "run"));
             output::result(&format!("seed {seed}: {result} after {took} and {runs}\n"));
-            return Ok(found.map(|found| (time, found)));
+            return found.map(|found| (time, found));
         }
     }
-}
-
-/// The time that this thread has run. Other work on the machine hardly changes it.
-fn processor_time() -> nix::Result<Duration> {
-    let usage = getrusage(UsageWho::RUSAGE_THREAD)?;
-    let microseconds = (usage.user_time() + usage.system_time()).num_microseconds();
-    Ok(Duration::from_micros(microseconds.unsigned_abs()))
 }
 
 fn describe(found: &Found) -> String {

@@ -59,9 +59,8 @@ impl Found {
     pub(crate) fn write(&self, folder: &Path) -> Result<String, files::WriteError> {
         let path = folder.join(format!("{}-{}.toml", self.violation.check(), self.plan.seed));
         files::write_atomically(&path, self.plan.to_toml().as_bytes())?;
-        let bug = self.bug.map_or_else(String::new, |bug| format!(" --bug {}", bug.name()));
         let path = command_line::quoted(path.as_os_str());
-        Ok(command_line::with_arguments(&[format!("explore --plan {path}{bug}")]))
+        Ok(command_with_bug(&format!("explore --plan {path}"), self.bug))
     }
 
     /// The last faults and changes of roles before the violation, from a repetition of the run.
@@ -79,4 +78,10 @@ impl Found {
         events.reverse();
         events
     }
+}
+
+/// The command line with these arguments, and with the option that plants the bug.
+pub(super) fn command_with_bug(arguments: &str, bug: Option<Bug>) -> String {
+    let bug = bug.map_or_else(String::new, |bug| format!(" --bug {}", bug.name()));
+    command_line::with_arguments(&[format!("{arguments}{bug}")])
 }
