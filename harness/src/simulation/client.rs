@@ -110,6 +110,11 @@ pub(super) struct Client {
 }
 
 impl Client {
+    /// Whether it has written and read since the heal.
+    pub(super) fn has_recovered(&self) -> bool {
+        self.served_after_heal >= 2
+    }
+
     pub(super) fn new(key: u64, home: usize, process: u64, follows: bool) -> Client {
         Client {
             key,

@@ -17,9 +17,12 @@ const DEADLINE: Range<u64> = 250_000..1_500_000;
 impl World {
     /// The client waits before its next operation.
     pub(super) fn think(&mut self, client: usize) {
-        let delay = match self.healed_at {
-            None => self.client_rng.random_range(self.think_max / 22..self.think_max),
-            Some(_) => self.client_rng.random_range(1_000..30_000),
+        // In a search, the reads of clients that were served would take a third of the time.
+        let is_done = self.steering.is_some() && self.clients[client].has_recovered();
+        let delay = if self.healed_at.is_some() && !is_done {
+            self.client_rng.random_range(1_000..30_000)
+        } else {
+            self.client_rng.random_range(self.think_max / 22..self.think_max)
         };
         self.wait(client, delay);
     }

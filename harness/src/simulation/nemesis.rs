@@ -222,6 +222,7 @@ impl World {
     /// Ends the safety phase: heals all faults, and injects no further ones.
     pub(super) fn heal(&mut self) {
         self.trace.line(self.now, format_args!("heal"));
+        self.trace.explain(self.now, format_args!("all faults end"));
         self.nemesis.retired = true;
         self.network.become_calm();
         for node in 0..self.nodes.len() {

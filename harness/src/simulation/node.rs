@@ -50,10 +50,12 @@ pub(super) struct ReplicaId {
     pub(super) group: GroupId,
 }
 
+/// `n2/1` in a trace, and `n2 in group 1` in the alternate form.
 impl fmt::Display for ReplicaId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.group.0 {
             0 => write!(f, "n{}", self.node + 1),
+            group if f.alternate() => write!(f, "n{} in group {group}", self.node + 1),
             group => write!(f, "n{}/{group}", self.node + 1),
         }
     }

@@ -35,6 +35,7 @@ impl World {
             self.coverage.add(Counter::SettingsChanged, u64::from(changed));
         }
         self.trace.line(self.now, format_args!("n{} starts", node + 1));
+        self.trace.explain(self.now, format_args!("n{} starts", node + 1));
         let groups: Vec<GroupId> = self.nodes[node].hosted.keys().copied().collect();
         for group in groups {
             self.start_replica(ReplicaId { node, group });
@@ -85,10 +86,12 @@ impl World {
             lost += hosted.disk.crash(crash, self.now, &mut self.disk_rng);
         }
         self.coverage.add(Counter::LostWrites, lost as u64);
-        self.coverage.count(match crash {
-            Crash::Kill => Counter::Kills,
-            Crash::PowerLoss => Counter::PowerLosses,
-        });
+        let (counter, event) = match crash {
+            Crash::Kill => (Counter::Kills, "is killed"),
+            Crash::PowerLoss => (Counter::PowerLosses, "loses power"),
+        };
+        self.coverage.count(counter);
+        self.trace.explain(self.now, format_args!("n{} {event}", node + 1));
         self.trace.line(self.now, format_args!("n{} down {crash:?} lost {lost}", node + 1));
         for group in Vec::from_iter(self.nodes[node].hosted.keys().copied()) {
             self.sense(ReplicaId { node, group }, ReplicaEvent::Crash);

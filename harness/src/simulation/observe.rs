@@ -38,6 +38,9 @@ impl World {
             let (role, term) = (view.role.name(), view.term);
             self.trace.line(self.now, format_args!("{at} {role} of {term}"));
         }
+        if newly_elected {
+            self.trace.explain(self.now, format_args!("{at:#} leads in term {}", view.term));
+        }
         let result = group.watch.stepped(view);
         if newly_elected && self.last_leader.insert(at.group, at.node) != Some(at.node) {
             self.coverage.count(Counter::LeaderChanges);

@@ -202,6 +202,7 @@ impl World {
             }
             let old = std::mem::replace(latest, (entry.index, new.clone())).1;
             self.trace.line(self.now, format_args!("members {} {new:?}", group.0));
+            self.trace.explain(self.now, format_args!("group {} has {}", group.0, Roles(new)));
             let count = |nodes: &[u64], before: &[u64]| {
                 nodes.iter().filter(|node| !before.contains(node)).count() as u64
             };
@@ -242,6 +243,7 @@ impl World {
     /// Deletes all data on a node's disks.
     pub(super) fn lose_data(&mut self, node: usize) {
         self.crash_node(node, Crash::PowerLoss);
+        self.trace.explain(self.now, format_args!("n{} gets an empty disk", node + 1));
         self.nodes[node].wipe(&self.first_map);
         for group in self.groups.values_mut() {
             group.watch.wiped(self.nodes[node].id);
@@ -279,5 +281,24 @@ impl World {
             }
         }
         left
+    }
+}
+
+/// The members of a configuration by role, such as `the voters n1 n2 and the learners n3`.
+struct Roles<'a>(&'a Configuration);
+
+impl fmt::Display for Roles<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Configuration { voters, voters_outgoing, learners, .. } = self.0;
+        let roles = [
+            ("the voters", voters),
+            (" and the outgoing voters", voters_outgoing),
+            (" and the learners", learners),
+        ];
+        for (role, nodes) in roles.into_iter().filter(|(_, nodes)| !nodes.is_empty()) {
+            f.write_str(role)?;
+            nodes.iter().try_for_each(|node| write!(f, " n{node}"))?;
+        }
+        Ok(())
     }
 }

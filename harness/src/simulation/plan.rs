@@ -93,6 +93,31 @@ impl Action {
     pub(super) fn lasts(self) -> bool {
         (self as usize) < Self::TimeOut as usize
     }
+
+    /// Its effect on a node, in words. Crashes and changes of members are told when they happen.
+    pub(super) fn effect(self) -> Option<&'static str> {
+        Some(match self {
+            Action::Isolate => "is isolated",
+            Action::Congest => "gets messages late and then none",
+            Action::Deaf => "gets no messages",
+            Action::Mute => "can send no messages",
+            Action::Halves => "is in the minority of a partition",
+            Action::Bridge => "is the only link between two halves",
+            Action::DelayIncoming => "gets its messages late",
+            Action::DelayOutgoing => "sends its messages late",
+            Action::Storm => "and all others have an unreliable network",
+            Action::Pause => "is paused",
+            Action::SlowDisk => "syncs slowly",
+            Action::SlowApply => "applies entries slowly",
+            Action::TimeOut => "reaches its election timeout",
+            Action::Requests => "gets a burst of requests",
+            Action::Transfer => "is named in a request to hand over leadership",
+            Action::Snapshot => "is asked to take a snapshot",
+            Action::Kill | Action::PowerLoss | Action::Blackout | Action::ChangeMembers => {
+                return None;
+            }
+        })
+    }
 }
 
 /// The nodes that an action is aimed at.

@@ -197,7 +197,9 @@ impl World {
             return self.crash_for_a_while(at.node);
         }
         self.coverage.count(Counter::Installs);
-        self.trace.line(self.now, format_args!("{at} installs {}", position.index));
+        let index = position.index;
+        self.trace.line(self.now, format_args!("{at} installs {index}"));
+        self.trace.explain(self.now, format_args!("{at:#} installs a snapshot at entry {index}"));
         self.see_state(at, &[]);
         self.step(at, Input::Installed { position, leases });
         self.apply_soon(at);

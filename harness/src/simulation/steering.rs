@@ -34,8 +34,8 @@ pub(super) struct Steering {
     pub(super) behaviour: Behaviour,
 }
 
-/// A rule has its own random stream, so a rule that is added to a plan changes nothing before it is
-/// triggered.
+/// A rule has its own random stream, which is named by its content. Adding or removing a rule
+/// therefore changes nothing in a run before that rule is triggered.
 #[derive(Debug)]
 struct ActiveRule {
     rule: Rule,
@@ -55,11 +55,14 @@ pub(super) struct Triggered {
 
 impl Steering {
     pub(super) fn new(plan: &Plan) -> Steering {
-        let activate = |(number, rule): (usize, &Rule)| ActiveRule {
-            rule: rule.clone(),
-            guard: Facts::new(&rule.conditions, &rule.after),
-            rng: stream(plan.seed.into(), &format!("rule {number}")),
-            rests_until: 0,
+        let activate = |(place, rule): (usize, &Rule)| {
+            let copies = plan.rules[..place].iter().filter(|earlier| *earlier == rule).count();
+            ActiveRule {
+                rule: rule.clone(),
+                guard: Facts::new(&rule.conditions, &rule.after),
+                rng: stream(plan.seed.into(), &format!("{rule:?} {copies}")),
+                rests_until: 0,
+            }
         };
         Steering {
             rules: plan.rules.iter().enumerate().map(activate).collect(),
@@ -142,11 +145,13 @@ impl World {
         if triggered.at.is_none() {
             self.schedule(rest, Event::Act(triggered));
         }
-        let targets: Vec<_> = nodes.into_iter().map(|node| ReplicaId { node, group }).collect();
-        let mut text: String = targets.iter().map(|at| format!(" {at}")).collect();
-        text.extend(action.lasts().then(|| format!(" for {} ms", duration / 1_000)));
-        self.trace.line(self.now, format_args!("nemesis {action:?}{text}"));
-        for at in targets {
+        let length = action.lasts().then(|| format!(" for {} ms", duration / 1_000));
+        let length = length.unwrap_or_default();
+        for at in nodes.into_iter().map(|node| ReplicaId { node, group }) {
+            self.trace.line(self.now, format_args!("nemesis {action:?} {at}{length}"));
+            if let Some(effect) = action.effect() {
+                self.trace.explain(self.now, format_args!("{at:#} {effect}{length}"));
+            }
             self.act_on(at, action, duration);
         }
     }

@@ -1,9 +1,13 @@
 //! The trace of a run: one line for each event, and a hash over all lines.
 
+use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::hash::Hasher;
 
 use super::options::TraceMode;
+
+/// Most events that are kept for the explanation of a violation.
+const LAST_EVENTS_MAX: usize = 12;
 
 /// FNV-1a for bytes, and a multiply-rotate step for words. Gives the same hash in every process and
 /// build.
@@ -43,6 +47,8 @@ pub(super) struct Trace {
     hasher: StableHasher,
     line: String,
     text: Option<String>,
+    /// The last faults and changes of roles and members, if the text is stored.
+    pub(super) last_events: VecDeque<String>,
 }
 
 impl Trace {
@@ -51,7 +57,16 @@ impl Trace {
             TraceMode::Hash => None,
             TraceMode::Text => Some(String::new()),
         };
-        Trace { hasher: StableHasher::default(), line: String::new(), text }
+        let last_events = VecDeque::new();
+        Trace { hasher: StableHasher::default(), line: String::new(), text, last_events }
+    }
+
+    /// Records an event in words, for the explanation of a violation. It is no part of the trace.
+    pub(super) fn explain(&mut self, time: u64, event: std::fmt::Arguments<'_>) {
+        if self.text.is_some() {
+            self.last_events.push_back(format!("  {:>7.3} s  {event}", time as f64 / 1e6));
+            self.last_events.drain(..self.last_events.len().saturating_sub(LAST_EVENTS_MAX));
+        }
     }
 
     /// Records an event at `time` (virtual microseconds).

@@ -124,6 +124,8 @@ pub(super) struct PlannedRun {
     pub(super) report: SimulationReport,
     pub(super) behaviour: Behaviour,
     pub(super) events: u64,
+    /// The last faults and changes of roles and members; empty without the text of the trace.
+    pub(super) last_events: Vec<String>,
 }
 
 /// Runs one simulation whose faults follow a plan.
@@ -135,7 +137,8 @@ pub(super) fn run_plan(plan: &Plan, bug: Option<Bug>, trace: TraceMode) -> Plann
     world.think_max = u64::from(plan.think_ms) * 1_000;
     let recovery = world.run();
     let behaviour = world.steering.take().map(|it| it.behaviour).unwrap_or_default();
-    PlannedRun { behaviour, events: world.events, report: world.into_report(recovery) }
+    let last_events = std::mem::take(&mut world.trace.last_events).into();
+    PlannedRun { behaviour, last_events, events: world.events, report: world.into_report(recovery) }
 }
 
 impl World {
@@ -281,7 +284,7 @@ impl World {
             self.now = time;
             self.happen(event);
             if let Some(healed_at) = self.healed_at
-                && self.clients.iter().all(|client| client.served_after_heal >= 2)
+                && self.clients.iter().all(Client::has_recovered)
                 && self.is_settled()
             {
                 return Some(self.now - healed_at);
@@ -417,7 +420,7 @@ impl World {
             let waiting: Vec<String> = self
                 .clients
                 .iter()
-                .filter(|client| client.served_after_heal < 2)
+                .filter(|client| !client.has_recovered())
                 .map(|client| format!("p{}", client.process))
                 .collect();
             let bound = self.options.liveness_bound.as_millis();

@@ -12,9 +12,10 @@ use report::{exit_code, words};
 
 use super::super::options::{SimulationOptions, TraceMode};
 use super::super::plan::Plan;
-use super::super::world::{run, run_plan};
+use super::super::report::Violation;
+use super::super::world::{PlannedRun, run, run_plan};
+use super::Search;
 use super::found::command_with_bug;
-use super::{Found, Search};
 use crate::usage::{BadUsage, duration};
 use crate::worlds::{bug, seeds};
 
@@ -78,15 +79,14 @@ pub fn explore(args: &ExploreArgs) -> anyhow::Result<i32> {
 
 fn repeat(path: &Path, bug: Option<Bug>, has_trace: bool) -> anyhow::Result<i32> {
     let plan = Plan::read(path).map_err(BadUsage)?;
-    let mode = if has_trace { TraceMode::Text } else { TraceMode::Hash };
-    let report = run_plan(&plan, bug, mode).report;
-    output::result(&report.trace.unwrap_or_default());
+    let PlannedRun { report, last_events, .. } = run_plan(&plan, bug, TraceMode::Text);
+    output::result(&report.trace.filter(|_| has_trace).unwrap_or_default());
     output::result(&format!("trace hash: {:016x}\n", report.trace_hash));
     let Some(violation) = report.violation else {
         output::result("valid\n");
         return Ok(exit_code::VALID);
     };
-    output::result(&describe(&Found { plan, bug, violation }));
+    output::result(&describe(&violation, &last_events));
     Ok(exit_code::INVALID)
 }
 
@@ -105,7 +105,8 @@ fn search_with_guidance(
     let folder = args.out.join("explore");
     std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
     let command = found.write(&folder)?;
-    output::result(&format!("{}  repeat  {command}\n", describe(&found)));
+    let description = describe(&found.violation, &found.last_events());
+    output::result(&format!("{description}  repeat  {command}\n"));
     Ok(Some(time))
 }
 
@@ -144,9 +145,9 @@ fn first<T>(
     }
 }
 
-fn describe(found: &Found) -> String {
-    let events: String = found.last_events().iter().map(|it| format!("{it}\n")).collect();
-    format!("  {}\n  last events before it:\n{events}", found.violation)
+fn describe(violation: &Violation, last_events: &[String]) -> String {
+    let events: String = last_events.iter().map(|it| format!("{it}\n")).collect();
+    format!("  {violation}\n  last events before it:\n{events}")
 }
 
 fn seconds(time: Duration) -> String {

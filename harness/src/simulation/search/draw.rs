@@ -23,6 +23,14 @@ const AFTER_BRANCH_MS: u16 = 1_000;
 const UNUSUAL: f64 = 0.1;
 /// Share of the setups with such short logs that every node that falls behind needs a snapshot.
 const SHORT_LOGS: f64 = 0.8;
+/// Shares of the plans that change members often (if their setup allows it), that have each of the
+/// background actions, and in which followers time out early.
+const FREQUENT_CHANGES: f64 = 0.7;
+const BACKGROUND: f64 = 0.3;
+const EARLY_TIMEOUTS: f64 = 0.5;
+/// Shares of the reactions that are sudden, and that also slow their node down.
+const SUDDEN_REACTIONS: f64 = 0.4;
+const SLOWING_REACTIONS: f64 = 0.4;
 
 /// Faults that end a leadership. Every plan repeats one of them.
 const DEPOSING: &[Action] = &[
@@ -67,16 +75,16 @@ pub(super) fn plan(rng: &mut ChaCha8Rng) -> Plan {
     for _ in 0..rng.random_range(1..=3) {
         rules.push(repeating(pick(Action::ALL, rng), rng));
     }
-    if setup.fixed[MEMBERS_CHANGE.name] == [1] && rng.random_bool(0.7) {
+    if setup.fixed[MEMBERS_CHANGE.name] == [1] && rng.random_bool(FREQUENT_CHANGES) {
         let rest_ms = pick(&[50, 150], rng);
         rules.push(Rule { rest_ms, ..repeating(Action::ChangeMembers, rng) });
     }
     for action in [Action::SlowApply, Action::SlowDisk, Action::Transfer, Action::Snapshot] {
-        if rng.random_bool(0.3) {
+        if rng.random_bool(BACKGROUND) {
             rules.push(repeating(action, rng));
         }
     }
-    if rng.random_bool(0.5) {
+    if rng.random_bool(EARLY_TIMEOUTS) {
         let rest_ms = pick(&[50, 150, 400], rng);
         rules.push(Rule { rest_ms, node: Target::Followers, ..repeating(Action::TimeOut, rng) });
     }
@@ -179,7 +187,7 @@ fn repeating(action: Action, rng: &mut ChaCha8Rng) -> Rule {
 /// rule acts.
 fn reactions(signal: Signal, rng: &mut ChaCha8Rng) -> Vec<Rule> {
     let mut rules = vec![reacting(signal, rng)];
-    if rng.random_bool(0.4) {
+    if rng.random_bool(SLOWING_REACTIONS) {
         let action = pick(&[Action::SlowApply, Action::SlowDisk, Action::DelayOutgoing], rng);
         let (node, rest_ms) = (Target::Same, rules[0].rest_ms);
         rules.push(Rule { on: Some(signal), node, rest_ms, ..repeating(action, rng) });
@@ -189,7 +197,7 @@ fn reactions(signal: Signal, rng: &mut ChaCha8Rng) -> Vec<Rule> {
 
 fn reacting(signal: Signal, rng: &mut ChaCha8Rng) -> Rule {
     use Target::{Followers, Leader, Same, Sender};
-    let actions = if rng.random_bool(0.4) { SUDDEN } else { Action::ALL };
+    let actions = if rng.random_bool(SUDDEN_REACTIONS) { SUDDEN } else { Action::ALL };
     Rule {
         on: Some(signal),
         node: pick(&[Same, Same, Same, Same, Same, Sender, Leader, Leader, Followers], rng),

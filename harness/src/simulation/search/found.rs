@@ -12,12 +12,6 @@ use super::super::setup::PARAMETERS;
 use super::super::world::run_plan;
 use crate::run::command_line;
 
-/// Most events that are told of a run.
-const EVENTS_MAX: usize = 12;
-/// Words of the lines in a trace that are about faults, roles, members and snapshots.
-const NOTABLE: [&str; 9] =
-    ["nemesis", "operator", "members", "starts", "down", "leader", "installs", "loses", "heal"];
-
 /// A violation with the inputs of its run.
 pub(crate) struct Found {
     pub(super) plan: Plan,
@@ -65,18 +59,7 @@ impl Found {
 
     /// The last faults and changes of roles before the violation, from a repetition of the run.
     pub(crate) fn last_events(&self) -> Vec<String> {
-        let trace =
-            run_plan(&self.plan, self.bug, TraceMode::Text).report.trace.unwrap_or_default();
-        let tell = |line: &str| {
-            let (time, text) = line.trim_start().split_once(' ')?;
-            let seconds = time.parse::<f64>().ok()? / 1e6;
-            let is_notable = text.split(' ').take(2).any(|word| NOTABLE.contains(&word));
-            is_notable.then(|| format!("  {seconds:>7.3} s  {text}"))
-        };
-        let mut events: Vec<String> =
-            trace.lines().rev().filter_map(tell).take(EVENTS_MAX).collect();
-        events.reverse();
-        events
+        run_plan(&self.plan, self.bug, TraceMode::Text).last_events
     }
 }
 

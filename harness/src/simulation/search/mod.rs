@@ -76,7 +76,8 @@ impl Search {
     /// Makes one run. Returns its violation, if it has one.
     pub(crate) fn step(&mut self) -> Option<Found> {
         let plan = self.next_plan();
-        let PlannedRun { report, behaviour, events } = run_plan(&plan, self.bug, TraceMode::Hash);
+        let PlannedRun { report, behaviour, events, .. } =
+            run_plan(&plan, self.bug, TraceMode::Hash);
         let mut rarest = behaviour.features;
         rarest.iter().for_each(|(feature, _)| self.runs_with[feature.number()] += 1);
         match report.violation {

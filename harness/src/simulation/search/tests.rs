@@ -1,6 +1,6 @@
 //! Tests of the search on a store without a bug. `harness/tests/simulation.rs` has those with bugs.
 
-use super::super::plan::Action;
+use super::super::plan::{Action, Rule};
 use super::super::signal::{Condition, Facts, ReplicaEvent, Signal};
 use super::*;
 
@@ -65,4 +65,13 @@ fn a_branch_repeats_its_parent_up_to_its_fault() {
     let same = old.lines().zip(new.lines()).take_while(|(old, new)| old == new).count();
     assert!(same > 100, "{same}");
     assert!(new.lines().nth(same).is_some_and(|line| line.contains("nemesis Storm")));
+}
+
+#[test]
+fn a_rule_that_is_never_triggered_changes_nothing_wherever_it_stands() {
+    let plan = draw::plan(&mut stream(6, "test"));
+    let mut longer = plan.clone();
+    let (on, conditions) = (Signal::Enters(Condition::Leader), vec![Condition::Learner]);
+    longer.rules.insert(0, Rule { on: Some(on), conditions, ..plan.rules[0].clone() });
+    assert!(trace(&longer) == trace(&plan));
 }
