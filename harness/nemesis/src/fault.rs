@@ -174,7 +174,7 @@ pub fn is_all(kinds: &[&FaultKind]) -> bool {
     FAULTS.iter().all(|kind| kind.needs_adapter() || has(kind))
 }
 
-/// Clock faults that show even where a program tells its time to the second only.
+/// The kinds that `clock` stands for.
 const CLOCK: [&FaultKind; 2] = [&CLOCK_JUMP, &CLOCK_DRIFT];
 
 /// Parses `partition,kill`, `all` or `none`; `clock` stands for [`CLOCK`]. Returns the kinds in the

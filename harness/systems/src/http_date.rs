@@ -1,6 +1,6 @@
 //! Reads the wall clock of a program from the `Date` header of its HTTP responses. The header has
-//! whole seconds, so the program is asked until the second changes. The result is as exact as two
-//! responses are close.
+//! whole seconds, so a reading is uncertain by half a second. Waiting for the next second would be
+//! more exact, but wrong for a clock that jumps meanwhile.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,28 +13,22 @@ use super::ClockReading;
 
 /// Size limit for the headers of a response.
 const HEAD_BYTES_MAX: u64 = 16 << 10;
-/// Pause between two requests.
-const ASK_AGAIN: Duration = Duration::from_millis(5);
-/// Time limit: more than one second, and the time that requests take.
-const PATIENCE: Duration = Duration::from_millis(1_800);
+/// Time limit of a request.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Half of the resolution of the header, in nanoseconds.
+const HALF_SECOND: i64 = 500_000_000;
 
-/// Requests `path` until the date in the responses changes. None if that takes too long.
+/// Requests `path` once. None if the answer is late, or has no date.
 pub(super) async fn wall_clock(address: SocketAddr, path: &str) -> Option<ClockReading> {
-    let ticked = async {
-        let mut asked = real_time();
-        let before = date(address, path).await?;
-        loop {
-            tokio::time::sleep(ASK_AGAIN).await;
-            let asking = real_time();
-            let shows = date(address, path).await?;
-            if shows != before {
-                // The second began after the previous request was sent.
-                return Some(ClockReading::between(asked, real_time(), shows));
-            }
-            asked = asking;
-        }
-    };
-    tokio::time::timeout(PATIENCE, ticked).await.ok()?
+    let asked = real_time();
+    let second = tokio::time::timeout(PATIENCE, date(address, path)).await.ok()??;
+    Some(reading(asked, real_time(), second))
+}
+
+/// The reading of a clock that was somewhere in the second that begins at `second`.
+fn reading(asked: i64, answered: i64, second: i64) -> ClockReading {
+    let middle = ClockReading::between(asked, answered, second + HALF_SECOND);
+    ClockReading { uncertainty: middle.uncertainty + HALF_SECOND, ..middle }
 }
 
 /// The date of one response (nanoseconds since 1970).
@@ -63,6 +57,16 @@ fn date_of(answer: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reading_includes_the_true_offset_at_any_point_of_the_second() {
+        let (second, took) = (2 * HALF_SECOND, 4_000_000);
+        for (asked, offset) in (0..50).map(|step| (9 * second + step * 20_000_000, -300_000_000)) {
+            let shown = (asked + took / 4 + offset) / second * second;
+            let read = reading(asked, asked + took, shown);
+            assert!((read.ahead - offset).abs() <= read.uncertainty, "{read:?}");
+        }
+    }
 
     #[test]
     fn the_date_is_found_among_the_headers() {

@@ -18,6 +18,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_killed_leader_of_etcd_needs_a_snapshot", a_killed_leader_of_etcd_needs_a_snapshot),
     ("sealed::a_blocked_repair_lets_other_faults_heal", a_blocked_repair_lets_other_faults_heal),
     ("sealed::etcd_may_panic_on_a_full_disk", etcd_may_panic_on_a_full_disk),
+    ("sealed::etcd_shows_every_fault_of_clocks", etcd_shows_every_fault_of_clocks),
     ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
     ("sealed::clients_of_etcd_campaign", clients_of_etcd_campaign),
     ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
@@ -157,6 +158,25 @@ fn etcd_may_panic_on_a_full_disk() -> Result<(), Skipped> {
     let dir = TestFolder::new();
     let run = run_scenario(&dir, scenario, 0)?;
     assert!(run.text("schedule.jsonl").contains("gave up (status 2) and was started again"));
+    Ok(())
+}
+
+fn etcd_shows_every_fault_of_clocks() -> Result<(), Skipped> {
+    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "16s", rate = 20, seed = "7" }
+        step = [
+            { at = "1s", for = "3s", fault = "clock-strobe", variant = "all" },
+            { at = "7s", for = "2s", fault = "clock-jump" },
+            { at = "11s", for = "3s", fault = "clock-drift" },
+        ]
+    "#;
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, 0)?;
+    for kind in ["clock-strobe", "clock-jump", "clock-drift"] {
+        assert_eq!(run.installed(kind).len(), 1, "{}", run.text("schedule.jsonl"));
+    }
     Ok(())
 }
 

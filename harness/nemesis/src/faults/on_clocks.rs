@@ -31,8 +31,7 @@ pub(super) const SECOND: i64 = 1000 * MILLISECOND;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Pause between two questions to a node, so that it can answer clients too.
 const ASK_AGAIN: Duration = Duration::from_millis(5);
-/// Readings in a row that rule out a strobing clock: one that still strobes gives as many equal
-/// ones once in thirty times.
+/// Least number of readings in a row that rule out a strobing clock.
 const STROBE_READINGS: usize = 5;
 /// Tolerance for the resolution of coarse clocks, on top of a reading's own uncertainty.
 const SLACK: i64 = 5 * MILLISECOND;
@@ -171,13 +170,22 @@ impl Change {
         self.after.setting.offsets(at - self.after.since)
     }
 
-    /// Number of readings that confirm an offset. More are needed after a strobe, which was right
-    /// half of the time.
-    fn readings_min(self) -> usize {
-        match self.before.setting.strobe {
-            Some(_) => STROBE_READINGS,
-            None => 1,
-        }
+    /// Whether these readings confirm an offset. A clock that strobed before was right half of the
+    /// time, so it needs several readings over a whole period.
+    fn is_confirmed_by(self, readings: &[ClockReading]) -> bool {
+        let (Some(first), Some(last)) = (readings.first(), readings.last()) else { return false };
+        self.before.setting.strobe.is_none_or(|strobe| {
+            readings.len() >= STROBE_READINGS
+                && last.at.abs_diff(first.at) >= 2 * strobe.half_period
+        })
+    }
+
+    /// Whether a clock with this offset can give the reading.
+    fn explains(self, offset: i64, reading: ClockReading) -> bool {
+        // The clock may have drifted while the question was under way.
+        let drifted =
+            self.expected(reading.at + reading.uncertainty)[0] - self.expected(reading.at)[0];
+        (reading.ahead - offset).abs() <= reading.uncertainty + drifted.abs() + SLACK
     }
 
     /// Index of the expected offset that a reading confirms. None if the reading fits no offset, or
@@ -185,13 +193,20 @@ impl Change {
     fn shown(self, reading: ClockReading) -> Option<usize> {
         let expected = self.expected(reading.at);
         let earlier = self.before.setting.offsets(reading.at - self.before.since);
-        // The clock may have drifted while the question was under way.
-        let drifted = self.expected(reading.at + reading.uncertainty)[0] - expected[0];
-        let tolerance = reading.uncertainty + drifted.abs() + SLACK;
-        let fits = |offset: i64| (reading.ahead - offset).abs() <= tolerance;
+        let fits = |offset: i64| self.explains(offset, reading);
         let shown = expected.iter().position(|&offset| fits(offset))?;
         let mut others = expected.iter().chain(&earlier);
         others.all(|&offset| offset == expected[shown] || !fits(offset)).then_some(shown)
+    }
+
+    /// Adds a reading to those of the offset that it confirms. A reading that the new setting cannot
+    /// explain voids all earlier ones; an ambiguous one changes nothing.
+    fn note(self, reading: ClockReading, seen: &mut [Vec<ClockReading>]) {
+        if let Some(shown) = self.shown(reading) {
+            seen[shown].push(reading);
+        } else if !self.expected(reading.at).iter().any(|&offset| self.explains(offset, reading)) {
+            seen.iter_mut().for_each(Vec::clear);
+        }
     }
 }
 
@@ -228,14 +243,12 @@ fn watch_one(change: Change, context: &FaultContext<'_>) -> Result<(Value, Strin
     let mut seen = vec![Vec::new(); change.expected(change.after.since).len()];
     let mut last = None;
     let mut asked = false;
-    while seen.iter().any(|readings| readings.len() < change.readings_min()) {
+    while !seen.iter().all(|readings| change.is_confirmed_by(readings)) {
         if Instant::now() >= deadline {
             return Err(match last {
-                Some(ClockReading { ahead, uncertainty, .. }) => format!(
-                    "{node} shows {} (give or take {}), which does not confirm the setting",
-                    signed(ahead),
-                    seconds(uncertainty)
-                ),
+                Some(last) => {
+                    format!("{node} shows {}, which does not confirm the setting", in_words(last))
+                }
                 None => format!("{node} does not report its wall clock"),
             });
         }
@@ -244,17 +257,14 @@ fn watch_one(change: Change, context: &FaultContext<'_>) -> Result<(Value, Strin
         }
         let Some(reading) = context.control.wall_clock(node) else { continue };
         last = Some(reading);
-        match change.shown(reading) {
-            Some(shown) => seen[shown].push(reading),
-            None => seen.iter_mut().for_each(Vec::clear),
-        }
+        change.note(reading, &mut seen);
     }
     let mut readings = Vec::new();
     let mut words = Vec::new();
     for (shown, of_offset) in seen.iter().enumerate() {
         let reading = of_offset.last().expect("the loop above ends only with readings");
         let asked = change.expected(reading.at)[shown];
-        words.push(signed(reading.ahead));
+        words.push(in_words(*reading));
         readings.push(json!({
             "asked_ns": asked,
             "measured_ns": reading.ahead,
@@ -262,6 +272,11 @@ fn watch_one(change: Change, context: &FaultContext<'_>) -> Result<(Value, Strin
         }));
     }
     Ok((Value::Array(readings), format!("{node} seen at {}", words.join(" and "))))
+}
+
+/// Formats a reading: `+1.500 s (give or take 0.002 s)`.
+fn in_words(reading: ClockReading) -> String {
+    format!("{} (give or take {})", signed(reading.ahead), seconds(reading.uncertainty))
 }
 
 /// Formats an offset: `+1.500 s`.
@@ -317,6 +332,33 @@ mod tests {
         assert_eq!(strobe.shown(reading(0, SECOND, MILLISECOND)), Some(1));
         assert_eq!(strobe.shown(reading(0, SECOND / 2, MILLISECOND)), None);
         assert_eq!(strobe.shown(reading(0, SECOND / 2, SECOND)), None);
+    }
+
+    /// Whether readings every 5 ms for 2 s confirm the change. They are cut to `resolution`, and
+    /// come from a clock with this strobe.
+    fn confirms(change: Change, strobe: Option<Strobe>, resolution: i64) -> bool {
+        let mut seen = vec![Vec::new(); change.expected(0).len()];
+        (0..400).map(|step| 10 * SECOND + step * 5 * MILLISECOND).any(|at| {
+            let swung = strobe.filter(|it| at.unsigned_abs() / it.half_period % 2 == 1);
+            let shows = (at + swung.map_or(0, |it| it.swing)) / resolution * resolution;
+            change.note(reading(at, shows + resolution / 2 - at, resolution / 2), &mut seen);
+            seen.iter().all(|readings| change.is_confirmed_by(readings))
+        })
+    }
+
+    #[test]
+    fn a_strobe_and_its_end_are_confirmed_only_if_they_happen() {
+        for swing in [-3 * SECOND, 400 * MILLISECOND] {
+            let strobe = Some(Strobe { swing, half_period: 70_000_000 });
+            let begun = change(ClockSetting { strobe, ..ClockSetting::TRUE });
+            let ended = Change { before: begun.after, after: TRUE, ..begun };
+            for resolution in [MILLISECOND, SECOND] {
+                assert!(confirms(begun, strobe, resolution), "{swing}, {resolution}");
+                assert!(!confirms(begun, None, resolution), "{swing}, {resolution}");
+                assert!(confirms(ended, None, resolution), "{swing}, {resolution}");
+            }
+            assert!(!confirms(ended, strobe, MILLISECOND), "{swing}");
+        }
     }
 
     #[test]
