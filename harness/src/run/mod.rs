@@ -419,6 +419,7 @@ async fn record(
     facts.harness_failures.extend(cluster.disk_failures());
     let healed = began.elapsed();
     facts.final_heal = Some(healed.as_nanos() as u64);
+    background.limit_load();
     recovery::measure(system.as_ref(), cluster, options, &mut facts).await;
     if facts.harness_failures.is_empty()
         && let Err(error) = dispatcher.run_final().await

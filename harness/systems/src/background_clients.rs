@@ -1,6 +1,7 @@
 //! Clients that use a system besides those of the workload. The history does not contain their
 //! operations.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::task::JoinSet;
@@ -10,6 +11,8 @@ use tokio::task::JoinSet;
 pub struct BackgroundClients {
     tasks: JoinSet<()>,
     findings: Findings,
+    /// Set once clients must wait for each answer.
+    pub(crate) is_closed_loop: Arc<AtomicBool>,
 }
 
 /// Violations that they saw, one sentence each.
@@ -23,6 +26,12 @@ impl BackgroundClients {
         client: impl FnOnce(Findings) -> F,
     ) {
         self.tasks.spawn(client(self.findings.clone()));
+    }
+
+    /// Makes clients wait for each answer before their next request. At a fixed rate they could
+    /// overload a slow machine, and the cluster would seem not to recover.
+    pub fn limit_load(&self) {
+        self.is_closed_loop.store(true, Ordering::Relaxed);
     }
 
     /// Stops all clients. Returns the violations that they saw.

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use platform::NodeId;
@@ -40,8 +42,9 @@ pub(super) fn start(setup: &Setup, nodes: &BTreeMap<NodeId, SocketAddr>) -> Back
     let all: Vec<SocketAddr> = nodes.values().copied().collect();
     let (visits, bytes) = (setup.get(&parameter::VISITORS), setup.get(&parameter::VALUE_BYTES));
     if visits > 0 {
-        let all = all.clone();
-        clients.add(|_| visit(all, Duration::from_secs(1) / visits as u32, bytes as usize));
+        let (all, is_closed_loop) = (all.clone(), Arc::clone(&clients.is_closed_loop));
+        let pause = Duration::from_secs(1) / visits as u32;
+        clients.add(|_| visit(all, pause, bytes as usize, is_closed_loop));
     }
     let groups = setup.get(&parameter::ADDED_GROUPS);
     if groups > 0 {
@@ -69,12 +72,17 @@ fn client(nodes: &[SocketAddr], patience: Duration) -> Client {
 }
 
 /// Repeats what a command-line client does: opens a session, writes, and disconnects.
-async fn visit(nodes: Vec<SocketAddr>, pause: Duration, bytes: usize) {
+async fn visit(
+    nodes: Vec<SocketAddr>,
+    pause: Duration,
+    bytes: usize,
+    is_closed_loop: Arc<AtomicBool>,
+) {
     let value = vec![b'v'; bytes];
     for visit in 0_usize.. {
         let node = nodes[visit % nodes.len()];
         let value = value.clone();
-        tokio::spawn(async move {
+        let visitor = tokio::spawn(async move {
             let mut client = client(&[node], PATIENCE);
             if client.open_session().await.is_ok() {
                 // The result does not matter.
@@ -82,6 +90,9 @@ async fn visit(nodes: Vec<SocketAddr>, pause: Duration, bytes: usize) {
             }
         });
         tokio::time::sleep(pause).await;
+        if is_closed_loop.load(Ordering::Relaxed) {
+            drop(visitor.await);
+        }
     }
 }
 
@@ -172,5 +183,35 @@ async fn ask_and_never_read(node: SocketAddr) {
             return std::future::pending().await;
         }
         tokio::time::sleep(PATIENCE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Whether ten visitors connect to a node that never answers, before the first one gives up.
+    async fn ten_visitors_come(clients: &mut BackgroundClients) -> bool {
+        let node = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let nodes = vec![node.local_addr().unwrap()];
+        let is_closed_loop = Arc::clone(&clients.is_closed_loop);
+        clients.add(|_| visit(nodes, Duration::from_millis(1), 1, is_closed_loop));
+        let mut open = Vec::new();
+        let accept = async {
+            while open.len() < 10 {
+                open.push(node.accept().await.unwrap());
+            }
+        };
+        tokio::time::timeout(PATIENCE, accept).await.is_ok()
+    }
+
+    #[tokio::test]
+    async fn visitors_wait_for_each_other_once_the_load_is_limited() {
+        let mut clients = BackgroundClients::default();
+        assert!(ten_visitors_come(&mut clients).await);
+        clients.limit_load();
+        assert!(!ten_visitors_come(&mut clients).await);
     }
 }
