@@ -25,6 +25,8 @@ use crate::sealed_world;
 const FIRST: [&str; 7] = ["revisions", "watch", "append", "lock", "lease", "kv-append", "set-full"];
 /// Number of random trials of which the best is made.
 const CANDIDATES: usize = 3;
+/// Kinds of fault take turns until each was in so many trials, so that a short search has them all.
+const TURNS: u64 = 2;
 /// If both worlds are used by one run at a time, one of so many runs is real.
 const REAL_EVERY: u64 = 10;
 /// Share of the runs that have the workload of a finding: defects are often close to each other.
@@ -59,6 +61,9 @@ pub(super) struct Corpus {
     pub(super) behaviours: BTreeSet<String>,
     /// Number of trials that were drawn.
     trials: u64,
+    /// Number of trials with each kind of fault.
+    #[serde(default)]
+    trials_with: BTreeMap<String, u64>,
 }
 
 /// The search for runs with new behaviour.
@@ -105,8 +110,8 @@ impl Search {
             Some(_) => Course::Short,
             None => Course::draw(&mut rng, workload, faults.contains(&"snapshot")),
         };
-        let ranges =
-            Ranges { system: self.plan.system.name, world, workload, faults: &faults, course };
+        let (system, due) = (self.plan.system.name, corpus.due(&faults));
+        let ranges = Ranges { system, world, workload, faults: &faults, due: &due, course };
         let varies = given.is_none() && rng.random_bool(0.5);
         let parent = varies.then(|| corpus.parent(&ranges, &mut rng)).flatten();
         let avoids = rng.random_bool(AVOIDING);
@@ -125,6 +130,9 @@ impl Search {
             && world == World::Sealed
         {
             trial = real.moved_to(&trial, &faults);
+        }
+        for kind in &trial.faults {
+            *corpus.trials_with.entry(kind.clone()).or_default() += 1;
         }
         let job = self.job(corpus, &trial, rng.random_range(0..SEEDS));
         self.started.insert(job.seed, trial);
@@ -189,6 +197,13 @@ impl Corpus {
         novelty
     }
 
+    /// Those of the kinds that the fewest trials had, until each has had its turns.
+    fn due(&self, kinds: &[&'static str]) -> Vec<&'static str> {
+        let trials = |kind: &str| self.trials_with.get(kind).copied().unwrap_or(0);
+        let fewest = kinds.iter().map(|kind| trials(kind)).min().filter(|&it| it < TURNS);
+        kinds.iter().copied().filter(|kind| Some(trials(kind)) == fewest).collect()
+    }
+
     /// Draws an earlier run that fits the world and the faults of these ranges.
     fn parent(&mut self, ranges: &Ranges<'_>, rng: &mut ChaCha8Rng) -> Option<Trial> {
         let fits = |Parent { trial, .. }: &Parent| {
@@ -214,6 +229,8 @@ fn faults(world: World) -> Vec<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
     use super::super::finding::Finding;
     use super::*;
 
@@ -246,6 +263,25 @@ mod tests {
             |old: &Job| later.iter().filter(|job| job.case.faults == old.case.faults).count();
         assert!((8..60).contains(&like(&first[0])));
         assert_eq!(like(&first[1]), 0);
+    }
+
+    #[test]
+    fn the_first_runs_have_every_kind_of_fault() {
+        for seed in 0..50 {
+            let system = systems::system("store").unwrap();
+            let mut search = Search::new(Plan { seed, system, ..search(None, 4).plan });
+            let (mut corpus, mut missing) = (Corpus::default(), faults(World::Real));
+            let mut running = VecDeque::new();
+            for _ in 0..30 {
+                let job = search.next(&mut corpus, &NONE);
+                missing.retain(|kind| !job.case.faults.split(',').any(|it| it == *kind));
+                running.push_back(job.seed);
+                if running.len() == 4 {
+                    search.ended(running.pop_front().unwrap());
+                }
+            }
+            assert_eq!(missing, [""; 0], "seed {seed}");
+        }
     }
 
     #[test]

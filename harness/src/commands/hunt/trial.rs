@@ -79,6 +79,8 @@ pub(super) struct Ranges<'a> {
     pub(super) world: World,
     pub(super) workload: &'a str,
     pub(super) faults: &'a [&'static str],
+    /// Kinds that take precedence wherever any kind may be drawn.
+    pub(super) due: &'a [&'static str],
     pub(super) course: Course,
 }
 
@@ -130,7 +132,8 @@ impl Ranges<'_> {
             Course::CatchUp => 2,
         };
         for _ in faults.len()..rng.random_range(2..=most) {
-            faults.extend(self.one_of(self.faults, &faults, rng));
+            let due = self.one_of(self.due, &faults, rng);
+            faults.extend(due.or_else(|| self.one_of(self.faults, &faults, rng)));
         }
         faults
     }
