@@ -125,7 +125,7 @@ fn search_at_random(args: &ExploreArgs, seed: u64, bug: Option<Bug>) -> Option<D
 }
 
 /// Makes attempts, numbered from 0, until one finds something or the budget is used up. Prints the
-/// effort. It is measured in processor time, which other work on the machine hardly changes.
+/// effort. It is measured in processor time, which depends less on other work than elapsed time.
 fn first<T>(
     seed: u64,
     budget: Duration,
