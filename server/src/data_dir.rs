@@ -4,7 +4,7 @@
 //! DIR/meta.json   format version, cluster, node, incarnation; written once
 //! DIR/founders    the data directories that the cluster began with, see `bootstrap`; JSON too
 //! DIR/lock        locked while a process uses the directory
-//! DIR/log/        the Raft log: NUMBER-SEED.segment, see `log_store/segments`
+//! DIR/log/        the Raft log: NUMBER-SEED.segment and a marker, see `log_store/segments`
 //! DIR/shards      the shard map; written when all groups of the first start exist
 //! DIR/state/      the state machines, one directory a group:
 //!   <group>/CURRENT                    the directory that has the state, and the state's origin

@@ -36,8 +36,8 @@ pub(super) trait RawFile: Send {
     fn sync(&self) -> io::Result<()>;
     /// The size in bytes.
     fn size(&self) -> io::Result<u64>;
-    /// Cuts its end off.
-    fn truncate(&self, size: u64) -> io::Result<()>;
+    /// Cuts its end off, or extends it with zeros.
+    fn set_size(&self, size: u64) -> io::Result<()>;
 }
 
 /// A directory of the operating system.
@@ -92,7 +92,7 @@ impl RawFile for File {
         Ok(self.metadata()?.len())
     }
 
-    fn truncate(&self, size: u64) -> io::Result<()> {
+    fn set_size(&self, size: u64) -> io::Result<()> {
         self.set_len(size)
     }
 }
@@ -179,9 +179,9 @@ impl Slot {
         self.file.size().map_err(io_error("look at", &self.path))
     }
 
-    /// Cuts its end off.
-    pub(super) fn truncate(&self, size: u64) -> Result<(), LogStoreError> {
-        self.file.truncate(size).map_err(io_error("cut", &self.path))
+    /// Cuts its end off, or extends it with zeros.
+    pub(super) fn set_size(&self, size: u64) -> Result<(), LogStoreError> {
+        self.file.set_size(size).map_err(io_error("resize", &self.path))
     }
 }
 

@@ -112,7 +112,7 @@ impl RawFile for OpenFile {
         Ok(self.0.lock().unwrap_or_else(PoisonError::into_inner).len() as u64)
     }
 
-    fn truncate(&self, _size: u64) -> io::Result<()> {
+    fn set_size(&self, _size: u64) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 }

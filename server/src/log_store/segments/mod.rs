@@ -8,13 +8,14 @@
 //!   number 9, the newest          │ head │ moved │ changes │  stale bytes of number 5
 //!                                 └──────┴───────┴─────────┴ ─ ─ ─ ─ ─
 //! log/00000002-0c44be91.segment   no head: a spare, written once with zeros
+//! log/00000003-90e7f2aa.segment.9.16777216.newest    empty: the marker of the newest segment
 //! ```
 //!
 //! To sync bytes that overwrite written ones costs a half to a fifth of syncing a file that grows,
 //! or whose blocks were reserved but never written, because only the data has to reach the disk. So
 //! files are filled with zeros before their first use, outside of the write path, and reused when
 //! no entry in them is live. A [`store::SegmentLogStore::write`] is one `pwrite` of one record, and
-//! at most one `fdatasync`.
+//! at most one `fdatasync`, unless it begins a segment.
 //!
 //! Safety (`record.rs`, `recovery.rs`):
 //! - a record is valid if its checksum, its segment's number and its sequence number are right. A
@@ -27,6 +28,8 @@
 //! - a segment is synced before the next one begins, and the head of the next one lists all live
 //!   segments with their ends. A head also repeats each group's first configuration, hard state,
 //!   base and last index, so that older segments are needed only for their entries;
+//! - once the head of a segment is durable, a marker names the segment and the size of its file
+//!   (`marker.rs`). If that file is gone or shorter, the store refuses to open;
 //! - the entries between base and last index are complete, or the store refuses to open;
 //! - a process that starts does not trust data that may be in the page cache only, because a failed
 //!   sync leaves such data behind: it writes and syncs the data again, and continues in a new
@@ -40,8 +43,8 @@
 //! `8 x live bytes + (4 + 1 + 2) x segment size`: sparse segments, the newest one, and spares.
 //!
 //! Not included on purpose: compression (clients can compress values), and a copy of the journal's
-//! end (if the last record was synced and then lost, this cannot be distinguished from a torn
-//! write; the other replicas protect against it).
+//! end (if the last records were synced and then overwritten, this cannot be distinguished from a
+//! torn write; the other replicas protect against it).
 
 mod compaction;
 mod files;
@@ -49,6 +52,7 @@ mod files;
 pub mod fuzz;
 mod groups;
 mod item;
+mod marker;
 mod reader;
 mod record;
 mod recovery;

@@ -9,6 +9,7 @@ use crate::types::GroupId;
 use super::files::{FileSystem, Slot, io_error};
 use super::groups::{GroupLog, Segments};
 use super::item::{Item, Items};
+use super::marker::Marker;
 use super::record::{self, HEADER_BYTES, Header, Kind, Record};
 use super::replay::Replay;
 
@@ -32,8 +33,9 @@ pub(super) fn recover(files: &dyn FileSystem) -> Result<Recovered, LogStoreError
     let mut free = Vec::new();
     let mut found: BTreeMap<u64, Found> = BTreeMap::new();
     let mut last_id = 0;
-    for name in files.list().map_err(io_error("list", files.directory()))? {
-        let Some(slot) = Slot::open(files, &name)? else { continue };
+    let names = files.list().map_err(io_error("list", files.directory()))?;
+    for name in &names {
+        let Some(slot) = Slot::open(files, name)? else { continue };
         last_id = last_id.max(slot.id);
         match Found::look_at(slot)? {
             Err(slot) => free.push(slot),
@@ -45,6 +47,11 @@ pub(super) fn recover(files: &dyn FileSystem) -> Result<Recovered, LogStoreError
         }
     }
     let newest = found.pop_last().map(|(_, segment)| segment);
+    if let Some(marker) =
+        names.iter().flat_map(|name| Marker::parse(name)).max_by_key(|it| it.number)
+    {
+        check_newest(newest.as_ref(), &marker, files)?;
+    }
     let mut reading = Reading::default();
     for (number, segment) in found {
         match newest.as_ref().and_then(|newest| newest.needs.get(&number)) {
@@ -72,6 +79,25 @@ pub(super) fn recover(files: &dyn FileSystem) -> Result<Recovered, LogStoreError
     let next_number = evidence.number_max + 1;
     let groups = replay.finish(&mut segments, files.directory())?;
     Ok(Recovered { groups, segments, free, sequence, next_number, last_id })
+}
+
+/// Refuses a journal whose newest segment has lost its head, the end of its file, or its file.
+fn check_newest(
+    newest: Option<&Found>,
+    marker: &Marker,
+    files: &dyn FileSystem,
+) -> Result<(), LogStoreError> {
+    let Some(newest) = newest.filter(|newest| newest.head.number >= marker.number) else {
+        let reason = format!("segment {} was durable there, and is not readable", marker.number);
+        let path = files.directory().join(&marker.file);
+        return Err(LogStoreError::Damaged { path, offset: 0, reason });
+    };
+    let size = newest.slot.size()?;
+    if newest.head.number == marker.number && size < marker.size {
+        let reason = format!("the file ends there, but it had {} bytes", marker.size);
+        return Err(damaged(&newest.slot, size as usize, reason));
+    }
+    Ok(())
 }
 
 /// A segment with a head.

@@ -2,7 +2,7 @@
 //!
 //! To prepare a file, the thread fills it with zeros, or overwrites its first sector if it was used
 //! before, which removes its head. Then the file is synced. The log never waits for this: if no
-//! spare is ready, it uses an empty file, which grows and is slower.
+//! spare is ready, it uses a sparse file, which is slower.
 
 use std::io;
 use std::sync::Arc;
@@ -99,10 +99,13 @@ impl Spares {
     pub(super) fn take(&mut self) -> Result<Slot, LogStoreError> {
         self.collect();
         self.is_wanted = true;
-        match self.shelf.pop() {
-            Some(slot) => Ok(slot),
-            None => self.create(),
+        if let Some(slot) = self.shelf.pop() {
+            return Ok(slot);
         }
+        let slot = self.create()?;
+        // The marker of the newest segment records this size, so that a cut can be noticed.
+        slot.set_size(self.workshop.segment_bytes as u64)?;
+        Ok(slot)
     }
 
     /// Sees to it that there will be a file for the next segment, once a segment: where there is no
@@ -232,7 +235,7 @@ impl Workshop {
             slot.sync()?;
         }
         if size > self.segment_bytes {
-            slot.truncate(self.segment_bytes as u64)?;
+            slot.set_size(self.segment_bytes as u64)?;
             slot.sync()?;
         }
         let zeros = vec![0; CHUNK_BYTES.min(self.segment_bytes.saturating_sub(size))];

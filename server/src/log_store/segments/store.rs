@@ -15,6 +15,7 @@ use super::compaction::{self, Moves};
 use super::files::{Directory, FileSystem, Slot};
 use super::groups::{GroupLog, Location, Segments};
 use super::item::{self, Piece};
+use super::marker::MarkerWriter;
 use super::reader::EntryReader;
 use super::record::{self, Header, Kind};
 use super::recovery::{Recovered, recover};
@@ -54,6 +55,7 @@ pub struct SegmentLogStore {
     groups: BTreeMap<GroupId, GroupLog>,
     segments: Segments,
     spares: Spares,
+    marker: MarkerWriter,
     /// Files without live data once the record with this sequence number is durable.
     given_up: Vec<(u64, Slot)>,
     /// Number of the segment that is written to.
@@ -87,6 +89,7 @@ impl SegmentLogStore {
         let Recovered { groups, segments, mut free, sequence, next_number, last_id } =
             recover(&*files)?;
         let Options { segment_bytes, preparation } = options;
+        let marker = MarkerWriter::new(Arc::clone(&files));
         let mut spares = Spares::start(files, segment_bytes, preparation, last_id)?;
         spares.prepare_now(free.pop())?;
         free.into_iter().for_each(|slot| spares.give_back(slot));
@@ -95,6 +98,7 @@ impl SegmentLogStore {
             groups,
             segments,
             spares,
+            marker,
             given_up: Vec::new(),
             newest: next_number - 1,
             place: 0,
@@ -189,8 +193,10 @@ impl SegmentLogStore {
     /// Makes all written data durable. Older segments were synced when they ended.
     fn sync(&mut self) -> Result<(), LogStoreError> {
         if self.durable < self.sequence {
-            self.segments.get(self.newest).slot.sync()?;
+            let slot = &self.segments.get(self.newest).slot;
+            slot.sync()?;
             self.durable = self.sequence;
+            self.marker.mark(self.newest, slot);
         }
         Ok(())
     }

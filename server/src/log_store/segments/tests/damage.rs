@@ -42,12 +42,60 @@ fn a_torn_tail_is_repaired() {
     assert_eq!(span(&mut open(&disk).unwrap(), GROUP), (1, 61));
 }
 
+/// Checks that the store refuses the disk because of this file, and leaves the files as they are.
+#[track_caller]
+fn is_refused_for(disk: &SimulatedDisk, name: &str) {
+    let content = || disk.names().iter().map(|name| disk.bytes(name)).collect::<Vec<_>>();
+    let before = content();
+    let error = open(disk).map(drop).unwrap_err();
+    let LogStoreError::Damaged { path, .. } = &error else { panic!("{error}") };
+    assert!(path.ends_with(name), "{error}");
+    assert!(content() == before, "files were changed: {error}");
+}
+
 #[test]
-fn a_tail_that_is_gone_is_not_missed() {
-    let disk = written(60);
-    let (name, place) = place_of(&disk, 60);
-    disk.damage(&name, |bytes| bytes.truncate(place - 60));
-    assert_eq!(span(&mut open(&disk).unwrap(), GROUP), (1, 59));
+fn a_newest_file_that_was_cut_or_removed_is_refused() {
+    for writes in [3, 60] {
+        let disk = written(writes);
+        let (name, place) = place_of(&disk, writes);
+        for size in 0..place {
+            let cut = disk.copy();
+            cut.damage(&name, |bytes| bytes.truncate(size));
+            is_refused_for(&cut, &name);
+        }
+        disk.remove(&name).unwrap();
+        is_refused_for(&disk, &name);
+    }
+}
+
+#[test]
+fn a_cut_is_refused_in_a_file_that_was_no_spare() {
+    let disk = SimulatedDisk::default();
+    let mut store = open(&disk).unwrap();
+    // The first segment stays less than half full, so no spare is made before the large write.
+    store.write(&[append(GROUP, 1..=10)], true).unwrap();
+    store.write(&[append(GROUP, 11..=36)], true).unwrap();
+    store.write(&[append(GROUP, 37..=37)], true).unwrap();
+    drop(store);
+    let (name, place) = place_of(&disk, 37);
+    assert_eq!(name, place_of(&disk, 11).0);
+    disk.damage(&name, |bytes| bytes.truncate(place));
+    is_refused_for(&disk, &name);
+}
+
+/// Earlier versions write no marker and leave an old one in place. Their files may grow, so a short
+/// file is what a crash leaves.
+#[test]
+fn a_log_that_an_earlier_version_wrote_last_opens() {
+    for old_markers in [Vec::new(), written(3).markers()] {
+        let disk = written(60);
+        disk.remove(&disk.markers()[0]).unwrap();
+        old_markers.iter().for_each(|name| drop(disk.create(name).unwrap()));
+        let (name, place) = place_of(&disk, 60);
+        disk.damage(&name, |bytes| bytes.truncate(place - 60));
+        assert_eq!(span(&mut open(&disk).unwrap(), GROUP), (1, 59));
+        assert_eq!(disk.markers().len(), 1);
+    }
 }
 
 #[test]

@@ -86,8 +86,17 @@ impl SimulatedDisk {
         }
     }
 
+    /// The names of the segment files.
     pub(super) fn names(&self) -> Vec<String> {
-        self.0.lock().unwrap().names.keys().cloned().collect()
+        self.names_ending(".segment")
+    }
+
+    pub(super) fn markers(&self) -> Vec<String> {
+        self.names_ending(".newest")
+    }
+
+    fn names_ending(&self, suffix: &str) -> Vec<String> {
+        self.0.lock().unwrap().names.keys().filter(|name| name.ends_with(suffix)).cloned().collect()
     }
 
     pub(super) fn bytes(&self, name: &str) -> Vec<u8> {
@@ -183,7 +192,7 @@ fn power_off<T>() -> io::Result<T> {
 
 impl FileSystem for SimulatedDisk {
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(self.names())
+        Ok(self.names_ending(""))
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn RawFile>> {
@@ -284,10 +293,10 @@ impl RawFile for SimulatedFile {
         Ok(self.disk.0.lock().unwrap().inodes[self.inode].now.len() as u64)
     }
 
-    fn truncate(&self, size: u64) -> io::Result<()> {
+    fn set_size(&self, size: u64) -> io::Result<()> {
         let mut disk = self.disk.0.lock().unwrap();
         disk.change()?;
-        disk.inodes[self.inode].now.truncate(size as usize);
+        disk.inodes[self.inode].now.resize(size as usize, 0);
         Ok(())
     }
 }
