@@ -41,11 +41,8 @@ Always affects at most a minority, so that good copies remain. Needs --storage r
     variants,
 };
 
-/// Time for a node to read its files, after which it serves or has ended. Later reactions show when
-/// the fault heals.
+/// Time for a node to read its files, after which it serves or has ended.
 const NOTICE_PATIENCE: Duration = Duration::from_secs(10);
-/// Time in which a node that has refused its damaged file may refuse the repaired one too.
-const REFUSAL_PATIENCE: Duration = Duration::from_secs(3);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
@@ -216,7 +213,7 @@ impl ActiveFault for Corrupt {
                 }
             }
         }
-        let deadline = Instant::now() + REFUSAL_PATIENCE;
+        let deadline = Instant::now() + NOTICE_PATIENCE;
         refusing.retain(|&node| {
             reaction(node, context, deadline);
             has_ended(node, context)
