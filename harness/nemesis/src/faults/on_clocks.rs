@@ -180,34 +180,37 @@ impl Change {
         })
     }
 
-    /// Whether a clock with this offset can give the reading.
-    fn explains(self, offset: i64, reading: ClockReading) -> bool {
-        // The clock may have drifted while the question was under way.
-        let drifted =
-            self.expected(reading.at + reading.uncertainty)[0] - self.expected(reading.at)[0];
-        (reading.ahead - offset).abs() <= reading.uncertainty + drifted.abs() + SLACK
-    }
-
-    /// Index of the expected offset that a reading confirms. None if the reading fits no offset, or
-    /// also another one or the setting before.
-    fn shown(self, reading: ClockReading) -> Option<usize> {
+    fn fit(self, reading: ClockReading) -> Fit {
         let expected = self.expected(reading.at);
         let earlier = self.before.setting.offsets(reading.at - self.before.since);
-        let fits = |offset: i64| self.explains(offset, reading);
-        let shown = expected.iter().position(|&offset| fits(offset))?;
-        let mut others = expected.iter().chain(&earlier);
-        others.all(|&offset| offset == expected[shown] || !fits(offset)).then_some(shown)
+        // The clock may have drifted while the question was under way.
+        let drifted = self.expected(reading.at + reading.uncertainty)[0] - expected[0];
+        let tolerance = reading.uncertainty + drifted.abs() + SLACK;
+        let fits = |offset: &i64| (reading.ahead - offset).abs() <= tolerance;
+        let Some(shown) = expected.iter().position(fits) else { return Fit::Contradicts };
+        let mut others = expected.iter().chain(&earlier).filter(|&&it| it != expected[shown]);
+        if others.any(fits) { Fit::Ambiguous } else { Fit::Confirms(shown) }
     }
 
-    /// Adds a reading to those of the offset that it confirms. A reading that the new setting cannot
-    /// explain voids all earlier ones; an ambiguous one changes nothing.
+    /// Adds a reading to those of the offset that it confirms. A contradiction voids all of them.
     fn note(self, reading: ClockReading, seen: &mut [Vec<ClockReading>]) {
-        if let Some(shown) = self.shown(reading) {
-            seen[shown].push(reading);
-        } else if !self.expected(reading.at).iter().any(|&offset| self.explains(offset, reading)) {
-            seen.iter_mut().for_each(Vec::clear);
+        match self.fit(reading) {
+            Fit::Confirms(shown) => seen[shown].push(reading),
+            Fit::Ambiguous => {}
+            Fit::Contradicts => seen.iter_mut().for_each(Vec::clear),
         }
     }
+}
+
+/// The meaning of one reading for a new setting.
+#[derive(Debug, PartialEq, Eq)]
+enum Fit {
+    /// Only the expected offset with this index can give the reading.
+    Confirms(usize),
+    /// An expected offset can give it, but so can another one or the setting before.
+    Ambiguous,
+    /// No expected offset can give it.
+    Contradicts,
 }
 
 /// Asks the nodes until each has shown its new setting.
@@ -309,29 +312,33 @@ mod tests {
     #[test]
     fn a_jump_is_seen_by_a_reading_that_only_it_explains() {
         let jump = change(ClockSetting { offset: -200 * MILLISECOND, ..ClockSetting::TRUE });
-        assert_eq!(jump.shown(reading(0, -199 * MILLISECOND, MILLISECOND)), Some(0));
-        assert_eq!(jump.shown(reading(0, 0, MILLISECOND)), None, "not moved");
-        assert_eq!(jump.shown(reading(0, 200 * MILLISECOND, MILLISECOND)), None, "wrong way");
+        assert_eq!(jump.fit(reading(0, -199 * MILLISECOND, MILLISECOND)), Fit::Confirms(0));
+        assert_eq!(jump.fit(reading(0, 0, MILLISECOND)), Fit::Contradicts, "not moved");
+        assert_eq!(
+            jump.fit(reading(0, 200 * MILLISECOND, MILLISECOND)),
+            Fit::Contradicts,
+            "wrong way"
+        );
         let slow = reading(0, -150 * MILLISECOND, 300 * MILLISECOND);
-        assert_eq!(jump.shown(slow), None, "an unmoved clock explains it too");
+        assert_eq!(jump.fit(slow), Fit::Ambiguous, "an unmoved clock explains it too");
     }
 
     #[test]
     fn a_drift_is_seen_once_it_is_far_enough() {
         let drift = change(ClockSetting { drift_ppm: 100_000, ..ClockSetting::TRUE });
         let early = reading(20 * MILLISECOND, 2 * MILLISECOND, MILLISECOND);
-        assert_eq!(drift.shown(early), None);
-        assert_eq!(drift.shown(reading(SECOND, 100 * MILLISECOND, MILLISECOND)), Some(0));
+        assert_eq!(drift.fit(early), Fit::Ambiguous);
+        assert_eq!(drift.fit(reading(SECOND, 100 * MILLISECOND, MILLISECOND)), Fit::Confirms(0));
     }
 
     #[test]
     fn both_sides_of_a_strobe_are_told_apart() {
         let strobe = Some(Strobe { swing: SECOND, half_period: 1 });
         let strobe = change(ClockSetting { strobe, ..ClockSetting::TRUE });
-        assert_eq!(strobe.shown(reading(0, 0, MILLISECOND)), Some(0));
-        assert_eq!(strobe.shown(reading(0, SECOND, MILLISECOND)), Some(1));
-        assert_eq!(strobe.shown(reading(0, SECOND / 2, MILLISECOND)), None);
-        assert_eq!(strobe.shown(reading(0, SECOND / 2, SECOND)), None);
+        assert_eq!(strobe.fit(reading(0, 0, MILLISECOND)), Fit::Confirms(0));
+        assert_eq!(strobe.fit(reading(0, SECOND, MILLISECOND)), Fit::Confirms(1));
+        assert_eq!(strobe.fit(reading(0, SECOND / 2, MILLISECOND)), Fit::Contradicts);
+        assert_eq!(strobe.fit(reading(0, SECOND / 2, SECOND)), Fit::Ambiguous);
     }
 
     /// Whether readings every 5 ms for 2 s confirm the change. They are cut to `resolution`, and
@@ -367,8 +374,8 @@ mod tests {
         let before = SetClock { setting, since: 0 };
         let after = SetClock { setting: ClockSetting::TRUE, since: 5 };
         let healed = Change { node: NodeId(1), before, after };
-        assert_eq!(healed.shown(reading(9, 0, MILLISECOND)), Some(0));
-        assert_eq!(healed.shown(reading(9, SECOND, MILLISECOND)), None);
+        assert_eq!(healed.fit(reading(9, 0, MILLISECOND)), Fit::Confirms(0));
+        assert_eq!(healed.fit(reading(9, SECOND, MILLISECOND)), Fit::Contradicts);
     }
 
     #[test]
