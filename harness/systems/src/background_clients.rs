@@ -28,8 +28,8 @@ impl BackgroundClients {
         self.tasks.spawn(client(self.findings.clone()));
     }
 
-    /// Makes clients wait for each answer before their next request. At a fixed rate they could
-    /// overload a slow machine, and the cluster would seem not to recover.
+    /// Makes the store's visitors wait for each other. At their fixed rate they could overload a
+    /// slow machine, and the cluster would seem not to recover. Other clients wait in any case.
     pub fn limit_load(&self) {
         self.is_closed_loop.store(true, Ordering::Relaxed);
     }
