@@ -285,6 +285,17 @@ mod tests {
     }
 
     #[test]
+    fn only_the_store_is_searched_with_local_reads() {
+        for (name, expected) in [("store", 3), ("etcd", 0)] {
+            let system = systems::system(name).unwrap();
+            let mut search = Search::new(Plan { system, ..search(None, 1).plan });
+            let mut corpus = Corpus::default();
+            let first = (0..search.workloads.len()).map(|_| search.next(&mut corpus, &NONE));
+            assert_eq!(first.filter(|job| has(job, "--read-mode=local")).count(), expected);
+        }
+    }
+
+    #[test]
     fn sealed_runs_have_no_faults_of_packets() {
         let (mut search, mut corpus) = (search(None, 1), Corpus::default());
         let jobs = (0..400).map(|_| search.next(&mut corpus, &NONE));

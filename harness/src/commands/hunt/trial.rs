@@ -56,6 +56,9 @@ const OF_LEASES: [&str; 3] = ["lease", "lock", "lock-set"];
 const STALLING: [&str; 4] = ["pause", "partition", "stuck-disk", "client-pause"];
 /// Workloads whose promises depend on a node that falls behind. Their first fault holds a node back.
 const OF_WATCHES: [&str; 2] = ["watch", "revisions"];
+/// Workloads that test the promises of local reads. With linearizable reads other workloads test
+/// more, so on the store these read locally. Variations carry that over to other workloads.
+const OF_LOCAL_READS: [&str; 3] = ["session", "sequential", "long-fork"];
 /// Shares of the runs in which a node must catch up by a snapshot: with watches, and without.
 const CATCH_UP_SHARES: (f64, f64) = (0.4, 0.1);
 /// Share of the other runs whose faults are in force together.
@@ -170,6 +173,9 @@ impl Trial {
         trial.set([("interval", interval), ("time-limit", time_limit), ("world", &world)]);
         if matches!(ranges.course, Course::Together | Course::CatchUp) {
             trial.set(TOGETHER);
+        }
+        if ranges.system == "store" && OF_LOCAL_READS.contains(&ranges.workload) {
+            trial.set([("read-mode", "local")]);
         }
         if ranges.course == Course::CatchUp && trial.options.contains_key("snapshot-entries") {
             trial.set([("snapshot-entries", "20")]);
