@@ -149,10 +149,13 @@ impl Scheduler {
         self.generator.observe(worker, completion);
     }
 
-    /// Ends the main phase now: starts no further operations or faults.
+    /// Ends the main phase now: starts no further operations or faults. Faults in force are healed
+    /// at once, because the operation of a paused client cannot end before.
     pub fn stop(&mut self) {
         self.options.time_limit = Duration::ZERO;
-        self.actions.clear();
+        if !self.actions.is_empty() {
+            self.actions = [(Duration::ZERO, Action::HealAll)].into();
+        }
     }
 
     /// Starts the final phase: the generator's last operations, in sequence on each worker.

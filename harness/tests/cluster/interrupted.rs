@@ -11,6 +11,7 @@ use crate::binary::{Skipped, TestFolder};
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("interrupted::the_first_heals_saves_and_judges", the_first_heals_saves_and_judges),
+    ("interrupted::the_first_frees_paused_clients", the_first_frees_paused_clients),
     ("interrupted::the_second_ends_at_once_namespaces", || second("namespaces")),
     ("interrupted::the_second_ends_at_once_loopback", || second("loopback")),
     ("interrupted::nohup_survives_its_terminal", nohup_survives_its_terminal),
@@ -40,6 +41,19 @@ fn the_first_heals_saves_and_judges() -> Result<(), Skipped> {
     let summary = results["summary"].as_str().expect("the summary is text");
     assert!(summary.contains("the run was stopped early"), "{summary}");
     dir.expect_run(0, &["check", run.path()])?;
+    dir.assert_nothing_runs();
+    Ok(())
+}
+
+fn the_first_frees_paused_clients() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let arguments =
+        ["--nodes", "3", "--faults", "client-pause", "--interval", "30s", "--time-limit", "60s"];
+    let mut running = dir.start(&arguments).await_operations()?;
+    running.await_stderr("fault: client-pause");
+    running.interrupt();
+    running.wait();
+    assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], true);
     dir.assert_nothing_runs();
     Ok(())
 }
