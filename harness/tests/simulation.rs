@@ -34,6 +34,14 @@ fn any_way_to_set_up_and_use_the_store_is_valid() {
 }
 
 #[test]
+fn a_snapshot_during_an_installation_is_no_violation() {
+    let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/plans/snapshot-during-install.toml");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+    let output = command.args(["explore", "--plan", plan]).output().expect("it starts");
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
 fn a_quiet_cluster_serves_everybody_without_retries_for_long() {
     let options = SimulationOptions { faults: FaultIntensity::None, ..plain(7) };
     let report = run(&options);

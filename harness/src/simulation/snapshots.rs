@@ -50,7 +50,9 @@ impl World {
         let work = running.machine.begin_snapshot(&first);
         running.begun = digest.map(|_| BegunSnapshot { position, work });
         if let Some(digest) = digest {
-            self.group_mut(at.group).digests.insert(position, digest);
+            // The first digest stays: a node that has just installed this snapshot may still have
+            // its old log, with another entry at this index.
+            self.group_mut(at.group).digests.entry(position).or_insert(digest);
         }
         let delay = if self.disk_rng.random_bool(0.1) {
             self.disk_rng.random_range(20_000..300_000)
