@@ -201,6 +201,23 @@ async fn a_damaged_state_is_refused_and_not_served() {
     fails(&["--node=1", &peers, "--data", data.to_str().unwrap()], 74, "state");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_file_that_was_cut_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let addresses = addresses(1);
+    let mut process = Process::start(directory.path(), 1, &addresses);
+    client(&addresses).put("k", "v").await.unwrap();
+    process.0.kill().unwrap();
+    process.0.wait().unwrap();
+    let data = directory.path().join("1");
+    let mut files = files_named(&data.join("log"), "00000001-").into_iter();
+    let segment = files.find(|path| path.extension().is_some_and(|it| it == "segment")).unwrap();
+    fs::File::options().write(true).open(&segment).unwrap().set_len(100).unwrap();
+    let peers = format!("--peers=1={}", addresses[0]);
+    fails(&["--node=1", &peers, "--data", data.to_str().unwrap()], 74, "at byte 100");
+    assert_eq!(fs::metadata(segment).unwrap().len(), 100);
+}
+
 fn files_named(directory: &Path, start: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).unwrap() {
