@@ -51,7 +51,7 @@ impl Hunt {
         let limits = Limits { side_by_side, deadline: Some(self.began + budget), reruns: 0 };
         let made = std::thread::scope(|scope| {
             #[cfg(feature = "simulation")]
-            if self.lock().0.system == "store" {
+            if self.lock().1.plan.simulates() {
                 scope.spawn(|| {
                     if let Err(error) = self.simulate() {
                         output::note(&format!("the simulation ended: {}", output::chain(&error)));

@@ -20,6 +20,7 @@ mod findings;
 mod page;
 mod search;
 mod state;
+mod sweep;
 mod trial;
 
 pub use command::{HuntArgs, run};

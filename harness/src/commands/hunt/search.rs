@@ -1,6 +1,6 @@
 //! Chooses the runs: first a short one of each workload, then variations of runs that behaved in a
 //! new way, mixed with runs that can reach new combinations. Workloads with findings get more runs,
-//! which avoid the choices that lead to the known findings.
+//! which avoid the choices that lead to the known findings. A sweep of all faults runs beside them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ use workloads::registry::WORKLOADS;
 
 use super::coverage::{Coverage, Gap};
 use super::findings::Findings;
+use super::sweep::{SweepRun, sweep};
 use super::trial::{Course, Ranges, Trial};
 use crate::cli::World;
 use crate::commands::suite::{Job, SEEDS};
@@ -29,6 +30,8 @@ const CANDIDATES: usize = 3;
 const TURNS: u64 = 2;
 /// If both worlds are used by one run at a time, one of so many runs is real.
 const REAL_EVERY: u64 = 10;
+/// One of so many places for real runs belongs to the sweep, until it ends.
+const SWEEP_EVERY: usize = 3;
 /// Share of the runs that have the workload of a finding: defects are often close to each other.
 const NEAR_FINDINGS: f64 = 0.4;
 /// Share of the runs that avoid known findings. The others can show a defect with the same conditions.
@@ -43,6 +46,24 @@ pub(super) struct Plan {
     pub(super) side_by_side: usize,
     /// Arguments of every run.
     pub(super) arguments: Vec<String>,
+}
+
+impl Plan {
+    /// Whether simulated clusters are searched beside the runs.
+    pub(super) fn simulates(&self) -> bool {
+        cfg!(feature = "simulation") && self.system.name == "store"
+    }
+
+    /// Number of real runs at a time. A sealed run keeps a core busy, and a real one mostly waits, so
+    /// each world gets half of the places. The simulation takes the core of one sealed run.
+    fn real_places(&self) -> usize {
+        let places = self.side_by_side;
+        match self.world {
+            Some(World::Real) => places,
+            Some(World::Sealed) => 0,
+            None => (places / 2 + usize::from(self.simulates())).min(places - 1),
+        }
+    }
 }
 
 /// A run that behaved in a new way.
@@ -64,6 +85,9 @@ pub(super) struct Corpus {
     /// Number of trials with each kind of fault.
     #[serde(default)]
     trials_with: BTreeMap<String, u64>,
+    /// Number of trials that belonged to the sweep.
+    #[serde(default)]
+    swept: usize,
 }
 
 /// The search for runs with new behaviour.
@@ -72,6 +96,9 @@ pub(super) struct Search {
     workloads: Vec<&'static str>,
     /// Runs that have not ended, by seed.
     started: BTreeMap<u64, Trial>,
+    sweep: Vec<SweepRun>,
+    /// The seeds of the sweep's runs that have not ended.
+    sweeping: BTreeSet<u64>,
     /// Whether a sealed run has ended.
     had_sealed_run: bool,
 }
@@ -82,7 +109,9 @@ impl Search {
         let mut workloads: Vec<&str> = offered.map(|workload| workload.name).collect();
         let rank = |name: &&str| FIRST.iter().position(|first| first == name);
         workloads.sort_by_key(|name| rank(name).unwrap_or(FIRST.len()));
-        Search { plan, workloads, started: BTreeMap::new(), had_sealed_run: false }
+        let sweep = sweep(plan.seed, &workloads, &faults(World::Real));
+        let (started, sweeping) = Default::default();
+        Search { plan, workloads, started, sweep, sweeping, had_sealed_run: false }
     }
 
     /// The next run that confirms a finding, if one is due.
@@ -94,30 +123,62 @@ impl Search {
 
     /// The next run.
     pub(super) fn next(&mut self, corpus: &mut Corpus, findings: &Findings) -> Job {
-        let untried = self.workloads.get(corpus.trials as usize).copied();
+        let untried = self.workloads.get(corpus.trials as usize - corpus.swept).copied();
         corpus.trials += 1;
         // A stream for each trial, so that a continued search does not repeat its first runs.
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
         rng.set_stream(corpus.trials);
         let world = self.world(corpus.trials);
+        let sweeps =
+            world == World::Real && self.sweeping.len() < self.plan.real_places() / SWEEP_EVERY;
+        let swept = self.sweep.get(corpus.swept).filter(|_| sweeps);
+        let trial = match swept {
+            Some(SweepRun { workload, faults }) => {
+                let (system, course) = (self.plan.system.name, Course::Intervals);
+                let ranges = Ranges { system, world, workload, faults, due: &[], course };
+                Trial::draw(&mut rng, &ranges).sweeping(faults)
+            }
+            None => self.draw(corpus, findings, world, untried, &mut rng),
+        };
+        for kind in &trial.faults {
+            *corpus.trials_with.entry(kind.clone()).or_default() += 1;
+        }
+        let job = self.job(corpus, &trial, rng.random_range(0..SEEDS));
+        self.started.insert(job.seed, trial);
+        if swept.is_some() {
+            corpus.swept += 1;
+            self.sweeping.insert(job.seed);
+        }
+        job
+    }
+
+    /// Draws a trial that is not of the sweep: a short one of the untried workload, if there is one.
+    fn draw(
+        &self,
+        corpus: &mut Corpus,
+        findings: &Findings,
+        world: World,
+        untried: Option<&str>,
+        rng: &mut ChaCha8Rng,
+    ) -> Trial {
         let mut faults = faults(world);
         faults.retain(|kind| corpus.coverage.is_usable(kind));
-        let near = findings.0.iter().filter_map(|it| Some((it, it.trial()?))).choose(&mut rng);
+        let near = findings.0.iter().filter_map(|it| Some((it, it.trial()?))).choose(rng);
         let near = near.filter(|_| untried.is_none() && rng.random_bool(NEAR_FINDINGS));
         let given = untried.or(near.map(|(_, trial)| trial.workload.as_str()));
-        let workload = given.unwrap_or_else(|| self.workload(&mut rng));
+        let workload = given.unwrap_or_else(|| self.workload(rng));
         let course = match untried {
             Some(_) => Course::Short,
-            None => Course::draw(&mut rng, workload, faults.contains(&"snapshot")),
+            None => Course::draw(rng, workload, faults.contains(&"snapshot")),
         };
         let (system, due) = (self.plan.system.name, corpus.due(&faults));
         let ranges = Ranges { system, world, workload, faults: &faults, due: &due, course };
         let varies = given.is_none() && rng.random_bool(0.5);
-        let parent = varies.then(|| corpus.parent(&ranges, &mut rng)).flatten();
+        let parent = varies.then(|| corpus.parent(&ranges, rng)).flatten();
         let avoids = rng.random_bool(AVOIDING);
         let candidate = |_| {
-            let drawn = Trial::draw(&mut rng, &ranges);
-            parent.iter().fold(drawn, |drawn, it| it.clone().mixed_with(drawn, &mut rng))
+            let drawn = Trial::draw(rng, &ranges);
+            parent.iter().fold(drawn, |drawn, it| it.clone().mixed_with(drawn, rng))
         };
         let merit = |trial: &Trial| {
             let known = if avoids { findings.expected_in(trial) } else { 0 };
@@ -131,12 +192,7 @@ impl Search {
         {
             trial = real.moved_to(&trial, &faults);
         }
-        for kind in &trial.faults {
-            *corpus.trials_with.entry(kind.clone()).or_default() += 1;
-        }
-        let job = self.job(corpus, &trial, rng.random_range(0..SEEDS));
-        self.started.insert(job.seed, trial);
-        job
+        trial
     }
 
     fn job(&self, corpus: &Corpus, trial: &Trial, seed: u64) -> Job {
@@ -144,13 +200,11 @@ impl Search {
         Job { case: trial.case(&self.plan.arguments), seed, repetition: false, slot }
     }
 
-    /// A sealed run keeps a core busy, and a real one mostly waits, so each world gets half of the
-    /// places.
     fn world(&self, number: u64) -> World {
         let real = self.started.values().filter(|trial| trial.is_in(World::Real)).count();
         let is_real = match self.plan.side_by_side {
             1 => number.is_multiple_of(REAL_EVERY),
-            places => number > 1 && real < places / 2,
+            _ => number > 1 && real < self.plan.real_places(),
         };
         self.plan.world.unwrap_or(if is_real { World::Real } else { World::Sealed })
     }
@@ -175,6 +229,7 @@ impl Search {
     /// Notes the end of the run with this seed, and returns its trial.
     pub(super) fn ended(&mut self, seed: u64) -> Option<Trial> {
         let trial = self.started.remove(&seed)?;
+        self.sweeping.remove(&seed);
         self.had_sealed_run |= trial.is_in(World::Sealed);
         Some(trial)
     }
@@ -232,6 +287,7 @@ mod tests {
     use std::collections::VecDeque;
 
     use super::super::finding::Finding;
+    use super::super::trial::STRONG;
     use super::*;
 
     static NONE: Findings = Findings(Vec::new());
@@ -281,6 +337,30 @@ mod tests {
                 }
             }
             assert_eq!(missing, [""; 0], "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn the_sweep_pairs_every_weak_fault_with_its_workloads_and_takes_one_place() {
+        let system = systems::system("store").unwrap();
+        let mut search = Search::new(Plan { system, ..search(Some(World::Real), 3).plan });
+        let (mut corpus, mut running) = (Corpus::default(), VecDeque::new());
+        let mut pairs = BTreeSet::new();
+        for _ in 0..50 {
+            let Job { case, seed, .. } = search.next(&mut corpus, &NONE);
+            pairs.extend(case.faults.split(',').map(|kind| format!("{} {kind}", case.workload)));
+            assert!(search.sweeping.len() <= 1);
+            running.push_back(seed);
+            if running.len() == 3 {
+                search.ended(running.pop_front().unwrap());
+            }
+        }
+        for kind in faults(World::Real).iter().filter(|kind| !STRONG.contains(kind)) {
+            assert!(pairs.contains(&format!("kv-append {kind}")), "{kind}");
+            assert!(pairs.contains(&format!("mixed-sizes {kind}")), "{kind}");
+        }
+        for workload in &search.workloads {
+            assert!(pairs.iter().any(|it| it.starts_with(&format!("{workload} "))), "{workload}");
         }
     }
 

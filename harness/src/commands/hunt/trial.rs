@@ -31,6 +31,9 @@ const PACES: [(&str, &str); 5] =
 /// Options with which all faults of a run are in force together, for some seconds.
 const TOGETHER: [(&str, &str); 4] =
     [("program", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];
+/// Options with which faults come quickly, and often hit the leader.
+const SWEEP: [(&str, &str); 4] =
+    [("program", "mix"), ("nodes", "3"), ("interval", "2s"), ("time-limit", "17s")];
 /// Faults that keep a node from its leader. Together with `snapshot`, the node must install one.
 const HOLDING_BACK: [&str; 4] = ["partition", "partition", "pause", "kill"];
 /// An operation costs several times as much in a sealed world, so most high rates are left to the
@@ -38,7 +41,7 @@ const HOLDING_BACK: [&str; 4] = ["partition", "partition", "pause", "kill"];
 const SEALED_RATES: [&str; 5] = ["40", "40", "80", "80", "200"];
 const REAL_RATES: [&str; 3] = ["150", "300", "500"];
 /// Every run has one of these faults, if the system has them. Most others only slow a cluster down.
-const STRONG: &[&str] = &[
+pub(super) const STRONG: &[&str] = &[
     "partition",
     "kill",
     "pause",
@@ -181,6 +184,14 @@ impl Trial {
             trial.set([("snapshot-entries", "20")]);
         }
         trial
+    }
+
+    /// This trial as a run of the sweep with these faults.
+    pub(super) fn sweeping(mut self, faults: &[&str]) -> Trial {
+        self.faults = faults.iter().map(|&kind| kind.to_owned()).collect();
+        let offered = SWEEP.into_iter().filter(|(name, _)| self.options.contains_key(*name));
+        self.set(offered.collect::<Vec<_>>());
+        self
     }
 
     fn set<'a>(&mut self, options: impl IntoIterator<Item = (&'a str, &'a str)>) {
