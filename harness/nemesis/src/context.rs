@@ -60,6 +60,11 @@ pub trait NodeControl: Send + Sync {
         0
     }
 
+    /// See [`systems::Admin::added_groups`].
+    fn added_groups(&self) -> Result<Vec<u32>, AdminError> {
+        Ok(Vec::new())
+    }
+
     /// Whether members can lose their vote and stay members.
     fn has_learners(&self) -> bool {
         true

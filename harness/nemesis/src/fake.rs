@@ -16,11 +16,15 @@ use super::plan::PlannedFault;
 use super::{Injector, NodeControl};
 use crate::pausable::PausableClients;
 
+const ADDED_GROUP: u32 = 2;
+
 /// Nodes that exist as states only. The first one leads at first.
 #[derive(Default)]
 pub(super) struct FakeCluster {
     states: Mutex<BTreeMap<NodeId, ProcessState>>,
     members: Mutex<Members>,
+    /// The members of a second group with the number `ADDED_GROUP`, if it has any.
+    pub(super) added_group: Mutex<Members>,
     next_pid: AtomicI32,
     /// Nodes that were wiped and have not joined since.
     pub(super) wiped: Mutex<BTreeSet<NodeId>>,
@@ -59,6 +63,10 @@ impl FakeCluster {
 
     pub(super) fn members(&self) -> MutexGuard<'_, Members> {
         self.members.lock().unwrap()
+    }
+
+    fn members_of(&self, group: u32) -> MutexGuard<'_, Members> {
+        if group == ADDED_GROUP { self.added_group.lock().unwrap() } else { self.members() }
     }
 
     pub(super) fn all_run(&self) -> bool {
@@ -155,16 +163,20 @@ impl NodeControl for FakeCluster {
         1
     }
 
-    fn members(&self, _: u32) -> Result<Members, AdminError> {
-        Ok(self.members().clone())
+    fn added_groups(&self) -> Result<Vec<u32>, AdminError> {
+        Ok(if self.members_of(ADDED_GROUP).is_empty() { Vec::new() } else { vec![ADDED_GROUP] })
     }
 
-    fn administer(&self, _: u32, action: AdminAction) -> Result<String, AdminError> {
+    fn members(&self, group: u32) -> Result<Members, AdminError> {
+        Ok(self.members_of(group).clone())
+    }
+
+    fn administer(&self, group: u32, action: AdminAction) -> Result<String, AdminError> {
         if self.refuses.load(Ordering::Relaxed) {
             let (what, reason) = (action.to_string(), "no node leads".to_owned());
             return Err(AdminError { what, reason });
         }
-        let mut members = self.members();
+        let mut members = self.members_of(group);
         match action {
             AdminAction::ChangeMembers(change) => {
                 match change {

@@ -488,6 +488,12 @@ impl NodeControl for ClusterControl {
         self.cluster.system.admin().map_or(0, Admin::groups)
     }
 
+    fn added_groups(&self) -> Result<Vec<u32>, AdminError> {
+        let admin = self.cluster.admin("list the groups")?;
+        let nodes = self.cluster.addresses();
+        self.cluster.runtime.block_on(admin.added_groups(&nodes, OPERATOR_PATIENCE))
+    }
+
     fn only_replaces_members(&self) -> bool {
         self.cluster.system.admin().is_some_and(Admin::only_replaces_members)
     }

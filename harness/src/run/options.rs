@@ -28,10 +28,6 @@ const RATE_MAX: f64 = 1e6;
 /// Longest list of faults in the name of a run's folder; a file name is limited to 255 bytes.
 const FAULT_NAMES_MAX: usize = 120;
 
-/// Faults that change members. They know only the groups with which a cluster began, and could take
-/// the quorum of an added group for good.
-const OF_MEMBERS: [&str; 2] = ["wipe", "membership"];
-
 /// Valid options of a run.
 #[derive(Clone)]
 pub struct RunOptions {
@@ -97,11 +93,7 @@ impl RunOptions {
         check_fail_fast(&args, promise, workload)?;
         let concurrency = concurrency(&args, workload)?;
         let seed = args.seed.unwrap_or_else(random_seed);
-        let mut setup = setup(&args, seed, workload)?;
-        let changes_members = faults.iter().any(|kind| OF_MEMBERS.contains(&kind.name));
-        if changes_members && system.name == "store" {
-            setup.iter_mut().for_each(|it| it.set(&processes::ADDED_GROUPS, 0));
-        }
+        let setup = setup(&args, seed, workload)?;
         let plan = match scenario {
             Some(scenario) => written_plan(&scenario, &args, seed)?,
             None => drawn_plan(&faults, &args, seed)?,
@@ -511,16 +503,6 @@ mod tests {
             RunOptions::resolve(given.run).unwrap().recovery_limit().as_secs()
         };
         assert_eq!(["plain", "plain,visitors=5", "sessions=10000/60"].map(limit), [30, 30, 100]);
-    }
-
-    #[test]
-    fn no_group_is_added_if_faults_change_members() {
-        let added = |faults| {
-            let given = ["harness", "--setup", "plain,added-groups=1", "--faults", faults];
-            let options = RunOptions::resolve(Cli::try_parse_from(given).unwrap().run).unwrap();
-            options.setup.unwrap().get(&processes::ADDED_GROUPS)
-        };
-        assert_eq!(["kill", "kill,wipe", "membership"].map(added), [1, 0, 0]);
     }
 
     #[test]

@@ -106,8 +106,20 @@ pub struct AdminError {
 
 /// Operator commands. Each call ends within a small multiple of `patience`.
 pub trait Admin: Send + Sync {
-    /// Number of groups. They are numbered from 0, and each has its own members.
+    /// Number of groups at the start. They are numbered from 0, and each has its own members.
     fn groups(&self) -> u32;
+
+    /// The numbers of the groups that were added since the start.
+    ///
+    /// # Errors
+    /// Fails until the run has added all its groups, because members must not change before that.
+    fn added_groups<'a>(
+        &'a self,
+        _nodes: &'a BTreeMap<NodeId, SocketAddr>,
+        _patience: Duration,
+    ) -> BoxFuture<'a, Result<Vec<u32>, AdminError>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
 
     /// Whether members can lose their vote and stay members.
     fn has_learners(&self) -> bool {

@@ -119,7 +119,7 @@ impl Fault for Membership {
         if !context.leaves_quorum(nodes.len()) {
             return Err(Skipped::new(format!("only {left} members would be left whole")));
         }
-        let before = Roster::settled(context.control.as_ref())?;
+        let before = Roster::before_taking(context, &nodes)?;
         let mut changes = Changes::new(context, CHANGE_PATIENCE);
         let changed = self.what.make(&mut changes, &nodes, &before);
         record.installed_time = Some(context.now());

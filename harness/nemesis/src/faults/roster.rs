@@ -1,10 +1,10 @@
 //! The members of the cluster, and the operator commands that bring them back to an earlier state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use platform::{Endpoint, NodeId};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use systems::{AdminAction, MemberChange, MemberRole, Members};
 
 use crate::context::{FaultContext, NodeControl};
@@ -15,32 +15,50 @@ const PAUSE: Duration = Duration::from_millis(150);
 /// before the attempt has ended.
 const DISTURBED_PATIENCE: Duration = Duration::from_secs(2);
 
-/// The members of every group, indexed by the group's number.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(transparent)]
-pub(super) struct Roster(Vec<Members>);
+/// The members of every group, by the group's number.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Roster(BTreeMap<u32, Members>);
 
 impl Roster {
-    /// Asks the leaders of all groups.
+    /// Asks the leaders of all groups. Fails while the run still has groups to add.
     pub(super) fn read(control: &dyn NodeControl) -> Result<Roster, String> {
-        let groups = (0..control.groups()).map(|group| control.members(group));
+        let added = control.added_groups().map_err(|error| error.to_string())?;
+        let members = |group| control.members(group).map(|members| (group, members));
+        let groups = (0..control.groups()).chain(added).map(members);
         groups.collect::<Result<_, _>>().map(Roster).map_err(|error| error.to_string())
     }
 
-    /// The members, provided that no change of members is under way.
-    pub(super) fn settled(control: &dyn NodeControl) -> Result<Roster, String> {
-        let roster = Roster::read(control)?;
-        if roster.0.iter().all(|members| members.values().all(|role| role.votes())) {
-            Ok(roster)
-        } else {
-            Err("not every member votes: a change of members is under way".to_owned())
+    /// The members, provided that no change of members is under way, and that every group keeps a
+    /// majority without the `taken` nodes and those that other faults hold.
+    pub(super) fn before_taking(
+        context: &FaultContext<'_>,
+        taken: &[NodeId],
+    ) -> Result<Roster, String> {
+        let roster = Roster::read(context.control.as_ref())?;
+        let stays = |node: &&NodeId| !taken.contains(node) && !context.held.contains(node);
+        for (group, members) in &roster.0 {
+            if !members.values().all(|role| role.votes()) {
+                return Err("not every member votes: a change of members is under way".to_owned());
+            }
+            let (left, all) = (members.keys().filter(stays).count(), members.len());
+            if left <= all / 2 {
+                return Err(format!("group {group} would keep only {left} of its {all} members"));
+            }
         }
+        Ok(roster)
     }
 
     /// The groups that a node is a member of.
     fn groups_of(&self, node: NodeId) -> Vec<u32> {
-        let groups = (0_u32..).zip(&self.0);
-        groups.filter(|(_, members)| members.contains_key(&node)).map(|(group, _)| group).collect()
+        let groups = self.0.iter().filter(|(_, members)| members.contains_key(&node));
+        groups.map(|(&group, _)| group).collect()
+    }
+}
+
+/// The evidence of a fault is a list with the members of each group.
+impl Serialize for Roster {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.values())
     }
 }
 

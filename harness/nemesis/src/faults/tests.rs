@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use platform::NodeId;
 use serde_json::json;
+use systems::MemberRole;
 
 use super::*;
 use crate::Action;
@@ -112,6 +113,24 @@ fn no_majority_is_ever_wiped_or_out() {
     assert_eq!(cluster.wiped.lock().unwrap().len(), 2);
     drop(injector);
     assert!(cluster.all_run() && cluster.members().contains_key(&NodeId(5)));
+}
+
+#[test]
+fn a_member_leaves_an_added_group_too_unless_that_group_needs_it() {
+    let mut plan = planned(&[&MEMBERSHIP]);
+    plan.retain(|it| it.fault.variant() == "shrink, leader");
+    for (voters, during) in [(3, 2), (2, 2)] {
+        let cluster = Arc::new(FakeCluster::new(5));
+        let added = || cluster.added_group.lock().unwrap();
+        added().extend((1..=voters).map(|node| (NodeId(node), MemberRole::Voter)));
+        let mut injector = cluster.injector(plan.clone());
+        let record = only(injector.perform(Action::Install(0)));
+        let refusal = (voters == 2).then_some("group 2 would keep only 1 of its 2 members");
+        assert_eq!(record.reason.as_deref(), refusal, "{record:#?}");
+        assert_eq!(added().len(), during);
+        injector.perform(Action::HealAll);
+        assert_eq!(added().len(), usize::from(voters));
+    }
 }
 
 #[test]

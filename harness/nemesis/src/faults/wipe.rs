@@ -83,7 +83,7 @@ impl Fault for Wipe {
             let reason = format!("only {left} nodes would keep their data and stay up");
             return Err(Skipped::new(reason));
         }
-        let before = Roster::settled(context.control.as_ref())?;
+        let before = Roster::before_taking(context, &nodes)?;
         let mut lost = BTreeMap::new();
         let mut problems = Vec::new();
         for &node in &nodes {

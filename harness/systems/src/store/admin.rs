@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use platform::NodeId;
 use proto::admin::change_members_request::Change;
-use proto::admin::{AddMember, DemoteMember, Member, PromoteMember, RemoveMember};
+use proto::admin::{
+    AddMember, DemoteMember, ListGroupsResponse, Member, PromoteMember, RemoveMember,
+};
 use proto::client::{Client as KvClient, ClientError, ClientOptions};
 
 use crate::{
@@ -19,12 +21,31 @@ const STATUS_PATIENCE: Duration = Duration::from_millis(400);
 /// The commands of the store, or of a system with the same API.
 pub(crate) struct Operators {
     pub(crate) groups: u16,
+    /// Number of groups that a background client adds during the run.
+    pub(crate) added_groups: u64,
     pub(crate) has_learners: bool,
 }
 
 impl Admin for Operators {
     fn groups(&self) -> u32 {
         u32::from(self.groups)
+    }
+
+    fn added_groups<'a>(
+        &'a self,
+        nodes: &'a BTreeMap<NodeId, SocketAddr>,
+        patience: Duration,
+    ) -> BoxFuture<'a, Result<Vec<u32>, AdminError>> {
+        Box::pin(async move {
+            if self.added_groups == 0 {
+                return Ok(Vec::new());
+            }
+            let list = list_groups(nodes, patience).await?;
+            added_in(&list, self.groups, self.added_groups).ok_or_else(|| AdminError {
+                what: "wait for the groups that --setup adds".to_owned(),
+                reason: "they are not complete yet".to_owned(),
+            })
+        })
     }
 
     fn has_learners(&self) -> bool {
@@ -79,6 +100,24 @@ impl Admin for Operators {
     }
 }
 
+/// The groups, as the leader of the first group knows them.
+pub(super) async fn list_groups(
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+    patience: Duration,
+) -> Result<ListGroupsResponse, AdminError> {
+    let what = "list the groups";
+    let mut leader = leader(nodes, 0, patience, what).await?;
+    leader.list_groups().await.map_err(|error| failed(what, &error))
+}
+
+/// The groups after the `first` ones, if there are `wanted` of them and no addition is under way.
+/// The number of an abandoned group is not used again, so the numbers can have gaps.
+pub(super) fn added_in(list: &ListGroupsResponse, first: u16, wanted: u64) -> Option<Vec<u32>> {
+    let added = list.groups.iter().map(|group| group.id).filter(|&id| id >= u32::from(first));
+    let added: Vec<u32> = added.collect();
+    (list.migration.is_empty() && added.len() as u64 >= wanted).then_some(added)
+}
+
 /// A client of the group's leader.
 async fn leader(
     nodes: &BTreeMap<NodeId, SocketAddr>,
@@ -129,4 +168,22 @@ fn role(member: &Member) -> Option<(NodeId, MemberRole)> {
 
 fn failed(what: &str, error: &ClientError) -> AdminError {
     AdminError { what: what.to_owned(), reason: error.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::admin::Group;
+
+    use super::*;
+
+    #[test]
+    fn groups_count_as_added_when_no_addition_is_left() {
+        let added = |ids: &[u32], migration: &str| {
+            let groups = ids.iter().map(|&id| Group { id, ..Group::default() }).collect();
+            added_in(&ListGroupsResponse { version: 1, groups, migration: migration.into() }, 2, 1)
+        };
+        assert_eq!(added(&[0, 1], ""), None);
+        assert_eq!(added(&[0, 1, 2], "copying"), None);
+        assert_eq!(added(&[0, 1, 3], ""), Some(vec![3]));
+    }
 }

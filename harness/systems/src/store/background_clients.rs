@@ -17,6 +17,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 
+use super::admin::{added_in, list_groups};
 use crate::BackgroundClients;
 use crate::background_clients::Findings;
 use crate::setup::{Setup, processes as parameter};
@@ -36,8 +37,12 @@ const SILENT_GETS: u64 = 4_000;
 const SILENT_PUTS: u64 = 64;
 const SILENT_BYTES: usize = 200_000;
 
-/// Starts all clients that the setup requests.
-pub(super) fn start(setup: &Setup, nodes: &BTreeMap<NodeId, SocketAddr>) -> BackgroundClients {
+/// Starts all clients that the setup requests, for a cluster that began with `shards` groups.
+pub(super) fn start(
+    setup: &Setup,
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+    shards: u16,
+) -> BackgroundClients {
     let mut clients = BackgroundClients::default();
     let all: Vec<SocketAddr> = nodes.values().copied().collect();
     let (visits, bytes) = (setup.get(&parameter::VISITORS), setup.get(&parameter::VALUE_BYTES));
@@ -48,8 +53,8 @@ pub(super) fn start(setup: &Setup, nodes: &BTreeMap<NodeId, SocketAddr>) -> Back
     }
     let groups = setup.get(&parameter::ADDED_GROUPS);
     if groups > 0 {
-        let all = all.clone();
-        clients.add(|_| add_groups(all, groups));
+        let nodes = nodes.clone();
+        clients.add(move |_| add_groups(nodes, shards, groups));
     }
     for lock in 0..setup.get(&parameter::KEPT_LOCKS) {
         let all = all.clone();
@@ -96,21 +101,22 @@ async fn visit(
     }
 }
 
-async fn add_groups(nodes: Vec<SocketAddr>, groups: u64) {
+/// Adds groups until the list has `wanted` new ones. A request that failed may have added its group,
+/// and one group too many could meet a change of members.
+async fn add_groups(nodes: BTreeMap<NodeId, SocketAddr>, shards: u16, wanted: u64) {
     tokio::time::sleep(BEFORE_GROUPS).await;
-    let mut client = client(&nodes, GROUP_PATIENCE);
-    let mut added = 0;
-    while added < groups {
-        match client.add_group().await {
-            Ok(group) => {
-                tracing::info!(group, "added a group");
-                added += 1;
-            }
-            Err(error) => {
-                tracing::info!("add a group: {error}");
-                tokio::time::sleep(PATIENCE).await;
-            }
+    let mut client = client(&Vec::from_iter(nodes.values().copied()), GROUP_PATIENCE);
+    loop {
+        match list_groups(&nodes, PATIENCE).await {
+            Ok(list) if added_in(&list, shards, wanted).is_some() => return,
+            Ok(list) if list.migration.is_empty() => match client.add_group().await {
+                Ok(group) => tracing::info!(group, "added a group"),
+                Err(error) => tracing::info!("add a group: {error}"),
+            },
+            Ok(list) => tracing::info!("wait for a group: {}", list.migration),
+            Err(error) => tracing::info!("{error}"),
         }
+        tokio::time::sleep(PATIENCE).await;
     }
 }
 

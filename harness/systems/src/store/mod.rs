@@ -39,7 +39,8 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
     version: || Ok(String::new()),
     install: "nothing: it is in this binary",
     build: |options| {
-        let operators = Operators { groups: options.shards, has_learners: true };
+        let added_groups = options.setup.as_ref().map_or(0, |it| it.get(&processes::ADDED_GROUPS));
+        let operators = Operators { groups: options.shards, added_groups, has_learners: true };
         Box::new(Store { options, operators, starts: Starts::default() })
     },
     ..SystemEntry::PLAIN
@@ -162,7 +163,7 @@ impl System for Store {
     fn background_clients(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BackgroundClients {
         let setup = self.options.setup.as_ref();
         setup.map_or_else(BackgroundClients::default, |setup| {
-            background_clients::start(setup, nodes)
+            background_clients::start(setup, nodes, self.options.shards)
         })
     }
 
