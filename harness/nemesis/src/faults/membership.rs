@@ -128,8 +128,7 @@ impl Fault for Membership {
         let fault: Box<dyn ActiveFault> = match (self.what, &changed) {
             (ChangeKind::Replace, Ok(())) => {
                 let emptied = nodes.iter().try_for_each(|&node| empty(context, node).map(drop));
-                let fault =
-                    Box::new(Wiped { waiting: nodes.clone(), nodes, before: before.clone() });
+                let fault = Box::new(Wiped::new(nodes, before.clone()));
                 if let Err(error) = emptied {
                     let observation =
                         Observation::Unconfirmed { reason: error.to_string(), evidence: json!({}) };
@@ -137,9 +136,7 @@ impl Fault for Membership {
                 }
                 fault
             }
-            (ChangeKind::Replace, Err(_)) => {
-                Box::new(Wiped { waiting: nodes.clone(), nodes, before: before.clone() })
-            }
+            (ChangeKind::Replace, Err(_)) => Box::new(Wiped::new(nodes, before.clone())),
             _ => {
                 let unfinished = changed.is_err().then_some(self.what);
                 Box::new(Changed { nodes, before: before.clone(), unfinished })

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use platform::NodeId;
 use serde_json::json;
@@ -57,7 +57,7 @@ fn every_variant_is_seen_to_act_and_leaves_the_cluster_as_it_was() {
     let cluster = Arc::new(FakeCluster::new(5));
     let mut injector = cluster.injector(plan.clone());
     for (index, planned) in plan.iter().enumerate() {
-        let mut quorum_left = json!(null);
+        let (mut quorum_left, began) = (json!(null), Instant::now());
         for action in [Action::Install(index), Action::Heal(index)] {
             let record = only(injector.perform(action));
             quorum_left = record.parameters["quorum_left"].clone();
@@ -66,6 +66,9 @@ fn every_variant_is_seen_to_act_and_leaves_the_cluster_as_it_was() {
             assert_eq!(record.healed_time.is_some(), action == Action::Heal(index), "{record:#?}");
         }
         let name = (planned.kind, planned.fault.variant());
+        if name.1.ends_with("comes-as-before") {
+            assert!(began.elapsed() > Duration::from_secs(2), "{name:?} had no time to start");
+        }
         let takes_majority = ["majority", "all"].iter().any(|it| name.1.starts_with(it));
         let is_in_turn = planned.kind == &ROLLING_RESTART;
         assert_eq!(quorum_left, json!(!takes_majority || is_in_turn), "{name:?}");

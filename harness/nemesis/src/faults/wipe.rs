@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use platform::{NodeId, PlatformError, ProcessState};
 use rand_chacha::ChaCha8Rng;
@@ -22,9 +22,9 @@ pub const WIPE: FaultKind = FaultKind {
     help: "\
 How: SIGKILL, and the data directory is emptied. `stays-away`: the node is not started until the \
 fault heals. `comes-as-before`: the node is started at once without data, as the voter that it \
-was, which a system must refuse. When the fault heals, the node is stopped, its data is deleted \
-once more, and it is removed from the members, started and added again. The fault ends when the \
-node votes.
+was, which a system must refuse; it runs for 2.5 s at least, so that it meets the others. When the \
+fault heals, the node is stopped, its data is deleted once more, and it is removed from the members, \
+started and added again. The fault ends when the node votes.
 Evidence: the number of deleted bytes, and the leader's list of members before and after.
 Always keeps a good copy: at most a minority of the nodes is wiped at a time, and only if a \
 majority is left that no other fault holds.
@@ -47,6 +47,9 @@ Needs the operator commands, and a platform on which all nodes know a node by th
 
 /// Time limit of one attempt to bring all wiped nodes back.
 const RETURN_PATIENCE: Duration = Duration::from_secs(10);
+/// Time for a node that comes as before to start and to meet the others. If it is stopped earlier,
+/// the fault tests nothing more than `stays-away`.
+const MEETING_TIME: Duration = Duration::from_millis(2_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Wipe {
@@ -109,7 +112,8 @@ impl Fault for Wipe {
         } else {
             Observation::Unconfirmed { reason: problems.join("; "), evidence }
         };
-        Ok(Installed::new(Wiped { waiting: nodes.clone(), nodes, before }, seen, true))
+        let runs_until = self.as_before.then(|| Instant::now() + MEETING_TIME);
+        Ok(Installed::new(Wiped { runs_until, ..Wiped::new(nodes, before) }, seen, true))
     }
 }
 
@@ -121,14 +125,23 @@ pub(super) fn empty(context: &FaultContext<'_>, node: NodeId) -> Result<u64, Pla
 
 /// Nodes without their data.
 pub(super) struct Wiped {
-    pub(super) nodes: Vec<NodeId>,
+    nodes: Vec<NodeId>,
     /// Nodes that still have to be removed, emptied and started as new members.
-    pub(super) waiting: Vec<NodeId>,
-    pub(super) before: Roster,
+    waiting: Vec<NodeId>,
+    before: Roster,
+    /// The earliest time at which nodes that came as before are stopped.
+    runs_until: Option<Instant>,
 }
 
 impl Wiped {
+    pub(super) fn new(nodes: Vec<NodeId>, before: Roster) -> Wiped {
+        Wiped { waiting: nodes.clone(), nodes, before, runs_until: None }
+    }
+
     fn bring_back(&mut self, context: &FaultContext<'_>) -> Result<Value, String> {
+        if let Some(time) = self.runs_until.take() {
+            std::thread::sleep(time.saturating_duration_since(Instant::now()));
+        }
         let mut changes = Changes::repair(context, RETURN_PATIENCE);
         while let Some(&node) = self.waiting.last() {
             let failed = |error: PlatformError| format!("bring {node} back: {error}");
