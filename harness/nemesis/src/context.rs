@@ -105,6 +105,13 @@ pub trait NodeControl: Send + Sync {
 
     /// While excused, errors in this node's log are expected and count as no finding.
     fn excuse_errors(&self, _node: NodeId, _excused: bool) {}
+
+    /// Notes that this node runs on after errors of its disk. Until its next start it may log errors
+    /// and give up, and neither is a finding.
+    fn outlived_disk_errors(&self, _node: NodeId) {}
+
+    /// Starts a node again if it outlived errors of its disk, and has given up since.
+    fn restart_if_given_up(&self, _node: NodeId) {}
 }
 
 fn no_admin(what: impl fmt::Display) -> AdminError {

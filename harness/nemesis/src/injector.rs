@@ -67,6 +67,10 @@ impl Injector {
     /// Performs one action. Returns the records of the faults that it installed or healed. An
     /// active fault has no `healed_time` yet; a later record replaces the earlier one.
     pub fn perform(&mut self, action: Action) -> Vec<FaultRecord> {
+        let held = self.context().held;
+        for &node in self.nodes.iter().filter(|node| !held.contains(node)) {
+            self.control.restart_if_given_up(node);
+        }
         match action {
             Action::Install(index) => self.install(index).into_iter().collect(),
             Action::Heal(index) => {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,6 +18,7 @@ use systems::{
 };
 use tokio::runtime::Handle;
 
+use super::excuses::Excuses;
 use super::node_logs::{cause_of_end, findings_in_log, tail};
 
 /// Time for a node to exit by itself at the end of a run.
@@ -76,7 +76,7 @@ pub struct Cluster {
     system: Arc<dyn Nodes>,
     nodes: Vec<NodeId>,
     root: PathBuf,
-    /// Nodes that the nemesis killed and could not start again. Their end is not a finding.
+    /// Nodes that the harness ended and has not started again. Their end is not a finding.
     killed: Mutex<BTreeSet<NodeId>>,
     /// Nodes that lost their data, and must join the cluster as new members.
     joining: Mutex<BTreeSet<NodeId>>,
@@ -87,8 +87,7 @@ pub struct Cluster {
     moves: bool,
     /// Whether they are still at those addresses.
     is_elsewhere: AtomicBool,
-    /// Byte ranges of the nodes' logs in which errors are expected.
-    excused: Mutex<BTreeMap<NodeId, Vec<Range<u64>>>>,
+    excuses: Mutex<BTreeMap<NodeId, Excuses>>,
     runtime: Handle,
 }
 
@@ -113,7 +112,7 @@ impl Cluster {
             upgrade: None,
             moves: false,
             is_elsewhere: AtomicBool::new(false),
-            excused: Mutex::default(),
+            excuses: Mutex::default(),
             runtime,
         }
     }
@@ -295,20 +294,44 @@ impl Cluster {
         self.disks.failures()
     }
 
+    /// Starts a node again if it gave up on its disk after the fault had been healed.
+    pub(super) fn restart_if_given_up(&self, node: NodeId) {
+        if !self.killed().contains(&node) && self.gave_up_late(node) {
+            tracing::info!("{node} gave up after earlier errors of its disk, and is started again");
+            if let Err(error) = self.restart(node) {
+                tracing::warn!("start {node}: {error}");
+            }
+        }
+    }
+
+    fn gave_up_late(&self, node: NodeId) -> bool {
+        self.with_excuses(node, |it| it.may_give_up())
+            && matches!(
+                self.platform.process().state(node),
+                ProcessState::Gone { status: Some(status) } if self.system.gives_up_with(status)
+            )
+    }
+
+    fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        self.killed().insert(node);
+        self.start_node(node)
+    }
+
     /// Stops all nodes. Describes each node that had ended by itself, or logged something that a
     /// healthy node never logs.
     pub fn stop(&self) -> Vec<String> {
         let mut findings = Vec::new();
         let process = self.platform.process();
         for &node in &self.nodes {
-            let was_killed = self.killed().contains(&node);
-            if let (ProcessState::Gone { status }, false) = (process.state(node), was_killed) {
+            let is_excused = self.killed().contains(&node) || self.gave_up_late(node);
+            if let (ProcessState::Gone { status }, false) = (process.state(node), is_excused) {
                 let status = status.map_or("no status".to_owned(), |code| format!("status {code}"));
                 let cause = cause_of_end(&self.log(node)).map(|line| format!(": {line}"));
                 let cause = cause.unwrap_or_default();
                 findings.push(format!("{node} ended by itself with {status}{cause}"));
             }
         }
+        self.killed().extend(&self.nodes);
         std::thread::scope(|scope| {
             for &node in &self.nodes {
                 // The platform reports nodes that it could not stop; they end with the harness.
@@ -316,7 +339,7 @@ impl Cluster {
             }
         });
         for &node in &self.nodes {
-            let excused = self.excused().get(&node).cloned().unwrap_or_default();
+            let excused = self.with_excuses(node, |it| it.parts());
             findings.extend(findings_in_log(node, &self.log(node), &excused));
         }
         findings.extend(self.disks.remove());
@@ -366,6 +389,8 @@ impl Cluster {
         if let Some(program) = self.upgrade.as_ref().filter(|_| self.killed().contains(&node)) {
             command.argv[0] = program.into();
         }
+        let offset = self.log_length(node);
+        self.with_excuses(node, |it| it.started(offset));
         let state = self.platform.process().start(node, &command)?;
         self.killed().remove(&node);
         Ok(state)
@@ -375,8 +400,13 @@ impl Cluster {
         locked(&self.killed)
     }
 
-    fn excused(&self) -> MutexGuard<'_, BTreeMap<NodeId, Vec<Range<u64>>>> {
-        locked(&self.excused)
+    fn with_excuses<T>(&self, node: NodeId, act: impl FnOnce(&mut Excuses) -> T) -> T {
+        act(locked(&self.excuses).entry(node).or_default())
+    }
+
+    /// If the length is unknown, an excuse covers nothing of the log, or its whole rest.
+    fn log_length(&self, node: NodeId) -> u64 {
+        std::fs::metadata(self.log(node)).map_or(u64::MAX, |log| log.len())
     }
 
     fn folder(&self, node: NodeId) -> PathBuf {
@@ -415,8 +445,7 @@ impl NodeControl for ClusterControl {
     }
 
     fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
-        self.cluster.killed().insert(node);
-        self.cluster.start_node(node)
+        self.cluster.restart(node)
     }
 
     fn excuse_end(&self, node: NodeId) {
@@ -473,15 +502,18 @@ impl NodeControl for ClusterControl {
     }
 
     fn excuse_errors(&self, node: NodeId, excused: bool) {
-        // If the length is unknown, an excuse covers nothing of the log, or its whole rest.
-        let length = std::fs::metadata(self.cluster.log(node)).map(|log| log.len());
-        let mut all = self.cluster.excused();
-        let parts = all.entry(node).or_default();
-        match (excused, parts.last_mut()) {
-            (true, _) => parts.push(length.unwrap_or(u64::MAX)..u64::MAX),
-            (false, Some(part)) => part.end = length.unwrap_or(u64::MAX),
-            (false, None) => {}
-        }
+        let note = if excused { Excuses::fault_began } else { Excuses::fault_ended };
+        let offset = self.cluster.log_length(node);
+        self.cluster.with_excuses(node, |it| note(it, offset));
+    }
+
+    fn outlived_disk_errors(&self, node: NodeId) {
+        let offset = self.cluster.log_length(node);
+        self.cluster.with_excuses(node, |it| it.outlived_errors(offset));
+    }
+
+    fn restart_if_given_up(&self, node: NodeId) {
+        self.cluster.restart_if_given_up(node);
     }
 
     fn groups(&self) -> u32 {

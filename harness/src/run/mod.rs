@@ -17,6 +17,7 @@
 pub(crate) mod child_runs;
 pub mod cluster;
 pub mod command_line;
+mod excuses;
 pub mod find_runs;
 pub mod live_run;
 pub mod memory_watch;

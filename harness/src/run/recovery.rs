@@ -36,6 +36,7 @@ pub(super) async fn measure(
     let outcomes = join_all(cluster.nodes().iter().map(|&node| {
         let serving = move || async move {
             while !system.serves(node, cluster.address(node)).await {
+                cluster.restart_if_given_up(node);
                 tokio::time::sleep(POLL).await;
             }
         };

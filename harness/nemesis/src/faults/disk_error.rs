@@ -14,7 +14,7 @@ pub const DISK_ERROR: FaultKind = FaultKind {
 How: the data directory is on a file system of the harness (FUSE), which fails a random third of \
 the writes, or of the fsyncs, with EIO. After a failed fsync, nothing became durable. During the \
 fault a node may exit (the store with status 74) and log errors. It is started again when the disk \
-works.
+works. A node that runs on after such errors may still exit later, and is then started again too.
 Evidence: a write, or an fsync, of the harness on the same disk fails; after the fault an fsync \
 succeeds. The record has the number of failed operations of the node.
 Finds: ignored errors, above all of fsync; and stores that repeat a failed fsync and trust its \

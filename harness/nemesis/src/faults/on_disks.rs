@@ -281,6 +281,9 @@ fn bring_back(
             Err(HealProblem::Unconfirmed(format!("ended with {status:?}")))
         }
         ProcessState::Running { .. } | ProcessState::Stopped { .. } => {
+            if failures > 0 {
+                context.control.outlived_disk_errors(node);
+            }
             Ok(format!("{node} went on"))
         }
     }

@@ -1,0 +1,67 @@
+//! Errors and exits of a node that are expected after a fault of its disk, and so are no findings.
+
+use std::ops::Range;
+
+/// The excuses of one node. Offsets are bytes of the node's log.
+#[derive(Debug, Default)]
+pub(super) struct Excuses {
+    /// The parts of the log that were written while a fault was in force.
+    during_faults: Vec<Range<u64>>,
+    /// The parts that ended processes wrote after they had outlived errors of their disk.
+    after_faults: Vec<Range<u64>>,
+    /// The offset since which the current process has outlived such errors.
+    outlived_since: Option<u64>,
+}
+
+impl Excuses {
+    pub(super) fn fault_began(&mut self, offset: u64) {
+        self.during_faults.push(offset..u64::MAX);
+    }
+
+    pub(super) fn fault_ended(&mut self, offset: u64) {
+        if let Some(part) = self.during_faults.last_mut() {
+            part.end = offset;
+        }
+    }
+
+    /// Notes that the process runs on after errors of its disk. It may still give up: RocksDB, for
+    /// example, keeps the error of a flush and returns it for the next write.
+    pub(super) fn outlived_errors(&mut self, offset: u64) {
+        self.outlived_since.get_or_insert(offset);
+    }
+
+    /// Notes the start of a new process, which has met no errors.
+    pub(super) fn started(&mut self, offset: u64) {
+        self.after_faults.extend(self.outlived_since.take().map(|since| since..offset));
+    }
+
+    pub(super) fn may_give_up(&self) -> bool {
+        self.outlived_since.is_some()
+    }
+
+    /// The parts of the log in which errors are expected.
+    pub(super) fn parts(&self) -> Vec<Range<u64>> {
+        let closed = self.during_faults.iter().chain(&self.after_faults).cloned();
+        closed.chain(self.outlived_since.map(|since| since..u64::MAX)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_excuse_of_a_process_ends_with_the_next_start() {
+        let mut excuses = Excuses::default();
+        excuses.fault_began(10);
+        excuses.outlived_errors(19);
+        excuses.fault_ended(20);
+        assert!(excuses.may_give_up());
+        assert_eq!(excuses.parts(), [10..20, 19..u64::MAX]);
+        // The next fault restarts the node, and is still in force.
+        excuses.fault_began(30);
+        excuses.started(35);
+        assert!(!excuses.may_give_up());
+        assert_eq!(excuses.parts(), [10..20, 30..u64::MAX, 19..35]);
+    }
+}
