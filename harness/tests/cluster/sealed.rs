@@ -20,6 +20,8 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::etcd_may_panic_on_a_full_disk", etcd_may_panic_on_a_full_disk),
     ("sealed::etcd_shows_every_fault_of_clocks", etcd_shows_every_fault_of_clocks),
     ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
+    ("sealed::a_node_may_give_up_on_its_disk_late", a_node_may_give_up_on_its_disk_late),
+    ("sealed::a_wiped_node_returns_to_an_added_group", a_wiped_node_returns_to_an_added_group),
     ("sealed::clients_of_etcd_campaign", clients_of_etcd_campaign),
     ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
     ("sealed::a_search_is_continued", a_search_is_continued),
@@ -193,6 +195,48 @@ fn a_member_of_etcd_is_replaced() -> Result<(), Skipped> {
     let run = run_scenario(&dir, scenario, 0)?;
     assert!(run.text("schedule.jsonl").contains("removed, added, and voting again"));
     assert!(run.text("node-checks.json").contains("3 nodes have the same"));
+    Ok(())
+}
+
+fn a_node_may_give_up_on_its_disk_late() -> Result<(), Skipped> {
+    // RocksDB keeps the error of a snapshot's flush for the next write, which needs a leader.
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", nodes = 3, time-limit = "11s", rate = 30, seed = "2" }
+        step = [
+            { at = "100ms", for = "500ms", fault = "snapshot", variant = "any" },
+            { at = "2s", for = "7s", fault = "partition", variant = "shattered, both" },
+            { at = "3s", for = "3s", fault = "disk-error", variant = "all, writes" },
+            { at = "3s", for = "3s", fault = "snapshot", variant = "any" },
+        ]
+    "#;
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, 0)?;
+    let schedule = run.text("schedule.jsonl");
+    let gave_up_late = |node: &&str| {
+        schedule.contains(&format!("{node} went on"))
+            && run.text(&format!("nodes/{node}/log")).contains("the node ends")
+    };
+    assert!(["n1", "n2", "n3"].iter().any(gave_up_late), "{schedule}");
+    Ok(())
+}
+
+fn a_wiped_node_returns_to_an_added_group() -> Result<(), Skipped> {
+    let scenario = r#"
+        format = 1
+        options = { world = "sealed", nodes = 3, setup = "plain,added-groups=1", time-limit = "13s", rate = 30, seed = "7" }
+        step = [
+            { at = "3s", for = "3s", fault = "wipe", variant = "one, stays-away" },
+            { at = "8s", for = "2s", fault = "wipe", variant = "leader, stays-away" },
+        ]
+    "#;
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, 0)?;
+    assert!(run.text("schedule.jsonl").contains("wait for the groups that --setup adds"));
+    let wipes = run.installed("wipe");
+    let groups = wipes[0]["evidence"]["heal"]["members_after"].as_array().expect("a list");
+    let sizes: Vec<_> = groups.iter().map(|it| it.as_object().map(|it| it.len())).collect();
+    assert_eq!(sizes, [Some(3); 2]);
     Ok(())
 }
 
