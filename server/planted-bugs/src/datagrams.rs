@@ -127,7 +127,9 @@ impl Datagrams {
             let _guard = runtime.enter();
             Endpoint::from_shared(format!("http://{}", config.listen)).ok()?.connect_lazy()
         };
-        let state = Mutex::default();
+        // The leader remembers the ids of this node's earlier processes, and would drop them.
+        let last_id = u64::from(std::process::id()) << 32;
+        let state = Mutex::new(State { last_id, ..State::default() });
         // It lives as long as the process.
         let datagrams: &'static Datagrams =
             Box::leak(Box::new(Datagrams { bug, socket, peers, own, runtime, state }));
