@@ -43,7 +43,7 @@ pub struct HuntArgs {
     /// Make all runs in this world [default: both, if the system works in a sealed world]
     #[arg(long, value_enum)]
     pub world: Option<World>,
-    /// Number of runs at the same time; 0 for one on each core in each world
+    /// Number of runs at the same time; 0 for about one on each core in each world
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=64))]
     pub side_by_side: u8,
     /// Seed of the search [default: random]
@@ -85,7 +85,12 @@ fn plan(args: &HuntArgs, state: &State) -> anyhow::Result<Plan> {
         (Err(_), _) => Some(World::Real),
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from).min(CORES_MAX);
-    let places = if world.is_some() { cores } else { 2 * cores };
+    let places = match world {
+        Some(_) => cores,
+        // A real run of the store needs less than half of a core, and the sweep takes two places.
+        None if system.name == "store" => 2 * cores + 1,
+        None => 2 * cores,
+    };
     let mut arguments = vec![format!("--system={}", system.name)];
     arguments.extend(state.bug.iter().map(|bug| format!("--bug={bug}")));
     let limit = args.time_limit;

@@ -30,8 +30,6 @@ const CANDIDATES: usize = 3;
 const TURNS: u64 = 2;
 /// If both worlds are used by one run at a time, one of so many runs is real.
 const REAL_EVERY: u64 = 10;
-/// One of so many places for real runs belongs to the sweep, until it ends.
-const SWEEP_EVERY: usize = 3;
 /// Share of the runs that have the workload of a finding: defects are often close to each other.
 const NEAR_FINDINGS: f64 = 0.4;
 /// Share of the runs that avoid known findings. The others can show a defect with the same conditions.
@@ -61,8 +59,14 @@ impl Plan {
         match self.world {
             Some(World::Real) => places,
             Some(World::Sealed) => 0,
-            None => (places / 2 + usize::from(self.simulates())).min(places - 1),
+            None if self.simulates() => (places.div_ceil(2) + 1).min(places - 1),
+            None => places / 2,
         }
+    }
+
+    /// Of every three places for real runs, two belong to the sweep until it ends.
+    fn sweep_places(&self) -> usize {
+        self.real_places() / 3 * 2
     }
 }
 
@@ -129,14 +133,13 @@ impl Search {
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
         rng.set_stream(corpus.trials);
         let world = self.world(corpus.trials);
-        let sweeps =
-            world == World::Real && self.sweeping.len() < self.plan.real_places() / SWEEP_EVERY;
+        let sweeps = world == World::Real && self.sweeping.len() < self.plan.sweep_places();
         let swept = self.sweep.get(corpus.swept).filter(|_| sweeps);
         let trial = match swept {
             Some(SweepRun { workload, faults }) => {
-                let (system, course) = (self.plan.system.name, Course::Intervals);
+                let (system, course) = (self.plan.system.name, Course::Sweep);
                 let ranges = Ranges { system, world, workload, faults, due: &[], course };
-                Trial::draw(&mut rng, &ranges).sweeping(faults)
+                Trial::draw(&mut rng, &ranges)
             }
             None => self.draw(corpus, findings, world, untried, &mut rng),
         };
@@ -328,7 +331,7 @@ mod tests {
             let mut search = Search::new(Plan { seed, system, ..search(None, 4).plan });
             let (mut corpus, mut missing) = (Corpus::default(), faults(World::Real));
             let mut running = VecDeque::new();
-            for _ in 0..30 {
+            for _ in 0..40 {
                 let job = search.next(&mut corpus, &NONE);
                 missing.retain(|kind| !job.case.faults.split(',').any(|it| it == *kind));
                 running.push_back(job.seed);
@@ -341,15 +344,16 @@ mod tests {
     }
 
     #[test]
-    fn the_sweep_pairs_every_weak_fault_with_its_workloads_and_takes_one_place() {
+    fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
         let system = systems::system("store").unwrap();
         let mut search = Search::new(Plan { system, ..search(Some(World::Real), 3).plan });
         let (mut corpus, mut running) = (Corpus::default(), VecDeque::new());
-        let mut pairs = BTreeSet::new();
-        for _ in 0..50 {
+        let (mut pairs, mut alone) = (BTreeSet::new(), BTreeSet::new());
+        for _ in 0..55 {
             let Job { case, seed, .. } = search.next(&mut corpus, &NONE);
             pairs.extend(case.faults.split(',').map(|kind| format!("{} {kind}", case.workload)));
-            assert!(search.sweeping.len() <= 1);
+            alone.insert(case.faults);
+            assert!(search.sweeping.len() <= 2);
             running.push_back(seed);
             if running.len() == 3 {
                 search.ended(running.pop_front().unwrap());
@@ -359,6 +363,7 @@ mod tests {
             assert!(pairs.contains(&format!("kv-append {kind}")), "{kind}");
             assert!(pairs.contains(&format!("mixed-sizes {kind}")), "{kind}");
         }
+        assert!(STRONG.iter().all(|kind| alone.contains(*kind)));
         for workload in &search.workloads {
             assert!(pairs.iter().any(|it| it.starts_with(&format!("{workload} "))), "{workload}");
         }

@@ -1,7 +1,8 @@
 //! Runs that try every kind of fault with a workload that notices most defects.
 //!
 //! Other runs have each weak fault only a few times in the first minutes, often with a workload that
-//! cannot show its effect: `lock` never writes a plain key, for example.
+//! cannot show its effect: `lock` never writes a plain key, for example. They have the strong faults
+//! more often, but in few of their variants, and other faults often prevent them.
 
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
@@ -9,10 +10,11 @@ use rand_chacha::rand_core::SeedableRng;
 
 use super::trial::STRONG;
 
-/// The workload with the most kinds of operation, and the one with large values.
-const WORKLOADS: [&str; 2] = ["kv-append", "mixed-sizes"];
+/// The workload with the most kinds of operation.
+const MOST_OPERATIONS: &str = "kv-append";
+const LARGE_VALUES: &str = "mixed-sizes";
 /// With so few kinds, each occurs about twice in a run.
-const KINDS_IN_RUN: usize = 3;
+const WEAK_IN_RUN: usize = 3;
 
 /// One run of the sweep.
 pub(super) struct SweepRun {
@@ -20,14 +22,19 @@ pub(super) struct SweepRun {
     pub(super) faults: Vec<&'static str>,
 }
 
-/// All runs of the sweep. It leaves out the strong faults, which every other run has.
+/// All runs of the sweep: the weak faults with each workload, and then each strong fault alone.
 pub(super) fn sweep(seed: u64, workloads: &[&str], faults: &[&'static str]) -> Vec<SweepRun> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let mut weak: Vec<_> = faults.iter().copied().filter(|kind| !STRONG.contains(kind)).collect();
+    let (strong, weak): (Vec<_>, Vec<_>) = faults.iter().partition(|kind| STRONG.contains(kind));
+    let parts = [
+        (MOST_OPERATIONS, weak.clone(), WEAK_IN_RUN),
+        (LARGE_VALUES, weak, WEAK_IN_RUN),
+        (MOST_OPERATIONS, strong, 1),
+    ];
     let mut runs = Vec::new();
-    for workload in WORKLOADS.into_iter().filter(|name| workloads.contains(name)) {
-        weak.shuffle(&mut rng);
-        runs.extend(weak.chunks(KINDS_IN_RUN).map(|it| SweepRun { workload, faults: it.to_vec() }));
+    for (workload, mut kinds, in_run) in parts.into_iter().filter(|it| workloads.contains(&it.0)) {
+        kinds.shuffle(&mut rng);
+        runs.extend(kinds.chunks(in_run).map(|it| SweepRun { workload, faults: it.to_vec() }));
     }
     runs
 }

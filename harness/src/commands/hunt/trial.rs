@@ -31,9 +31,8 @@ const PACES: [(&str, &str); 5] =
 /// Options with which all faults of a run are in force together, for some seconds.
 const TOGETHER: [(&str, &str); 4] =
     [("program", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];
-/// Options with which faults come quickly, and often hit the leader.
-const SWEEP: [(&str, &str); 4] =
-    [("program", "mix"), ("nodes", "3"), ("interval", "2s"), ("time-limit", "17s")];
+/// Options with which every interval has a fault, which often hits the leader.
+const SWEEP: [(&str, &str); 2] = [("program", "mix"), ("nodes", "3")];
 /// Faults that keep a node from its leader. Together with `snapshot`, the node must install one.
 const HOLDING_BACK: [&str; 4] = ["partition", "partition", "pause", "kill"];
 /// An operation costs several times as much in a sealed world, so most high rates are left to the
@@ -101,6 +100,8 @@ pub(super) enum Course {
     Together,
     /// All at the same time, so that a node falls behind the others' logs.
     CatchUp,
+    /// In short intervals, with all faults of the ranges.
+    Sweep,
 }
 
 impl Course {
@@ -119,6 +120,12 @@ impl Course {
 
 impl Ranges<'_> {
     fn draw_faults(&self, rng: &mut ChaCha8Rng) -> Vec<String> {
+        let most = match self.course {
+            Course::Short | Course::Intervals => KINDS_MAX,
+            Course::Together => 3,
+            Course::CatchUp => 2,
+            Course::Sweep => return self.faults.iter().map(|&kind| kind.to_owned()).collect(),
+        };
         let catches_up = self.course == Course::CatchUp;
         let first = match self.workload {
             workload if OF_LEASES.contains(&workload) => &["transfer"][..],
@@ -132,11 +139,6 @@ impl Ranges<'_> {
         } else if rng.random_bool(SECOND_SHARE) {
             faults.extend(self.one_of(STRONG, &faults, rng));
         }
-        let most = match self.course {
-            Course::Short | Course::Intervals => KINDS_MAX,
-            Course::Together => 3,
-            Course::CatchUp => 2,
-        };
         for _ in faults.len()..rng.random_range(2..=most) {
             let due = self.one_of(self.due, &faults, rng);
             faults.extend(due.or_else(|| self.one_of(self.faults, &faults, rng)));
@@ -169,29 +171,32 @@ impl Trial {
         }
         let (interval, time_limit) = match ranges.course {
             Course::Short => PACES[0],
+            Course::Sweep => PACES[1],
             _ if OF_LEASES.contains(&ranges.workload) => PACES[PACES.len() - 1],
             _ => PACES[rng.random_range(1..PACES.len())],
         };
         let world = ranges.world.to_string();
         trial.set([("interval", interval), ("time-limit", time_limit), ("world", &world)]);
-        if matches!(ranges.course, Course::Together | Course::CatchUp) {
-            trial.set(TOGETHER);
-        }
+        let fixed = match ranges.course {
+            Course::Short | Course::Intervals => &[][..],
+            Course::Together | Course::CatchUp => &TOGETHER,
+            Course::Sweep => &SWEEP,
+        };
+        trial.replace(fixed);
         if ranges.system == "store" && OF_LOCAL_READS.contains(&ranges.workload) {
             trial.set([("read-mode", "local")]);
         }
-        if ranges.course == Course::CatchUp && trial.options.contains_key("snapshot-entries") {
-            trial.set([("snapshot-entries", "20")]);
+        if ranges.course == Course::CatchUp {
+            trial.replace(&[("snapshot-entries", "20")]);
         }
         trial
     }
 
-    /// This trial as a run of the sweep with these faults.
-    pub(super) fn sweeping(mut self, faults: &[&str]) -> Trial {
-        self.faults = faults.iter().map(|&kind| kind.to_owned()).collect();
-        let offered = SWEEP.into_iter().filter(|(name, _)| self.options.contains_key(*name));
-        self.set(offered.collect::<Vec<_>>());
-        self
+    /// Sets those of the options that were drawn; the system does not have the others.
+    fn replace(&mut self, options: &[(&str, &str)]) {
+        for &(name, value) in options {
+            self.options.entry(name.to_owned()).and_modify(|it| *it = value.to_owned());
+        }
     }
 
     fn set<'a>(&mut self, options: impl IntoIterator<Item = (&'a str, &'a str)>) {
