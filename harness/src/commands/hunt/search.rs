@@ -331,7 +331,7 @@ mod tests {
             let mut search = Search::new(Plan { seed, system, ..search(None, 4).plan });
             let (mut corpus, mut missing) = (Corpus::default(), faults(World::Real));
             let mut running = VecDeque::new();
-            for _ in 0..40 {
+            for _ in 0..30 {
                 let job = search.next(&mut corpus, &NONE);
                 missing.retain(|kind| !job.case.faults.split(',').any(|it| it == *kind));
                 running.push_back(job.seed);
