@@ -52,8 +52,8 @@ pub fn main() -> i32 {
     };
     #[cfg(feature = "store")]
     match cli.command {
-        Some(Command::Node(args)) => return crate::planted::run_node(*args),
-        Some(Command::OmnipaxosNode(args)) => return omnipaxos_store::run(&args),
+        Some(Command::Node(args)) => server::exit(crate::planted::run_node(*args)),
+        Some(Command::OmnipaxosNode(args)) => server::exit(omnipaxos_store::run(&args)),
         _ => {}
     }
     // A panic is a defect of the harness, and must never look like a verdict. Its message was

@@ -21,6 +21,7 @@ pub mod consensus;
 pub mod data_dir;
 pub mod driver;
 mod error;
+mod exit;
 pub mod layers;
 mod leader_finder;
 mod listeners;
@@ -44,6 +45,7 @@ pub mod watch;
 pub use config::{ConfigError, Limits, ServerConfig, Settings, SnapshotConfig, Storage};
 
 pub use error::ServerError;
+pub use exit::exit;
 pub use listeners::Listeners;
 pub use server::Server;
 

@@ -1,5 +1,5 @@
 //! The `server` binary. All code is in the library.
 
 fn main() {
-    std::process::exit(server::cli::main());
+    server::exit(server::cli::main());
 }

@@ -126,7 +126,7 @@ enum What {
 
 fn main() -> anyhow::Result<()> {
     let command = match Cli::parse().command {
-        What::Node(args) => std::process::exit(run(*args)),
+        What::Node(args) => server::exit(run(*args)),
         command => command,
     };
     let runtime = tokio::runtime::Runtime::new().context("start the runtime")?;

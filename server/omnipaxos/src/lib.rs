@@ -37,7 +37,7 @@ mod replica;
 mod storage;
 mod table;
 
-pub use node::{NodeArgs, NodeError, run};
+pub use node::{NodeArgs, NodeError, exit, run};
 
 /// A number that no other process draws.
 fn random() -> u64 {

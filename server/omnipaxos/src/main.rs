@@ -12,5 +12,5 @@ struct Cli {
 }
 
 fn main() {
-    std::process::exit(omnipaxos_store::run(&Cli::parse().node));
+    omnipaxos_store::exit(omnipaxos_store::run(&Cli::parse().node));
 }

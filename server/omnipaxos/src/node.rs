@@ -146,7 +146,14 @@ async fn serve(args: &NodeArgs) -> Result<(), NodeError> {
 /// Ends the process. Everything that was answered is on disk.
 fn end() -> Result<(), NodeError> {
     tracing::info!("ends");
-    std::process::exit(0)
+    exit(0)
+}
+
+/// Ends the process without the destructors of RocksDB's static objects, which other threads may
+/// still use.
+pub fn exit(code: i32) -> ! {
+    // SAFETY: `_exit` has no preconditions.
+    unsafe { nix::libc::_exit(code) }
 }
 
 fn next_port(mut address: SocketAddr) -> SocketAddr {

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::members::Configuration;
-use crate::node::{EXIT_STORAGE, LogMode};
+use crate::node::{EXIT_STORAGE, LogMode, exit};
 use crate::table::{Command, Table};
 
 /// Drawn when the data was created.
@@ -105,7 +105,7 @@ impl Disk {
 fn or_end<T>(result: Result<T, rocksdb::Error>) -> T {
     result.unwrap_or_else(|error| {
         tracing::error!("the disk: {error}");
-        std::process::exit(EXIT_STORAGE)
+        exit(EXIT_STORAGE)
     })
 }
 

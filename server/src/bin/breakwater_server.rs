@@ -1,5 +1,5 @@
 //! The server under the name by which it is installed.
 
 fn main() {
-    std::process::exit(server::cli::main());
+    server::exit(server::cli::main());
 }

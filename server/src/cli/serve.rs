@@ -31,6 +31,7 @@ pub(super) fn print_sample() -> i32 {
 }
 
 /// Runs a server until a signal ends it, and returns the exit code. Starts its own tokio runtime.
+/// Threads of the node may outlive the call, so a program should then end with [`crate::exit`].
 pub fn run(args: ServeArgs) -> i32 {
     run_layered(args, Arc::new(NoLayers))
 }

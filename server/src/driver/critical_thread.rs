@@ -21,7 +21,7 @@ pub(super) fn spawn<E: Display>(
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
             tracing::error!("the storage failed in the {name} thread, the node ends: {error}");
-            std::process::exit(EXIT_STORAGE);
+            crate::exit(EXIT_STORAGE);
         }
         Err(_) => {
             // The panic hook has already printed the place and the message.
@@ -29,4 +29,30 @@ pub(super) fn spawn<E: Display>(
             std::process::abort();
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    /// Stands for the destructor of a static object that another thread still uses.
+    extern "C" fn abort() {
+        std::process::abort();
+    }
+
+    #[test]
+    fn a_storage_failure_ends_the_process_without_its_exit_handlers() {
+        const IS_CHILD: &str = "BREAKWATER_TEST_FAILING_THREAD";
+        if std::env::var_os(IS_CHILD).is_some() {
+            // SAFETY: the handler is a function of this program and does not unwind.
+            assert_eq!(unsafe { libc::atexit(abort) }, 0);
+            spawn("log", || Err("the disk failed")).unwrap().join().unwrap();
+        }
+        let this_test = std::thread::current().name().unwrap().to_owned();
+        let mut child = Command::new(std::env::current_exe().unwrap());
+        let ended = child.args(["--exact", &this_test]).env(IS_CHILD, "1").output().unwrap();
+        assert_eq!(ended.status.code(), Some(EXIT_STORAGE), "{ended:?}");
+    }
 }
