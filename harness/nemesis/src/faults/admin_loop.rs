@@ -104,11 +104,16 @@ impl Commands {
     fn give(&mut self) {
         let leader = self.control.leader();
         let Some(action) = (self.of.next)(&self.nodes, leader, &mut self.random) else { return };
-        for group in 0..self.control.groups() {
+        for group in groups(self.control.as_ref()) {
             let answer = self.control.administer(group, action);
             self.done.note(answer.map_err(|error| error.to_string()));
         }
     }
+}
+
+/// The first groups, and the added ones once they are complete.
+fn groups(control: &dyn NodeControl) -> impl Iterator<Item = u32> {
+    (0..control.groups()).chain(control.added_groups().unwrap_or_default())
 }
 
 /// Counts and samples of the commands, for the record.
@@ -167,7 +172,8 @@ impl ActiveFault for ActiveLoop {
             (record.outcome, record.reason) = (FaultOutcome::Installed, None);
         }
         // These commands do not change the members. The list may be unavailable, and is optional.
-        let members = Roster::read(context.control.as_ref()).ok();
+        let control = context.control.as_ref();
+        let members = Roster::of(control, groups(control)).ok();
         let (succeeded, failed) = (done.succeeded, done.failed);
         let evidence = json!({ "commands": done, "members_after": members });
         Observation::Confirmed {

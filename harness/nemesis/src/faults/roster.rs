@@ -23,9 +23,16 @@ impl Roster {
     /// Asks the leaders of all groups. Fails while the run still has groups to add.
     pub(super) fn read(control: &dyn NodeControl) -> Result<Roster, String> {
         let added = control.added_groups().map_err(|error| error.to_string())?;
-        let members = |group| control.members(group).map(|members| (group, members));
-        let groups = (0..control.groups()).chain(added).map(members);
-        groups.collect::<Result<_, _>>().map(Roster).map_err(|error| error.to_string())
+        Roster::of(control, (0..control.groups()).chain(added))
+    }
+
+    /// Asks the leaders of these groups.
+    pub(super) fn of(
+        control: &dyn NodeControl,
+        groups: impl Iterator<Item = u32>,
+    ) -> Result<Roster, String> {
+        let members = groups.map(|group| control.members(group).map(|members| (group, members)));
+        members.collect::<Result<_, _>>().map(Roster).map_err(|error| error.to_string())
     }
 
     /// The members, provided that no change of members is under way, and that every group keeps a

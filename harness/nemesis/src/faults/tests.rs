@@ -137,6 +137,16 @@ fn a_member_leaves_an_added_group_too_unless_that_group_needs_it() {
 }
 
 #[test]
+fn an_added_group_gets_the_repeated_commands_too() {
+    for fault in planned(&[&TRANSFER, &SNAPSHOT]) {
+        let cluster = Arc::new(FakeCluster::new(5));
+        cluster.added_group.lock().unwrap().insert(NodeId(1), MemberRole::Leader);
+        let record = only(cluster.injector(vec![fault]).perform(Action::Install(0)));
+        assert_eq!(record.evidence["install"]["succeeded"], 2, "{record:#?}");
+    }
+}
+
+#[test]
 fn a_removal_of_unknown_outcome_is_not_healed_by_a_whole_list_of_members() {
     let cluster = Arc::new(FakeCluster::new(5));
     let mut injector = cluster.injector(vec![planned(&[&MEMBERSHIP]).swap_remove(0)]);
