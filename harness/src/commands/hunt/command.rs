@@ -84,13 +84,6 @@ fn plan(args: &HuntArgs, state: &State) -> anyhow::Result<Plan> {
         (Err(refusal), Some(World::Sealed)) => return Err(refusal.into()),
         (Err(_), _) => Some(World::Real),
     };
-    let cores = std::thread::available_parallelism().map_or(1, usize::from).min(CORES_MAX);
-    let places = match world {
-        Some(_) => cores,
-        // A real run of the store needs less than half of a core, and the sweep takes two places.
-        None if system.name == "store" => 2 * cores + 1,
-        None => 2 * cores,
-    };
     let mut arguments = vec![format!("--system={}", system.name)];
     arguments.extend(state.bug.iter().map(|bug| format!("--bug={bug}")));
     let limit = args.time_limit;
@@ -98,8 +91,13 @@ fn plan(args: &HuntArgs, state: &State) -> anyhow::Result<Plan> {
         arguments.push(format!("--time-limit={}", humantime::format_duration(limit)));
         arguments.extend((limit < SHORT_RUN).then(|| "--interval=2s".to_owned()));
     }
-    let side_by_side = if args.side_by_side == 0 { places } else { args.side_by_side.into() };
-    Ok(Plan { seed: state.seed, system, world, side_by_side, arguments })
+    let side_by_side = args.side_by_side.into();
+    let mut plan = Plan { seed: state.seed, system, world, side_by_side, arguments };
+    if side_by_side == 0 {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from).min(CORES_MAX);
+        plan.side_by_side = plan.places_on(cores);
+    }
+    Ok(plan)
 }
 
 fn usable_system(name: &str) -> Result<&'static SystemEntry, BadUsage> {

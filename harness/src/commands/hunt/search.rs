@@ -52,6 +52,16 @@ impl Plan {
         cfg!(feature = "simulation") && self.system.name == "store"
     }
 
+    /// Number of runs at a time for so many cores.
+    pub(super) fn places_on(&self, cores: usize) -> usize {
+        match self.world {
+            Some(_) => cores,
+            // A real run of the store needs less than half of a core, and the sweep takes two places.
+            None if self.simulates() => 2 * cores + 1,
+            None => 2 * cores,
+        }
+    }
+
     /// Number of real runs at a time. A sealed run keeps a core busy, and a real one mostly waits, so
     /// each world gets half of the places. The simulation takes the core of one sealed run.
     fn real_places(&self) -> usize {
