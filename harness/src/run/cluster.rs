@@ -13,22 +13,21 @@ use nemesis::pausable::PausableClients;
 use platform::disk::{Disk, Disks};
 use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
 use systems::{
-    Admin, AdminAction, AdminError, ClockReading, FaultCommand, MemberChange, Members, NodeContext,
-    NodeStatus, Nodes, STATUS_PATIENCE,
+    Admin, AdminAction, AdminError, ClockReading, FaultCommand, Members, NodeContext, NodeStatus,
+    Nodes, STATUS_PATIENCE,
 };
 use tokio::runtime::Handle;
 
 use super::excuses::Excuses;
+use super::first_change::demote_and_promote;
 use super::node_logs::{cause_of_end, findings_in_log, tail};
 
 /// Time for a node to exit by itself at the end of a run.
 const STOP_PATIENCE: Duration = Duration::from_secs(3);
 /// Time limit of an operator command.
-const OPERATOR_PATIENCE: Duration = Duration::from_secs(3);
-/// Time limit of membership changes before a run.
-const START_CHANGES: Duration = Duration::from_secs(15);
+pub(super) const OPERATOR_PATIENCE: Duration = Duration::from_secs(3);
 /// Pause between checks of a starting cluster.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The cluster could not be started.
 #[derive(Debug, thiserror::Error)]
@@ -195,20 +194,10 @@ impl Cluster {
     /// Takes a follower's vote, and gives it back.
     async fn change_a_member(&self) -> Result<(), String> {
         let admin = self.admin("change a member").map_err(|error| error.to_string())?;
-        let (nodes, began) = (self.addresses(), Instant::now());
         let statuses = self.statuses().await;
         let follower = statuses.iter().find(|(_, status)| !status.leads).map(|(node, _)| *node);
         let node = follower.ok_or_else(|| "there is no follower".to_owned())?;
-        for change in [MemberChange::Demote { node }, MemberChange::Promote { node }] {
-            let action = AdminAction::ChangeMembers(change);
-            while let Err(error) = admin.perform(&nodes, 0, action, OPERATOR_PATIENCE).await {
-                if began.elapsed() > START_CHANGES {
-                    return Err(error.to_string());
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        }
-        Ok(())
+        demote_and_promote(admin, &self.addresses(), node).await.map_err(|error| error.to_string())
     }
 
     async fn start_here(&self) -> Result<(), ClusterError> {

@@ -19,6 +19,7 @@ pub mod cluster;
 pub mod command_line;
 mod excuses;
 pub mod find_runs;
+mod first_change;
 pub mod live_run;
 pub mod memory_watch;
 pub(crate) mod node_logs;
