@@ -33,12 +33,31 @@ fn any_way_to_set_up_and_use_the_store_is_valid() {
     }
 }
 
+/// Checks that the run of a file in `tests/plans` is valid. Returns its trace.
+#[track_caller]
+fn valid_plan(name: &str) -> String {
+    let plan = format!("{}/tests/plans/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+    let output = command.args(["explore", "--trace", "--plan", &plan]).output().expect("it starts");
+    let trace = String::from_utf8_lossy(&output.stdout).into_owned();
+    let end = trace.rfind("trace hash").map_or("", |start| &trace[start..]);
+    assert!(output.status.success(), "{end}{}", String::from_utf8_lossy(&output.stderr));
+    trace
+}
+
 #[test]
 fn a_snapshot_during_an_installation_is_no_violation() {
-    let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/plans/snapshot-during-install.toml");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
-    let output = command.args(["explore", "--plan", plan]).output().expect("it starts");
-    assert!(output.status.success(), "{output:?}");
+    valid_plan("snapshot-during-install");
+}
+
+#[test]
+fn a_replaced_member_may_vote_in_a_term_in_which_the_old_one_did() {
+    let trace = valid_plan("vote-after-replacement");
+    let grant = "n3 hears n1 MsgRequestVoteResponse 4 0/0 c0 r0/";
+    let mut lines = trace.lines();
+    for event in ["n1 candidate of 4", "n1 is replaced", grant] {
+        assert!(lines.any(|line| line.contains(event)), "the run lacks `{event}`");
+    }
 }
 
 #[test]

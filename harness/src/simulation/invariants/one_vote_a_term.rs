@@ -26,4 +26,10 @@ impl OneVoteATerm {
             format!("node {voter} voted for {first} and for {candidate} in term {term}")
         })
     }
+
+    /// `voter` lost its data. It votes again only after it was removed and added, and is then
+    /// another server for Raft, which may vote in a term in which the old one did.
+    pub(super) fn forget(&mut self, voter: NodeId) {
+        self.votes.retain(|(node, _), _| *node != voter);
+    }
 }

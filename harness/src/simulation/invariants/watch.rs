@@ -134,9 +134,10 @@ impl Watch {
         self.equal_states.has(id, index, state)
     }
 
-    /// A node lost all its data, after it was removed from the group.
+    /// A node lost all its data. It is removed from the group before it starts again.
     pub(in crate::simulation) fn wiped(&mut self, id: NodeId) {
         *self.of(id) = Monotonic::default();
+        self.one_vote_a_term.forget(id);
     }
 
     /// A client learns that the entry at `index` of `log` took effect.
