@@ -117,7 +117,9 @@ impl Fault for Membership {
             "nodes_left": left,
         });
         if !context.leaves_quorum(nodes.len()) {
-            return Err(Skipped::new(format!("only {left} members would be left whole")));
+            let all = context.nodes.len();
+            let reason = format!("only {left} of {all} nodes would be members without a fault");
+            return Err(Skipped::new(reason));
         }
         let before = Roster::before_taking(context, &nodes)?;
         let mut changes = Changes::new(context, CHANGE_PATIENCE);

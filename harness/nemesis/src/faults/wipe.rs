@@ -83,7 +83,8 @@ impl Fault for Wipe {
             "nodes_left": left,
         });
         if !context.leaves_quorum(nodes.len()) {
-            let reason = format!("only {left} nodes would keep their data and stay up");
+            let all = context.nodes.len();
+            let reason = format!("only {left} of {all} nodes would keep their data and stay up");
             return Err(Skipped::new(reason));
         }
         let before = Roster::before_taking(context, &nodes)?;
