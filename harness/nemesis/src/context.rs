@@ -190,9 +190,22 @@ impl FaultContext<'_> {
         self.began.elapsed().as_nanos() as u64
     }
 
+    /// Number of nodes that no fault holds if a fault takes `taken` more nodes.
+    pub(super) fn nodes_left(&self, taken: usize) -> usize {
+        self.nodes.len().saturating_sub(self.held.len() + taken)
+    }
+
     /// Whether a majority of the nodes is left if a fault takes `taken` more nodes.
     pub(super) fn leaves_quorum(&self, taken: usize) -> bool {
-        let left = self.nodes.len().saturating_sub(self.held.len() + taken);
-        left > self.nodes.len() / 2
+        self.nodes_left(taken) > self.nodes.len() / 2
+    }
+
+    /// Skips a fault that would leave no majority by taking `taken` more nodes.
+    pub(super) fn check_quorum(&self, taken: usize) -> Result<(), Skipped> {
+        if self.leaves_quorum(taken) {
+            return Ok(());
+        }
+        let (left, all) = (self.nodes_left(taken), self.nodes.len());
+        Err(Skipped::new(format!("only {left} of {all} nodes would be left without a fault")))
     }
 }

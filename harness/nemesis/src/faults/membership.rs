@@ -110,17 +110,12 @@ impl Fault for Membership {
         if self.what == ChangeKind::Demote && !context.control.has_learners() {
             return Err(Skipped::new("every member of this system votes".to_owned()));
         }
-        let left = context.nodes.len().saturating_sub(context.held.len() + nodes.len());
         record.parameters = json!({
             "what": self.what.name(),
             "selector": self.selector,
-            "nodes_left": left,
+            "nodes_left": context.nodes_left(nodes.len()),
         });
-        if !context.leaves_quorum(nodes.len()) {
-            let all = context.nodes.len();
-            let reason = format!("only {left} of {all} nodes would be members without a fault");
-            return Err(Skipped::new(reason));
-        }
+        context.check_quorum(nodes.len())?;
         let before = Roster::before_taking(context, &nodes)?;
         let mut changes = Changes::new(context, CHANGE_PATIENCE);
         let changed = self.what.make(&mut changes, &nodes, &before);

@@ -76,17 +76,12 @@ impl Fault for Wipe {
         }
         let nodes = self.selector.choose("wipe", context, rng, record)?;
         check_members_can_change(context)?;
-        let left = context.nodes.len().saturating_sub(context.held.len() + nodes.len());
         record.parameters = json!({
             "selector": self.selector,
             "as_before": self.as_before,
-            "nodes_left": left,
+            "nodes_left": context.nodes_left(nodes.len()),
         });
-        if !context.leaves_quorum(nodes.len()) {
-            let all = context.nodes.len();
-            let reason = format!("only {left} of {all} nodes would keep their data and stay up");
-            return Err(Skipped::new(reason));
-        }
+        context.check_quorum(nodes.len())?;
         let before = Roster::before_taking(context, &nodes)?;
         let mut lost = BTreeMap::new();
         let mut problems = Vec::new();
