@@ -8,10 +8,13 @@ use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::ptr;
+use std::time::Instant;
 
 use nix::errno::Errno;
 use nix::sys::prctl;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill, sigprocmask};
+use nix::sys::time::TimeSpec;
 use nix::unistd::Pid;
 use platform::own_process::hangup_is_ignored;
 use report::exit_code;
@@ -86,9 +89,18 @@ impl ChildRuns {
 
     /// Waits until a run may have ended, or a signal arrives.
     pub(crate) fn wait(&self) -> io::Result<WaitEnd> {
+        self.wait_until(None)
+    }
+
+    /// Like [`Self::wait`], but also returns [`WaitEnd::ChildEnded`] at the deadline.
+    pub(crate) fn wait_until(&self, deadline: Option<Instant>) -> io::Result<WaitEnd> {
         loop {
-            match self.waited.wait() {
-                Ok(Signal::SIGCHLD) => return Ok(WaitEnd::ChildEnded),
+            let left = deadline.map(|it| TimeSpec::from(it.duration_since(Instant::now())));
+            let left = left.as_ref().map_or(ptr::null(), |it| ptr::from_ref(it.as_ref()));
+            // SAFETY: the set is initialized, and the other pointers are null or point to a local.
+            let number = unsafe { libc::sigtimedwait(self.waited.as_ref(), ptr::null_mut(), left) };
+            match Errno::result(number).and_then(Signal::try_from) {
+                Ok(Signal::SIGCHLD) | Err(Errno::EAGAIN) => return Ok(WaitEnd::ChildEnded),
                 Ok(Signal::SIGHUP) if hangup_is_ignored() => {}
                 Ok(signal) => return Ok(WaitEnd::Stop(signal)),
                 Err(Errno::EINTR) => {}

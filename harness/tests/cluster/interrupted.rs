@@ -8,6 +8,7 @@ use nix::unistd::Pid;
 
 use crate::TestFn;
 use crate::binary::{Skipped, TestFolder};
+use crate::common::witness;
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("interrupted::the_first_heals_saves_and_judges", the_first_heals_saves_and_judges),
@@ -16,6 +17,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("interrupted::the_second_ends_at_once_loopback", || second("loopback")),
     ("interrupted::nohup_survives_its_terminal", nohup_survives_its_terminal),
     ("interrupted::no_further_run_is_started", no_further_run_is_started),
+    ("interrupted::a_search_ends_although_a_run_hangs", a_search_ends_although_a_run_hangs),
 ];
 
 /// Longer than the period in which a repeated signal counts as an echo of the first.
@@ -111,6 +113,30 @@ fn no_further_run_is_started() -> Result<(), Skipped> {
         ended.stdout
     );
     assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], true);
+    dir.assert_nothing_runs();
+    Ok(())
+}
+
+fn a_search_ends_although_a_run_hangs() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    // A run is started only if 12 s are left behind its time limit.
+    let arguments = ["hunt", "--world=real", "--side-by-side=1", "--time-limit=7s", "--budget=23s"];
+    let mut search = dir.start(&arguments);
+    let children = format!("/proc/{0}/task/{0}/children", search.pid());
+    let run = || {
+        let pids = std::fs::read_to_string(&children).unwrap_or_default();
+        let is_run = |pid: &&str| {
+            let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline"));
+            command.is_ok_and(|it| it.contains("--workload="))
+        };
+        pids.split_whitespace().find(is_run).and_then(|pid| pid.parse().ok())
+    };
+    witness::eventually("a run has started", || run().is_some());
+    kill(Pid::from_raw(run().expect("it runs")), Signal::SIGSTOP).expect("it runs");
+    search.await_stderr("the budget is used up: sending SIGTERM to the run");
+    search.await_stderr("the budget is used up: sending SIGKILL to the run");
+    let ended = search.wait();
+    assert!(ended.stdout.contains("of which 1 could not be made"), "{}", ended.stdout);
     dir.assert_nothing_runs();
     Ok(())
 }

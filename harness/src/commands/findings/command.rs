@@ -107,7 +107,7 @@ fn make_runs(
         let seed = stream(record.seed, &format!("{} {attempt}", case.id)) % SEEDS;
         let slot = format!("{}-{seed}", case.id);
         let job = Job { case: case.clone(), seed, repetition: false, slot };
-        let limits = Limits { side_by_side: 1, deadline: None, reruns: 0 };
+        let limits = Limits::ONE_AT_A_TIME;
         let end = execute(runs, &run_folder.path, vec![job], limits, Vec::new, |run| {
             record.rows[position].add(&run_folder.path, run);
             save(run_folder, record).map_err(std::io::Error::other)

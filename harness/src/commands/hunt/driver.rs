@@ -48,7 +48,8 @@ impl Hunt {
     pub(super) fn run(&self, budget: Duration, enough: Option<usize>) -> anyhow::Result<i32> {
         let runs = ChildRuns::prepare()?;
         let side_by_side = self.lock().1.plan.side_by_side;
-        let limits = Limits { side_by_side, deadline: Some(self.began + budget), reruns: 0 };
+        let deadline = Some(self.began + budget);
+        let limits = Limits { side_by_side, deadline, stops_late_runs: true, reruns: 0 };
         let made = std::thread::scope(|scope| {
             #[cfg(feature = "simulation")]
             if self.lock().1.plan.simulates() {

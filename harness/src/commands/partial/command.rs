@@ -88,7 +88,7 @@ pub fn run(args: &PartialArgs) -> anyhow::Result<i32> {
                 let slot = format!("{system}-{scenario}-{seed}");
                 Job { case: case.clone(), seed, repetition: false, slot }
             });
-            let limits = Limits { side_by_side: 1, deadline: None, reruns: 0 };
+            let limits = Limits::ONE_AT_A_TIME;
             end = execute(&runs, &folder.path, jobs.collect(), limits, Vec::new, |run| {
                 codes.push(match run.exit_code {
                     // Without service nothing can be judged, which is a result here.

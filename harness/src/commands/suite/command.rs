@@ -73,6 +73,7 @@ pub fn run(args: &SuiteArgs) -> anyhow::Result<i32> {
     let limits = Limits {
         side_by_side: side_by_side(args.jobs),
         deadline: args.budget.map(|budget| Instant::now() + budget),
+        stops_late_runs: false,
         reruns: suite.reruns,
     };
     let cases: Vec<Case> = order::order(&record.cases, &earlier)

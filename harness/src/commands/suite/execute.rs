@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::time::{Duration, Instant};
 
+use nix::sys::signal::Signal;
 use platform::output;
 use report::{exit_code, words};
 
@@ -17,6 +18,10 @@ use crate::run::child_runs::{ChildRuns, WaitEnd, code, pass_on};
 
 /// Duration of a run besides its time limit: start, last operations, judging.
 const OVERHEAD: Duration = Duration::from_secs(12);
+/// Signals for a late run, each with its time after the deadline. Between them the run has time to
+/// heal its faults, to wait for the recovery and to judge its history.
+const LATE_SIGNALS: [(Duration, Signal); 2] =
+    [(Duration::from_secs(30), Signal::SIGTERM), (Duration::from_secs(120), Signal::SIGKILL)];
 /// Number of bytes of the last output that are kept for a run without results.
 const LAST_WORDS: usize = 2_000;
 
@@ -37,8 +42,22 @@ pub(crate) struct Limits {
     pub(crate) side_by_side: usize,
     /// Time by which every run must end; a run that would end later is not started.
     pub(crate) deadline: Option<Instant>,
+    /// Whether runs that go on after the deadline are stopped.
+    pub(crate) stops_late_runs: bool,
     /// Number of times that an invalid run is repeated.
     pub(crate) reruns: u32,
+}
+
+impl Limits {
+    /// One run after the other, each to its end, and without repetitions.
+    pub(crate) const ONE_AT_A_TIME: Limits =
+        Limits { side_by_side: 1, deadline: None, stops_late_runs: false, reruns: 0 };
+
+    /// The signals for late runs, in the order of their times.
+    fn late_signals(&self) -> impl Iterator<Item = (Instant, Signal)> {
+        let deadline = self.deadline.filter(|_| self.stops_late_runs);
+        deadline.into_iter().flat_map(|it| LATE_SIGNALS.map(|(after, signal)| (it + after, signal)))
+    }
 }
 
 struct Running {
@@ -70,6 +89,7 @@ pub(crate) fn execute(
     let mut waiting: VecDeque<Job> = jobs.into();
     let mut running: Vec<Running> = Vec::new();
     let mut end = End::Finished;
+    let mut late_signals = limits.late_signals().peekable();
     loop {
         while end == End::Finished && running.len() < limits.side_by_side {
             if waiting.is_empty() && limits.deadline.is_some() {
@@ -81,7 +101,14 @@ pub(crate) fn execute(
         if running.is_empty() {
             return Ok(end);
         }
-        match runs.wait()? {
+        if let Some((_, signal)) = late_signals.next_if(|&(time, _)| time <= Instant::now()) {
+            for Running { job, child, .. } in &running {
+                let name = format!("{}, seed {}", job.case.id, job.seed);
+                output::note(&format!("the budget is used up: sending {signal} to the run {name}"));
+                pass_on(child, signal);
+            }
+        }
+        match runs.wait_until(late_signals.peek().map(|&(time, _)| time))? {
             WaitEnd::ChildEnded => {}
             WaitEnd::Stop(signal) => {
                 end = End::Stopped;
