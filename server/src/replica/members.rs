@@ -99,9 +99,7 @@ impl Members {
 
     /// Counts a tick for each learner that has caught up.
     pub(super) fn tick(&mut self, engine: &Engine) {
-        let joining = &engine.configuration().joining;
-        self.close.retain(|node, _| joining.contains_key(&node.0));
-        for node in joining.keys().map(|node| NodeId(*node)) {
+        for node in engine.configuration().joining.keys().map(|node| NodeId(*node)) {
             let ticks = self.close.entry(node).or_default();
             *ticks = if is_close(engine, node) { *ticks + 1 } else { 0 };
         }
@@ -110,16 +108,19 @@ impl Members {
     /// Proposes the next step of a change, if this replica leads.
     pub(super) fn drive(&mut self, engine: &mut Engine, now: u64) {
         let configuration = engine.configuration();
+        // A learner can be removed and added again, with an empty disk, between two ticks.
+        self.close.retain(|node, _| configuration.joining.contains_key(&node.0));
         if (configuration.joining.is_empty() && !configuration.is_joint()) || !engine.can_change() {
             return;
         }
         let step = if configuration.is_joint() {
             plan::leave(configuration)
         } else {
-            let caught_up = |node: &u64| {
-                self.close.get(&NodeId(*node)).is_some_and(|ticks| *ticks >= CAUGHT_UP_TICKS)
+            let caught_up = |node: NodeId| {
+                let ticks = self.close.get(&node).copied().unwrap_or(0);
+                ticks >= CAUGHT_UP_TICKS && is_close(engine, node)
             };
-            let ready = configuration.joining.iter().find(|(node, _)| caught_up(node));
+            let ready = configuration.joining.iter().find(|(node, _)| caught_up(NodeId(**node)));
             let Some((node, old)) = ready else { return };
             let old = Some(NodeId(*old)).filter(|old| old.0 != 0);
             let step = plan::promote(configuration, NodeId(*node), old);

@@ -81,6 +81,30 @@ fn a_learner_that_missed_its_removal_does_not_count_as_up_to_date() {
 }
 
 #[test]
+fn a_learner_that_is_added_again_must_catch_up_again() {
+    let mut cluster = Cluster::led(2);
+    cluster.join(3);
+    cluster.change(1, add(3, false));
+    cluster.until("the learner has entries", |it| {
+        let members = it.node(1).replica.status().members;
+        members[2].progress.as_ref().is_some_and(|progress| progress.match_index.0 > 0)
+    });
+    // The learner is ready for its promotion while its removal waits for node 2.
+    cluster.isolated.insert(2);
+    cluster.change(1, remove(3));
+    cluster.tick(4);
+    cluster.isolated.clear();
+    cluster.until("it is removed", |it| it.node(1).replica.configuration().members().len() == 2);
+    // Before the next tick it loses its data, and is added again.
+    cluster.stop(3);
+    cluster.change(1, add(3, false));
+    let configuration = cluster.node(1).replica.configuration();
+    assert_eq!((&configuration.voters[..], &configuration.learners[..]), (&[1, 2][..], &[3][..]));
+    cluster.join(3);
+    cluster.until("it votes", |it| it.node(3).replica.configuration().voters == [1, 2, 3]);
+}
+
+#[test]
 fn a_change_of_address_keeps_the_member_s_role() {
     let mut cluster = Cluster::led(2);
     cluster.join(3);
