@@ -51,6 +51,15 @@ fn a_snapshot_during_an_installation_is_no_violation() {
 }
 
 #[test]
+fn no_snapshot_fails_after_the_heal() {
+    let trace = valid_plan("snapshot-after-heal");
+    let mut lines = trace.lines();
+    for event in [" heal", "operator at n1/1 Add", "n1/1 snapshot 6", "n3 is replaced"] {
+        assert!(lines.any(|line| line.contains(event)), "the run lacks `{event}`");
+    }
+}
+
+#[test]
 fn a_replaced_member_may_vote_in_a_term_in_which_the_old_one_did() {
     let trace = valid_plan("vote-after-replacement");
     let grant = "n3 hears n1 MsgRequestVoteResponse 4 0/0 c0 r0/";

@@ -68,7 +68,8 @@ impl World {
             return;
         }
         let target = &mut self.nodes[at.node];
-        let fails = self.disk_rng.random_bool(0.05);
+        // The store waits long before it tries again, so a failure counts as a fault.
+        let fails = self.disk_rng.random_bool(0.05) && self.healed_at.is_none();
         let Some(hosted) = target.hosted.get_mut(&at.group) else { return };
         let Some(running) = &mut hosted.running else { return };
         let begun = running.begun.take().filter(|_| !fails);
@@ -78,6 +79,7 @@ impl World {
         });
         let Some(newest) = taken else {
             self.coverage.count(Counter::SnapshotsFailed);
+            self.trace.explain(self.now, format_args!("{at:#} fails to take a snapshot"));
             return self.step(at, Input::SnapshotFailed);
         };
         // Taking it writes the state to disk too.
