@@ -194,12 +194,7 @@ impl Finding {
     /// The violation of a simulated cluster, with enough to compare it with known findings.
     #[cfg(feature = "simulation")]
     pub(super) fn simulated(found: &Found) -> Finding {
-        let kind = match &found.violation {
-            Violation::Crash { .. } | Violation::Recovery { .. } => {
-                shape(&found.violation.to_string())
-            }
-            other => other.check().to_owned(),
-        };
+        let kind = simulated_kind(&found.violation);
         Finding { kind: format!("simulated: {kind}"), ..Finding::default() }
     }
 
@@ -248,6 +243,19 @@ fn kind(check: &Check) -> String {
     }
 }
 
+/// The same for a simulated cluster. Clients that are not served and tasks that do not end are
+/// different kinds of `liveness`.
+#[cfg(feature = "simulation")]
+fn simulated_kind(violation: &Violation) -> String {
+    match violation {
+        Violation::Crash { .. } | Violation::Recovery { .. } => shape(&violation.to_string()),
+        Violation::Liveness { summary } => {
+            shape(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
+        }
+        other => other.check().to_owned(),
+    }
+}
+
 /// Names of the violations of a check: one for each kind of anomaly, or else that of the check.
 fn symptoms<'a>(check: &str, anomalies: impl Iterator<Item = &'a String>) -> BTreeSet<String> {
     let mut names: BTreeSet<String> = anomalies.map(|kind| format!("{check}: {kind}")).collect();
@@ -260,6 +268,17 @@ fn symptoms<'a>(check: &str, anomalies: impl Iterator<Item = &'a String>) -> BTr
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(feature = "simulation")]
+    #[test]
+    fn an_outage_does_not_hide_a_task_that_does_not_end() {
+        let of = |text: &str| {
+            simulated_kind(&Violation::Liveness { summary: format!("5 ms after the heal {text}") })
+        };
+        let outage = of("these processes were not served: p0 p1");
+        assert_eq!(of("these processes were not served: p4"), outage);
+        assert_ne!(of("this is not over: node 3 is not replaced"), outage);
+    }
 
     #[test]
     fn crashes_are_told_apart_by_their_first_cause() {
