@@ -104,10 +104,11 @@ impl Client {
     where
         F: Future<Output = Result<R, Failure>>,
     {
-        self.refresh();
         let mut backoff = self.options.backoff_min;
         let mut doubt = None;
         for attempt in 1.. {
+            // All known nodes may leave the cluster while the operation waits.
+            self.refresh();
             let failure = match self.attempt(deadline, &call).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
@@ -164,7 +165,8 @@ impl Client {
     fn choose_next(&mut self, failure: &Failure) {
         let asked_the_named = failure.leader.as_deref() == Some(failure.address.as_str());
         let named = failure.leader.clone().filter(|_| !asked_the_named);
-        if named.is_none() {
+        // A node that should forward the request, and names the leader instead, cannot reach it.
+        if named.is_none() || !self.options.follow_leader {
             self.current = (self.current + 1) % self.addresses.len();
         }
         if self.options.follow_leader {

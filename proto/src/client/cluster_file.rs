@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 
@@ -130,19 +130,13 @@ impl SecurityTable {
 pub(super) struct ClusterWatch {
     path: PathBuf,
     looked: Instant,
-    changed: Option<SystemTime>,
     content: ClusterFile,
-    interval: Duration,
 }
 
 impl ClusterWatch {
     pub(super) fn open(path: &Path) -> Result<ClusterWatch, ClusterFileError> {
-        // The time is read before the content, so that a change in between is found by the next
-        // check.
-        let changed = modified(path);
         let content = ClusterFile::read(path)?;
-        let (path, looked) = (path.to_owned(), Instant::now());
-        Ok(ClusterWatch { path, looked, changed, content, interval: LOOK_INTERVAL })
+        Ok(ClusterWatch { path: path.to_owned(), looked: Instant::now(), content })
     }
 
     pub(super) fn content(&self) -> &ClusterFile {
@@ -152,26 +146,18 @@ impl ClusterWatch {
     /// The new content, if it changed. A file that cannot be read now is ignored, because it may be
     /// incomplete.
     pub(super) fn look(&mut self, now: Instant) -> Option<&ClusterFile> {
-        if now.saturating_duration_since(self.looked) < self.interval {
+        if now.saturating_duration_since(self.looked) < LOOK_INTERVAL {
             return None;
         }
         self.looked = now;
-        let changed = modified(&self.path);
-        if changed == self.changed {
-            return None;
-        }
+        // Two versions of the file can have the same modification time, so the content is compared.
         let content = ClusterFile::read(&self.path).ok()?;
-        self.changed = changed;
         if content == self.content {
             return None;
         }
         self.content = content;
         Some(&self.content)
     }
-}
-
-fn modified(path: &Path) -> Option<SystemTime> {
-    fs::metadata(path).and_then(|it| it.modified()).ok()
 }
 
 #[cfg(test)]
@@ -218,23 +204,15 @@ mod tests {
         let (_folder, path) = file("c.toml", "[nodes]\n1 = \"a:1\"");
         let mut watch = ClusterWatch::open(&path).expect("a good file");
         let later = |seconds| Instant::now() + Duration::from_secs(seconds);
-        let touch = |text: &str, seconds| {
-            fs::write(&path, text).expect("a small file");
-            let time = SystemTime::now() + Duration::from_secs(seconds);
-            fs::File::options()
-                .append(true)
-                .open(&path)
-                .and_then(|file| file.set_modified(time))
-                .expect("set the time");
-        };
+        let write = |text: &str| fs::write(&path, text).expect("a small file");
         assert_eq!(watch.look(later(2)), None);
-        touch("[nodes]\n1 = \"b:2\"", 10);
+        write("[nodes]\n1 = \"b:2\"");
         assert_eq!(watch.look(Instant::now()), None, "it looks once a second only");
         let seen = watch.look(later(4)).expect("a change");
         assert_eq!(seen.nodes["1"], "b:2");
-        touch("[nod", 20);
+        write("[nod");
         assert_eq!(watch.look(later(6)), None);
-        touch("[nodes]\n1 = \"c:3\"", 30);
+        write("[nodes]\n1 = \"c:3\"");
         assert!(watch.look(later(8)).is_some());
     }
 }

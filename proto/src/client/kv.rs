@@ -62,9 +62,8 @@ impl Client {
         }
     }
 
-    /// A client of the nodes in a cluster file. The file is checked before an operation, at most
-    /// once a second, and read again when it has changed. Its security settings replace those in
-    /// the options.
+    /// A client of the nodes in a cluster file. The file is read again before an attempt, at most
+    /// once a second. Its security settings replace those in the options.
     pub fn from_cluster_file(
         path: &Path,
         options: ClientOptions,
