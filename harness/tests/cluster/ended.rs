@@ -9,7 +9,7 @@ use nix::unistd::Pid;
 
 use crate::TestFn;
 use crate::binary::{Running, Skipped, TestFolder};
-use crate::common::witness::eventually;
+use crate::common::witness::{children, eventually};
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("ended::outer_process_of_namespaces", || killed("namespaces", outer)),
@@ -24,10 +24,8 @@ fn outer(running: &Running<'_>) -> Pid {
 
 /// The only child of the outer process.
 fn inner(running: &Running<'_>) -> Pid {
-    let outer = running.pid();
-    let children = fs::read_to_string(format!("/proc/{outer}/task/{outer}/children"));
-    let children = children.expect("the outer process runs");
-    Pid::from_raw(children.trim().parse().expect("exactly one child"))
+    let [inner] = children(running.pid())[..] else { panic!("the outer process has one child") };
+    inner
 }
 
 /// Mounts and network devices of this program's namespaces.

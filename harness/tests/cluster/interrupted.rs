@@ -122,17 +122,13 @@ fn a_search_ends_although_a_run_hangs() -> Result<(), Skipped> {
     // A run is started only if 12 s are left behind its time limit.
     let arguments = ["hunt", "--world=real", "--side-by-side=1", "--time-limit=7s", "--budget=23s"];
     let mut search = dir.start(&arguments);
-    let children = format!("/proc/{0}/task/{0}/children", search.pid());
-    let run = || {
-        let pids = std::fs::read_to_string(&children).unwrap_or_default();
-        let is_run = |pid: &&str| {
-            let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline"));
-            command.is_ok_and(|it| it.contains("--workload="))
-        };
-        pids.split_whitespace().find(is_run).and_then(|pid| pid.parse().ok())
+    let is_run = |pid: &Pid| {
+        let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline"));
+        command.is_ok_and(|it| it.contains("--workload="))
     };
+    let run = || witness::children(search.pid()).into_iter().find(is_run);
     witness::eventually("a run has started", || run().is_some());
-    kill(Pid::from_raw(run().expect("it runs")), Signal::SIGSTOP).expect("it runs");
+    kill(run().expect("it runs"), Signal::SIGSTOP).expect("it runs");
     search.await_stderr("the budget is used up: sending SIGTERM to the run");
     search.await_stderr("the budget is used up: sending SIGKILL to the run");
     let ended = search.wait();

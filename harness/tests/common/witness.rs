@@ -3,6 +3,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use nix::unistd::Pid;
+
 /// Timeout, generous for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(20);
 
@@ -25,6 +27,12 @@ pub(crate) fn processes(token: &str, word: &str) -> Vec<i32> {
         }
     }
     pids
+}
+
+/// Pids of the children of a process's main thread; none if the process has ended.
+pub(crate) fn children(pid: Pid) -> Vec<Pid> {
+    let pids = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
+    pids.split_whitespace().map(|it| Pid::from_raw(it.parse().expect("a pid"))).collect()
 }
 
 /// The state letter of a process.

@@ -3,7 +3,7 @@
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
-use crate::common::witness::{eventually, processes};
+use crate::common::witness::{children, eventually, processes};
 use crate::runner::{Running, SKIPPED};
 
 /// A test.
@@ -103,11 +103,7 @@ fn inner_killed(running: &mut Running) {
     if !ready(running, "ready") {
         return;
     }
-    // The inner process is the only child of the outer one.
-    let outer = pid(running);
-    let children = format!("/proc/{outer}/task/{outer}/children");
-    let inner = std::fs::read_to_string(children).expect("the outer process has children");
-    let inner = Pid::from_raw(inner.trim().parse().expect("exactly one"));
+    let [inner] = children(pid(running))[..] else { panic!("the outer process has one child") };
     kill(inner, Signal::SIGKILL).expect("it runs");
     assert_eq!(running.wait().code(), Some(137));
     eventually("nothing is left", || processes(&running.token, "").is_empty());
