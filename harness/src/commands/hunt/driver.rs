@@ -202,10 +202,8 @@ impl Hunt {
             let found = search.step();
             self.lock().0.simulated += 1;
             let Some(found) = found else { continue };
-            let mut finding = Finding::simulated(&found);
-            if !self.lock().0.findings.0.iter().any(|known| known.is_like(&finding)) {
-                finding = Finding::simulated_in_full(found, &self.folder)?;
-            }
+            let earlier = |finding: &Finding| self.lock().0.findings.runs_like(finding);
+            let finding = Finding::simulated(found, &self.folder, earlier)?;
             let state = &mut self.lock().0;
             if let Novelty::Finding(text) = state.findings.add(finding, state.seconds) {
                 output::result(&text);

@@ -49,6 +49,10 @@ pub(super) struct Finding {
     pub(super) explanation: Vec<String>,
     /// The command that repeats it.
     pub(super) command: String,
+    /// The commands that repeat further simulated runs with it, each with the summary of its
+    /// violation. Such a run may have another cause.
+    #[serde(default)]
+    pub(super) further_plans: BTreeMap<String, String>,
     /// The folder of the run, relative to that of the search; none for a simulated cluster.
     pub(super) folder: Option<String>,
     pub(super) seed: u64,
@@ -148,6 +152,7 @@ impl Finding {
     pub(super) fn merge(&mut self, mut other: Finding) -> bool {
         self.times += 1;
         self.also.append(&mut other.also);
+        self.further_plans.append(&mut other.further_plans);
         self.common.retain(|it| other.common.contains(it));
         let is_better = other.is_sealed() && self.needs_sealed_run();
         if is_better {
@@ -191,20 +196,23 @@ impl Finding {
         all
     }
 
-    /// The violation of a simulated cluster, with enough to compare it with known findings.
+    /// The violation of a simulated cluster. The plans of the first runs of its kind are written to
+    /// this folder. `earlier` returns the number of earlier runs with a finding.
     #[cfg(feature = "simulation")]
-    pub(super) fn simulated(found: &Found) -> Finding {
-        let kind = simulated_kind(&found.violation);
-        Finding { kind: format!("simulated: {kind}"), ..Finding::default() }
-    }
-
-    /// The same for a new finding: its plan is shortened, repeated, and written to this folder.
-    #[cfg(feature = "simulation")]
-    pub(super) fn simulated_in_full(
+    pub(super) fn simulated(
         mut found: Found,
         folder: &Path,
+        earlier: impl FnOnce(&Finding) -> u64,
     ) -> Result<Finding, report::files::WriteError> {
-        let finding = Finding::simulated(&found);
+        let kind = format!("simulated: {}", simulated_kind(&found.violation));
+        let mut finding = Finding { kind, ..Finding::default() };
+        let earlier = earlier(&finding);
+        if earlier > 0 {
+            if earlier < FEW_RUNS {
+                finding.further_plans.insert(found.write(folder)?, found.violation.to_string());
+            }
+            return Ok(finding);
+        }
         found.shorten();
         Ok(Finding {
             promise: "The invariants of Raft hold, and the history is linearizable.".to_owned(),
@@ -278,6 +286,21 @@ mod tests {
         let outage = of("these processes were not served: p0 p1");
         assert_eq!(of("these processes were not served: p4"), outage);
         assert_ne!(of("this is not over: node 3 is not replaced"), outage);
+    }
+
+    #[cfg(feature = "simulation")]
+    #[test]
+    fn the_plans_of_three_simulated_runs_are_kept_although_they_share_a_seed() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut findings = super::super::findings::Findings::default();
+        for run in 1..=5 {
+            let found = Found::example(run);
+            let finding = Finding::simulated(found, folder.path(), |it| findings.runs_like(it));
+            findings.add(finding.unwrap(), 1.0);
+        }
+        let [finding] = &findings.0[..] else { panic!("they are of one kind") };
+        assert_eq!((finding.times, finding.further_plans.len()), (5, 2));
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3);
     }
 
     #[test]

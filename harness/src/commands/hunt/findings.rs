@@ -63,6 +63,12 @@ impl Findings {
         Novelty::Finding(text)
     }
 
+    /// Number of runs with the finding that this violation belongs to; 0 if it is new.
+    #[cfg(feature = "simulation")]
+    pub(super) fn runs_like(&self, finding: &Finding) -> u64 {
+        self.0.iter().find(|known| known.is_like(finding)).map_or(0, |known| known.times)
+    }
+
     /// Number of runs with the findings whose choices this trial has too.
     pub(super) fn expected_in(&self, trial: &Trial) -> u64 {
         self.0.iter().filter(|it| it.is_expected_in(trial)).map(|it| it.times).sum()

@@ -63,6 +63,12 @@ fn finding(number: usize, finding: &Finding) -> Markup {
             }
             h3 { "Reproduction" }
             p { code { (finding.command) } }
+            @if !finding.further_plans.is_empty() {
+                p { "These runs broke the same check, perhaps for another reason." }
+                ul { @for (command, summary) in &finding.further_plans {
+                    li { (summary) br; code { (command) } }
+                } }
+            }
             @if let Some(folder) = &finding.folder {
                 p {
                     a href=(report_link(folder)) { "The report" } " has the faults and the logs. "

@@ -51,8 +51,16 @@ impl Found {
 
     /// Writes the plan to a file in this folder. Returns the command that repeats the run.
     pub(crate) fn write(&self, folder: &Path) -> Result<String, files::WriteError> {
-        let path = folder.join(format!("{}-{}.toml", self.violation.check(), self.plan.seed));
-        files::write_atomically(&path, self.plan.to_toml().as_bytes())?;
+        let (name, text) =
+            (format!("{}-{}", self.violation.check(), self.plan.seed), self.plan.to_toml());
+        let mut path = folder.join(format!("{name}.toml"));
+        // Variations of a plan can have its seed.
+        let mut number = 1;
+        while std::fs::read_to_string(&path).is_ok_and(|other| other != text) {
+            number += 1;
+            path = folder.join(format!("{name}-{number}.toml"));
+        }
+        files::write_atomically(&path, text.as_bytes())?;
         let path = command_line::quoted(path.as_os_str());
         Ok(command_with_bug(&format!("explore --plan {path}"), self.bug))
     }
@@ -60,6 +68,15 @@ impl Found {
     /// The last faults and changes of roles before the violation, from a repetition of the run.
     pub(crate) fn last_events(&self) -> Vec<String> {
         run_plan(&self.plan, self.bug, TraceMode::Text).last_events
+    }
+
+    /// A made-up violation. The plans of all examples have one seed, and differ in their length.
+    #[cfg(test)]
+    pub(crate) fn example(faults_ms: u16) -> Found {
+        let (setup, rules, messages) = (systems::setup::SetupSpec::plain(), Vec::new(), Vec::new());
+        let plan = Plan { format: 1, seed: 7, setup, faults_ms, think_ms: 50, rules, messages };
+        let violation = Violation::Liveness { summary: "no client was served".to_owned() };
+        Found { plan, bug: None, violation }
     }
 }
 
