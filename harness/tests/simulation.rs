@@ -45,28 +45,39 @@ fn valid_plan(name: &str) -> String {
     trace
 }
 
+#[track_caller]
+fn assert_in_order(trace: &str, events: &[&str]) {
+    let mut lines = trace.lines();
+    for event in events {
+        assert!(lines.any(|line| line.contains(event)), "the run lacks `{event}`");
+    }
+}
+
 #[test]
 fn a_snapshot_during_an_installation_is_no_violation() {
     valid_plan("snapshot-during-install");
 }
 
 #[test]
+fn a_leader_that_is_elected_again_renews_no_revoked_lease() {
+    let trace = valid_plan("keep-alive-across-terms");
+    assert_in_order(&trace, &["n2 leader of 102", "n2 leader of 105", "n2 applied 137"]);
+}
+
+#[test]
 fn no_snapshot_fails_after_the_heal() {
     let trace = valid_plan("snapshot-after-heal");
-    let mut lines = trace.lines();
-    for event in [" heal", "operator at n1/1 Add", "n1/1 snapshot 6", "n3 is replaced"] {
-        assert!(lines.any(|line| line.contains(event)), "the run lacks `{event}`");
-    }
+    assert_in_order(
+        &trace,
+        &[" heal", "operator at n1/1 Add", "n1/1 snapshot 6", "n3 is replaced"],
+    );
 }
 
 #[test]
 fn a_replaced_member_may_vote_in_a_term_in_which_the_old_one_did() {
     let trace = valid_plan("vote-after-replacement");
     let grant = "n3 hears n1 MsgRequestVoteResponse 4 0/0 c0 r0/";
-    let mut lines = trace.lines();
-    for event in ["n1 candidate of 4", "n1 is replaced", grant] {
-        assert!(lines.any(|line| line.contains(event)), "the run lacks `{event}`");
-    }
+    assert_in_order(&trace, &["n1 candidate of 4", "n1 is replaced", grant]);
 }
 
 #[test]

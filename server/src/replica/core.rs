@@ -395,7 +395,7 @@ impl Replica {
         for (request, purpose) in self.reads.release(self.applied) {
             match purpose {
                 Purpose::Read => self.effects.reads.push(request),
-                Purpose::KeepAlive(lease) => self.answer_keep_alive(request, lease),
+                Purpose::KeepAlive(lease, term) => self.answer_keep_alive(request, lease, term),
             }
         }
     }

@@ -5,21 +5,21 @@ use super::effects::{Rejection, Reply};
 use super::leases::ticks;
 use super::reads::Purpose;
 use crate::command::{Command, LogCommand, RevokeLease};
-use crate::types::RequestId;
+use crate::types::{RequestId, Term};
 
 impl Replica {
     pub(super) fn keep_alive(&mut self, request: RequestId, lease: u64) {
-        self.queue_read(request, Purpose::KeepAlive(lease));
+        self.queue_read(request, Purpose::KeepAlive(lease, self.engine.term()));
     }
 
-    pub(super) fn answer_keep_alive(&mut self, request: RequestId, lease: u64) {
+    pub(super) fn answer_keep_alive(&mut self, request: RequestId, lease: u64, term: Term) {
         self.look_at_leadership();
-        let reply = match (self.leases.keep_alive(lease, self.ticks), self.engine.is_leader()) {
-            (Some(ttl_ms), _) => {
-                Reply::KeptAlive { ttl_ticks: ticks(ttl_ms, self.config.tick), ttl_ms }
-            }
-            (None, true) => Reply::Rejected(Rejection::LeaseNotFound),
-            (None, false) => Reply::Rejected(Rejection::NotLeader { leader: self.engine.leader() }),
+        let reply = if !self.engine.is_leader() || self.engine.term() != term {
+            Reply::Rejected(Rejection::NotLeader { leader: self.engine.leader() })
+        } else if let Some(ttl_ms) = self.leases.keep_alive(lease, self.ticks) {
+            Reply::KeptAlive { ttl_ticks: ticks(ttl_ms, self.config.tick), ttl_ms }
+        } else {
+            Reply::Rejected(Rejection::LeaseNotFound)
         };
         self.effects.replies.push((request, reply));
     }

@@ -15,6 +15,8 @@
 //!   still takes effect has done so;
 //! - after this leader has proposed to revoke a lease in its term, it refuses keep-alives, even
 //!   while the lease exists;
+//! - a keep-alive is answered only in the term in which it arrived. A replica that is elected again
+//!   may have a revocation in its log that follows the read index;
 //! - a tick is counted when the driver delivers it, which may be [`TICKS_LATE_MAX`] ticks after it
 //!   was due, and the first tick comes less than a full tick after the count begins. Both are added
 //!   to the time.

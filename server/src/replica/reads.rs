@@ -19,8 +19,8 @@ const BATCHES_MAX: usize = 16;
 pub(super) enum Purpose {
     /// Answer from the state.
     Read,
-    /// Renew this lease.
-    KeepAlive(u64),
+    /// Renew this lease, if the replica still leads the term in which the request arrived.
+    KeepAlive(u64, Term),
 }
 
 /// A read and the tick at which it times out.
