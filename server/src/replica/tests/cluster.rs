@@ -62,6 +62,8 @@ pub(super) struct Cluster {
     /// Snapshots to be installed wait.
     pub(super) installs_wait: bool,
     waiting: BTreeMap<u64, InstallSnapshot>,
+    /// The nodes whose state machines report late, with the reports that a test has yet to step.
+    pub(super) late_applied: BTreeMap<u64, Vec<Input>>,
     request_last: u64,
     /// Logs are in memory only as far as they have to be.
     pub(super) memory_is_small: bool,
@@ -91,6 +93,7 @@ impl Cluster {
             isolated: BTreeSet::new(),
             installs_wait: false,
             waiting: BTreeMap::new(),
+            late_applied: BTreeMap::new(),
             request_last: 0,
             memory_is_small: false,
             messages_left: None,
@@ -383,7 +386,11 @@ impl Cluster {
             let Applied { entries, leases, events: _ } =
                 node.machine.apply(&committed).expect("entries can be applied");
             node.disk.state = node.machine.store().clone();
-            node.replica.step(Input::Applied { index, entries, leases });
+            let applied = Input::Applied { index, entries, leases };
+            match self.late_applied.get_mut(&id) {
+                Some(late) => late.push(applied),
+                None => node.replica.step(applied),
+            }
         }
         if take_snapshot {
             let state = node.machine.store().clone();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::cluster::{Cluster, rejected};
 use crate::command::{Command, GrantLease, Put};
 use crate::replica::{Input, Rejection, Reply};
-use crate::types::RequestId;
+use crate::types::{NodeId, RequestId};
 
 /// In milliseconds, and in the ticks of [`Cluster::new`].
 const TTL: u64 = 30;
@@ -57,7 +57,7 @@ fn a_new_leader_gives_leases_their_whole_time() {
     let mut cluster = Cluster::led(3);
     grant(&mut cluster, 1);
     cluster.tick(TTL as usize - 2);
-    let to = Some(crate::types::NodeId(2));
+    let to = Some(NodeId(2));
     cluster.ask(1, |request| Input::TransferLeader { request, to });
     assert_eq!(cluster.leader(), Some(2));
     cluster.tick(TTL as usize);
@@ -73,6 +73,29 @@ fn a_leader_that_is_cut_off_keeps_nothing_alive() {
     cluster.isolated.insert(1);
     let (_, reply) = cluster.ask(1, keep_alive(lease));
     assert_eq!(reply, None, "it must ask a majority first");
+}
+
+#[test]
+fn a_keep_alive_of_an_earlier_term_does_not_renew_a_revoked_lease() {
+    let mut cluster = Cluster::led(3);
+    let lease = grant(&mut cluster, 1);
+    cluster.tick(TTL as usize - 1);
+    cluster.late_applied.insert(1, Vec::new());
+    cluster.put(1, "key", "value");
+    let (request, reply) = cluster.ask(1, keep_alive(lease));
+    assert_eq!(reply, None, "it waits for the state machine");
+    cluster.until("the lease ends", |cluster| cluster.get(2, "leased").is_none());
+    cluster.stop(2);
+    cluster.stop(3);
+    cluster.until("node 1 steps down", |cluster| cluster.leader().is_none());
+    cluster.start(2).unwrap();
+    cluster.elect(1);
+
+    // Node 1 learns that the write is applied, but not yet that the revocation is.
+    let write_applied = cluster.late_applied.get_mut(&1).unwrap().remove(0);
+    cluster.step(1, write_applied);
+    let reply = cluster.node(1).replies.get(&request).cloned();
+    assert_eq!(reply, Some(Reply::Rejected(Rejection::NotLeader { leader: Some(NodeId(1)) })));
 }
 
 #[test]
