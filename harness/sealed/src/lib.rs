@@ -26,6 +26,8 @@ pub mod orders;
 mod places;
 
 #[cfg(target_arch = "x86_64")]
+mod busy_wait;
+#[cfg(target_arch = "x86_64")]
 mod calls;
 #[cfg(target_arch = "x86_64")]
 mod clock;
@@ -193,7 +195,7 @@ pub enum WorldError {
     /// A thread runs, but does nothing that the tracer could see.
     #[error(
         "{program} (thread {thread}) has made no system call for {seconds} s\n\
-         hint: it may wait for another thread without a system call, which never ends here"
+         hint: it may wait for another thread in a loop that counts, which never ends here"
     )]
     Spins {
         /// The name of the program.

@@ -184,8 +184,8 @@ impl World {
             for id in threads {
                 let Some(thread) = self.threads.get_mut(&id) else { continue };
                 let State::Waiting(wait, _) = &thread.state else { continue };
-                // A signal does not end a sync.
-                if matches!(wait, Wait::Left | Wait::Vfork(_) | Wait::Disk(_)) {
+                // A signal does not end a sync. A busy wait receives it in a moment.
+                if matches!(wait, Wait::Left | Wait::Vfork(_) | Wait::Disk(_) | Wait::Busy) {
                     continue;
                 }
                 let pending = |of_process| thread.tracee.pending_signals(of_process).unwrap_or(0);

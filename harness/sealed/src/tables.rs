@@ -62,6 +62,8 @@ pub(crate) enum Next {
     Leave,
     /// The call is looked at again, because something that it waited for has happened.
     Again,
+    /// In the loop of a busy wait.
+    BusyWait,
 }
 
 /// The event that a thread waits for.
@@ -82,6 +84,8 @@ pub(crate) enum Wait {
     Child,
     /// A moment. Then the call is made once more.
     Moment,
+    /// A moment. Then the loop of a busy wait runs again.
+    Busy,
     /// The end of vfork(2): this process executes a program, or ends.
     Vfork(Id),
     /// A connection that is being opened.
@@ -97,6 +101,7 @@ impl Wait {
     pub(crate) fn then(&self) -> Next {
         match self {
             Wait::Child | Wait::Moment => Next::Run,
+            Wait::Busy => Next::BusyWait,
             _ => Next::Again,
         }
     }

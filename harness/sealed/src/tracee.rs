@@ -20,6 +20,8 @@ pub(crate) enum Until {
     Event,
     /// To the end of its current system call.
     CallEnd,
+    /// To the end of its next instruction.
+    Instruction,
 }
 
 /// The reason why a thread stopped.
@@ -40,6 +42,8 @@ pub(crate) enum Stop {
     Executed,
     /// It is about to receive a signal.
     Signal(i32),
+    /// It waits for another thread in a loop, without a system call.
+    BusyWait,
     /// Something without meaning here.
     Other,
 }
@@ -82,9 +86,16 @@ impl Tracee {
         let request = match until {
             Until::Event => libc::PTRACE_CONT,
             Until::CallEnd => libc::PTRACE_SYSCALL,
+            Until::Instruction => libc::PTRACE_SINGLESTEP,
         };
         // SAFETY: passes numbers only.
         check(unsafe { libc::ptrace(request, self.0, 0, libc::c_long::from(signal)) }).map(drop)
+    }
+
+    /// Sends SIGSTOP to this thread alone.
+    pub(crate) fn send_stop(self) -> io::Result<()> {
+        // SAFETY: passes numbers only.
+        check(unsafe { libc::syscall(libc::SYS_tkill, self.0, libc::SIGSTOP) }).map(drop)
     }
 
     /// The id of a new thread, after [`Stop::Made`].
@@ -191,6 +202,13 @@ impl Tracee {
         // SAFETY: the kernel writes 8 bytes.
         check(unsafe { libc::ptrace(libc::PTRACE_GETSIGMASK, self.0, 8, &raw mut mask) })?;
         Ok(mask)
+    }
+
+    /// Sets the signals that the thread blocks.
+    pub(crate) fn block_signals(self, mask: u64) -> io::Result<()> {
+        // SAFETY: the kernel reads 8 bytes.
+        check(unsafe { libc::ptrace(libc::PTRACE_SETSIGMASK, self.0, 8, &raw const mask) })
+            .map(drop)
     }
 
     /// The signals that wait for the thread alone, or for any thread of its process.

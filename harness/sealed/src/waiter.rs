@@ -10,10 +10,10 @@ use std::time::Duration;
 use crate::switches::real_time;
 use crate::tracee::{Stop, Tracee, stop};
 
-/// Time after which a running thread is looked at.
+/// Longest time that a thread may run without a stop.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Time between two looks at the time.
-const LOOK: libc::time_t = 10;
+/// Seconds between two interrupts of a wait.
+const LOOK: libc::time_t = 1;
 
 /// Why a wait ended without a stop.
 #[derive(Debug)]
@@ -21,6 +21,12 @@ pub(crate) enum NoStop {
     /// The thread runs for so long.
     Runs(Duration),
     Failed(io::Error),
+}
+
+impl From<io::Error> for NoStop {
+    fn from(error: io::Error) -> NoStop {
+        NoStop::Failed(error)
+    }
 }
 
 extern "C" fn interrupt(_: i32) {}
@@ -53,8 +59,22 @@ impl Waiter {
     pub(crate) fn wait(&mut self, thread: Tracee) -> Result<Stop, NoStop> {
         let mut began = None;
         loop {
-            if let Some(stop) = self.early.remove(&thread.0) {
+            if let Some(stop) = self.wait_briefly(thread, &mut began)? {
                 return Ok(stop);
+            }
+        }
+    }
+
+    /// Waits for the next stop of this thread, or for the next interrupt of waits. `began` keeps the
+    /// time of the first interrupt.
+    pub(crate) fn wait_briefly(
+        &mut self,
+        thread: Tracee,
+        began: &mut Option<Duration>,
+    ) -> Result<Option<Stop>, NoStop> {
+        loop {
+            if let Some(stop) = self.early.remove(&thread.0) {
+                return Ok(Some(stop));
             }
             let mut status = 0;
             // SAFETY: the kernel writes one word.
@@ -65,12 +85,10 @@ impl Waiter {
             }
             let error = io::Error::last_os_error();
             if error.raw_os_error() != Some(libc::EINTR) {
-                return Err(NoStop::Failed(error));
+                return Err(error.into());
             }
             let waited = real_time().saturating_sub(*began.get_or_insert_with(real_time));
-            if waited > PATIENCE {
-                return Err(NoStop::Runs(waited));
-            }
+            return if waited > PATIENCE { Err(NoStop::Runs(waited)) } else { Ok(None) };
         }
     }
 

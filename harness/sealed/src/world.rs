@@ -39,6 +39,8 @@ const CALL_COST: u64 = 1_000;
 const SLICE: u32 = 200;
 /// Time after which a thread that only reads the clock gives way to others.
 const CLOCK_SLICE: u64 = SECOND / 1_000;
+/// Time for which a thread in a busy wait gives way to others.
+const BUSY_WAIT_PAUSE: u64 = SECOND / 1_000;
 
 /// The consequence of a system call.
 pub(crate) enum Action {
@@ -305,6 +307,11 @@ impl World {
                 Stop::CallEnd => self.call_ended(id)?,
                 Stop::Made { waits } => self.thread_made(id, waits)?,
                 Stop::Signal(signal) => self.signalled(id, signal)?,
+                Stop::BusyWait => {
+                    if let Some(thread) = self.threads.get_mut(&id) {
+                        thread.state = State::Waiting(Wait::Busy, self.clock.now + BUSY_WAIT_PAUSE);
+                    }
+                }
                 Stop::Executed | Stop::Other => {}
             }
         }
@@ -324,17 +331,22 @@ impl World {
             }
             Next::Perform => thread.in_call = true,
             Next::Leave => self.record(id, 0)?,
-            Next::Run | Next::Again => {}
+            Next::Run | Next::Again | Next::BusyWait => {}
         }
         let Some(thread) = self.threads.get(&id) else { return Err(WorldError::Lost) };
         let node = self.processes.get(&thread.process).map_or(0, |process| process.node);
         let until = if thread.in_call { Until::CallEnd } else { Until::Event };
         self.clock.show(node, limit);
-        tracee.resume(until, signal).map_err(WorldError::Trace)?;
-        if self.leaves_first(id) {
-            return Ok(Stop::Other);
-        }
-        let stop = self.waiter.wait(tracee).map_err(|why| self.no_stop(id, why))?;
+        let stop = if next == Next::BusyWait {
+            self.continue_busy_wait(tracee)
+        } else {
+            tracee.resume(until, signal).map_err(WorldError::Trace)?;
+            if self.leaves_first(id) {
+                return Ok(Stop::Other);
+            }
+            self.wait_for_stop(tracee)
+        };
+        let stop = stop.map_err(|why| self.no_stop(id, why))?;
         self.clock.take(node);
         Ok(stop)
     }

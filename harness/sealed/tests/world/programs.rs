@@ -25,6 +25,8 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("sleep", sleep),
     ("threads", threads),
     ("waiting-for-the-clock", waiting_for_the_clock),
+    ("busy-wait", busy_wait),
+    ("long-computation", long_computation),
     ("sockets", sockets),
     ("nobody-listens", nobody_listens),
     ("children", children),
@@ -115,6 +117,39 @@ fn waiting_for_the_clock() {
         std::hint::black_box(Instant::now());
     }
     other.join().unwrap();
+}
+
+/// One loop only reads, as RocksDB's does when it begins a new log file. The other also writes.
+fn busy_wait() {
+    static IS_LOCKED: AtomicBool = AtomicBool::new(true);
+    let shared = Arc::new(());
+    let held = shared.clone();
+    let began = Instant::now();
+    let other = thread::spawn(move || {
+        thread::sleep(Duration::from_millis(50));
+        drop(held);
+        thread::sleep(Duration::from_millis(50));
+        IS_LOCKED.store(false, Ordering::Release);
+    });
+    while Arc::strong_count(&shared) > 1 {
+        std::hint::spin_loop();
+    }
+    println!("alone after {:?}", began.elapsed());
+    while IS_LOCKED.swap(true, Ordering::Acquire) {
+        std::hint::spin_loop();
+    }
+    println!("locked after {:?}", began.elapsed());
+    assert!((100..105).contains(&began.elapsed().as_millis()));
+    other.join().unwrap();
+}
+
+/// The registers of this loop repeat, but its counter in memory does not. It runs long enough to be
+/// interrupted, and no virtual time may pass.
+fn long_computation() {
+    static LEFT: AtomicU32 = AtomicU32::new(400_000_000);
+    let began = Instant::now();
+    while LEFT.fetch_sub(1, Ordering::Relaxed) != 1 {}
+    assert!(began.elapsed() < Duration::from_millis(1));
 }
 
 fn sockets() {
