@@ -1,4 +1,6 @@
 //! The simulated disk of a node: durable, written and queued data.
+//!
+//! A node starts from the production log store, which gets every durable batch and then loses power.
 
 use std::collections::VecDeque;
 
@@ -6,7 +8,7 @@ use raft::eraftpb::{ConfState, Entry, HardState};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use server::log_store::{
-    LogBatch, LogPosition, LogStore, LogStoreError, MemoryLogStore, RecoveredLog,
+    LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, SimulatedLog,
 };
 use server::replica::Persist;
 use server::types::{GroupId, LogIndex, PersistNumber, Term};
@@ -57,6 +59,10 @@ pub(super) struct Disk {
     base: LogPosition,
     entries: Vec<Entry>,
     digest: LogDigest,
+    /// The files of the log store. They are brought up to date only when the node starts.
+    files: SimulatedLog,
+    /// Durable batches that the files lack.
+    not_in_files: Vec<Persist>,
     /// Batches that are not durable, in order. The first `written` are in the page cache; the first
     /// `busy` are there or being written.
     pending: VecDeque<Pending>,
@@ -73,6 +79,8 @@ impl Disk {
             base: LogPosition::default(),
             entries: Vec::new(),
             digest: LogDigest::default(),
+            files: SimulatedLog::default(),
+            not_in_files: Vec::new(),
             pending: VecDeque::new(),
             written: 0,
             busy: None,
@@ -134,7 +142,7 @@ impl Disk {
         lost
     }
 
-    /// The log as a process finds it when it starts.
+    /// The log as a process must find it when it starts.
     pub(super) fn recover(&self) -> RecoveredLog {
         RecoveredLog {
             configuration: Some(self.configuration.clone()),
@@ -144,19 +152,19 @@ impl Disk {
         }
     }
 
-    /// The same, as the log store of a node that has only this group.
-    pub(super) fn log_store(&self, group: GroupId) -> Result<Box<dyn LogStore>, LogStoreError> {
-        let mut store = MemoryLogStore::new();
-        store.bootstrap(group, &self.configuration)?;
-        let content = LogBatch {
-            group,
-            reset: Some(self.base),
-            hard_state: Some(self.hard_state.clone()),
-            entries: self.entries.clone(),
-            compact: None,
-        };
-        store.write(&[content], true)?;
-        Ok(Box::new(store))
+    /// The log store of a node that has only this group, after a power loss. It must hold the log
+    /// that [`Self::recover`] returns.
+    pub(super) fn log_store(&mut self, group: GroupId) -> Result<Box<dyn LogStore>, LogStoreError> {
+        let mut store = self.files.open()?;
+        if store.groups()?.is_empty() {
+            store.bootstrap(group, &self.configuration)?;
+        }
+        for Persist { reset, hard_state, entries, compact, .. } in self.not_in_files.drain(..) {
+            store.write(&[LogBatch { group, reset, hard_state, entries, compact }], true)?;
+        }
+        drop(store);
+        self.files.lose_power();
+        Ok(Box::new(self.files.open()?))
     }
 
     /// Entries from `first` on. None if they were compacted.
@@ -196,18 +204,19 @@ impl Disk {
                 self.entries.clear();
                 self.digest.reset(position.index.0, digest);
             }
-            if let Some(hard_state) = batch.hard_state {
-                self.hard_state = hard_state;
+            if let Some(hard_state) = &batch.hard_state {
+                self.hard_state.clone_from(hard_state);
             }
             if let Some(first) = batch.entries.first() {
                 self.entries.truncate((first.index - 1 - self.base.index.0) as usize);
                 self.digest.append(&batch.entries);
-                self.entries.extend(batch.entries);
+                self.entries.extend_from_slice(&batch.entries);
             }
             if let Some(compact) = batch.compact {
                 self.entries.drain(..(compact.index.0 - self.base.index.0) as usize);
                 self.base = compact;
             }
+            self.not_in_files.push(batch);
         }
         self.written = self.written.saturating_sub(count);
     }

@@ -18,8 +18,9 @@
 //!
 //! Invariants: all choices come from one seed through named streams, no code reads a clock, and no
 //! map with a random order is iterated. A seed therefore gives the same trace, byte for byte, in
-//! every process. Replicas, state machines, snapshots, watches, the API's operations and the steps
-//! that add groups are the production code; only time, network, disk and threads are simulated.
+//! every process. Replicas, the log store, state machines, snapshots, watches, the API's operations
+//! and the steps that add groups are the production code; only time, network, disk and threads are
+//! simulated.
 
 mod behaviour;
 mod client;

@@ -107,6 +107,8 @@ pub(super) enum StartError {
     Machine(#[from] StateMachineError),
     #[error("read the log: {0}")]
     Log(#[from] LogStoreError),
+    #[error("the log store returns another log than was written and synced")]
+    OtherLog,
 }
 
 /// A node. Indices are from 0, [`NodeId`]s from 1.
@@ -278,7 +280,11 @@ impl Node {
             leases: machine.machine().living_leases()?,
             snapshot: snapshots.first().map(|it| (it.position(), it.configuration().clone())),
         };
-        let recovered = self.layers.log_store(hosted.disk.log_store(group)?).load(group)?;
+        let mut log_store = hosted.disk.log_store(group)?;
+        if log_store.load(group)? != hosted.disk.recover() {
+            return Err(StartError::OtherLog);
+        }
+        let recovered = self.layers.log_store(log_store).load(group)?;
         let replica = Replica::new(config, recovered, &state)?;
         hosted.running = Some(Running {
             role: replica.role(),

@@ -18,6 +18,8 @@ use crate::types::{GroupId, LogIndex, Term};
 
 pub use memory::MemoryLogStore;
 pub use segments::SegmentLogStore;
+#[doc(hidden)]
+pub use segments::SimulatedLog;
 #[cfg(any(test, fuzzing))]
 pub use segments::fuzz;
 

@@ -57,9 +57,12 @@ mod reader;
 mod record;
 mod recovery;
 mod replay;
+mod simulated_disk;
+mod simulated_log;
 mod spares;
 mod store;
 
+pub use simulated_log::SimulatedLog;
 pub use store::SegmentLogStore;
 #[cfg(test)]
 pub(super) use store::{Options, Preparation};

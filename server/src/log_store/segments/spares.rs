@@ -26,8 +26,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub(in crate::log_store) enum Preparation {
     /// On a thread.
     InBackground,
-    /// On the calling thread, so that tests have the same order every time.
-    #[cfg(test)]
+    /// On the calling thread, so that tests and simulations have the same order every time.
     AtOnce,
 }
 
@@ -51,14 +50,8 @@ enum Job {
 }
 
 enum Jobs {
-    Thread {
-        jobs: Option<Sender<Job>>,
-        thread: Option<JoinHandle<()>>,
-    },
-    #[cfg(test)]
-    AtOnce {
-        done: Sender<Option<Slot>>,
-    },
+    Thread { jobs: Option<Sender<Job>>, thread: Option<JoinHandle<()>> },
+    AtOnce { done: Sender<Option<Slot>> },
 }
 
 impl Spares {
@@ -81,7 +74,6 @@ impl Spares {
                     .map_err(io_error("start a thread for", workshop.files.directory()))?;
                 Jobs::Thread { jobs: Some(jobs), thread: Some(thread) }
             }
-            #[cfg(test)]
             Preparation::AtOnce => Jobs::AtOnce { done },
         };
         Ok(Spares {
@@ -168,7 +160,6 @@ impl Spares {
         match &self.jobs {
             // The thread lives as long as the sender.
             Jobs::Thread { jobs, .. } => drop(jobs.as_ref().map(|jobs| jobs.send(job))),
-            #[cfg(test)]
             Jobs::AtOnce { done } => self.workshop.perform(job, done),
         }
     }
@@ -185,7 +176,6 @@ impl Drop for Spares {
                     let _ = thread.join();
                 }
             }
-            #[cfg(test)]
             Jobs::AtOnce { .. } => {}
         }
     }

@@ -3,7 +3,7 @@
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::simulated_disk::{Faults, Loss};
+use super::super::simulated_disk::{Faults, Loss};
 use super::*;
 
 #[track_caller]

@@ -4,7 +4,6 @@ mod damage;
 mod failing_disk;
 mod files;
 mod power_loss;
-mod simulated_disk;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,12 +15,12 @@ use crate::types::{GroupId, LogIndex, Term};
 
 use super::SegmentLogStore;
 use super::files::Directory;
+use super::simulated_disk::SimulatedDisk;
+use super::simulated_log::SMALL;
 use super::store::{Options, Preparation};
-use simulated_disk::SimulatedDisk;
 
 const GROUP: GroupId = GroupId(0);
 const OTHER: GroupId = GroupId(1);
-const SMALL: Options = Options { segment_bytes: 4096, preparation: Preparation::AtOnce };
 
 /// Opens a store with these options in a real directory.
 pub(in crate::log_store) fn open_directory(

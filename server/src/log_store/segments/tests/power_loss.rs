@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::log_store::MemoryLogStore;
 
-use super::simulated_disk::{Faults, Loss};
+use super::super::simulated_disk::{Faults, Loss};
 use super::*;
 
 const GROUPS: u32 = 3;

@@ -1,22 +1,24 @@
 //! A disk in memory that fails, fills up and loses power when it is told to.
 
+#![cfg_attr(not(test), expect(dead_code, reason = "only tests inject errors and damage"))]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::log_store::segments::files::{FileSystem, RawFile};
+use super::files::{FileSystem, RawFile};
 
 const SECTOR_BYTES: usize = 512;
 
 /// A directory of files; clones are the same one.
-#[derive(Clone, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct SimulatedDisk(Arc<Mutex<Disk>>);
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Disk {
     inodes: Vec<Inode>,
     names: BTreeMap<String, usize>,
@@ -25,7 +27,7 @@ struct Disk {
     counts: Counts,
 }
 
-#[derive(Default, Clone)]
+#[derive(Debug, Default, Clone)]
 struct Inode {
     now: Vec<u8>,
     durable: Vec<u8>,
@@ -65,17 +67,21 @@ pub(super) enum Loss {
 }
 
 impl SimulatedDisk {
+    fn lock(&self) -> MutexGuard<'_, Disk> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn set(&self, faults: Faults) {
-        self.0.lock().unwrap().faults = faults;
+        self.lock().faults = faults;
     }
 
     pub(super) fn counts(&self) -> Counts {
-        self.0.lock().unwrap().counts
+        self.lock().counts
     }
 
     /// The machine starts again, with what is left.
     pub(super) fn lose_power(&self, loss: Loss, rng: &mut ChaCha8Rng) {
-        let mut disk = self.0.lock().unwrap();
+        let mut disk = self.lock();
         disk.faults = Faults::default();
         if !matches!(loss, Loss::Nothing) {
             disk.names = disk.durable_names.clone();
@@ -96,24 +102,24 @@ impl SimulatedDisk {
     }
 
     fn names_ending(&self, suffix: &str) -> Vec<String> {
-        self.0.lock().unwrap().names.keys().filter(|name| name.ends_with(suffix)).cloned().collect()
+        self.lock().names.keys().filter(|name| name.ends_with(suffix)).cloned().collect()
     }
 
     pub(super) fn bytes(&self, name: &str) -> Vec<u8> {
-        let disk = self.0.lock().unwrap();
+        let disk = self.lock();
         disk.inodes[disk.names[name]].now.clone()
     }
 
     /// Changes a file behind the store's back.
     pub(super) fn damage(&self, name: &str, damage: impl FnOnce(&mut Vec<u8>)) {
-        let mut disk = self.0.lock().unwrap();
+        let mut disk = self.lock();
         let inode = disk.names[name];
         damage(&mut disk.inodes[inode].now);
     }
 
     /// A disk with the same content.
     pub(super) fn copy(&self) -> SimulatedDisk {
-        let disk = self.0.lock().unwrap();
+        let disk = self.lock();
         let (inodes, names) = (disk.inodes.clone(), disk.names.clone());
         let durable_names = disk.durable_names.clone();
         let copy = Disk { inodes, names, durable_names, ..Disk::default() };
@@ -196,12 +202,12 @@ impl FileSystem for SimulatedDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn RawFile>> {
-        let inode = *self.0.lock().unwrap().names.get(name).ok_or(io::ErrorKind::NotFound)?;
+        let inode = *self.lock().names.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Box::new(SimulatedFile { disk: self.clone(), inode }))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn RawFile>> {
-        let mut disk = self.0.lock().unwrap();
+        let mut disk = self.lock();
         disk.change()?;
         if disk.faults.space_left == Some(0) {
             return Err(io::ErrorKind::StorageFull.into());
@@ -213,14 +219,14 @@ impl FileSystem for SimulatedDisk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        let mut disk = self.0.lock().unwrap();
+        let mut disk = self.lock();
         disk.change()?;
         disk.names.remove(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(())
     }
 
     fn sync_directory(&self) -> io::Result<()> {
-        let mut disk = self.0.lock().unwrap();
+        let mut disk = self.lock();
         if !disk.change()? {
             return power_off();
         }
@@ -240,7 +246,7 @@ struct SimulatedFile {
 
 impl RawFile for SimulatedFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        let disk = self.disk.0.lock().unwrap();
+        let disk = self.disk.lock();
         let bytes = disk.inodes[self.inode].now.get(offset as usize..).unwrap_or(&[]);
         let count = bytes.len().min(buffer.len());
         buffer[..count].copy_from_slice(&bytes[..count]);
@@ -248,7 +254,7 @@ impl RawFile for SimulatedFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
-        let mut disk = self.disk.0.lock().unwrap();
+        let mut disk = self.disk.lock();
         let is_whole = disk.change()?;
         disk.counts.writes += 1;
         if std::mem::take(&mut disk.faults.write_error) {
@@ -278,7 +284,7 @@ impl RawFile for SimulatedFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut disk = self.disk.0.lock().unwrap();
+        let mut disk = self.disk.lock();
         let is_whole = disk.change()?;
         disk.counts.syncs += 1;
         if std::mem::take(&mut disk.faults.sync_error) {
@@ -290,11 +296,11 @@ impl RawFile for SimulatedFile {
     }
 
     fn size(&self) -> io::Result<u64> {
-        Ok(self.disk.0.lock().unwrap().inodes[self.inode].now.len() as u64)
+        Ok(self.disk.lock().inodes[self.inode].now.len() as u64)
     }
 
     fn set_size(&self, size: u64) -> io::Result<()> {
-        let mut disk = self.disk.0.lock().unwrap();
+        let mut disk = self.disk.lock();
         disk.change()?;
         disk.inodes[self.inode].now.resize(size as usize, 0);
         Ok(())
