@@ -7,9 +7,7 @@ use std::collections::VecDeque;
 use raft::eraftpb::{ConfState, Entry, HardState};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use server::log_store::{
-    LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, SimulatedLog,
-};
+use server::log_store::{LogPosition, LogStore, LogStoreError, RecoveredLog, SimulatedLog};
 use server::replica::Persist;
 use server::types::{GroupId, LogIndex, PersistNumber, Term};
 
@@ -159,8 +157,8 @@ impl Disk {
         if store.groups()?.is_empty() {
             store.bootstrap(group, &self.configuration)?;
         }
-        for Persist { reset, hard_state, entries, compact, .. } in self.not_in_files.drain(..) {
-            store.write(&[LogBatch { group, reset, hard_state, entries, compact }], true)?;
+        for batch in self.not_in_files.drain(..) {
+            store.write(&[batch.into_batch(group)], true)?;
         }
         drop(store);
         self.files.lose_power();

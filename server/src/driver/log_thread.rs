@@ -56,7 +56,7 @@ impl GroupCommit {
             self.bytes += persist_bytes(&persist);
             self.must_sync |= persist.must_sync;
             self.numbers.insert(group, persist.number);
-            self.batches.push(batch(group, persist));
+            self.batches.push(persist.into_batch(group));
         }
     }
 
@@ -132,15 +132,5 @@ impl LogThread {
         };
         self.inbox.complete([completion], Urgency::Now);
         Ok(())
-    }
-}
-
-fn batch(group: GroupId, persist: Persist) -> LogBatch {
-    LogBatch {
-        group,
-        reset: persist.reset,
-        hard_state: persist.hard_state,
-        entries: persist.entries,
-        compact: persist.compact,
     }
 }

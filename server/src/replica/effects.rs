@@ -4,9 +4,9 @@ use raft::eraftpb;
 
 use super::change::{MemberError, TransferError};
 use crate::command::Outcome;
-use crate::log_store::LogPosition;
+use crate::log_store::{LogBatch, LogPosition};
 use crate::membership::Configuration;
-use crate::types::{LogIndex, NodeId, PersistNumber, RequestId, Term};
+use crate::types::{GroupId, LogIndex, NodeId, PersistNumber, RequestId, Term};
 
 /// The actions to perform since the last call of `take_effects`. Each list is in order.
 #[derive(Debug, Default)]
@@ -47,6 +47,14 @@ pub struct Persist {
     pub compact: Option<LogPosition>,
     /// Must the batch be durable before it is reported? If not, losing it does no harm.
     pub must_sync: bool,
+}
+
+impl Persist {
+    /// The changes in the form that the log store writes for `group`.
+    pub fn into_batch(self, group: GroupId) -> LogBatch {
+        let Persist { reset, hard_state, entries, compact, number: _, must_sync: _ } = self;
+        LogBatch { group, reset, hard_state, entries, compact }
+    }
 }
 
 /// A snapshot for a follower that needs entries which were compacted.
