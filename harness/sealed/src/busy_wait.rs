@@ -8,11 +8,11 @@
 //! makes progress continues unchanged, and a thread that waits stops at a fixed place in its loop.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::{io, mem};
 
 use iced_x86::{Decoder, DecoderOptions, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 
-use crate::tracee::{Registers, Stop, Tracee, Until};
+use crate::tracee::{Registers, Stop, Tracee, Until, rewind_to_call};
 use crate::waiter::{NoStop, Waiter};
 use crate::world::World;
 
@@ -93,8 +93,9 @@ fn interrupt(waiter: &mut Waiter, thread: Tracee) -> Result<Option<Stop>, NoStop
             // It began a call just before the signal arrived, and makes that call again later.
             Stop::Call => {
                 let mut registers = thread.registers()?;
-                (registers.rax, registers.orig_rax) = (registers.orig_rax, u64::MAX);
-                registers.rip -= 2;
+                // The kernel skips a call with the number -1.
+                let number = mem::replace(&mut registers.orig_rax, u64::MAX);
+                rewind_to_call(&mut registers, number);
                 thread.set_registers(&registers)?;
             }
             // An instruction faulted just before the signal arrived, and faults again later.

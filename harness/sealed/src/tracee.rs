@@ -6,6 +6,13 @@ use std::mem::MaybeUninit;
 /// The general registers.
 pub(crate) type Registers = libc::user_regs_struct;
 
+/// Moves a thread that is stopped in a system call back, so that it makes the call `number` next.
+pub(crate) fn rewind_to_call(registers: &mut Registers, number: u64) {
+    // The instruction `syscall` has two bytes.
+    registers.rip -= 2;
+    registers.rax = number;
+}
+
 /// Size of a page of memory.
 const PAGE: u64 = 4096;
 

@@ -10,6 +10,7 @@ use super::time::duration;
 use super::{answer, perform, refuse};
 use crate::clock::SECOND;
 use crate::tables::{Copied, Id, State, Wait, Watched};
+use crate::tracee::rewind_to_call;
 use crate::world::{Action, READABLE, Trouble, World};
 
 /// Most descriptors of one call.
@@ -227,9 +228,7 @@ impl World {
     fn repeat(&mut self, id: Id, wait: Wait, deadline: u64) -> Result<(), Trouble> {
         let thread = self.threads.get_mut(&id).ok_or(Trouble::Errno(ESRCH))?;
         let mut registers = thread.tracee.registers()?;
-        // The instruction `syscall` has two bytes.
-        registers.rip -= 2;
-        registers.rax = thread.number.cast_unsigned();
+        rewind_to_call(&mut registers, thread.number.cast_unsigned());
         thread.tracee.set_registers(&registers)?;
         thread.state = State::Waiting(wait, deadline);
         Ok(())
