@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 /// The git commit of this build, such as `git 1a2b3c4`.
 pub const COMMIT: &str = env!("BREAKWATER_COMMIT");
 
-/// Package version and git commit, such as `0.0.0 (git 1a2b3c4)`.
+/// Package version and git commit, such as `0.1.0 (git 1a2b3c4)`.
 pub fn version() -> String {
     format!("{} ({})", env!("CARGO_PKG_VERSION"), COMMIT)
 }

@@ -3,7 +3,6 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use clap::Parser;
 use clap::error::ErrorKind;
 use nemesis::fault::Requirement;
 use platform::capability::Capability;
@@ -16,6 +15,7 @@ use report::exit_code;
 use crate::cli::{Cli, Command, RunArgs, World};
 use crate::commands;
 use crate::commands::bench::BenchArgs;
+use crate::invocation::Invocation;
 use crate::run::options::RunOptions;
 use crate::run::run_series;
 use crate::run::{self, ChosenPlatform};
@@ -39,8 +39,8 @@ pub fn main() -> i32 {
             return exit_code::BAD_USAGE;
         }
     };
-    let cli = match Cli::try_parse_from(given) {
-        Ok(cli) => cli,
+    let invocation = match Invocation::parse(given) {
+        Ok(invocation) => invocation,
         Err(error) => {
             // Help and version are not errors; all other results are bad usage.
             let _ = error.print();
@@ -50,16 +50,41 @@ pub fn main() -> i32 {
             };
         }
     };
+    let cli = match invocation {
+        Invocation::Public(cli) => *cli,
+        Invocation::Suite(args, extras) => {
+            return guarded(|| commands::suite::run_with(&args, &extras));
+        }
+        Invocation::Hunt(args, extras) => {
+            return guarded(|| commands::hunt::run_with(&args, &extras));
+        }
+        Invocation::Private(command) => return guarded(|| command.run()),
+    };
     #[cfg(feature = "store")]
     match cli.command {
         Some(Command::Node(args)) => server::exit(crate::planted::run_node(*args)),
         Some(Command::OmnipaxosNode(args)) => server::exit(omnipaxos_store::run(&args)),
         _ => {}
     }
+    guarded(|| Ok(perform(cli)))
+}
+
+/// Runs a command, and returns its exit code also after an error or a panic.
+fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
     // A panic is a defect of the harness, and must never look like a verdict. Its message was
     // already printed.
-    std::panic::catch_unwind(AssertUnwindSafe(|| perform(cli)))
-        .unwrap_or(exit_code::HARNESS_FAILURE)
+    let result = std::panic::catch_unwind(AssertUnwindSafe(command));
+    let (result, code_of_errors) =
+        usage_or_failure(result.unwrap_or(Ok(exit_code::HARNESS_FAILURE)));
+    code_or_report(result, code_of_errors)
+}
+
+/// The exit code of a command. An error is printed, and has the given code.
+fn code_or_report(result: anyhow::Result<i32>, code_of_errors: i32) -> i32 {
+    result.unwrap_or_else(|error| {
+        output::note(&format!("error: {}", output::chain(error.as_ref())));
+        code_of_errors
+    })
 }
 
 fn perform(cli: Cli) -> i32 {
@@ -104,9 +129,10 @@ fn perform(cli: Cli) -> i32 {
         Some(Command::SealedCheck(args)) => {
             (commands::sealed_check::run(&args), exit_code::HARNESS_FAILURE)
         }
-        Some(Command::Suite(args)) => suite(&args),
+        Some(Command::Suite(_) | Command::Hunt(_)) => {
+            unreachable!("they are parsed with their extras")
+        }
         Some(Command::Findings(args)) => usage_or_failure(commands::findings::run(&args)),
-        Some(Command::Hunt(args)) => usage_or_failure(commands::hunt::run(&args)),
         Some(Command::Partial(args)) => usage_or_failure(commands::partial::run(&args)),
         #[cfg(feature = "simulation")]
         Some(Command::Explore(args)) => usage_or_failure(crate::simulation::explore(&args)),
@@ -119,10 +145,7 @@ fn perform(cli: Cli) -> i32 {
             (crate::worlds::run_model_check(&args), exit_code::BAD_USAGE)
         }
     };
-    result.unwrap_or_else(|error| {
-        output::note(&format!("error: {}", output::chain(error.as_ref())));
-        code_of_errors
-    })
+    code_or_report(result, code_of_errors)
 }
 
 /// Whether this binary was started under this name, as by `exec RUN -- server ...`.
@@ -132,19 +155,12 @@ fn is_called(name: &str) -> bool {
     called.is_some_and(|called| called == name)
 }
 
-/// Returns the result, and the exit code for an error: an unreadable suite is bad usage, later
-/// errors are failures of the harness.
-fn suite(args: &commands::suite::SuiteArgs) -> (anyhow::Result<i32>, i32) {
-    let result = commands::suite::run(args);
-    let is_usage = matches!(&result, Err(error) if error.is::<commands::suite::DefinitionError>());
-    let code = if is_usage { exit_code::BAD_USAGE } else { exit_code::HARNESS_FAILURE };
-    (result, code)
-}
-
-/// Returns the result, and the exit code for an error: an unknown name is bad usage, later errors
-/// are failures of the harness.
+/// Returns the result, and the exit code for an error: an unknown name or an unreadable suite is bad
+/// usage, later errors are failures of the harness.
 fn usage_or_failure(result: anyhow::Result<i32>) -> (anyhow::Result<i32>, i32) {
-    let is_usage = matches!(&result, Err(error) if error.is::<BadUsage>());
+    let is_usage = result.as_ref().is_err_and(|error| {
+        error.is::<BadUsage>() || error.is::<commands::suite::DefinitionError>()
+    });
     let code = if is_usage { exit_code::BAD_USAGE } else { exit_code::HARNESS_FAILURE };
     (result, code)
 }
@@ -170,10 +186,7 @@ fn bench(args: BenchArgs) -> i32 {
     } else {
         runtime().and_then(|it| Ok(it.block_on(commands::bench::run(args))?))
     };
-    result.unwrap_or_else(|error| {
-        output::note(&format!("error: {}", output::chain(error.as_ref())));
-        exit_code::HARNESS_FAILURE
-    })
+    code_or_report(result, exit_code::HARNESS_FAILURE)
 }
 
 /// Makes one run, or several in sequence.
@@ -189,10 +202,7 @@ fn run_command(args: RunArgs) -> i32 {
         1 => one_run(options),
         _ => run_series::run(&options).map_err(Into::into),
     };
-    result.unwrap_or_else(|error| {
-        output::note(&format!("error: {}", output::chain(error.as_ref())));
-        exit_code::HARNESS_FAILURE
-    })
+    code_or_report(result, exit_code::HARNESS_FAILURE)
 }
 
 fn one_run(options: RunOptions) -> anyhow::Result<i32> {

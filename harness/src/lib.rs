@@ -21,11 +21,13 @@ pub mod commands;
 #[cfg(all(test, feature = "store"))]
 mod documents;
 pub mod host;
+mod invocation;
 pub mod launch;
 #[cfg(feature = "simulation")]
 pub mod model_check;
 #[cfg(feature = "simulation")]
 mod planted;
+mod released;
 pub mod run;
 pub mod scenario;
 mod sealed_world;
@@ -36,3 +38,5 @@ pub mod usage;
 pub mod worlds;
 
 pub use launch::main;
+#[doc(hidden)]
+pub use released::*;

@@ -20,31 +20,46 @@ fn scope_is_valid(name: &str) {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn a_leader_change_between_a_write_and_a_read_is_linearizable() {
     scope_is_valid("leader-change");
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn power_loss_of_any_unsynced_suffix_is_linearizable() {
     scope_is_valid("power-loss");
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn two_leaders_duplicates_and_a_crash_are_linearizable() {
     scope_is_valid("everything");
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn a_leader_that_got_its_state_as_a_snapshot_is_linearizable() {
     scope_is_valid("snapshot");
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn power_loss_between_any_steps_of_a_snapshot_is_survived() {
     scope_is_valid("snapshot-power-loss");
 }
 
 #[test]
+fn the_first_states_of_every_scope_are_valid() {
+    for scope in SCOPES {
+        let report = model_check(&(scope.options)(None), Limits { states: 100_000, ..LIMITS });
+        assert!(report.findings.is_empty(), "{}\n{report}", scope.name);
+        assert!(report.exhausted || report.states >= 20_000, "{}\n{report}", scope.name);
+    }
+}
+
+#[test]
+#[ignore = "full size: .ci/full"]
 fn nodes_with_one_fingerprint_behave_alike() {
     for scope in SCOPES {
         let options = ModelOptions { memory: Memory::Verify, ..(scope.options)(None) };
@@ -53,7 +68,6 @@ fn nodes_with_one_fingerprint_behave_alike() {
     }
 }
 
-#[cfg(feature = "planted-bugs")]
 mod planted {
     use harness::model_check::{SCOPES, model_check};
     use planted_bugs::Bug;

@@ -14,17 +14,36 @@ fn plain(seed: u64) -> SimulationOptions {
     SimulationOptions { setup: SetupSpec::plain(), ..SimulationOptions::standard(seed) }
 }
 
-#[test]
-fn a_thousand_seeds_of_storm_are_valid() {
-    let summary = run_seeds(0..1_000, &plain(0), 2);
+#[track_caller]
+fn storms_are_valid(seeds: u64) {
+    let summary = run_seeds(0..seeds, &plain(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
-    assert!(summary.cluster_time >= Duration::from_secs(10_000), "{summary}");
-    assert!(summary.coverage.completed() >= 100_000, "{summary}");
-    assert!(summary.runs_with_leader_change >= 900, "{summary}");
-    assert!(summary.runs_with_crash >= 900, "{summary}");
+    assert!(summary.cluster_time >= Duration::from_secs(10 * seeds), "{summary}");
+    assert!(summary.coverage.completed() >= 100 * seeds, "{summary}");
+    assert!(summary.runs_with_leader_change >= seeds * 9 / 10, "{summary}");
+    assert!(summary.runs_with_crash >= seeds * 9 / 10, "{summary}");
 }
 
 #[test]
+fn fifty_seeds_of_storm_are_valid() {
+    storms_are_valid(50);
+}
+
+#[test]
+#[ignore = "full size: .ci/full"]
+fn a_thousand_seeds_of_storm_are_valid() {
+    storms_are_valid(1_000);
+}
+
+#[test]
+fn thirty_drawn_setups_are_valid() {
+    let summary = run_seeds(0..30, &SimulationOptions::standard(0), 2);
+    assert_eq!(summary.findings, 0, "{summary}");
+    assert!(summary.coverage.completed() >= 3_000, "{summary}");
+}
+
+#[test]
+#[ignore = "full size: .ci/full"]
 fn any_way_to_set_up_and_use_the_store_is_valid() {
     let summary = run_seeds(0..200, &SimulationOptions::standard(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
@@ -122,7 +141,6 @@ fn print_child(line: &str) {
     writeln!(std::io::stdout(), "child: {line}").expect("stdout takes a line");
 }
 
-#[cfg(feature = "planted-bugs")]
 mod planted {
     use harness::simulation::{Checks, SimulationOptions, Violation, run};
     use planted_bugs::Bug;
@@ -235,6 +253,7 @@ mod planted {
     }
 
     #[test]
+    #[ignore = "full size: .ci/full"]
     fn the_guided_search_finds_rare_bugs_and_its_plans_repeat_them() {
         let explore = |arguments: &[&str]| {
             let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_harness"));

@@ -71,7 +71,8 @@ const DECISIVE: [(&str, &str); 6] = [
 const STORE_OPTIONS: &[&str] = &["storage", "shards", "snapshot_entries", "setup", "bug"];
 
 /// Whether an option of a run has no effect on this system.
-pub(crate) fn ignores_option(system: &str, option: &str) -> bool {
+#[doc(hidden)]
+pub fn ignores_option(system: &str, option: &str) -> bool {
     match system {
         "store" => false,
         "etcd" if matches!(option, "setup" | "snapshot_entries") => false,

@@ -1,5 +1,6 @@
 //! The subcommands, one module for each. Each takes its arguments and returns an exit code.
 
+pub(crate) mod archive;
 pub mod bench;
 pub mod checker_bench;
 pub mod compare;
@@ -7,6 +8,7 @@ pub mod crash_points;
 pub mod exec;
 pub mod findings;
 pub mod hunt;
+mod job_summary;
 pub mod list;
 pub mod partial;
 pub mod replay;
@@ -16,3 +18,6 @@ pub mod serve;
 pub mod shrink;
 pub mod suite;
 pub mod why;
+
+#[doc(hidden)]
+pub use crate::released::command_functions::*;

@@ -391,7 +391,7 @@ fn written_plan(
 }
 
 /// Draws the faults of a run.
-fn drawn_plan(
+pub(crate) fn drawn_plan(
     faults: &[&'static FaultKind],
     args: &RunArgs,
     seed: u64,

@@ -36,9 +36,6 @@ fn options_of_a_run() -> Result<(), Skipped> {
         (&["--faults", "quake"], &["unknown fault \"quake\"", "hint: one of partition, kill"]),
         (&["--faults", ""], &["unknown fault \"\"", "hint: "]),
         (&["--system", "nope"], &["unknown system \"nope\"", "hint: one of store"]),
-        #[cfg(not(feature = "planted-bugs"))]
-        (&["--bug", "local-reads"], &["no planted bugs", "hint: cargo run", "planted-bugs"]),
-        #[cfg(feature = "planted-bugs")]
         (&["--bug", "nope"], &["unknown bug \"nope\"", "hint: one of local-reads"]),
         (&["--nope"], &["unexpected argument '--nope'"]),
         (&["nope"], &["'nope'"]),
@@ -133,7 +130,7 @@ fn histories() -> Result<(), Skipped> {
 }
 
 fn a_folder_that_cannot_be_written() -> Result<(), Skipped> {
-    let dir = TestFolder::of(User::Ordinary)?;
+    let dir = TestFolder::of(User::Ordinary);
     let arguments = ["--out", "/root-only/results", "--platform", "loopback"];
     refused(&dir, HARNESS_FAILURE, &arguments, &["create /root-only/results", "hint: --out"])?;
     dir.assert_nothing_runs();

@@ -6,8 +6,8 @@
 //!                    └─ looks at exit codes, the files of the run, and /proc
 //! ```
 //!
-//! The tests run one after the other, because each starts a cluster. Tests that need a feature that
-//! the machine lacks are skipped, and listed at the end (see `common::skip`).
+//! The tests run side by side. Those that need a feature that the machine lacks are skipped (see
+//! `common::skip`).
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -17,43 +17,44 @@ mod answers;
 mod bad_input;
 mod bench;
 mod binary;
-#[cfg(feature = "planted-bugs")]
 mod bugs;
 mod ended;
 mod held;
 mod interrupted;
+mod nights;
 mod run_folder;
+mod scripts;
 mod sealed;
 mod valid_runs;
 
-use common::suite::{self, Outcome, Test};
+use common::suite::{self, Outcome};
 
 /// A test. It returns an error if the machine lacks a feature.
 pub(crate) type TestFn = fn() -> Result<(), binary::Skipped>;
 
+/// Sealed runs and benchmarks keep the cores busy, so they do not start among the runs whose
+/// verdicts depend on real time.
 const TABLES: &[&[(&str, TestFn)]] = &[
     again::TESTS,
-    answers::TESTS,
-    bad_input::TESTS,
-    bench::TESTS,
     valid_runs::TESTS,
+    bugs::TESTS,
+    nights::TESTS,
     interrupted::TESTS,
     ended::TESTS,
     held::TESTS,
+    answers::TESTS,
+    bad_input::TESTS,
+    scripts::TESTS,
+    bench::TESTS,
     sealed::TESTS,
-    #[cfg(feature = "planted-bugs")]
-    bugs::TESTS,
 ];
 
 fn main() {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let flags: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let tests = TABLES.iter().copied().flatten().map(|&(name, test)| Test {
-        name: name.to_owned(),
-        run: Box::new(move || match test() {
-            Ok(()) => Outcome::Passed(Vec::new()),
+    let trials = TABLES.iter().copied().flatten().map(|&(name, test)| {
+        suite::trial(name, move || match test() {
+            Ok(()) => Outcome::Passed,
             Err(binary::Skipped(reason)) => Outcome::Skipped(reason),
-        }),
+        })
     });
-    suite::run(tests, &flags)
+    common::run_side_by_side(trials.collect())
 }

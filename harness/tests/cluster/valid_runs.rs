@@ -128,7 +128,7 @@ fn loopback_and_quiet() -> Result<(), Skipped> {
 }
 
 fn an_ordinary_user_is_enough() -> Result<(), Skipped> {
-    let dir = TestFolder::of(User::Ordinary)?;
+    let dir = TestFolder::of(User::Ordinary);
     dir.expect_run(0, &short(&["--platform", "namespaces", "--faults", "partition"]))?;
     let run = dir.only_run();
     run.assert_valid();

@@ -6,8 +6,7 @@
 //! ```
 //!
 //! This test program has its own `main`, because only a process with one thread can enter
-//! namespaces. Tests that need a feature that the machine lacks are skipped, and listed at the end
-//! (see `common::skip`).
+//! namespaces. Tests that need a feature that the machine lacks are skipped (see `common::skip`).
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -26,6 +25,6 @@ fn main() {
     match words.as_slice() {
         ["scenario", name, folder] => scenario::run(name, folder.as_ref()),
         ["node", role, token] => node::run(role, token),
-        flags => runner::run(flags),
+        _ => runner::run(),
     }
 }

@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::cases::{CASES, Case, Check};
-use crate::common::suite::{self, Outcome, Test};
-use crate::common::witness;
+use crate::common::suite::{self, Outcome};
+use crate::common::{install, run_side_by_side, skip, witness};
 
 /// Exit code of a scenario that cannot run on this machine. Its last line has the reason.
 pub(crate) const SKIPPED: i32 = 77;
@@ -60,28 +60,25 @@ impl Running {
 }
 
 /// Runs every case for every user.
-pub(crate) fn run(flags: &[&str]) {
-    let tests = CASES.iter().flat_map(|case| {
+pub(crate) fn run() {
+    let trials = CASES.iter().flat_map(|case| {
         [User::Root, User::Ordinary].map(|user| {
             let name = format!("{}::{user:?}", case.name).to_lowercase();
-            Test { name: name.clone(), run: Box::new(move || run_case(case, user, &name)) }
+            suite::trial(&name, move || run_case(case, user))
         })
     });
-    suite::run(tests, flags)
+    run_side_by_side(trials.collect())
 }
 
-fn run_case(case: &Case, user: User, name: &str) -> Outcome {
+fn run_case(case: &Case, user: User) -> Outcome {
     // SAFETY: no arguments, cannot fail.
     let root = unsafe { libc::geteuid() } == 0;
     if user == User::Root && !root {
-        return Outcome::Skipped("the tests were not started by root".to_owned());
+        return Outcome::Skipped(skip::NOT_ROOT.to_owned());
     }
     let folder = tempfile::Builder::new().prefix("breakwater-").tempdir_in("/tmp");
     let folder = folder.expect("/tmp is writable");
-    let mut running = match start_scenario(case, user, folder.path()) {
-        Ok(running) => running,
-        Err(error) => return Outcome::Failed(format!("{name}: {error}")),
-    };
+    let mut running = start_scenario(case, user, folder.path()).expect("the scenario starts");
     let outside = match case.check {
         Check::Inside => Ok(()),
         Check::Outside(check) => {
@@ -104,21 +101,18 @@ fn run_case(case: &Case, user: User, name: &str) -> Outcome {
             witness::processes(&running.token, "").is_empty()
         });
     });
-    if expected && clean.is_ok() {
-        let measured = printed.lines().filter(|line| line.starts_with("measured"));
-        Outcome::Passed(measured.map(str::to_owned).collect())
-    } else {
-        Outcome::Failed(format!("{status}\n{printed}"))
+    assert!(expected && clean.is_ok(), "{status}\n{printed}");
+    for line in printed.lines().filter(|line| line.starts_with("measured")) {
+        eprintln!("    {}: {line}", case.name);
     }
+    Outcome::Passed
 }
 
 /// Starts this program as another user, from a copy that this user may read.
 fn start_scenario(case: &Case, user: User, folder: &Path) -> std::io::Result<Running> {
-    let open = |mode| fs::Permissions::from_mode(mode);
-    fs::set_permissions(folder, open(0o777))?;
+    fs::set_permissions(folder, fs::Permissions::from_mode(0o777))?;
     let program = folder.join("platform-test");
-    fs::copy("/proc/self/exe", &program)?;
-    fs::set_permissions(&program, open(0o755))?;
+    install(&std::env::current_exe()?, &program);
     let output = folder.join("output");
     let log = fs::File::create(&output)?;
     let mut command = Command::new(&program);

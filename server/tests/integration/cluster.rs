@@ -18,8 +18,6 @@ use crate::eventually::eventually;
 
 /// Some nodes, some of them running.
 pub(crate) struct Cluster {
-    #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "nothing is on disk"))]
-    directory: TempDir,
     mode: Mode,
     storage: Kind,
     limits: Limits,
@@ -28,6 +26,10 @@ pub(crate) struct Cluster {
     running: BTreeMap<u64, Server>,
     /// Earlier addresses of nodes, which stay bound so that no other process gets them.
     left: Vec<TcpListener>,
+    /// Last, so that it is removed after the servers have closed their stores. RocksDB sleeps for a
+    /// second after a failed flush.
+    #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "nothing is on disk"))]
+    directory: TempDir,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

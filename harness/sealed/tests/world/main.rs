@@ -9,7 +9,7 @@
 //!
 //! `run SEED FOLDER PROGRAM ARGUMENTS...` runs any program, to find out what it needs.
 
-#![expect(clippy::print_stdout, reason = "a test runner reports on stdout")]
+#![expect(clippy::print_stdout, reason = "`run` and `compare` report on stdout")]
 
 mod crashes;
 mod disks;
@@ -17,11 +17,15 @@ mod programs;
 mod servers;
 #[path = "../../../tests/common/skip.rs"]
 mod skip;
+#[path = "../../../tests/common/suite.rs"]
+mod suite;
 
 use std::path::Path;
 use std::time::Duration;
 
+use libtest_mimic::Arguments;
 use sealed::{Ended, WorldError, WorldOptions};
+use suite::Outcome;
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -37,36 +41,21 @@ fn main() {
         ["compare", before, now] => {
             println!("{:#?}", sealed::compare(before.as_ref(), now.as_ref()));
         }
-        flags => test(flags),
+        _ => test(),
     }
 }
 
-/// Runs the tests whose names contain one of the words.
-fn test(flags: &[&str]) {
-    let filters: Vec<&str> = flags.iter().copied().filter(|flag| !flag.starts_with("--")).collect();
-    let mut failed = 0;
-    for (name, _) in programs::PROGRAMS {
-        if !filters.is_empty() && !filters.iter().any(|filter| name.contains(filter)) {
-            continue;
-        }
-        if flags.contains(&"--list") {
-            println!("{name}: test");
-            continue;
-        }
-        match compare_worlds(name) {
-            Ok(()) => println!("test {name} ... ok"),
-            Err(Failure::Skipped(reason)) => {
-                skip::record(name, &reason);
-                println!("skipped: {name}: {reason}");
-                failed += i32::from(skip::is_forbidden());
-            }
-            Err(Failure::Failed(reason)) => {
-                println!("test {name} ... FAILED\n{reason}");
-                failed += 1;
-            }
-        }
-    }
-    std::process::exit(if failed == 0 { 0 } else { 101 });
+fn test() {
+    let trials = programs::PROGRAMS.iter().map(|&(name, _)| {
+        suite::trial(name, move || match compare_worlds(name) {
+            Ok(()) => Outcome::Passed,
+            Err(Failure::Skipped(reason)) => Outcome::Skipped(reason),
+            Err(Failure::Failed(reason)) => panic!("{reason}"),
+        })
+    });
+    // With one thread the tests run on the main thread, from which a world can be forked.
+    let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
+    libtest_mimic::run(&arguments, trials.collect()).exit();
 }
 
 enum Failure {

@@ -4,8 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use platform::output;
+use report::exit_code;
 use systems::{SystemEntry, system};
 
+use super::archive::searches;
 use super::driver::Hunt;
 use super::search::Plan;
 use super::state::State;
@@ -21,6 +24,8 @@ const GROUP: &str = "hunt";
 const SHORT_RUN: Duration = Duration::from_secs(12);
 /// Most cores that are used without `--side-by-side`.
 const CORES_MAX: usize = 8;
+/// Time after the budget at which runs are stopped.
+const GRACE: Duration = Duration::from_secs(30);
 
 /// Options of `hunt`.
 #[derive(Debug, Args)]
@@ -57,23 +62,47 @@ pub struct HuntArgs {
     pub out: PathBuf,
 }
 
+// Further options of `hunt`; see `invocation`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct HuntExtras {
+    /// Start with all that the latest search of this system in --out has learned, if there is one,
+    /// and try its findings first; they count only if they occur again
+    #[arg(long, conflicts_with_all = ["continued", "seed"])]
+    from_latest: bool,
+    /// Stop runs this long after the budget, and kill them after four times as long [default: 30s]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    grace: Option<Duration>,
+}
+
 /// Looks for violations until the time is up. Returns 1 if there are any. Must be called while the
 /// process has one thread.
 pub fn run(args: &HuntArgs) -> anyhow::Result<i32> {
-    let state = match &args.continued {
-        Some(folder) => State::read(folder)?,
-        None => {
-            State::new(args.system.clone(), args.bug.clone(), args.seed.unwrap_or_else(random_seed))
-        }
+    run_with(args, &HuntExtras::default())
+}
+
+pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i32> {
+    let results = SuiteFolder::new(&args.out, GROUP)?;
+    let state = if let Some(folder) = &args.continued {
+        State::read(folder)?
+    } else if extras.from_latest
+        && let Some((name, latest)) = searches(&results).find(|(_, state)| {
+            state.system == args.system && state.exit_code() != exit_code::UNKNOWN
+        })
+    {
+        output::note(&format!("starting from the search {name}"));
+        latest.successor(name, args.bug.clone())
+    } else {
+        State::new(args.system.clone(), args.bug.clone(), args.seed.unwrap_or_else(random_seed))
     };
     let plan = plan(args, &state)?;
     let folder = if let Some(folder) = &args.continued {
         std::path::absolute(folder)?
     } else {
         let today = jiff::Timestamp::now().strftime("%Y-%m-%d").to_string();
-        SuiteFolder::new(&args.out, GROUP)?.create(&today)?.path
+        results.create(&today)?.path
     };
-    Hunt::new(folder, state, plan).run(args.budget, args.findings.map(usize::from))
+    let grace = extras.grace.unwrap_or(GRACE);
+    Hunt::new(folder, state, plan).run(args.budget, grace, args.findings.map(usize::from))
 }
 
 fn plan(args: &HuntArgs, state: &State) -> anyhow::Result<Plan> {

@@ -62,6 +62,10 @@ impl Coverage {
         }
     }
 
+    pub(super) fn forget_skips(&mut self) {
+        self.skipped.clear();
+    }
+
     /// False for a fault that this system or machine does not seem to have.
     pub(super) fn is_usable(&self, kind: &str) -> bool {
         self.met.contains_key(kind)

@@ -12,15 +12,15 @@ use report::{exit_code, files, node_log, words};
 use super::behaviour::behaviour;
 use super::finding::Finding;
 use super::findings::Novelty;
-use super::page;
 use super::search::{Plan, Search};
 use super::state::State;
 use super::trial::Trial;
+use super::{page, summary};
 use crate::commands::suite::{Job, Limits, RunRecord, execute};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
 
-const INDEX: &str = "index.html";
+pub(super) const INDEX: &str = "index.html";
 
 /// A search that is running.
 pub(super) struct Hunt {
@@ -45,24 +45,36 @@ impl Hunt {
     }
 
     /// Searches until the budget is used up or there are enough findings. Returns the exit code.
-    pub(super) fn run(&self, budget: Duration, enough: Option<usize>) -> anyhow::Result<i32> {
+    pub(super) fn run(
+        &self,
+        budget: Duration,
+        grace: Duration,
+        enough: Option<usize>,
+    ) -> anyhow::Result<i32> {
         let runs = ChildRuns::prepare()?;
         let side_by_side = self.lock().1.plan.side_by_side;
         let deadline = Some(self.began + budget);
-        let limits = Limits { side_by_side, deadline, stops_late_runs: true, reruns: 0 };
+        let limits = Limits { side_by_side, deadline, grace: Some(grace), reruns: 0 };
+        let known = {
+            let state = &self.lock().0;
+            [state.inherited_findings(), &state.findings.0].concat()
+        };
         let made = std::thread::scope(|scope| {
             #[cfg(feature = "simulation")]
             if self.lock().1.plan.simulates() {
                 scope.spawn(|| {
                     if let Err(error) = self.simulate() {
-                        output::note(&format!("the simulation ended: {}", output::chain(&error)));
+                        output::note(&format!(
+                            "the simulation ended: {}",
+                            output::chain(error.as_ref())
+                        ));
                     }
                 });
             }
             #[cfg(not(feature = "simulation"))]
             let _ = scope;
             let more = || Vec::from_iter(self.next(enough));
-            let made = execute(&runs, &self.folder, Vec::new(), limits, more, |run| {
+            let made = execute(&runs, &self.folder, self.retries(), limits, more, |run| {
                 self.learn(&run);
                 self.save().map_err(std::io::Error::other)
             });
@@ -73,11 +85,15 @@ impl Hunt {
         self.save()?;
         output::result(&self.summary());
         let state = &self.lock().0;
-        Ok(match state.findings.0.len() {
-            0 if state.runs > 0 && state.failed == state.runs => exit_code::HARNESS_FAILURE,
-            0 => exit_code::VALID,
-            _ => exit_code::INVALID,
-        })
+        summary::render(state, &known, &std::env::current_dir()?).publish(&self.folder)?;
+        Ok(state.exit_code())
+    }
+
+    /// The runs of the origin's findings, with which a new search begins.
+    fn retries(&self) -> Vec<Job> {
+        let (state, search) = &mut *self.lock();
+        let findings = state.inherited_findings().iter().filter(|_| state.runs == 0);
+        findings.filter_map(|finding| search.retry(&state.corpus, finding)).collect()
     }
 
     /// The state, with the time brought up to date, and the search.
@@ -191,15 +207,30 @@ impl Hunt {
 
     /// Searches simulated clusters of the store on one core until the search ends.
     #[cfg(feature = "simulation")]
-    fn simulate(&self) -> Result<(), files::WriteError> {
-        let mut search = {
-            let State { seed, bug, simulated, .. } = &self.lock().0;
-            let bug = bug.as_deref().and_then(planted_bugs::Bug::from_name);
-            // A continued search must not make the same runs again.
-            crate::simulation::Search::new(seed.wrapping_add(*simulated), bug)
+    fn simulate(&self) -> anyhow::Result<()> {
+        let shared = self.lock();
+        let state = &shared.0;
+        let bug = state.bug.as_deref().and_then(planted_bugs::Bug::from_name);
+        // A continued search must not make the same runs again.
+        let seed = state.seed.wrapping_add(state.simulated_ever());
+        let mut retries = match state.origin.as_ref().filter(|_| state.simulated == 0) {
+            Some(origin) => super::archive::plans(&self.folder.with_file_name(&origin.name))?,
+            None => Vec::new(),
         };
+        drop(shared);
+        let mut search = crate::simulation::Search::new(seed, bug);
         while !self.has_ended.load(Ordering::Relaxed) {
-            let found = search.step();
+            let found = match retries
+                .pop()
+                .map(|plan| crate::simulation::Found::of_file(&plan, bug))
+            {
+                None => search.step(),
+                Some(Ok(found)) => found,
+                Some(Err(reason)) => {
+                    output::note(&format!("warning: an earlier finding is not tried: {reason}"));
+                    continue;
+                }
+            };
             self.lock().0.simulated += 1;
             let Some(found) = found else { continue };
             let earlier = |finding: &Finding| self.lock().0.findings.runs_like(finding);

@@ -11,6 +11,7 @@
 //! (`coverage`). Violations of one kind are one finding. The `State` is written after each run, and
 //! a later command can continue from it.
 
+pub(crate) mod archive;
 mod behaviour;
 mod command;
 mod coverage;
@@ -20,7 +21,9 @@ mod findings;
 mod page;
 mod search;
 mod state;
+mod summary;
 mod sweep;
 mod trial;
 
 pub use command::{HuntArgs, run};
+pub(crate) use command::{HuntExtras, run_with};

@@ -62,11 +62,11 @@ fn finding(number: usize, finding: &Finding) -> Markup {
                 } }
             }
             h3 { "Reproduction" }
-            p { code { (finding.command) } }
+            p { (command(&finding.command)) }
             @if !finding.further_plans.is_empty() {
                 p { "These runs broke the same check, perhaps for another reason." }
-                ul { @for (command, summary) in &finding.further_plans {
-                    li { (summary) br; code { (command) } }
+                ul { @for (further, summary) in &finding.further_plans {
+                    li { (summary) br; (command(further)) }
                 } }
             }
             @if let Some(folder) = &finding.folder {
@@ -75,6 +75,17 @@ fn finding(number: usize, finding: &Finding) -> Markup {
                     code { "harness shrink " (folder) } " finds a shorter scenario."
                 }
             }
+        }
+    }
+}
+
+/// A command, with a link to its plan if it repeats a simulated run.
+fn command(text: &str) -> Markup {
+    let path = text.rsplit_once(".toml").filter(|_| text.contains(" explore --plan "));
+    html! {
+        code { (text) }
+        @if let Some((_, name)) = path.and_then(|(path, _)| path.rsplit_once('/')) {
+            " " a href={ "./" (name) ".toml" } { "The plan" }
         }
     }
 }

@@ -15,6 +15,7 @@ use systems::SystemEntry;
 use workloads::registry::WORKLOADS;
 
 use super::coverage::{Coverage, Gap};
+use super::finding::Finding;
 use super::findings::Findings;
 use super::sweep::{SweepRun, sweep};
 use super::trial::{Course, Ranges, Trial};
@@ -133,6 +134,14 @@ impl Search {
         let (trial, seed, number) = findings.start_repetition()?;
         let job = self.job(corpus, trial, seed);
         Some(Job { repetition: true, slot: format!("{}-again-{number}", job.slot), ..job })
+    }
+
+    /// The run of a finding of an earlier search, unless it was simulated or in another world.
+    pub(super) fn retry(&mut self, corpus: &Corpus, finding: &Finding) -> Option<Job> {
+        let fits = |trial: &&Trial| self.plan.world.is_none_or(|world| trial.is_in(world));
+        let trial = finding.trial().filter(fits)?;
+        self.started.insert(finding.seed, trial.clone());
+        Some(self.job(corpus, trial, finding.seed))
     }
 
     /// The next run.

@@ -2,14 +2,19 @@
 
 use std::path::Path;
 
-use report::{files, words};
+use platform::output;
+use report::{exit_code, files, words};
 use serde::{Deserialize, Serialize};
+use workloads::checker::Verdict;
 
+use super::finding::Finding;
 use super::findings::Findings;
 use super::search::Corpus;
+use crate::commands::suite::ending;
 use crate::usage::BadUsage;
 
 const FILE: &str = "hunt.json";
+pub(super) const FINDINGS: &str = "findings.json";
 /// Version of the file.
 const FORMAT: u32 = 1;
 /// Parts of the time for which new behaviours are counted.
@@ -33,6 +38,18 @@ pub(super) struct State {
     pub(super) novelties: Vec<(f64, usize)>,
     pub(super) findings: Findings,
     pub(super) corpus: Corpus,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) origin: Option<Origin>,
+}
+
+/// The search from which this one started.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Origin {
+    /// The name of its folder, which is beside that of this search.
+    pub(super) name: String,
+    /// Number of simulated clusters in it and in its own origins.
+    simulated: u64,
+    pub(super) findings: Vec<Finding>,
 }
 
 impl State {
@@ -40,26 +57,74 @@ impl State {
         State { format: FORMAT, system, bug, seed, ..State::default() }
     }
 
+    /// A new search with the knowledge of this one, whose folder has this name.
+    pub(super) fn successor(mut self, name: String, bug: Option<String>) -> State {
+        // The next machine may have the faults that this one lacked.
+        self.corpus.coverage.forget_skips();
+        let origin = Origin { name, simulated: self.simulated_ever(), findings: self.findings.0 };
+        State {
+            corpus: self.corpus,
+            origin: Some(origin),
+            ..State::new(self.system, bug, self.seed)
+        }
+    }
+
+    /// Number of simulated clusters, with those of earlier searches.
+    pub(super) fn simulated_ever(&self) -> u64 {
+        self.simulated + self.origin.as_ref().map_or(0, |origin| origin.simulated)
+    }
+
+    /// The findings of the origin.
+    pub(super) fn inherited_findings(&self) -> &[Finding] {
+        self.origin.as_ref().map_or(&[], |origin| &origin.findings)
+    }
+
+    pub(super) fn exit_code(&self) -> i32 {
+        match self.findings.0.len() {
+            0 if self.runs == 0 => exit_code::UNKNOWN,
+            0 if self.failed == self.runs => exit_code::HARNESS_FAILURE,
+            0 => exit_code::VALID,
+            _ => exit_code::INVALID,
+        }
+    }
+
+    /// The verdict and its word.
+    pub(super) fn ending(&self) -> (Verdict, &'static str) {
+        match self.exit_code() {
+            exit_code::VALID => (Verdict::Valid, "no findings"),
+            code => ending(code),
+        }
+    }
+
     /// Reads the state of the search in this folder.
     pub(super) fn read(folder: &Path) -> Result<State, BadUsage> {
         let path = folder.join(FILE);
-        let refusal = |reason: String| {
+        State::read_file(&path).map_err(|reason| {
             BadUsage(format!(
                 "read {}: {reason}\nhint: --continue needs the folder of a search, such as \
                 results/hunt/<date>",
                 path.display()
             ))
-        };
-        let text = std::fs::read(&path).map_err(|error| refusal(error.to_string()))?;
-        match serde_json::from_slice::<State>(&text).map_err(|it| refusal(it.to_string()))? {
-            state if state.format == FORMAT => Ok(state),
-            State { format, .. } => Err(refusal(format!("its format {format} is not known"))),
-        }
+        })
+    }
+
+    /// Reads the state if the folder has one. An unreadable state gives a warning.
+    pub(super) fn read_if_present(folder: &Path) -> Option<State> {
+        let path = Some(folder.join(FILE)).filter(|path| path.exists())?;
+        let warn =
+            |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
+        State::read_file(&path).map_err(warn).ok()
+    }
+
+    fn read_file(path: &Path) -> anyhow::Result<State> {
+        let state: State = serde_json::from_slice(&std::fs::read(path)?)?;
+        anyhow::ensure!(state.format == FORMAT, "its format {} is not known", state.format);
+        Ok(state)
     }
 
     pub(super) fn write(&self, folder: &Path) -> Result<(), files::WriteError> {
         files::write_json(&folder.join(FILE), self)?;
-        files::write_json(&folder.join("findings.json"), &self.findings)
+        files::write_json(&folder.join(FINDINGS), &self.findings)
     }
 
     /// The number of new behaviours in each part of the time.

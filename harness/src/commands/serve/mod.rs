@@ -19,3 +19,4 @@ mod query;
 mod router;
 
 pub use command::{ServeArgs, serve};
+pub(crate) use query::path as encode_path;

@@ -45,7 +45,7 @@ fn decoded(text: &str) -> String {
 }
 
 /// Escapes a relative path for an address.
-pub(super) fn path(text: &str) -> String {
+pub(crate) fn path(text: &str) -> String {
     utf8_percent_encode(text, IN_PATH).to_string()
 }
 

@@ -5,19 +5,19 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use platform::output;
-use report::{exit_code, files, words};
+use report::{exit_code, words};
 
 use super::definition::{self, BUILT_IN, Suite};
 use super::execute::{End, Job, Limits, execute, expected};
 use super::folder::{SuiteFolder, SuiteRunFolder};
 use super::record::{Case, FORMAT, Record, ending};
-use super::{index, junit, order};
+use super::rounds::{Rounds, failed_seeds};
+use super::{order, summary};
 use crate::run::child_runs::ChildRuns;
-use crate::usage::duration;
-use systems::seed::stream;
+use crate::usage::{check_bug, duration};
 
-/// Upper limit for the seeds of runs, so that they are short enough to type.
-pub(crate) const SEEDS: u64 = 1_000_000_000;
+/// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
+const SMALL_MACHINE: usize = 8;
 
 /// Options of `suite`.
 #[derive(Debug, Args)]
@@ -28,7 +28,7 @@ pub struct SuiteArgs {
     /// Continue with further seeds for this time [default: every case once]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub budget: Option<Duration>,
-    /// Number of concurrent runs; 0 for one on every four cores
+    /// Number of concurrent runs; 0 for about one on each core
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
     pub jobs: u16,
     /// Seed from which all others are derived [default: random]
@@ -45,8 +45,21 @@ pub struct SuiteArgs {
     pub list: bool,
 }
 
+// Further options of `suite`; see `invocation`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct SuiteExtras {
+    /// Plant a defect in the store in every run; see `list bugs`
+    #[arg(long, value_name = "NAME")]
+    bug: Option<String>,
+}
+
 /// Makes the runs of a suite, and writes its page. Returns the worst exit code.
 pub fn run(args: &SuiteArgs) -> anyhow::Result<i32> {
+    run_with(args, &SuiteExtras::default())
+}
+
+pub(crate) fn run_with(args: &SuiteArgs, extras: &SuiteExtras) -> anyhow::Result<i32> {
+    check_bug(extras.bug.as_deref())?;
     let Some(name) = &args.suite else {
         for (name, _) in BUILT_IN {
             let suite = definition::load(name)?;
@@ -54,96 +67,89 @@ pub fn run(args: &SuiteArgs) -> anyhow::Result<i32> {
         }
         return Ok(exit_code::VALID);
     };
-    let suite = definition::load(name)?;
+    let mut suite = definition::load(name)?;
+    if let Some(bug) = &extras.bug {
+        suite.about = format!("With the planted bug {bug}. {}", suite.about);
+        for case in &mut suite.cases {
+            case.arguments.push(format!("--bug={bug}"));
+        }
+    }
     if args.list {
         output::result(&listing(&suite));
         return Ok(exit_code::VALID);
     }
     let suite_folder = SuiteFolder::new(&args.out, &suite.name)?;
-    let (run_folder, mut record) = begin(args, &suite, &suite_folder)?;
-    let earlier: Vec<Record> =
-        earlier(&suite_folder, &run_folder).into_iter().map(|(_, it)| it).collect();
+    let mut earlier = suite_folder.all();
+    let (run_folder, mut record) = begin(args, &suite, &suite_folder, &mut earlier)?;
+    let side_by_side = match args.jobs {
+        0 => {
+            side_by_side(&suite.cases, std::thread::available_parallelism().map_or(1, usize::from))
+        }
+        given => usize::from(given),
+    };
     output::note(&format!(
-        "suite {}: {}, {} done already, about {} a round",
+        "suite {}: {}, {} done already, {side_by_side} at a time, about {} a round",
         suite.name,
         words::counted(suite.cases.len() as u64, "case"),
         words::counted(record.runs.len() as u64, "run"),
-        words::duration(round(&suite.cases).as_nanos() as u64),
+        words::duration(round(&suite.cases).as_nanos() as u64 / side_by_side as u64),
     ));
     let limits = Limits {
-        side_by_side: side_by_side(args.jobs),
+        side_by_side,
         deadline: args.budget.map(|budget| Instant::now() + budget),
-        stops_late_runs: false,
+        grace: None,
         reruns: suite.reruns,
     };
-    let cases: Vec<Case> = order::order(&record.cases, &earlier)
+    let cases: Vec<Case> = order::order(&record.cases, earlier.iter().map(|(_, record)| record))
         .into_iter()
         .map(|position| record.cases[position].clone())
         .collect();
-    let mut rounds = Rounds { cases, seed: record.seed, next: 0 };
-    let was_run = record.clone();
-    let first: Vec<Job> = rounds
-        .next_round()
-        .into_iter()
-        .filter(|job| was_run.runs_of(&job.case.id).all(|run| run.seed != job.seed))
-        .collect();
-    let more = || rounds.next_round();
+    // With a given seed, or without a budget, the runs must not depend on earlier results.
+    let retries = args.budget.is_some() && args.seed.is_none();
+    let mut first = if retries { failed_seeds(&cases, &earlier) } else { Vec::new() };
+    let mut rounds = Rounds::new(cases, record.seed);
+    first.extend(rounds.next_round());
+    // A continued suite makes no run twice, in any round: the two would share a folder.
+    let done = record.clone();
+    let is_due = |job: &Job| done.runs_of(&job.case.id).all(|run| run.seed != job.seed);
+    first.retain(is_due);
+    let more = || loop {
+        let round = rounds.next_round();
+        if round.is_empty() || round.iter().any(is_due) {
+            return round.into_iter().filter(is_due).collect();
+        }
+    };
     let runs = ChildRuns::prepare()?;
     let end = execute(&runs, &run_folder.path, first, limits, more, |run| {
         record.runs.push(run);
         run_folder.save(&record).map_err(std::io::Error::other)?;
-        write_pages(&suite_folder, &run_folder, &record).map_err(std::io::Error::other)
+        suite_folder.write_pages(&run_folder, &record, &earlier).map_err(std::io::Error::other)
     })?;
     if end == End::Finished {
         record.finished = Some(now());
     }
     run_folder.save(&record)?;
-    write_pages(&suite_folder, &run_folder, &record)?;
-    output::result(&summary(&record, &run_folder, end));
+    suite_folder.write_pages(&run_folder, &record, &earlier)?;
+    summary::render(&record, &earlier).publish(&run_folder.path)?;
+    output::result(&last_lines(&record, &run_folder, end));
     Ok(record.exit_code())
 }
 
-/// The seeds of each round, derived from the seed of the suite.
-struct Rounds {
-    cases: Vec<Case>,
-    seed: u64,
-    next: u64,
-}
-
-impl Rounds {
-    fn next_round(&mut self) -> Vec<Job> {
-        let round = self.next;
-        self.next += 1;
-        let mut jobs = Vec::new();
-        for case in &self.cases {
-            for number in 0..u64::from(case.seeds) {
-                let which = round * u64::from(case.seeds) + number;
-                let seed = stream(self.seed, &format!("{} {which}", case.id)) % SEEDS;
-                let slot: String = case
-                    .id
-                    .chars()
-                    .map(|c| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' })
-                    .collect();
-                let slot = format!("{slot}-{seed}");
-                jobs.push(Job { case: case.clone(), seed, repetition: false, slot });
-            }
-        }
-        jobs
-    }
-}
-
 /// Continues the latest run of the suite if it was stopped and has the same cases, or starts a new
-/// one.
+/// one. A continued run is taken out of `earlier`.
 fn begin(
     args: &SuiteArgs,
     suite: &Suite,
     suite_folder: &SuiteFolder,
+    earlier: &mut Vec<(String, Record)>,
 ) -> anyhow::Result<(SuiteRunFolder, Record)> {
-    let newest = suite_folder.all().into_iter().next();
-    if let Some((name, record)) = newest.filter(|(_, record)| {
-        !args.fresh && record.finished.is_none() && record.cases == suite.cases
-    }) && args.seed.is_none_or(|seed| seed == record.seed)
+    if let Some((_, newest)) = earlier.first()
+        && !args.fresh
+        && newest.finished.is_none()
+        && newest.cases == suite.cases
+        && args.seed.is_none_or(|seed| seed == newest.seed)
     {
+        let (name, record) = earlier.remove(0);
         output::note(&format!("continuing {name}; --fresh starts a new one"));
         return Ok((suite_folder.run(&name), record));
     }
@@ -164,37 +170,24 @@ fn begin(
     Ok((run_folder, record))
 }
 
-fn earlier(suite_folder: &SuiteFolder, run_folder: &SuiteRunFolder) -> Vec<(String, Record)> {
-    let mut all = suite_folder.all();
-    all.retain(|(name, _)| run_folder.path.file_name().is_none_or(|own| own != name.as_str()));
-    all
-}
-
-fn write_pages(
-    suite_folder: &SuiteFolder,
-    run_folder: &SuiteRunFolder,
-    record: &Record,
-) -> anyhow::Result<()> {
-    let page = index::render(record, &earlier(suite_folder, run_folder));
-    files::write_atomically(&run_folder.path.join("index.html"), page.as_bytes())?;
-    let all = index::render_suite_runs(&record.suite, &suite_folder.all());
-    files::write_atomically(&suite_folder.root().join("index.html"), all.as_bytes())?;
-    let junit = junit::render(record)?;
-    files::write_atomically(&run_folder.path.join("junit.xml"), junit.as_bytes())?;
-    Ok(())
-}
-
 fn now() -> String {
     jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
-/// Number of concurrent runs. One run keeps about four cores busy.
-fn side_by_side(jobs: u16) -> usize {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    match jobs {
-        0 => (cores / 4).max(1),
-        given => usize::from(given),
-    }
+/// The default number of concurrent runs.
+fn side_by_side(cases: &[Case], cores: usize) -> usize {
+    let limit = |case: &Case| {
+        if case.option("system") == Some("external") {
+            // Its runs would meet in one cluster.
+            1
+        } else if case.option("rate") == Some("0") || case.option("scenario").is_some() {
+            // A run at full speed keeps about four cores busy, and a scenario may ask for that.
+            cores / 4
+        } else {
+            cores.min(SMALL_MACHINE).max(cores / 4)
+        }
+    };
+    cases.iter().map(limit).min().unwrap_or(1).max(1)
 }
 
 fn round(cases: &[Case]) -> Duration {
@@ -221,10 +214,10 @@ fn listing(suite: &Suite) -> String {
 }
 
 /// The final lines.
-fn summary(record: &Record, run_folder: &SuiteRunFolder, end: End) -> String {
+fn last_lines(record: &Record, run_folder: &SuiteRunFolder, end: End) -> String {
     let [valid, invalid, other] = record.counts();
     let mut text = String::new();
-    for run in record.runs.iter().filter(|run| !run.repetition && run.exit_code != 0) {
+    for run in record.failures() {
         let word = ending(run.exit_code).1;
         text.push_str(&format!(
             "{word}: {} seed {}\n  repeat: {}\n",
@@ -260,17 +253,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rounds_have_seeds_of_their_own_and_repeat() {
-        let cases = vec![Case { seeds: 2, ..case("register", "kill,pause") }, case("set", "kill")];
-        let rounds = || Rounds { cases: cases.clone(), seed: 7, next: 0 };
-        let mut first = rounds();
-        let jobs: Vec<Job> = (0..3).flat_map(|_| first.next_round()).collect();
-        let mut slots: Vec<String> = jobs.iter().map(|job| job.slot.clone()).collect();
-        assert!(slots[0].starts_with("register_kill_pause-"), "{}", slots[0]);
-        let again: Vec<String> = rounds().next_round().into_iter().map(|job| job.slot).collect();
-        assert_eq!(slots[..3], again);
-        slots.sort();
-        slots.dedup();
-        assert_eq!(slots.len(), 9);
+    fn each_core_gets_a_run_unless_runs_would_disturb_each_other() {
+        let with = |argument: &str| {
+            let cases =
+                [case("set", "kill"), Case::new("kv", "kill", &[], vec![argument.to_owned()], 1)];
+            [2, 8, 64].map(|cores| side_by_side(&cases, cores))
+        };
+        assert_eq!(with("--system=etcd"), [2, 8, 16]);
+        assert_eq!(with("--rate=0"), [1, 2, 16]);
+        assert_eq!(with("--system=external"), [1, 1, 1]);
+    }
+
+    #[test]
+    fn the_nightly_suite_fits_into_an_hour_on_two_cores() {
+        let cases = definition::load("nightly").unwrap().cases;
+        assert!(round(&cases) / side_by_side(&cases, 2) as u32 <= Duration::from_secs(3600));
     }
 }

@@ -15,13 +15,13 @@ use report::{exit_code, words};
 use super::outcome::{Ended, outcome};
 use super::record::{Case, RunRecord, ending};
 use crate::run::child_runs::{ChildRuns, WaitEnd, code, pass_on};
+use crate::run::command_line;
 
 /// Duration of a run besides its time limit: start, last operations, judging.
 const OVERHEAD: Duration = Duration::from_secs(12);
-/// Signals for a late run, each with its time after the deadline. Between them the run has time to
-/// heal its faults, to wait for the recovery and to judge its history.
-const LATE_SIGNALS: [(Duration, Signal); 2] =
-    [(Duration::from_secs(30), Signal::SIGTERM), (Duration::from_secs(120), Signal::SIGKILL)];
+/// Signals for a late run, each with its time after the deadline in grace periods. Between them the
+/// run has time to heal its faults, to wait for the recovery and to judge its history.
+const LATE_SIGNALS: [(u32, Signal); 2] = [(1, Signal::SIGTERM), (4, Signal::SIGKILL)];
 /// Number of bytes of the last output that are kept for a run without results.
 const LAST_WORDS: usize = 2_000;
 
@@ -42,8 +42,8 @@ pub(crate) struct Limits {
     pub(crate) side_by_side: usize,
     /// Time by which every run must end; a run that would end later is not started.
     pub(crate) deadline: Option<Instant>,
-    /// Whether runs that go on after the deadline are stopped.
-    pub(crate) stops_late_runs: bool,
+    /// Time after the deadline at which runs are stopped; none to wait for their end.
+    pub(crate) grace: Option<Duration>,
     /// Number of times that an invalid run is repeated.
     pub(crate) reruns: u32,
 }
@@ -51,12 +51,13 @@ pub(crate) struct Limits {
 impl Limits {
     /// One run after the other, each to its end, and without repetitions.
     pub(crate) const ONE_AT_A_TIME: Limits =
-        Limits { side_by_side: 1, deadline: None, stops_late_runs: false, reruns: 0 };
+        Limits { side_by_side: 1, deadline: None, grace: None, reruns: 0 };
 
     /// The signals for late runs, in the order of their times.
     fn late_signals(&self) -> impl Iterator<Item = (Instant, Signal)> {
-        let deadline = self.deadline.filter(|_| self.stops_late_runs);
-        deadline.into_iter().flat_map(|it| LATE_SIGNALS.map(|(after, signal)| (it + after, signal)))
+        self.deadline.zip(self.grace).into_iter().flat_map(|(deadline, grace)| {
+            LATE_SIGNALS.map(|(periods, signal)| (deadline + grace * periods, signal))
+        })
     }
 }
 
@@ -155,6 +156,14 @@ impl ExtendFront for VecDeque<Job> {
 }
 
 impl Job {
+    /// The arguments of the run, without its folder.
+    pub(super) fn arguments(&self) -> Vec<OsString> {
+        let mut words =
+            vec![format!("--workload={}", self.case.workload), format!("--seed={}", self.seed)];
+        words.extend(self.case.faults_argument());
+        words.iter().chain(&self.case.arguments).map(OsString::from).collect()
+    }
+
     /// The same run several times, each in a folder of its own.
     pub(crate) fn repetitions(&self, times: u32) -> Vec<Job> {
         let slot = |number| format!("{}-again-{number}", self.slot);
@@ -172,8 +181,7 @@ fn next_in_time(waiting: &mut VecDeque<Job>, deadline: Option<Instant>) -> Optio
 
 /// Expected duration of a run of this case.
 pub(super) fn expected(case: &Case) -> Duration {
-    let given = case.arguments.iter().rev().find_map(|it| it.strip_prefix("--time-limit="));
-    let limit = given.and_then(|text| humantime::parse_duration(text).ok());
+    let limit = case.option("time-limit").and_then(|text| humantime::parse_duration(text).ok());
     limit.unwrap_or(Duration::from_secs(60)) + OVERHEAD
 }
 
@@ -182,11 +190,7 @@ fn start(runs: &ChildRuns, root: &Path, job: Job) -> io::Result<Running> {
     std::fs::create_dir_all(&out)?;
     let stdout = File::create(out.join("stdout.txt"))?;
     let stderr = File::create(out.join("stderr.txt"))?;
-    let mut words =
-        vec![format!("--workload={}", job.case.workload), format!("--seed={}", job.seed)];
-    words.extend(job.case.faults_argument());
-    let mut arguments: Vec<OsString> = words.into_iter().map(OsString::from).collect();
-    arguments.extend(job.case.arguments.iter().map(OsString::from));
+    let mut arguments = job.arguments();
     arguments.push("--out".into());
     arguments.push(out.clone().into());
     let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
@@ -199,7 +203,10 @@ fn finish(root: &Path, run: Running, exit_code: i32) -> RunRecord {
     let words = String::from_utf8_lossy(&words[words.len().saturating_sub(LAST_WORDS)..]);
     let last_words = words.lines().rev().take(3).collect::<Vec<_>>();
     let last_words = last_words.into_iter().rev().collect::<Vec<_>>().join(" ");
+    let arguments: Vec<String> =
+        run.job.arguments().iter().map(|word| command_line::quoted(word)).collect();
     let ended = Ended {
+        command: command_line::with_arguments(&arguments),
         case: run.job.case.id,
         seed: run.job.seed,
         repetition: run.job.repetition,

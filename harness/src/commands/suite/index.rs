@@ -14,13 +14,16 @@ const OWN_STYLE: &str = include_str!("index.css");
 const TREND_MAX: usize = 14;
 
 /// The page with all runs of a suite, newest first, with the names of their folders.
-pub(super) fn render_suite_runs(suite: &str, suite_runs: &[(String, Record)]) -> String {
+pub(super) fn render_suite_runs<'a>(
+    suite: &str,
+    suite_runs: impl Iterator<Item = (&'a str, &'a Record)>,
+) -> String {
     page(
         &format!("Suite {suite}"),
         html! {
             section #nights {
                 h2 { "Suite " (suite) }
-                (suite_runs_table(suite_runs.iter().map(|(name, suite_run)| (suite_run, Some(format!("{name}/index.html"))))))
+                (suite_runs_table(suite_runs.map(|(name, suite_run)| (suite_run, Some(format!("{name}/index.html"))))))
             }
         },
         "Breakwater",
@@ -39,7 +42,7 @@ pub(crate) fn page(title: &str, body: Markup, footer: &str) -> String {
 /// Renders the page. `earlier` are other runs of the suite, newest first, with the names of their
 /// folders.
 pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> String {
-    let (verdict, _) = ending(record.exit_code());
+    let (verdict, _) = record.ending();
     let title = format!(
         "{}: {} of {}",
         verdict_word(verdict),
@@ -62,8 +65,7 @@ pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> String {
 }
 
 fn hero(record: &Record) -> Markup {
-    let (verdict, word) = ending(record.exit_code());
-    let [valid, invalid, other] = record.counts();
+    let (verdict, word) = record.ending();
     let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
     let faults: u64 = record.runs.iter().map(|run| run.faults_installed).sum();
     let time: f64 = record.runs.iter().map(|run| run.seconds).sum();
@@ -78,8 +80,7 @@ fn hero(record: &Record) -> Markup {
                 }
             }
             p.summary {
-                (words::counted((valid + invalid + other) as u64, "run")) ": "
-                (valid) " valid, " (invalid) " invalid, " (other) " neither. "
+                (record.totals()) ". "
                 (words::counted(operations, "operation")) " under "
                 (words::counted(faults, "fault")) " whose effect was confirmed, in "
                 (words::duration((time * 1e9) as u64)) "."
@@ -93,8 +94,7 @@ fn hero(record: &Record) -> Markup {
 }
 
 fn failures(record: &Record) -> Markup {
-    let failed: Vec<&RunRecord> =
-        record.runs.iter().filter(|run| !run.repetition && run.exit_code != 0).collect();
+    let failed = record.failures();
     html! {
         @if !failed.is_empty() {
             section #failures {

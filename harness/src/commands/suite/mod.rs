@@ -10,6 +10,7 @@
 //! with the same inputs, and the page shows how often it was invalid again; no result is ever
 //! dropped. A suite that was stopped continues where it was.
 
+pub(crate) mod archive;
 mod command;
 mod coverage;
 mod definition;
@@ -20,12 +21,15 @@ mod junit;
 mod order;
 mod outcome;
 mod record;
+mod rounds;
+mod summary;
 
-pub(crate) use command::SEEDS;
 pub use command::{SuiteArgs, run};
+pub(crate) use command::{SuiteExtras, run_with};
 pub use definition::DefinitionError;
 pub(crate) use definition::arguments;
 pub(crate) use execute::{End, Job, Limits, execute};
-pub(crate) use folder::{SuiteFolder, SuiteRunFolder};
+pub(crate) use folder::{SuiteFolder, SuiteRunFolder, date_and_number};
 pub(crate) use index::{page, report_link, sign};
 pub(crate) use record::{Case, RunRecord, ending};
+pub(crate) use rounds::SEEDS;

@@ -14,17 +14,19 @@ const LATELY: usize = 5;
 
 /// Positions of the cases in the order in which they should run. `suite_runs` are the records of
 /// earlier suite runs, newest first.
-pub(super) fn order(cases: &[Case], suite_runs: &[Record]) -> Vec<usize> {
+pub(super) fn order<'a>(
+    cases: &[Case],
+    suite_runs: impl IntoIterator<Item = &'a Record>,
+) -> Vec<usize> {
     let mut last_run: BTreeMap<&str, &str> = BTreeMap::new();
     let mut failed: BTreeMap<&str, usize> = BTreeMap::new();
-    for (age, suite_run) in suite_runs.iter().enumerate() {
+    for (age, suite_run) in suite_runs.into_iter().enumerate() {
         for run in &suite_run.runs {
-            let unchanged = |case: &&Case| case.id == run.case && cases.contains(case);
-            if suite_run.cases.iter().find(unchanged).is_none() {
-                continue;
+            let unchanged = |case: &Case| case.id == run.case && cases.contains(case);
+            if suite_run.cases.iter().any(unchanged) {
+                let newest = last_run.entry(&run.case).or_default();
+                *newest = (*newest).max(&run.started);
             }
-            let newest = last_run.entry(&run.case).or_default();
-            *newest = (*newest).max(&run.started);
             if age < LATELY && run.exit_code != exit_code::VALID {
                 failed
                     .entry(&run.case)
@@ -61,6 +63,13 @@ mod tests {
         // d failed, c was never run, and b was run before a.
         assert_eq!(order(&cases, &suite_runs), [3, 2, 1, 0]);
         assert_eq!(order(&cases, &[]), [0, 1, 2, 3]);
+    }
+
+    #[test]
+    fn a_failed_case_comes_first_although_its_options_have_changed() {
+        let cases = ["a", "b"].map(|name| case(name, "kill"));
+        let old = Case { arguments: vec!["--nodes=3".to_owned()], ..cases[1].clone() };
+        assert_eq!(order(&cases, &[record(vec![old.clone()], vec![run(&old, 1, 1)])]), [1, 0]);
     }
 
     #[test]

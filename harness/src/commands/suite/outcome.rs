@@ -14,6 +14,8 @@ use crate::run::command_line;
 #[derive(Debug)]
 pub(super) struct Ended {
     pub(super) case: String,
+    /// The command that repeats the run, for one without `run.json`.
+    pub(super) command: String,
     pub(super) seed: u64,
     pub(super) repetition: bool,
     pub(super) started: String,
@@ -36,7 +38,7 @@ pub(super) fn outcome(root: &Path, out: &Path, ended: Ended) -> RunRecord {
         seconds: ended.seconds,
         exit_code: ended.exit_code,
         folder: folder.and_then(|folder| relative(root, &folder)),
-        command: info.map_or_else(String::new, |info| without_out(&info.command, out)),
+        command: info.map_or(ended.command, |info| without_out(&info.command, out)),
         summary: ended.last_words,
         availability: None,
         p99: None,

@@ -1,7 +1,7 @@
 //! `record.json`: the progress of a suite. It is written after every run.
 
 use report::coverage::CoverageCell;
-use report::exit_code;
+use report::{exit_code, words};
 use serde::{Deserialize, Serialize};
 use workloads::checker::Verdict;
 
@@ -44,10 +44,15 @@ impl Case {
         }
     }
 
+    /// The value of an option, by its long name.
+    pub(super) fn option(&self, name: &str) -> Option<&str> {
+        let prefix = format!("--{name}=");
+        self.arguments.iter().rev().find_map(|argument| argument.strip_prefix(&prefix))
+    }
+
     /// The argument `--faults=...`; none if a scenario defines the faults.
     pub(crate) fn faults_argument(&self) -> Option<String> {
-        let has_scenario = self.arguments.iter().any(|it| it.starts_with("--scenario="));
-        (!has_scenario).then(|| format!("--faults={}", self.faults))
+        self.option("scenario").is_none().then(|| format!("--faults={}", self.faults))
     }
 }
 
@@ -103,7 +108,52 @@ pub(crate) struct RunRecord {
     pub(crate) coverage: Vec<CoverageCell>,
 }
 
+impl RunRecord {
+    /// Such as `invalid: register kill, seed 5`.
+    pub(super) fn title(&self) -> String {
+        format!("{}: {}, seed {}", ending(self.exit_code).1, self.case, self.seed)
+    }
+}
+
+/// The worst run of a case in the newest of these records that has a run of it.
+pub(super) fn last_result<'a>(
+    earlier: &'a [(String, Record)],
+    case: &'a str,
+) -> Option<&'a RunRecord> {
+    earlier.iter().find_map(|(_, record)| {
+        let worst = exit_code::worst(record.runs_of(case).map(|run| run.exit_code));
+        record.runs_of(case).find(|run| run.exit_code == worst)
+    })
+}
+
 impl Record {
+    /// The verdict and its word. A suite that has not finished is not valid yet.
+    pub(super) fn ending(&self) -> (Verdict, &'static str) {
+        match self.exit_code() {
+            exit_code::VALID if self.finished.is_none() => (Verdict::Unknown, "not finished"),
+            code => ending(code),
+        }
+    }
+
+    /// The runs that were not valid, without repetitions; invalid ones first.
+    pub(super) fn failures(&self) -> Vec<&RunRecord> {
+        let has_failed = |run: &&RunRecord| !run.repetition && run.exit_code != exit_code::VALID;
+        let mut runs: Vec<&RunRecord> = self.runs.iter().filter(has_failed).collect();
+        runs.sort_by_key(|run| run.exit_code != exit_code::INVALID);
+        runs
+    }
+
+    /// Such as `3 runs: 1 valid, 2 invalid, 0 neither; 1 of 4 cases not run`.
+    pub(super) fn totals(&self) -> String {
+        let [valid, invalid, other] = self.counts();
+        let runs = words::counted((valid + invalid + other) as u64, "run");
+        let text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
+        match self.not_run().len() {
+            0 => text,
+            count => format!("{text}; {count} of {} cases not run", self.cases.len()),
+        }
+    }
+
     /// The worst exit code; unknown without any run.
     pub(super) fn exit_code(&self) -> i32 {
         if self.runs.is_empty() {

@@ -20,6 +20,13 @@ pub(crate) struct Found {
 }
 
 impl Found {
+    /// Runs the plan in this file. Returns its violation, if it has one.
+    pub(crate) fn of_file(path: &Path, bug: Option<Bug>) -> Result<Option<Found>, String> {
+        let plan = Plan::read(path)?;
+        let violation = run_plan(&plan, bug, TraceMode::Hash).report.violation;
+        Ok(violation.map(|violation| Found { plan, bug, violation }))
+    }
+
     /// Removes each rule without which the same check still fails.
     pub(crate) fn shorten(&mut self) {
         let is_implied = |name: &str, values: &[u64]| {

@@ -9,6 +9,7 @@ fn trace(plan: &Plan) -> String {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn a_search_finds_no_violation_and_meets_every_event_and_condition() {
     let mut search = Search::new(1, None);
     for _ in 0..300 {

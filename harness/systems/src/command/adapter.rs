@@ -332,7 +332,7 @@ workloads = ["register"]
 start = ["{here}/store", "{node}", "{number}", "{ip}:{port}", "{data}", "{peers}", "{peer-ips}"]
 files = [{ path = "{data}/store.conf", text = "peers={peer-addresses}" }]
 [client]
-run = ["python3", "{here}/client.py"]
+run = ["bash", "{here}/client.sh"]
 "#;
 
     fn read(text: &str) -> Result<Adapter, AdapterError> {
@@ -370,7 +370,7 @@ run = ["python3", "{here}/client.py"]
             (path.as_str(), text.as_str()),
             ("/data/n2/store.conf", "peers=10.0.0.1:7001,10.0.0.2:7001")
         );
-        assert_eq!(adapter.client_argv(), ["python3", &format!("{here}/client.py")]);
+        assert_eq!(adapter.client_argv(), ["bash", &format!("{here}/client.sh")]);
     }
 
     const EXTERNAL: &str = r#"
@@ -405,16 +405,16 @@ heal = ["{here}/join"]
     fn what_is_no_adapter_is_refused_with_its_place() {
         let error = read("workloads = 3").unwrap_err().to_string();
         assert!(error.contains("line 1"), "{error}");
-        let nothing = FILE.replace(r#"["python3", "{here}/client.py"]"#, "[]");
+        let nothing = FILE.replace(r#"["bash", "{here}/client.sh"]"#, "[]");
         let refused = |text: &str| read(text).unwrap_err().to_string();
         assert!(refused(&nothing).contains("`run` of [client] is missing"));
         let misspelt = refused(&FILE.replace(r#"["register"]"#, r#"["register", "sett"]"#));
         assert!(misspelt.contains("has an unknown name \"sett\"; there are"), "{misspelt}");
-        let nowhere = refused(&FILE.replace("python3", "no-such-program"));
+        let nowhere = refused(&FILE.replace("bash", "no-such-program"));
         assert!(nowhere.contains("no program no-such-program"), "{nowhere}");
         let unknown = refused(&FILE.replace("{data}\", \"{peers}", "{dir}\", \"{peers}"));
         assert!(unknown.contains("unknown placeholder {dir} in \"{dir}\""), "{unknown}");
-        let of_client = refused(&FILE.replace("{here}/client.py", "{ip}"));
+        let of_client = refused(&FILE.replace("{here}/client.sh", "{ip}"));
         assert!(of_client.ends_with("there are {here}\nhint: docs/adapters.md has the manual"));
     }
 

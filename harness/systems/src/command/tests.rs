@@ -40,7 +40,10 @@ async fn a_slow_status_is_not_missed() {
     // The first callers wait too briefly, and learn how slow the program is.
     let mut status = None;
     for _ in 0..20 {
-        status = status.or(system.status(address, system.status_patience()).await);
+        status = system.status(address, system.status_patience()).await;
+        if status.is_some() {
+            break;
+        }
     }
     assert!(status.unwrap().leads);
     assert!(system.status_patience() > Duration::from_secs(2));

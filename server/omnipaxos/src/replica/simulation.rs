@@ -241,7 +241,17 @@ impl Cluster {
 
 #[test]
 fn nodes_agree_under_lost_messages_restarts_and_changes_of_members() -> StorageResult<()> {
-    for seed in 0..20 {
+    nodes_agree(3)
+}
+
+#[test]
+#[ignore = "full size: .ci/full"]
+fn nodes_agree_with_twenty_seeds() -> StorageResult<()> {
+    nodes_agree(20)
+}
+
+fn nodes_agree(seeds: u64) -> StorageResult<()> {
+    for seed in 0..seeds {
         eprintln!("seed {seed}");
         let mut cluster = Cluster::new(seed)?;
         for _ in 0..STEPS {

@@ -136,6 +136,7 @@ fn two_crashed_removals_and_two_observations_agree() {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn three_elements_and_a_crashed_removal_agree() {
     let ops = [insert(1), remove(1), insert(2), remove(2), insert(3), CollectionOp::RemoveUnknown];
     compare_each(

@@ -95,6 +95,7 @@ fn small_random_histories_agree_with_brute_force() {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn larger_random_histories_agree_with_the_search() {
     compare_many(4_000, 10..40, false);
 }

@@ -1,0 +1,120 @@
+//! `summary.md`: the result of a suite or a search in Markdown, for the page of a CI job.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+use platform::output;
+use report::{files, words};
+
+pub(crate) const FILE: &str = "summary.md";
+/// GitHub Actions shows the file that this variable names on the job's page.
+const JOB_PAGE: &str = "GITHUB_STEP_SUMMARY";
+/// GitHub drops a summary of more than 1 MiB, so lists and texts have limits.
+const ITEMS_MAX: usize = 40;
+const CHARACTERS_MAX: usize = 600;
+
+/// A failed run, or a finding.
+pub(crate) struct Failure {
+    pub(crate) title: String,
+    pub(crate) details: String,
+    /// The shell command that repeats it.
+    pub(crate) command: String,
+}
+
+/// A Markdown document. All texts are escaped, because they can come from the system under test.
+pub(crate) struct JobSummary(String);
+
+impl JobSummary {
+    pub(crate) fn new(title: &str) -> JobSummary {
+        JobSummary(format!("## {}\n\n", escaped(title)))
+    }
+
+    pub(crate) fn paragraph(&mut self, text: &str) {
+        self.0 += &format!("{}\n\n", escaped(text));
+    }
+
+    /// Adds a section, unless there are no failures.
+    pub(crate) fn failures(&mut self, heading: &str, failures: &[Failure]) {
+        self.section(heading, failures, |Failure { title, details, command }| {
+            // Unlike a fenced block, an indented one cannot be closed by its content.
+            let command = command.replace(['\r', '\n'], "\n    ");
+            format!("#### {}\n\n{}\n\n    {command}\n\n", escaped(title), escaped(details))
+        });
+    }
+
+    /// Adds a section, unless there are no lines.
+    pub(crate) fn list(&mut self, heading: &str, lines: &[&str]) {
+        self.section(heading, lines, |line| format!("- {}\n", escaped(line)));
+    }
+
+    fn section<T>(&mut self, heading: &str, items: &[T], render: impl Fn(&T) -> String) {
+        if items.is_empty() {
+            return;
+        }
+        let shown: String = items.iter().take(ITEMS_MAX).map(render).collect();
+        self.0 += &format!("### {heading} ({})\n\n{}\n\n", items.len(), shown.trim_end());
+        if items.len() > ITEMS_MAX {
+            self.paragraph(&format!("{} more are not shown.", items.len() - ITEMS_MAX));
+        }
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.0
+    }
+
+    /// Writes the file into this folder, and appends it to the job's page if there is one.
+    pub(crate) fn publish(&self, folder: &Path) -> Result<(), files::WriteError> {
+        let bytes = self.text().as_bytes();
+        if let Some(path) = std::env::var_os(JOB_PAGE).filter(|path| !path.is_empty()) {
+            let page = File::options().append(true).create(true).open(&path);
+            // The exit code must stay that of the verdict.
+            if let Err(error) = page.and_then(|mut page| page.write_all(bytes)) {
+                output::note(&format!("warning: write {} ({JOB_PAGE}): {error}", path.display()));
+            }
+        }
+        files::write_atomically(&folder.join(FILE), bytes)
+    }
+}
+
+/// The text as one line without markup.
+fn escaped(text: &str) -> String {
+    let mut line = String::new();
+    for character in words::shorten(text.trim(), CHARACTERS_MAX).chars() {
+        let starts_list = "-+.)".contains(character) && line.chars().all(char::is_numeric);
+        if starts_list || "\\`*_[]<>&|~#$".contains(character) {
+            line.push('\\');
+        }
+        line.push(if character.is_control() { ' ' } else { character });
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_a_system_stays_text() {
+        let mut summary = JobSummary::new("<b>");
+        let failure = Failure {
+            title: "![x](y)".to_owned(),
+            details: "1. lost\n# `key`".to_owned(),
+            command: "echo '\n```\r<i>'".to_owned(),
+        };
+        summary.failures("New", &[failure]);
+        assert_eq!(
+            summary.text(),
+            "## \\<b\\>\n\n### New (1)\n\n#### !\\[x\\](y)\n\n1\\. lost \\# \\`key\\`\n\n    \
+             echo '\n    ```\n    <i>'\n\n"
+        );
+    }
+
+    #[test]
+    fn a_long_list_is_cut_and_says_so() {
+        let mut summary = JobSummary::new("night");
+        summary.list("Cases", &["x".repeat(10_000).as_str(); 1_000]);
+        assert!(summary.text().len() < 30_000);
+        assert!(summary.text().ends_with("960 more are not shown.\n\n"));
+    }
+}

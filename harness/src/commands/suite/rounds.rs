@@ -1,0 +1,132 @@
+//! Chooses the seeds of a suite's runs. Pure.
+
+use clap::Parser;
+use nemesis::fault::{ClusterShape, is_all, parse_faults};
+use nemesis::plan::PlannedFault;
+use report::exit_code;
+use systems::seed::stream;
+
+use super::execute::Job;
+use super::record::{Case, Record, last_result};
+use crate::cli::Cli;
+use crate::run::options::drawn_plan;
+
+/// Upper limit for the seeds of runs, so that they are short enough to type.
+pub(crate) const SEEDS: u64 = 1_000_000_000;
+/// Most seeds that are tried for one run.
+const CANDIDATES: usize = 50;
+
+fn job(case: &Case, seed: u64) -> Job {
+    let name = case.id.replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
+    Job { case: case.clone(), seed, repetition: false, slot: format!("{name}-{seed}") }
+}
+
+/// For each case that showed a defect the last time, a run with the same seed.
+pub(super) fn failed_seeds(cases: &[Case], earlier: &[(String, Record)]) -> Vec<Job> {
+    let retry = |case: &Case| {
+        let run = last_result(earlier, &case.id)?;
+        matches!(run.exit_code, exit_code::INVALID | exit_code::NOT_RECOVERED)
+            .then(|| job(case, run.seed))
+    };
+    cases.iter().filter_map(retry).collect()
+}
+
+/// The seeds of each round, derived from the seed of the suite.
+pub(super) struct Rounds {
+    cases: Vec<Case>,
+    seed: u64,
+    next: u64,
+}
+
+impl Rounds {
+    pub(super) fn new(cases: Vec<Case>, seed: u64) -> Rounds {
+        Rounds { cases, seed, next: 0 }
+    }
+
+    pub(super) fn next_round(&mut self) -> Vec<Job> {
+        let round = self.next;
+        self.next += 1;
+        let mut jobs = Vec::new();
+        for case in &self.cases {
+            for number in 0..u64::from(case.seeds) {
+                let which = round * u64::from(case.seeds) + number;
+                let seed = stream(self.seed, &format!("{} {which}", case.id)) % SEEDS;
+                jobs.push(job(case, conclusive_seed(case, seed)));
+            }
+        }
+        jobs
+    }
+}
+
+/// The first seed from this one on with which every kind of fault acts alone once; this one if
+/// there is none. A fault can prevent another one, or its probe, and the run would end `unknown`.
+fn conclusive_seed(case: &Case, seed: u64) -> u64 {
+    let words = ["harness".to_owned()].into_iter().chain(case.arguments.clone());
+    // The run itself reports wrong options.
+    let Ok(cli) = Cli::try_parse_from(words) else { return seed };
+    let Ok(kinds) = parse_faults(&case.faults) else { return seed };
+    let cluster = ClusterShape { nodes: cli.run.nodes, keep_quorum: cli.run.keep_quorum };
+    let is_possible = kinds.iter().all(|kind| !(kind.variants)(cluster).is_empty());
+    if is_all(&kinds) || cli.run.scenario.is_some() || !is_possible {
+        return seed;
+    }
+    let is_conclusive = |candidate: &u64| {
+        drawn_plan(&kinds, &cli.run, *candidate)
+            .is_ok_and(|plan| kinds.iter().all(|kind| acts_alone(kind.name, &plan)))
+    };
+    (seed..).take(CANDIDATES).find(is_conclusive).unwrap_or(seed)
+}
+
+fn acts_alone(kind: &str, plan: &[PlannedFault]) -> bool {
+    plan.iter().filter(|fault| fault.kind.name == kind).any(|fault| {
+        plan.iter().filter(|other| other.start < fault.stop && fault.start < other.stop).count()
+            == 1
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::fixtures::case;
+    use super::*;
+
+    #[cfg(feature = "store")]
+    #[test]
+    fn every_fault_of_a_built_in_suite_acts_alone_once() {
+        let is_conclusive = |job: &Job| {
+            let words = ["harness".into()].into_iter().chain(job.arguments());
+            let args = Cli::try_parse_from(words).unwrap().run;
+            let run = crate::run::options::RunOptions::resolve(args).unwrap();
+            run.all_faults || run.faults.iter().all(|kind| acts_alone(kind.name, &run.plan))
+        };
+        for name in ["smoke", "nightly"] {
+            let mut rounds = Rounds::new(super::super::definition::load(name).unwrap().cases, 7);
+            let jobs: Vec<Job> = (0..5).flat_map(|_| rounds.next_round()).collect();
+            for job in &jobs {
+                assert!(is_conclusive(job), "{}", job.slot);
+            }
+            let mut arbitrary = (0..).zip(jobs).map(|(seed, job)| Job { seed, ..job });
+            assert!(arbitrary.any(|job| !is_conclusive(&job)), "not every seed would do");
+        }
+    }
+
+    #[test]
+    fn a_case_that_cannot_be_run_keeps_its_seed() {
+        let one_node = Case { arguments: vec!["--nodes=1".to_owned()], ..case("set", "partition") };
+        assert_eq!([one_node, case("set", "quake")].map(|case| conclusive_seed(&case, 5)), [5; 2]);
+    }
+
+    #[test]
+    fn rounds_have_seeds_of_their_own_and_repeat() {
+        let cases = vec![Case { seeds: 2, ..case("register", "kill,pause") }, case("set", "kill")];
+        let rounds = || Rounds { cases: cases.clone(), seed: 7, next: 0 };
+        let mut first = rounds();
+        let jobs: Vec<Job> = (0..3).flat_map(|_| first.next_round()).collect();
+        let mut slots: Vec<String> = jobs.iter().map(|job| job.slot.clone()).collect();
+        assert!(slots[0].starts_with("register_kill_pause-"), "{}", slots[0]);
+        let again: Vec<String> = rounds().next_round().into_iter().map(|job| job.slot).collect();
+        assert_eq!(slots[..3], again);
+        slots.sort();
+        slots.dedup();
+        assert_eq!(slots.len(), 9);
+    }
+}

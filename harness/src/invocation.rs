@@ -1,0 +1,82 @@
+//! The whole command line: the released types of `cli`, and the options and subcommands beside them.
+//!
+//! Programs construct and match the public types, so a new field or variant there would break them.
+
+use std::ffi::OsString;
+
+use clap::{Args, CommandFactory, FromArgMatches, Subcommand};
+
+use crate::cli::Cli;
+use crate::commands::archive::{self, PruneArgs, SiteArgs};
+use crate::commands::hunt::{HuntArgs, HuntExtras};
+use crate::commands::suite::{SuiteArgs, SuiteExtras};
+
+/// A parsed command line.
+pub(crate) enum Invocation {
+    /// The public types describe it completely.
+    Public(Box<Cli>),
+    Suite(SuiteArgs, SuiteExtras),
+    Hunt(HuntArgs, HuntExtras),
+    Private(PrivateCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PrivateCommand {
+    /// Export the results of suites and searches as a static web site of limited size
+    Site(SiteArgs),
+    /// Remove old results of suites and searches
+    Prune(PruneArgs),
+}
+
+impl PrivateCommand {
+    pub(crate) fn run(&self) -> anyhow::Result<i32> {
+        match self {
+            PrivateCommand::Site(args) => archive::site(args),
+            PrivateCommand::Prune(args) => archive::prune(args),
+        }
+    }
+}
+
+impl Invocation {
+    pub(crate) fn parse(arguments: Vec<OsString>) -> Result<Invocation, clap::Error> {
+        let matches = command().try_get_matches_from(arguments)?;
+        Ok(match matches.subcommand() {
+            Some(("suite", own)) => Invocation::Suite(
+                SuiteArgs::from_arg_matches(own)?,
+                SuiteExtras::from_arg_matches(own)?,
+            ),
+            Some(("hunt", own)) => Invocation::Hunt(
+                HuntArgs::from_arg_matches(own)?,
+                HuntExtras::from_arg_matches(own)?,
+            ),
+            Some((name, _)) if PrivateCommand::has_subcommand(name) => {
+                Invocation::Private(PrivateCommand::from_arg_matches(&matches)?)
+            }
+            _ => Invocation::Public(Box::new(Cli::from_arg_matches(&matches)?)),
+        })
+    }
+}
+
+/// The added types have no doc comments, which clap would take as the help of the whole command.
+fn command() -> clap::Command {
+    PrivateCommand::augment_subcommands(Cli::command())
+        .mut_subcommand("suite", SuiteExtras::augment_args)
+        .mut_subcommand("hunt", HuntExtras::augment_args)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn additions_keep_the_help_of_the_public_commands() {
+        let whole = command();
+        let public = Cli::command();
+        assert_eq!(whole.get_about(), public.get_about());
+        for subcommand in public.get_subcommands() {
+            let extended = whole.find_subcommand(subcommand.get_name()).unwrap();
+            assert_eq!(extended.get_about(), subcommand.get_about());
+        }
+        whole.debug_assert();
+    }
+}

@@ -1,0 +1,172 @@
+//! Several nights in one folder of results: summaries, continuation, pruning and the site.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::TestFn;
+use crate::binary::{Skipped, TestFolder};
+
+pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("nights::a_search_tries_earlier_findings_again", a_search_tries_earlier_findings_again),
+    ("nights::a_failure_outlasts_later_nights", a_failure_outlasts_later_nights),
+    ("nights::other_files_are_never_removed", other_files_are_never_removed),
+];
+
+const SUITE: &str = r#"
+reruns = 1
+options = { nodes = 3, time-limit = "2s" }
+matrix = [{ workloads = ["register", "set"], faults = ["none"] }]
+"#;
+
+#[track_caller]
+fn text(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+fn json(path: &Path) -> Value {
+    serde_json::from_str(&text(path)).expect("the file is JSON")
+}
+
+/// Runs a suite or a search as a CI job does. Returns its folder and the job's page.
+#[track_caller]
+fn night(dir: &TestFolder, code: i32, arguments: &str) -> (PathBuf, String) {
+    let page = tempfile::NamedTempFile::new().expect("a temporary file");
+    let mut command = dir.command(&arguments.split(' ').collect::<Vec<_>>());
+    command.env("GITHUB_STEP_SUMMARY", page.path());
+    let ended = dir.start_command(command).wait();
+    ended.assert_code(code);
+    let index = ended.stdout.lines().find_map(|line| line.strip_prefix("index")).expect("a page");
+    let folder = Path::new(index.trim()).parent().expect("its folder").to_owned();
+    assert_eq!(text(&folder.join("summary.md")), text(page.path()));
+    (folder, text(page.path()))
+}
+
+/// The files that a reader can reach from a page. Every link must have a target.
+fn reachable(start: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    let mut waiting = vec![start.to_owned()];
+    while let Some(link) = waiting.pop() {
+        let file = link.canonicalize().unwrap_or_else(|_| panic!("dead link: {}", link.display()));
+        if files.contains(&file) {
+            continue;
+        }
+        if file.extension().is_some_and(|extension| extension == "html") {
+            let page = text(&file);
+            let links =
+                page.split("<a href=\"").skip(1).filter_map(|rest| rest.split(['"', '#']).next());
+            waiting.extend(
+                links.filter(|link| !link.is_empty()).map(|link| file.with_file_name(link)),
+            );
+        }
+        files.push(file);
+    }
+    files
+}
+
+fn histories(dir: &TestFolder, page: &str) -> Vec<PathBuf> {
+    let mut files = reachable(&dir.path().join(page));
+    files.retain(|file| file.ends_with("history.jsonl"));
+    files
+}
+
+fn size(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| size(&entry.expect("an entry").path())).sum(),
+        Err(_) => fs::metadata(path).expect("a file").len(),
+    }
+}
+
+fn a_failure_outlasts_later_nights() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    fs::write(dir.path().join("small.toml"), SUITE).expect("the folder is ours");
+    let (failed, page) = night(&dir, 1, "suite small.toml --jobs=1 --bug=scan-cut");
+    let runs = &json(&failed.join("record.json"))["runs"];
+    assert!(page.contains("### New failures (1)\n\n#### invalid: set none"), "{page}");
+    assert!(page.contains(runs[1]["command"].as_str().expect("a command")), "{page}");
+
+    // A run is started only if 12 s are left behind its time limit.
+    let (next, page) = night(&dir, 0, "suite small.toml --jobs=1 --budget=16s");
+    let first = &json(&next.join("record.json"))["runs"][0];
+    assert_eq!((&first["case"], &first["seed"]), (&runs[1]["case"], &runs[1]["seed"]));
+    assert!(page.contains("and valid now (1)\n\n- set none"), "{page}");
+
+    dir.expect_run(0, &["site"])?;
+    let exported = histories(&dir, "site/index.html");
+    assert_eq!(exported.len(), 2, "the failed run and its repetition");
+    dir.expect_run(1, &["check", &exported[0].with_file_name("").to_string_lossy()])?;
+    assert!(!exported[0].with_file_name("nodes/n1/data").exists());
+    let site = dir.path().join("site");
+    assert!(text(&site.join("index.html")).contains("invalid: set none"));
+
+    let limit = size(&site) - 1;
+    dir.expect_run(0, &["site", "--max-size", &limit.to_string()])?;
+    dir.expect_run(254, &["site", "--max-size", "1KiB"])?;
+    let [kept] = &histories(&dir, "site/index.html")[..] else { panic!("one run fits") };
+    assert!(size(&site) <= limit && !kept.to_string_lossy().contains("-again-"));
+    assert!(text(&site.join("index.html")).contains("1 failed run left out"));
+
+    let stored = || histories(&dir, "results/small/index.html").len();
+    assert_eq!(stored(), 4);
+    dir.expect_run(0, &["prune", "--keep-valid=1"])?;
+    assert_eq!(stored(), 3);
+    assert!(!failed.join(runs[0]["folder"].as_str().expect("a folder")).exists());
+    dir.expect_run(0, &["prune", "--keep=1"])?;
+    assert_eq!((stored(), failed.exists()), (1, false));
+    Ok(())
+}
+
+fn a_search_tries_earlier_findings_again() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    // Each search has time for one run.
+    let hunt = "hunt --world=real --side-by-side=1 --time-limit=7s --budget=23s";
+    let (first, page) = night(&dir, 1, &format!("{hunt} --seed=1 --bug=watch-gap"));
+    assert!(page.contains("### New findings"), "{page}");
+    let before = json(&first.join("hunt.json"));
+    let mut findings = before["findings"].as_array().expect("a list").iter();
+    let seed = &findings.find(|finding| finding["folder"].is_string()).expect("a real run")["seed"];
+
+    night(&dir, 2, "hunt --from-latest --budget=1s");
+    let (repaired, page) = night(&dir, 0, &format!("{hunt} --from-latest"));
+    assert!(page.contains("### Found by the search before, and not seen now"), "{page}");
+    let mut runs = fs::read_dir(repaired.join("runs")).expect("it has runs").flatten();
+    assert!(runs.any(|run| run.path().to_string_lossy().ends_with(&format!("-{seed}"))));
+    let after = json(&repaired.join("hunt.json"));
+    let behaviours =
+        |state: &Value| state["corpus"]["behaviours"].as_array().expect("a list").clone();
+    assert!(behaviours(&before).iter().all(|known| behaviours(&after).contains(known)));
+
+    dir.expect_run(0, &["site"])?;
+    assert_eq!(histories(&dir, "site/index.html").len(), 1);
+    dir.expect_run(0, &["prune", "--keep=1"])?;
+    assert!(!first.exists() && repaired.exists());
+    Ok(())
+}
+
+fn other_files_are_never_removed() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    for command in ["site", "prune"] {
+        dir.expect_run(254, &[command])?;
+        assert!(dir.expect_run(254, &[command, "."])?.stderr.contains("has no results"));
+    }
+    let suite = "matrix = [{ workloads = ['nope'], faults = ['none'] }]";
+    fs::write(dir.path().join("wrong.toml"), suite).expect("the folder is ours");
+    let (folder, page) = night(&dir, 254, "suite wrong.toml");
+    assert!(page.contains(" --workload=nope --seed="), "a run without files has a command: {page}");
+
+    let damaged = folder.with_file_name("2001-01-01");
+    fs::create_dir(&damaged).expect("the folder is ours");
+    fs::write(damaged.join("record.json"), "{").expect("the folder is ours");
+    let mut record = json(&folder.join("record.json"));
+    record["runs"][0]["exit_code"] = 0.into();
+    record["runs"][0]["folder"] = "runs/../../2001-01-01".into();
+    fs::write(folder.join("record.json"), record.to_string()).expect("the folder is ours");
+    let pruned = dir.expect_run(0, &["prune", "--keep=1", "--keep-valid=0"])?;
+    assert!(pruned.stderr.contains("2001-01-01/record.json is ignored"), "{}", pruned.stderr);
+    for out in ["results", ".", "wrong.toml"] {
+        assert!(dir.expect_run(254, &["site", "--out", out])?.stderr.contains("holds other files"));
+    }
+    assert!(damaged.join("record.json").exists() && folder.join("runs").exists());
+    Ok(())
+}
