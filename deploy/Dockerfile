@@ -22,4 +22,6 @@ VOLUME /var/lib/breakwater
 # Clients and peers; HTTP.
 EXPOSE 7001 9001
 ENTRYPOINT ["/usr/local/bin/breakwater-server"]
-CMD ["serve", "--mode", "single", "--data", "/var/lib/breakwater/data"]
+# A published port cannot reach the container's loopback address. This default has no access control:
+# publish its ports on 127.0.0.1 only.
+CMD ["serve", "--mode", "single", "--data", "/var/lib/breakwater/data", "--listen", "0.0.0.0:7001", "--advertise", "127.0.0.1:7001", "--http", "0.0.0.0:9001", "--insecure-bind"]

@@ -8,9 +8,7 @@ name: breakwater
 
 x-node: &node
   image: breakwater
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
+  pull_policy: never
   restart: unless-stopped
   stop_grace_period: 5s
   networks: [cluster]
@@ -18,6 +16,11 @@ x-node: &node
 services:
   node1:
     <<: *node
+    # Only one service builds the image; several builds of one tag can collide.
+    pull_policy: build
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
     command:
       - serve
       - --config=/etc/breakwater/node.toml
@@ -29,6 +32,7 @@ services:
     ports: ["127.0.0.1:7001:7001", "127.0.0.1:9001:9001"]
   node2:
     <<: *node
+    depends_on: [node1]
     command:
       - serve
       - --config=/etc/breakwater/node.toml
@@ -40,6 +44,7 @@ services:
     ports: ["127.0.0.1:7002:7001", "127.0.0.1:9002:9001"]
   node3:
     <<: *node
+    depends_on: [node1]
     command:
       - serve
       - --config=/etc/breakwater/node.toml

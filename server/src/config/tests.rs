@@ -183,6 +183,18 @@ fn the_printed_settings_resolve_to_the_same_configuration() {
 }
 
 #[test]
+fn the_image_listens_on_the_ports_that_it_exposes() {
+    let dockerfile = include_str!("../../../deploy/Dockerfile");
+    let line = |word| dockerfile.lines().find_map(|line| line.strip_prefix(word)).unwrap();
+    let arguments: Vec<String> = serde_json::from_str(line("CMD ")).unwrap();
+    let config = config(&arguments[1..].join(" ")).unwrap();
+    config.check().unwrap();
+    let exposed: Vec<String> =
+        line("EXPOSE ").split(' ').map(|port| format!("0.0.0.0:{port}")).collect();
+    assert_eq!(exposed, [config.listen.to_string(), config.http.unwrap().listen.to_string()]);
+}
+
+#[test]
 fn beyond_loopback_tokens_or_tls_are_required() {
     let far = "--node 1 --peers 1=10.0.0.1:7001,2=10.0.0.2:7001";
     senseless(far, "--insecure-bind");
