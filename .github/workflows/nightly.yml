@@ -1,3 +1,4 @@
+# docs/nightly.md has the settings that the repository needs.
 name: nightly
 
 on:
@@ -6,104 +7,115 @@ on:
   workflow_dispatch:
     inputs:
       budget:
-        description: How long the suite runs
+        description: Time for the suite; at most 4h together with the search
         default: 60m
+      hunt-budget:
+        description: Time for the search
+        default: 20m
+      bug:
+        description: A planted bug, to see that a night can fail
 
 permissions:
   contents: read
 
+# Each night builds on the results of the one before.
 concurrency:
-  group: nightly
+  group: nightly-${{ github.ref }}
   cancel-in-progress: false
 
+env:
+  CARGO_TARGET_DIR: ${{ github.workspace }}/target
+
 jobs:
-  suite:
+  night:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
+    outputs:
+      site: ${{ steps.site.outcome == 'success' && format('site-{0}', github.run_attempt) || '' }}
     env:
-      CARGO_TARGET_DIR: /home/runner/.cache/breakwater-target
+      RESULTS_KEY: results-${{ github.run_id }}-${{ github.run_attempt }}
+      RESULTS: |
+        results/nightly
+        results/hunt
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
 
-      # Ubuntu 24.04 lets no ordinary program use user namespaces, in which the nodes live.
-      - name: Allow user namespaces
-        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: ./.github/actions/prepare
 
-      - name: Install the pinned toolchain
-        run: rustup toolchain install && rustc --version
-
-      - uses: actions/cache@v4
+      - name: Restore earlier nights
+        id: restore
+        uses: actions/cache/restore@v5
         with:
-          path: |
-            ~/.cargo/registry
-            ~/.cache/breakwater-target
-          key: cargo-${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-${{ hashFiles('Cargo.lock') }}
-          restore-keys: |
-            cargo-${{ runner.os }}-${{ hashFiles('rust-toolchain.toml') }}-
+          path: ${{ env.RESULTS }}
+          key: ${{ env.RESULTS_KEY }}
+          restore-keys: results-
 
-      # What earlier nights found says what comes first tonight, and makes the trend.
-      - uses: actions/cache@v4
-        with:
-          path: results/nightly
-          key: nightly-${{ github.run_id }}
-          restore-keys: nightly-
-
-      - name: Build
-        run: .ci/setup && cargo build -p harness
-
-      - name: Run the suite
-        run: cargo run -p harness -- suite nightly --fresh --budget "$BUDGET"
+      - name: Run the suite, the search and sealed-check
+        run: .ci/nightly run
         env:
-          BUDGET: ${{ inputs.budget || '60m' }}
+          SUITE_BUDGET: ${{ inputs.budget }}
+          HUNT_BUDGET: ${{ inputs.hunt-budget }}
+          BUG: ${{ inputs.bug }}
 
-      - name: Look for violations that no run of the suite shows
-        if: ${{ !cancelled() }}
-        run: cargo run -p harness -- hunt --budget 20m
+      - name: Pack this night, prune, and export the site
+        if: always() && steps.restore.outcome == 'success'
+        run: .ci/nightly export
 
-      - name: Keep the findings of the search
-        if: always()
-        uses: actions/upload-artifact@v4
+      # actions/cache alone would save only the nights that passed.
+      - name: Save all nights
+        if: always() && steps.restore.outcome == 'success'
+        uses: actions/cache/save@v5
         with:
-          name: hunt-results
-          path: results/hunt
-          retention-days: 30
+          path: ${{ env.RESULTS }}
+          key: ${{ env.RESULTS_KEY }}
 
-      # Runs with the same seed must be the same, byte for byte.
-      - name: Repeat runs in the sealed world
-        run: cargo run -p harness -- sealed-check --system store --pairs 5
-
-      # Histories and logs of valid runs are not worth the room.
-      - name: Forget the data of old nights
-        if: always()
-        run: |
-          find results/nightly -mindepth 1 -maxdepth 1 -type d -mtime +30 -exec rm -rf {} +
-          find results/nightly -name 'history.jsonl' -mtime +2 -delete
-
-      - name: Keep the results
-        if: always()
-        uses: actions/upload-artifact@v4
+      - name: Upload this night
+        if: always() && hashFiles('night.tar.gz') != ''
+        uses: actions/upload-artifact@v7
         with:
-          name: nightly-results
-          path: results/nightly
-          if-no-files-found: error
-          retention-days: 30
+          name: night-${{ github.run_attempt }}
+          path: night.tar.gz
+          compression-level: 0
+          retention-days: 14
 
-      - name: Prepare the pages
-        if: always()
-        uses: actions/upload-pages-artifact@v3
+      - name: Upload the site
+        id: site
+        if: ${{ !cancelled() && hashFiles('site/index.html') != '' }}
+        uses: actions/upload-pages-artifact@v5
         with:
-          path: results/nightly
+          name: site-${{ github.run_attempt }}
+          path: site
 
   publish:
-    needs: suite
-    if: always() && github.event_name == 'schedule'
+    needs: night
+    if: ${{ !cancelled() && needs.night.outputs.site != '' && github.ref == 'refs/heads/main' }}
     runs-on: ubuntu-24.04
+    timeout-minutes: 15
     permissions:
       pages: write
       id-token: write
     environment:
       name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
     steps:
-      - uses: actions/deploy-pages@v4
+      - id: deploy
+        uses: actions/deploy-pages@v5
+        with:
+          artifact_name: ${{ needs.night.outputs.site }}
+
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+          # The API is compared with released commits.
+          fetch-depth: 0
+
+      - uses: ./.github/actions/prepare
+
+      - name: Run the tests at full size, and check the fuzz targets and the API
+        run: .ci/full

@@ -9,19 +9,25 @@ permissions:
 
 jobs:
   publish:
-    # The oldest C library that the programs must run on is that of Debian 12; this one is older.
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
 
       - name: Install the pinned toolchain
         run: rustup toolchain install && rustc --version
 
+      # The programs must run on the C library of Ubuntu 22.04, which this image has.
       - name: Build the archive and the package
-        run: .ci/setup && deploy/package dist
+        run: |
+          docker run --rm --env GITHUB_REF_NAME --workdir /src --volume "$PWD:/src" \
+            --volume "$(rustc --print sysroot):/opt/rust:ro" buildpack-deps:jammy sh -ec '
+              export PATH="/opt/rust/bin:$PATH"
+              git config --global safe.directory /src
+              .ci/setup
+              deploy/package dist "$GITHUB_REF_NAME"'
 
       - name: Publish them
         run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes dist/*

@@ -1,0 +1,20 @@
+name: prepare
+description: Makes a runner ready to build and test Breakwater.
+
+runs:
+  using: composite
+  steps:
+    # rustup reads the version and the components from rust-toolchain.toml.
+    - name: Install the pinned toolchain
+      shell: bash
+      run: cargo clippy --version || rustup toolchain install
+
+    - name: Install packages, and allow user namespaces and FUSE
+      shell: bash
+      run: .ci/setup --runner
+
+    # One cache for each job, with dependencies only. RocksDB takes most of a first build.
+    - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
+      with:
+        cache-on-failure: true
+        save-if: ${{ github.ref == 'refs/heads/main' }}
