@@ -75,6 +75,9 @@ fn run_scenario(dir: &TestFolder, scenario: &str, code: i32) -> Result<RunFolder
 fn a_violation_is_explained_and_shrunk() -> Result<(), Skipped> {
     let dir = TestFolder::new();
     let run = run_scenario(&dir, LOSS, 1)?;
+    for command in ["why", "shrink"] {
+        dir.run(&[command, run.path(), "--budget", "0s"]).assert_code(2);
+    }
     dir.run(&["why", run.path(), "--futures", "1"]).assert_code(0);
     let why = run.text("why.txt");
     assert!(why.contains("Until 2.99") || why.contains("Until 3.00"), "{why}");
@@ -329,6 +332,9 @@ fn a_crash_point_is_found_and_repeated() -> Result<(), Skipped> {
     skip_if_forbidden(&ended.stderr)?;
     ended.assert_code(0);
     let run = dir.only_run();
+    let hurried = dir.run(&["crash-points", run.path(), "--budget", "1ms"]);
+    hurried.assert_code(2);
+    assert!(hurried.stdout.contains("tried     0 of "), "{}", hurried.stdout);
     let searched = dir.run(&["crash-points", run.path(), "--findings", "1"]);
     searched.assert_code(1);
     assert!(searched.stdout.contains("set-full"), "{}", searched.stdout);

@@ -13,10 +13,9 @@ use sealed::orders::{Crashed, Milestone};
 use workloads::plural::counted;
 
 use super::moments;
-use crate::commands::shrink::failed_checks;
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
-use crate::run::scenario_run::{self, ScenarioRun};
+use crate::run::scenario_run::{self, Faults, Outcome, ScenarioRun};
 use crate::scenario::{Scenario, Step};
 use crate::usage::duration;
 
@@ -81,6 +80,30 @@ struct Finding {
     scenario: PathBuf,
 }
 
+/// The moments that were tried, by the outcome of their runs.
+#[derive(Default)]
+struct Tried {
+    valid: u64,
+    findings: Vec<Finding>,
+    undecided: u64,
+}
+
+impl Tried {
+    fn count(&self) -> u64 {
+        self.valid + self.findings.len() as u64 + self.undecided
+    }
+
+    fn exit_code(&self) -> i32 {
+        if !self.findings.is_empty() {
+            exit_code::INVALID
+        } else if self.valid == 0 || self.undecided > 0 {
+            exit_code::UNKNOWN
+        } else {
+            exit_code::VALID
+        }
+    }
+}
+
 /// The search, with its results so far.
 struct Search<'a> {
     runs: &'a ChildRuns,
@@ -122,7 +145,7 @@ impl Search<'_> {
         Ok((run, out))
     }
 
-    /// Makes the run without a crash, and counts the calls of its nodes.
+    /// Makes the run without a crash, and counts the calls of its nodes. None if it is undecided.
     fn count(&self) -> anyhow::Result<Option<BTreeMap<u16, [u64; 2]>>> {
         let (on_all, is_after, milestone) = (true, true, Milestone::Sync);
         let never = Moment { on_all, is_after, milestone, number: NEVER, node: 1 };
@@ -130,10 +153,20 @@ impl Search<'_> {
         if run.interrupted {
             return Ok(None);
         }
-        let folder = run.folder.context("the run left no folder")?;
-        if let Some(why) = failure(run.exit_code, &folder) {
-            bail!("the run is {why} without a crash\nhint: `harness shrink` for such runs");
+        let outcome = run.outcome(Faults::Optional);
+        match outcome {
+            Outcome::Valid => {}
+            Outcome::Undecided(_) => {
+                output::result(&format!(
+                    "no moment was tried: the run is {outcome} without a crash\n"
+                ));
+                return Ok(None);
+            }
+            Outcome::Invalid(_) | Outcome::NotRecovered => {
+                bail!("the run is {outcome} without a crash\nhint: `harness shrink` for such runs");
+            }
         }
+        let folder = run.folder.context("the run left no folder")?;
         let faults = recorded_run::faults(&folder)?;
         let record = faults.first().context("the run has no record of its fault")?;
         let crashed: Crashed = serde_json::from_value(record.evidence["heal"].clone())
@@ -143,17 +176,8 @@ impl Search<'_> {
     }
 }
 
-/// The failure of the system in a run; none if there was no failure.
-fn failure(code: i32, folder: &Path) -> Option<String> {
-    match code {
-        exit_code::INVALID => Some(format!("invalid by {}", failed_checks(folder).join(", "))),
-        exit_code::NOT_RECOVERED => Some("not serving again".to_owned()),
-        _ => None,
-    }
-}
-
-/// Tries the moments of a run. Returns the exit code: invalid if there are findings. Must be called
-/// while the process has one thread.
+/// Tries the moments of a run. Returns the exit code: invalid if there are findings, unknown if no
+/// moment was tried or one is undecided. Must be called while the process has one thread.
 pub fn crash_points(args: &CrashPointsArgs) -> anyhow::Result<i32> {
     let began = Instant::now();
     crate::sealed_world::check_run(&args.run, &recorded_run::info(&args.run)?)?;
@@ -179,49 +203,54 @@ pub fn crash_points(args: &CrashPointsArgs) -> anyhow::Result<i32> {
         counted(sum(Milestone::Answer), "answer"),
         words::count(moments.len() as u64)
     ));
-    let mut findings: Vec<Finding> = Vec::new();
-    let mut tried = 0_u64;
+    let mut tried = Tried::default();
     let mut longest = Duration::ZERO;
     for &moment in &moments {
         let started = Instant::now();
-        if findings.len() >= args.findings as usize || began.elapsed() + longest > args.budget {
+        if tried.findings.len() >= args.findings as usize || began.elapsed() + longest > args.budget
+        {
             break;
         }
         let (run, out) = search.run(moment)?;
         if run.interrupted {
             break;
         }
-        tried += 1;
         longest = longest.max(started.elapsed());
-        let why = run.folder.and_then(|folder| failure(run.exit_code, &folder));
-        let said = why.as_deref().unwrap_or("nothing lost");
-        output::note(&format!("{tried}: {moment}: {said}"));
-        match why {
-            Some(why) => {
-                findings.push(Finding { moment, why, scenario: out.join("scenario.toml") });
+        let outcome = run.outcome(Faults::Required);
+        output::note(&format!("{}: {moment}: {outcome}", tried.count() + 1));
+        match outcome {
+            Outcome::Valid => {
+                tried.valid += 1;
+                remove(&out);
             }
-            None => remove(&out),
+            Outcome::Undecided(_) => tried.undecided += 1,
+            Outcome::Invalid(_) | Outcome::NotRecovered => {
+                let scenario = out.join("scenario.toml");
+                tried.findings.push(Finding { moment, why: outcome.to_string(), scenario });
+            }
         }
     }
-    output::result(&told(args, &findings, tried, moments.len() as u64, began.elapsed()));
-    Ok(if findings.is_empty() { exit_code::VALID } else { exit_code::INVALID })
+    output::result(&told(args, &tried, moments.len() as u64, began.elapsed()));
+    Ok(tried.exit_code())
 }
 
-fn told(
-    args: &CrashPointsArgs,
-    findings: &[Finding],
-    tried: u64,
-    all: u64,
-    took: Duration,
-) -> String {
+fn told(args: &CrashPointsArgs, tried: &Tried, all: u64, took: Duration) -> String {
     let mut text = format!(
-        "tried     {} of {} moments in {}\nfindings  {}\n",
-        words::count(tried),
+        "tried     {} of {} moments in {}\nvalid     {}\nundecided {}\nfindings  {}\n",
+        words::count(tried.count()),
         words::count(all),
         words::duration(took.as_nanos() as u64),
-        findings.len()
+        words::count(tried.valid),
+        words::count(tried.undecided),
+        tried.findings.len()
     );
-    for finding in findings {
+    if tried.count() == 0 {
+        text.push_str("unknown   no moment was tried\n");
+    } else if tried.exit_code() == exit_code::UNKNOWN {
+        let folder = args.run.join("crash-points");
+        text.push_str(&format!("unknown   the undecided runs are in {}\n", folder.display()));
+    }
+    for finding in &tried.findings {
         let scenario = command_line::quoted(finding.scenario.as_os_str());
         text.push_str(&format!(
             "\n{} of {}: {}\n  {}\n",
@@ -234,8 +263,26 @@ fn told(
     text
 }
 
-/// Runs without a finding need no folder.
+/// Valid runs need no folder.
 fn remove(folder: &Path) {
     // The user may delete what cannot be deleted here.
     let _ = std::fs::remove_dir_all(folder);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_is_valid_only_if_it_tried_moments_and_decided_all_of_them() {
+        let tried = |valid, undecided| Tried { valid, undecided, findings: Vec::new() };
+        assert_eq!(tried(5, 0).exit_code(), exit_code::VALID);
+        assert_eq!(tried(0, 0).exit_code(), exit_code::UNKNOWN);
+        assert_eq!(tried(5, 1).exit_code(), exit_code::UNKNOWN);
+        let moment =
+            Moment { on_all: true, is_after: true, milestone: Milestone::Sync, number: 1, node: 1 };
+        let finding = Finding { moment, why: String::new(), scenario: PathBuf::new() };
+        let found = Tried { findings: vec![finding], ..tried(0, 1) };
+        assert_eq!(found.exit_code(), exit_code::INVALID);
+    }
 }

@@ -13,9 +13,10 @@ use workloads::checker::CounterexampleOperation;
 use workloads::plural::counted;
 
 use super::minimise::minimise;
-use super::oracle::{Broken, Limits, Runs, failed_checks};
+use super::oracle::{Broken, Limits, Reproduction, Runs};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
+use crate::run::scenario_run::failed_checks;
 use crate::scenario::{Scenario, ScenarioError};
 use crate::usage::duration;
 use report::recorded_run::{self, ReadRunError};
@@ -62,14 +63,47 @@ pub enum ShrinkError {
     Run(#[from] io::Error),
 }
 
-/// Shrinks a run. Returns the exit code: valid if the result failed again, unknown if no candidate
-/// did. Must be called while the process has one thread.
+/// How far the search came.
+#[derive(Debug, Clone, Copy)]
+struct Searched {
+    /// Numbers of candidates.
+    decided: u32,
+    undecided: u32,
+    /// Whether the budget or the user ended it.
+    ended_early: bool,
+}
+
+impl Searched {
+    fn exit_code(self, result: Reproduction) -> i32 {
+        let left_out = self.undecided > 0 || self.ended_early;
+        if result.failed == 0 || (self.decided == 0 && left_out) {
+            exit_code::UNKNOWN
+        } else {
+            exit_code::VALID
+        }
+    }
+
+    fn text(self) -> String {
+        let Searched { decided, undecided, ended_early } = self;
+        let mut text = format!("{decided} decided, {undecided} undecided");
+        if ended_early {
+            text.push_str(", the others not tried");
+        }
+        if ended_early || undecided > 0 {
+            text.push_str("; a smaller scenario may fail too");
+        }
+        text
+    }
+}
+
+/// Shrinks a run. Returns the exit code: unknown if the result did not fail again, or no candidate
+/// could be decided. Must be called while the process has one thread.
 pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
     let began = Instant::now();
     recorded_run::info(&args.run)?;
     let scenario = Scenario::read(&args.run.join("scenario.toml"))?;
     let results = recorded_run::results(&args.run)?;
-    let checks = failed_checks(&args.run);
+    let checks = failed_checks(&results);
     if results.exit_code != exit_code::INVALID || checks.is_empty() {
         return Err(ShrinkError::NotInvalid(args.run.clone()));
     }
@@ -88,16 +122,24 @@ pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
     minimise(scenario.clone(), failed_at(&results), &mut oracle);
     let smallest = oracle.smallest.take().unwrap_or_else(|| scenario.clone());
     let stopped = matches!(oracle.broken, Some(Broken::Stopped));
+    let made = oracle.made();
+    let searched = Searched {
+        decided: oracle.decided,
+        undecided: oracle.undecided,
+        ended_early: oracle.broken.is_some(),
+    };
     if let Some(Broken::Failed(error)) = oracle.broken {
         return Err(error.into());
     }
-    let searched = oracle.made();
     let mut judge = Runs::new(&runs, folder.join("result"), limits(1.0), checks);
-    let (failed, times) = if stopped { (0, 0) } else { judge.rate(&smallest, args.times) };
+    let result = if stopped { Reproduction::default() } else { judge.rate(&smallest, args.times) };
     let path = args.output.clone().unwrap_or_else(|| args.run.join("shrunk.toml"));
-    write(&path, args, smallest.clone(), (failed, times))?;
-    output::result(&told(&scenario, &smallest, (failed, times), searched + judge.made(), &path));
-    Ok(if failed > 0 { exit_code::VALID } else { exit_code::UNKNOWN })
+    write(&path, args, smallest.clone(), result)?;
+    if let Some(Broken::Failed(error)) = judge.broken.take() {
+        return Err(error.into());
+    }
+    output::result(&told(&scenario, &smallest, searched, result, made + judge.made(), &path));
+    Ok(searched.exit_code(result))
 }
 
 /// The end of the last operation in the first counterexample.
@@ -110,17 +152,18 @@ fn write(
     path: &Path,
     args: &ShrinkArgs,
     mut smallest: Scenario,
-    (failed, times): (u32, u32),
+    Reproduction { failed, runs, .. }: Reproduction,
 ) -> Result<(), WriteError> {
     smallest.about =
-        format!("Shrunk from {}; failed {failed} of {times} times.", args.run.display());
+        format!("Shrunk from {}; failed {failed} of {runs} times.", args.run.display());
     smallest.write(path)
 }
 
 fn told(
     from: &Scenario,
     to: &Scenario,
-    (failed, times): (u32, u32),
+    searched: Searched,
+    Reproduction { runs, failed, undecided }: Reproduction,
     made: u32,
     path: &Path,
 ) -> String {
@@ -145,9 +188,11 @@ fn told(
             step.variant.as_deref().unwrap_or_default()
         ));
     }
-    let rate = match times {
-        0 => "not run again: no time was left".to_owned(),
-        _ => format!("failed {failed} of {times} times"),
+    text.push_str(&format!("candidates    {}\n", searched.text()));
+    let rate = match (runs, undecided) {
+        (0, _) => "not run again: stopped, or no time was left".to_owned(),
+        (_, 0) => format!("failed {failed} of {runs} times"),
+        _ => format!("failed {failed} of {runs} times, {undecided} undecided"),
     };
     text.push_str(&format!(
         "reproduction  {rate}; {} were made\n",
@@ -160,4 +205,23 @@ fn told(
         command_line::with_arguments(&[format!("--scenario {file}")])
     ));
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn success_needs_a_decided_candidate_and_a_result_that_fails_again() {
+        let fails = Reproduction { runs: 5, failed: 1, undecided: 0 };
+        let whole = Searched { decided: 4, undecided: 0, ended_early: false };
+        assert_eq!(whole.exit_code(fails), exit_code::VALID);
+        assert_eq!(whole.text(), "4 decided, 0 undecided");
+        assert_eq!(whole.exit_code(Reproduction { failed: 0, ..fails }), exit_code::UNKNOWN);
+        for part in [Searched { undecided: 1, ..whole }, Searched { ended_early: true, ..whole }] {
+            assert_eq!(part.exit_code(fails), exit_code::VALID);
+            assert!(part.text().ends_with("a smaller scenario may fail too"));
+            assert_eq!(Searched { decided: 0, ..part }.exit_code(fails), exit_code::UNKNOWN);
+        }
+    }
 }

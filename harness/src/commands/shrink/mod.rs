@@ -20,4 +20,3 @@ mod minimise;
 mod oracle;
 
 pub use command::{ShrinkArgs, ShrinkError, shrink};
-pub(crate) use oracle::failed_checks;

@@ -1,15 +1,15 @@
 //! Narrows down the moment at which a violation becomes certain. Times are nanoseconds.
 
 /// Width of the result. The clients' timers are not more precise.
-const PRECISION: u64 = 2_000_000;
+pub(super) const PRECISION: u64 = 2_000_000;
 
 /// The moments between which the violation became certain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Bounds {
     /// The last moment with a valid future; none if not even the start has one.
     pub(super) avoidable: Option<u64>,
-    /// The first moment without one.
-    pub(super) certain: u64,
+    /// The first moment whose futures were all invalid; none if no such moment was tried.
+    pub(super) certain: Option<u64>,
 }
 
 /// Bisects the time up to `end`. `is_avoidable` returns none to end the search with the bounds so
@@ -20,7 +20,7 @@ pub(super) fn bisect<E>(
 ) -> Result<Option<Bounds>, E> {
     match is_avoidable(0)? {
         None => return Ok(None),
-        Some(false) => return Ok(Some(Bounds { avoidable: None, certain: 0 })),
+        Some(false) => return Ok(Some(Bounds { avoidable: None, certain: Some(0) })),
         Some(true) => {}
     }
     let (mut avoidable, mut certain) = (0, end);
@@ -32,6 +32,8 @@ pub(super) fn bisect<E>(
             None => break,
         }
     }
+    // The end itself is never tried.
+    let certain = (certain < end).then_some(certain);
     Ok(Some(Bounds { avoidable: Some(avoidable), certain }))
 }
 
@@ -48,17 +50,19 @@ mod tests {
 
     #[test]
     fn the_moment_lies_between_close_bounds() {
-        for moment in [1, 12_410_000_000, END] {
+        for moment in [1, 12_410_000_000, END - PRECISION] {
             let Bounds { avoidable, certain } = search(moment, 16).unwrap();
+            let certain = certain.unwrap();
             assert!(avoidable.unwrap() < moment && moment <= certain);
             assert!(certain - avoidable.unwrap() <= PRECISION);
         }
-        assert_eq!(search(0, 1), Some(Bounds { avoidable: None, certain: 0 }));
+        assert_eq!(search(0, 1), Some(Bounds { avoidable: None, certain: Some(0) }));
     }
 
     #[test]
     fn a_search_that_ends_early_keeps_its_bounds() {
         assert_eq!(search(END, 0), None);
-        assert_eq!(search(END, 2), Some(Bounds { avoidable: Some(END / 2), certain: END }));
+        assert_eq!(search(END, 2), Some(Bounds { avoidable: Some(END / 2), certain: None }));
+        assert_eq!(search(1, 2), Some(Bounds { avoidable: Some(0), certain: Some(END / 2) }));
     }
 }

@@ -12,9 +12,8 @@ use systems::seed::stream;
 
 use super::bisect::bisect;
 use super::events;
-use crate::commands::shrink::failed_checks;
 use crate::run::child_runs::ChildRuns;
-use crate::run::scenario_run;
+use crate::run::scenario_run::{self, Faults, Outcome, failed_checks};
 use crate::sealed_world::{self, repetition};
 use crate::usage::{BadUsage, duration};
 
@@ -46,28 +45,39 @@ struct Futures<'a> {
 impl Futures<'_> {
     /// Whether a future of this moment avoids the violation; none if the search must end.
     fn is_avoidable(&mut self, at: u64) -> anyhow::Result<Option<bool>> {
+        let mut outcomes = Vec::new();
         for number in 0..self.args.futures {
             if Instant::now() >= self.deadline {
                 output::note("the budget is used up");
                 return Ok(None);
             }
             let out = self.args.run.join("why").join(format!("{at}-{number}"));
-            let Some(future) = self.make(at, number, &out)? else { return Ok(None) };
-            if !failed_checks(&future).iter().any(|check| self.checks.contains(check)) {
-                output::note(&format!("{:>10}  can still be avoided", words::moment(at)));
+            let Some(outcome) = self.make(at, number, &out)? else { return Ok(None) };
+            let is_valid = outcome == Outcome::Valid;
+            if !is_valid && !outcome.fails_any(self.checks) {
+                output::note(&format!("{:>10}  a future is {outcome}", words::moment(at)));
+            }
+            outcomes.push(outcome);
+            if is_valid {
                 if let Some(earlier) = self.avoided.replace(out) {
                     std::fs::remove_dir_all(earlier)?;
                 }
-                return Ok(Some(true));
+                break;
             }
             std::fs::remove_dir_all(out)?;
         }
-        output::note(&format!("{:>10}  every future is invalid", words::moment(at)));
-        Ok(Some(false))
+        let is_avoidable = avoidability(&outcomes, self.checks);
+        let answer = match is_avoidable {
+            Some(true) => "can still be avoided",
+            Some(false) => "every future is invalid",
+            None => "no future is valid, but not all have the violation; the search ends",
+        };
+        output::note(&format!("{:>10}  {answer}", words::moment(at)));
+        Ok(is_avoidable)
     }
 
-    /// Makes one future, and returns its folder; none if the user stopped it.
-    fn make(&self, at: u64, number: u32, out: &Path) -> anyhow::Result<Option<PathBuf>> {
+    /// Makes one future, and returns its outcome; none if the user stopped it.
+    fn make(&self, at: u64, number: u32, out: &Path) -> anyhow::Result<Option<Outcome>> {
         std::fs::create_dir_all(out).with_context(|| format!("create {}", out.display()))?;
         let began = self.original.facts.began_at.context("the run has no start time")?;
         let seed = stream(self.original.info.seed, &format!("future {number}"));
@@ -77,6 +87,8 @@ impl Futures<'_> {
         if run.interrupted {
             return Ok(None);
         }
+        // A future ends the faults, so those that were still planned never act.
+        let outcome = run.outcome(Faults::Optional);
         let Some(folder) = run.folder.filter(|folder| folder.join("results.json").exists()) else {
             bail!("the run in {} failed:\n{}", out.display(), run.last_words);
         };
@@ -87,16 +99,27 @@ impl Futures<'_> {
                 words::moment(at)
             );
         }
-        Ok(Some(folder))
+        Ok(Some(outcome))
     }
 }
 
-/// Finds the moment, and prints the events around it. The exit code is unknown if no future could be
-/// made in time. Must be called while the process has one thread.
+/// Whether the futures of a moment show that the violation of these checks could be avoided. None if
+/// they show neither that nor the opposite.
+fn avoidability(futures: &[Outcome], checks: &[String]) -> Option<bool> {
+    if futures.contains(&Outcome::Valid) {
+        return Some(true);
+    }
+    let all_fail = !futures.is_empty() && futures.iter().all(|future| future.fails_any(checks));
+    all_fail.then_some(false)
+}
+
+/// Finds the moment, and prints the events around it. The exit code is unknown if no moment was found
+/// whose futures all have the violation. Must be called while the process has one thread.
 pub fn run(args: &WhyArgs) -> anyhow::Result<i32> {
     let original = RecordedRun::read(&args.run).map_err(|error| BadUsage(error.to_string()))?;
     sealed_world::check_run(&args.run, &original.info)?;
-    let checks = failed_checks(&args.run);
+    let results = recorded_run::results(&args.run).map_err(|error| BadUsage(error.to_string()))?;
+    let checks = failed_checks(&results);
     if checks.is_empty() {
         let run = args.run.display();
         bail!(BadUsage(format!("{run} is not invalid: there is no violation to explain")));
@@ -111,9 +134,9 @@ pub fn run(args: &WhyArgs) -> anyhow::Result<i32> {
         avoided: None,
     };
     let Some(bounds) = bisect(original.facts.end, |at| futures.is_avoidable(at))? else {
+        output::result("unknown: the futures of the start of the run gave no answer\n");
         return Ok(exit_code::UNKNOWN);
     };
-    let results = recorded_run::results(&args.run)?;
     let logs = node_log::of_run(&args.run, &original.facts);
     let mut text = events::explain(&original, &results, &logs, bounds, args.futures);
     if let Some(avoided) = futures.avoided {
@@ -122,5 +145,26 @@ pub fn run(args: &WhyArgs) -> anyhow::Result<i32> {
     }
     output::result(&format!("\n{text}"));
     files::write_atomically(&args.run.join("why.txt"), text.as_bytes())?;
-    Ok(exit_code::VALID)
+    Ok(if bounds.certain.is_some() { exit_code::VALID } else { exit_code::UNKNOWN })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_valid_future_avoids_a_violation_and_only_the_same_violation_confirms_it() {
+        let checks = ["set-full".to_owned()];
+        let same = || Outcome::Invalid(checks.to_vec());
+        assert_eq!(avoidability(&[same(), Outcome::Valid], &checks), Some(true));
+        assert_eq!(avoidability(&[same(), same()], &checks), Some(false));
+        assert_eq!(avoidability(&[], &checks), None);
+        for other in [
+            Outcome::Undecided(String::new()),
+            Outcome::NotRecovered,
+            Outcome::Invalid(vec!["crash".to_owned()]),
+        ] {
+            assert_eq!(avoidability(&[same(), other], &checks), None);
+        }
+    }
 }

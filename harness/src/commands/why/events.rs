@@ -6,7 +6,7 @@ use report::results::Results;
 use report::words::{self, moment};
 use workloads::checker::Verdict;
 
-use super::bisect::Bounds;
+use super::bisect::{Bounds, PRECISION};
 
 /// Time for which a decision can be ahead of its record, in nanoseconds.
 const SLACK: u64 = 5_000_000;
@@ -42,18 +42,23 @@ pub(super) fn explain(
     let Some(avoidable) = avoidable else {
         return text + &format!("\nThe violation needs no fault: from the start, {tried}.\n");
     };
+    let until = format!("\nUntil {} the violation could be avoided", moment(avoidable));
+    let Some(certain) = certain else {
+        return text + &format!("{until}.\nIt is unknown when it became certain.\n");
+    };
     let mut events = faults(run, avoidable, certain + SLACK);
     events.extend(counterexample(results));
     events.extend(log_lines(logs, certain));
     let is_between = |time: u64| (avoidable..=certain + SLACK).contains(&time);
     events.sort_by_key(|event| event.time);
     let cause = events.iter().filter(|it| is_between(it.time)).min_by_key(|it| it.source);
-    text += &format!(
-        "\nUntil {} the violation could be avoided; then {}.\nFrom {} on, {tried}.\n\n",
-        moment(avoidable),
-        cause.map_or_else(|| without_event(run, certain), |event| event.text.clone()),
-        moment(certain)
-    );
+    let next = if certain - avoidable > PRECISION {
+        "the search ended too early to name the cause".to_owned()
+    } else {
+        let cause = cause.map_or_else(|| without_event(run, certain), |event| event.text.clone());
+        format!("then {cause}")
+    };
+    text += &format!("{until}; {next}.\nAt {}, {tried}.\n\n", moment(certain));
     for event in &events {
         let mark = if is_between(event.time) { '>' } else { ' ' };
         text += &format!("{mark} {:>9}  {}\n", moment(event.time), event.text);

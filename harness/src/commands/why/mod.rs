@@ -9,7 +9,8 @@
 //!
 //! A future repeats the run up to a moment. There all faults are healed, no other begins, and threads
 //! and messages get another order. A valid future proves that the violation could still be avoided.
-//! Invalid ones are a sample, and prove nothing about futures that were not tried.
+//! Invalid ones are a sample, and prove nothing about futures that were not tried. A future that is
+//! undecided, or fails in another way, counts for neither side.
 
 mod bisect;
 mod command;
