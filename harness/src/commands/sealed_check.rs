@@ -14,6 +14,7 @@ use platform::output;
 use report::{exit_code, words};
 
 use crate::run::child_runs::{ChildRuns, code};
+use crate::run::scenario_run::{Faults, Outcome};
 use crate::sealed_world::repetition;
 use crate::usage::duration;
 
@@ -75,14 +76,44 @@ impl Drop for Load {
     }
 }
 
-/// Makes the pairs. The exit code is 1 if the runs of a pair differ. Must be called while the
-/// process has one thread.
+/// Numbers of pairs.
+#[derive(Debug, Clone, Copy, Default)]
+struct Pairs {
+    same: u32,
+    different: u32,
+    /// Pairs that are the same, but whose runs may have done too little to differ.
+    undecided: u32,
+}
+
+impl Pairs {
+    fn exit_code(self, asked: u32) -> i32 {
+        if self.different > 0 {
+            exit_code::INVALID
+        } else if self.same == asked {
+            exit_code::VALID
+        } else {
+            exit_code::UNKNOWN
+        }
+    }
+
+    fn text(self, asked: u32) -> String {
+        let Pairs { same, different, undecided } = self;
+        let missing = asked - same - different - undecided;
+        format!(
+            "{same} of {asked} pairs are the same, {different} different, {undecided} undecided, \
+            {missing} not made\n"
+        )
+    }
+}
+
+/// Makes the pairs. The exit code is 1 if the runs of a pair differ, and 2 if a pair is undecided or
+/// was not made. Must be called while the process has one thread.
 pub fn run(args: &SealedCheckArgs) -> anyhow::Result<i32> {
     let runs = ChildRuns::prepare()?;
     let _load = (!args.no_load).then(Load::start);
     let mut hashes = Vec::new();
-    let mut differ = 0;
-    for seed in (args.seed..).take(args.pairs as usize) {
+    let mut pairs = Pairs::default();
+    'seeds: for seed in (args.seed..).take(args.pairs as usize) {
         let out = args.out.join(format!("{}-{seed}", args.system));
         if out.exists() {
             std::fs::remove_dir_all(&out).with_context(|| format!("delete {}", out.display()))?;
@@ -97,19 +128,27 @@ pub fn run(args: &SealedCheckArgs) -> anyhow::Result<i32> {
                 (File::create(&output)?.into(), File::options().append(true).open(&output)?.into());
             children.push(runs.start(arguments(args, seed, folder), Some(output))?);
         }
+        let mut outcomes = Vec::new();
         for (child, folder) in children.into_iter().zip(&folders) {
             let (status, interrupted) = runs.supervise(child)?;
             if interrupted {
-                return Ok(exit_code::UNKNOWN);
+                break 'seeds;
             }
             if let exit_code::BAD_USAGE | exit_code::HARNESS_FAILURE = code(status) {
                 let text = std::fs::read_to_string(folder.join("output.txt")).unwrap_or_default();
                 anyhow::bail!("a run failed:\n{}", text.trim_end());
             }
+            let run = folder.join("latest");
+            outcomes.push(Outcome::read(code(status), Some(run.as_path()), Faults::Optional));
         }
         let [first, second] = folders.map(|folder| folder.join("latest"));
         let found = repetition::compare(&first, &second)?;
-        if found.is_exact {
+        let undecided = outcomes.iter().find(|outcome| matches!(outcome, Outcome::Undecided(_)));
+        if let (true, Some(outcome)) = (found.is_exact, undecided) {
+            pairs.undecided += 1;
+            output::result(&format!("seed {seed}: no difference, but a run is {outcome}\n"));
+        } else if found.is_exact {
+            pairs.same += 1;
             let ended = repetition::ended(&first).context("the run left no world.json")?;
             output::result(&format!(
                 "seed {seed}: the same {} system calls\n",
@@ -121,12 +160,12 @@ pub fn run(args: &SealedCheckArgs) -> anyhow::Result<i32> {
             hashes.push(ended.hash);
             remove(&out);
         } else {
-            differ += 1;
+            pairs.different += 1;
             output::result(&format!("seed {seed}: DIFFERENT\n  {}\n", found.lines.join("\n  ")));
         }
     }
-    output::result(&format!("{} of {} pairs are the same\n", args.pairs - differ, args.pairs));
-    Ok(if differ == 0 { exit_code::VALID } else { exit_code::INVALID })
+    output::result(&pairs.text(args.pairs));
+    Ok(pairs.exit_code(args.pairs))
 }
 
 fn arguments(args: &SealedCheckArgs, seed: u64, out: &Path) -> Vec<OsString> {
@@ -153,4 +192,19 @@ fn arguments(args: &SealedCheckArgs, seed: u64, out: &Path) -> Vec<OsString> {
 fn remove(folder: &Path) {
     // The user may delete what cannot be deleted here.
     let _ = std::fs::remove_dir_all(folder);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_pair_must_be_made_and_decided() {
+        let two = Pairs { same: 2, different: 0, undecided: 0 };
+        assert_eq!(two.exit_code(2), exit_code::VALID);
+        assert_eq!(two.exit_code(3), exit_code::UNKNOWN);
+        assert_eq!(Pairs { undecided: 1, ..two }.exit_code(3), exit_code::UNKNOWN);
+        assert_eq!(Pairs { different: 1, ..two }.exit_code(4), exit_code::INVALID);
+        assert!(two.text(3).ends_with("0 undecided, 1 not made\n"));
+    }
 }

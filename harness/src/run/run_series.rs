@@ -88,22 +88,51 @@ pub fn run(options: &RunOptions) -> Result<i32, RunSeriesError> {
         }
     }
     if !options.args.quiet {
-        let line = summary(&codes);
+        let line = summary(&codes, options.args.runs as usize);
         if options.args.json { output::note(&line) } else { output::result(&format!("{line}\n")) }
     }
-    Ok(exit_code::worst(codes))
+    Ok(if codes.is_empty() { exit_code::UNKNOWN } else { exit_code::worst(codes) })
 }
 
-/// Counts the outcomes: `3 runs: 2 valid, 1 invalid, ...`
-fn summary(codes: &[i32]) -> String {
+/// Counts the outcomes: `3 runs: 2 valid, 1 invalid, ...` A line before it counts the missing runs.
+fn summary(codes: &[i32], asked: usize) -> String {
     let count = |code| codes.iter().filter(|&&found| found == code).count();
-    format!(
-        "{}: {} valid, {} invalid, {} unknown, {} not recovered, {} harness failures",
+    let mut text = String::new();
+    if codes.len() < asked {
+        text.push_str(&format!("not started: {} of {asked} runs\n", asked - codes.len()));
+    }
+    let [valid, invalid, unknown, not_recovered, failures] = [
+        exit_code::VALID,
+        exit_code::INVALID,
+        exit_code::UNKNOWN,
+        exit_code::NOT_RECOVERED,
+        exit_code::HARNESS_FAILURE,
+    ]
+    .map(count);
+    text.push_str(&format!(
+        "{}: {valid} valid, {invalid} invalid, {unknown} unknown, {not_recovered} not recovered, \
+        {failures} harness failures",
         workloads::plural::counted(codes.len() as u64, "run"),
-        count(exit_code::VALID),
-        count(exit_code::INVALID),
-        count(exit_code::UNKNOWN),
-        count(exit_code::NOT_RECOVERED),
-        count(exit_code::HARNESS_FAILURE),
-    )
+    ));
+    let others = codes.len() - valid - invalid - unknown - not_recovered - failures;
+    if others > 0 {
+        text.push_str(&format!(", {others} refused or abandoned"));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_summary_accounts_for_every_run_that_was_asked_for() {
+        assert_eq!(
+            summary(&[exit_code::VALID, exit_code::UNKNOWN], 2),
+            "2 runs: 1 valid, 0 invalid, 1 unknown, 0 not recovered, 0 harness failures"
+        );
+        let text = summary(&[exit_code::VALID, exit_code::INTERRUPTED_TWICE], 5);
+        assert!(text.starts_with("not started: 3 of 5 runs\n2 runs: 1 valid"), "{text}");
+        assert!(text.ends_with(", 1 refused or abandoned"), "{text}");
+    }
 }

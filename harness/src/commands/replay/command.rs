@@ -10,7 +10,7 @@ use report::exit_code;
 use super::differences::{RunOutcome, differences};
 use crate::cli::World;
 use crate::run::child_runs::ChildRuns;
-use crate::run::scenario_run;
+use crate::run::scenario_run::{self, Faults, Outcome};
 use crate::scenario::{Scenario, ScenarioError};
 use crate::sealed_world::repetition;
 use report::recorded_run::{self, ReadRunError};
@@ -49,8 +49,8 @@ pub enum ReplayError {
     },
 }
 
-/// Repeats a run, and prints the differences. Returns the worst exit code of the new runs. Must be
-/// called while the process has one thread.
+/// Repeats a run, and prints the differences. Returns the worst exit code of the new runs, and
+/// at least unknown if it was stopped. Must be called while the process has one thread.
 pub fn replay(args: &ReplayArgs) -> Result<i32, ReplayError> {
     let info = recorded_run::info(&args.run)?;
     let path = args.run.join("scenario.toml");
@@ -63,10 +63,13 @@ pub fn replay(args: &ReplayArgs) -> Result<i32, ReplayError> {
     if is_sealed {
         repetition::warn_of_changes(&args.run);
     }
+    let original = Outcome::read(before.exit_code, Some(args.run.as_path()), Faults::Required);
+    let mut outcomes = Vec::new();
     let mut codes = Vec::new();
     for _ in 0..args.times {
         let out = new_folder(&args.run)?;
         let run = scenario_run::make(&runs, &path, &out)?;
+        let outcome = run.outcome(Faults::Required);
         let Some(folder) = run.folder.filter(|folder| folder.join("results.json").exists()) else {
             let (exit_code, last_words) = (run.exit_code, run.last_words);
             return Err(ReplayError::NoResults { exit_code, last_words });
@@ -79,6 +82,12 @@ pub fn replay(args: &ReplayArgs) -> Result<i32, ReplayError> {
         );
         output::result(&format!("{}\nreport         {}\n", lines.join("\n"), report(&folder)));
         codes.push(run.exit_code);
+        outcomes.push(outcome);
+        if run.interrupted {
+            output::result("stopped        this repetition is incomplete\n");
+            codes.push(exit_code::UNKNOWN);
+            break;
+        }
         if is_sealed {
             let repetition = repetition::compare(&args.run, &folder)?;
             output::result(&format!("{}\n", repetition.lines.join("\n")));
@@ -86,15 +95,27 @@ pub fn replay(args: &ReplayArgs) -> Result<i32, ReplayError> {
                 codes.push(exit_code::HARNESS_FAILURE);
             }
         }
-        if run.interrupted {
-            break;
-        }
     }
     if args.times > 1 {
-        let same = codes.iter().filter(|&&code| code == before.exit_code).count();
-        output::result(&format!("reproduction   {same} of {} ended as before\n", codes.len()));
+        output::result(&format!("reproduction   {}\n", reproduction(&original, &outcomes)));
     }
     Ok(exit_code::worst(codes))
+}
+
+/// Counts the repetitions that ended like the original run. An undecided one is like no other.
+fn reproduction(original: &Outcome, repetitions: &[Outcome]) -> String {
+    let is_undecided = |outcome: &&Outcome| matches!(outcome, Outcome::Undecided(_));
+    let is_same = |outcome: &&Outcome| match original {
+        Outcome::Invalid(checks) => outcome.fails_any(checks),
+        Outcome::Valid | Outcome::NotRecovered => *outcome == original,
+        Outcome::Undecided(_) => false,
+    };
+    format!(
+        "{} of {} ended as before, {} undecided",
+        repetitions.iter().filter(is_same).count(),
+        repetitions.len(),
+        repetitions.iter().filter(is_undecided).count()
+    )
 }
 
 /// Creates the next free folder of `RUN/replays/1`, `2`, ...
@@ -116,4 +137,22 @@ fn report(folder: &Path) -> String {
     let here = std::env::current_dir().unwrap_or_default();
     let path = folder.join("report.html");
     path.strip_prefix(&here).unwrap_or(&path).display().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_failure_reproduces_an_invalid_run() {
+        let invalid = |check: &str| Outcome::Invalid(vec![check.to_owned()]);
+        let undecided = Outcome::Undecided(String::new());
+        let repetitions = [invalid("set-full"), invalid("crash"), Outcome::Valid, undecided];
+        for original in [invalid("set-full"), Outcome::Valid] {
+            assert_eq!(
+                reproduction(&original, &repetitions),
+                "1 of 4 ended as before, 1 undecided"
+            );
+        }
+    }
 }
