@@ -44,7 +44,7 @@ pub struct FindingsArgs {
 }
 
 /// Reproduces the findings and writes their page. Returns 0 if every row that could run was as
-/// expected, unknown if none could run, and 1 otherwise.
+/// expected, 1 if one was not, and unknown if none could run or one is undecided.
 pub fn run(args: &FindingsArgs) -> anyhow::Result<i32> {
     let all = rows()?;
     for name in &args.only {
@@ -169,8 +169,9 @@ fn summary(record: &FindingsRecord, run_folder: &SuiteRunFolder, end: End) -> St
     let mut text = String::new();
     for row in &record.rows {
         let (word, more) = match row.status {
-            Status::AsExpected => ("as expected", times(row)),
-            Status::NotAsExpected => ("NOT AS EXPECTED", times(row)),
+            Status::AsExpected => ("as expected", row.rate()),
+            Status::NotAsExpected => ("NOT AS EXPECTED", row.rate()),
+            Status::Undecided => ("undecided", row.rate()),
             Status::Skipped => ("skipped", row.reason.clone().unwrap_or_default()),
             Status::NotRun => ("not run", String::new()),
         };
@@ -190,18 +191,6 @@ fn summary(record: &FindingsRecord, run_folder: &SuiteRunFolder, end: End) -> St
     let index = run_folder.path.join("index.html");
     text.push_str(&format!("exit code {}\nindex       {}\n", record.exit_code(), index.display()));
     text
-}
-
-fn times(row: &RowRecord) -> String {
-    let word = match row.row.expected {
-        Expected::Valid => "valid",
-        Expected::Invalid => "invalid",
-    };
-    format!(
-        "{word} in {} of {}",
-        row.hits(),
-        workloads::plural::counted(row.runs.len() as u64, "run")
-    )
 }
 
 #[cfg(test)]

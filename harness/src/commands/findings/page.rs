@@ -29,9 +29,10 @@ fn hero(record: &FindingsRecord) -> Markup {
     let count = |status| record.rows.iter().filter(|row| row.status == status).count() as u64;
     let (verdict, headline) = match record.exit_code() {
         exit_code::VALID => (Verdict::Valid, "As expected"),
-        exit_code::UNKNOWN => (Verdict::Unknown, "Nothing could be run"),
-        _ if count(Status::NotAsExpected) == 0 => (Verdict::Unknown, "Not finished"),
-        _ => (Verdict::Invalid, "Not as expected"),
+        exit_code::INVALID => (Verdict::Invalid, "Not as expected"),
+        _ if record.finished.is_none() => (Verdict::Unknown, "Not finished"),
+        _ if count(Status::Undecided) > 0 => (Verdict::Unknown, "Undecided"),
+        _ => (Verdict::Unknown, "Nothing could be run"),
     };
     html! {
         header class={ "hero " (verdict_class(verdict)) } {
@@ -47,13 +48,14 @@ fn hero(record: &FindingsRecord) -> Markup {
                 (counted(record.rows.len() as u64, "row")) ": "
                 (count(Status::AsExpected)) " as expected, "
                 (count(Status::NotAsExpected)) " not, "
+                (count(Status::Undecided)) " undecided, "
                 (count(Status::Skipped)) " skipped, "
                 (count(Status::NotRun)) " not run."
             }
             p.note {
-                "Published or documented anomalies of other systems, reproduced on this machine. \
-                The control run beside each shows that the system or its settings cause it, and \
-                not the harness. Behaviour that a system documents is not a defect."
+                "Attempts to reproduce known anomalies of other systems on this machine. \
+                If the control run beside an anomaly is valid, the system or its settings cause it, \
+                and not the harness. Behaviour that a system documents is not a defect."
             }
         }
     }
@@ -104,7 +106,7 @@ fn outcome(row: &RowRecord) -> Markup {
     let verdict = match row.status {
         Status::AsExpected => Verdict::Valid,
         Status::NotAsExpected => Verdict::Invalid,
-        Status::Skipped | Status::NotRun => Verdict::Unknown,
+        Status::Skipped | Status::NotRun | Status::Undecided => Verdict::Unknown,
     };
     html! {
         td class=(verdict_class(verdict)) {
@@ -113,6 +115,7 @@ fn outcome(row: &RowRecord) -> Markup {
                 @match row.status {
                     Status::AsExpected => "as expected",
                     Status::NotAsExpected => "not as expected",
+                    Status::Undecided => "undecided",
                     Status::Skipped => "skipped",
                     Status::NotRun => "not run",
                 }
@@ -137,7 +140,7 @@ fn finding(record: &FindingsRecord, row: &RowRecord) -> Markup {
     let tone = match row.status {
         Status::NotAsExpected => Verdict::Invalid,
         Status::AsExpected => Verdict::Valid,
-        Status::Skipped | Status::NotRun => Verdict::Unknown,
+        Status::Skipped | Status::NotRun | Status::Undecided => Verdict::Unknown,
     };
     html! {
         section #(row.row.name) {
@@ -183,9 +186,8 @@ fn times(row: &RowRecord) -> String {
     match row.status {
         Status::Skipped => row.reason.clone().unwrap_or_default(),
         Status::NotRun => "Not run.".to_owned(),
-        Status::AsExpected | Status::NotAsExpected => {
-            let runs = counted(row.runs.len() as u64, "run");
-            format!("{} in {} of {runs}.", report::words::sentence(expected(row)), row.hits())
+        Status::AsExpected | Status::NotAsExpected | Status::Undecided => {
+            format!("{}.", report::words::sentence(&row.rate()))
         }
     }
 }

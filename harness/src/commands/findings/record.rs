@@ -9,6 +9,7 @@ use workloads::checker::{Anomaly, Check, Verdict};
 
 use super::table::{Expected, Row};
 use crate::commands::suite::RunRecord;
+use crate::run::scenario_run::{Faults, Outcome};
 
 /// Version of `findings.json`.
 const FORMAT: u32 = 1;
@@ -38,6 +39,9 @@ pub(super) struct RowRecord {
     /// The reason why it was skipped.
     pub(super) reason: Option<String>,
     pub(super) runs: Vec<RunRecord>,
+    /// The outcome of each run.
+    #[serde(skip)]
+    pub(super) outcomes: Vec<Outcome>,
     /// The violation that was found.
     pub(super) shown: Option<Violation>,
 }
@@ -52,6 +56,8 @@ pub(super) enum Status {
     Skipped,
     AsExpected,
     NotAsExpected,
+    /// Its runs neither confirm nor contradict the expectation.
+    Undecided,
 }
 
 /// A violation, with its explanation.
@@ -73,13 +79,17 @@ impl FindingsRecord {
         FindingsRecord { format: FORMAT, started, finished: None, version, seed, rows }
     }
 
-    /// 0 if every row that could run was as expected; unknown if none could run.
+    /// 1 if a row was not as expected; 0 if all runs were made, and every row that could run was as
+    /// expected; otherwise unknown.
     pub(super) fn exit_code(&self) -> i32 {
-        let count = |status| self.rows.iter().filter(|row| row.status == status).count();
-        match (count(Status::NotAsExpected) + count(Status::NotRun), count(Status::AsExpected)) {
-            (0, 0) => exit_code::UNKNOWN,
-            (0, _) => exit_code::VALID,
-            _ => exit_code::INVALID,
+        let has = |status| self.rows.iter().any(|row| row.status == status);
+        let is_whole = self.finished.is_some() && !has(Status::NotRun) && !has(Status::Undecided);
+        if has(Status::NotAsExpected) {
+            exit_code::INVALID
+        } else if is_whole && has(Status::AsExpected) {
+            exit_code::VALID
+        } else {
+            exit_code::UNKNOWN
         }
     }
 }
@@ -88,7 +98,15 @@ impl RowRecord {
     /// A row that has not run yet.
     pub(super) fn new(row: Row, command: String) -> RowRecord {
         let (status, reason) = (Status::NotRun, None);
-        RowRecord { row, command, status, reason, runs: Vec::new(), shown: None }
+        RowRecord {
+            row,
+            command,
+            status,
+            reason,
+            runs: Vec::new(),
+            outcomes: Vec::new(),
+            shown: None,
+        }
     }
 
     /// Adds a run, whose files are below `root`.
@@ -98,26 +116,47 @@ impl RowRecord {
             serde_json::from_slice::<Results>(&text).ok()
         });
         let shown = results.and_then(|it| shown(&self.row, &it.checks, self.runs.len()));
+        let folder = run.folder.as_ref().map(|folder| root.join(folder));
+        self.outcomes.push(Outcome::read(run.exit_code, folder.as_deref(), Faults::Required));
         self.runs.push(run);
         self.shown = self.shown.take().or(shown);
-        self.status =
-            if self.is_as_expected() { Status::AsExpected } else { Status::NotAsExpected };
+        self.status = status(self.row.expected, &self.outcomes, self.shown.is_some());
     }
 
-    fn is_as_expected(&self) -> bool {
-        match self.row.expected {
-            Expected::Valid => self.runs.iter().all(|run| run.exit_code == exit_code::VALID),
-            Expected::Invalid => self.shown.is_some(),
+    /// Counts the runs that ended as expected: `invalid in 2 of 4 runs, 1 undecided`.
+    pub(super) fn rate(&self) -> String {
+        let count = |is_counted: fn(&Outcome) -> bool| {
+            self.outcomes.iter().filter(|&outcome| is_counted(outcome)).count()
+        };
+        let hits = match self.row.expected {
+            Expected::Valid => format!("valid in {}", count(|outcome| *outcome == Outcome::Valid)),
+            Expected::Invalid => {
+                format!("invalid in {}", count(|outcome| matches!(outcome, Outcome::Invalid(_))))
+            }
+        };
+        let runs = workloads::plural::counted(self.runs.len() as u64, "run");
+        match count(is_undecided) {
+            0 => format!("{hits} of {runs}"),
+            undecided => format!("{hits} of {runs}, {undecided} undecided"),
         }
     }
+}
 
-    /// Number of runs that ended as expected, by their exit code.
-    pub(super) fn hits(&self) -> usize {
-        let code = match self.row.expected {
-            Expected::Valid => exit_code::VALID,
-            Expected::Invalid => exit_code::INVALID,
-        };
-        self.runs.iter().filter(|run| run.exit_code == code).count()
+fn is_undecided(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Undecided(_))
+}
+
+/// The status of a row after these runs. `is_shown` tells whether one had the expected violation.
+fn status(expected: Expected, outcomes: &[Outcome], is_shown: bool) -> Status {
+    let has_failed =
+        |outcome: &Outcome| matches!(outcome, Outcome::Invalid(_) | Outcome::NotRecovered);
+    match expected {
+        Expected::Invalid if is_shown => Status::AsExpected,
+        _ if outcomes.iter().all(is_undecided) => Status::Undecided,
+        Expected::Invalid => Status::NotAsExpected,
+        Expected::Valid if outcomes.iter().any(has_failed) => Status::NotAsExpected,
+        Expected::Valid if outcomes.iter().any(is_undecided) => Status::Undecided,
+        Expected::Valid => Status::AsExpected,
     }
 }
 
@@ -144,4 +183,40 @@ fn shown(row: &Row, checks: &[Check], run: usize) -> Option<Violation> {
         .collect();
     let (summary, explanation) = (check.summary.clone(), explanation.clone());
     Some(Violation { run, summary, operations, explanation })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::table::rows;
+    use super::*;
+
+    #[test]
+    fn an_undecided_run_neither_confirms_nor_contradicts_a_row() {
+        let undecided = || Outcome::Undecided(String::new());
+        let control = |outcomes: &[Outcome]| status(Expected::Valid, outcomes, false);
+        assert_eq!(control(&[Outcome::Valid]), Status::AsExpected);
+        assert_eq!(control(&[Outcome::Valid, undecided()]), Status::Undecided);
+        assert_eq!(control(&[Outcome::NotRecovered, undecided()]), Status::NotAsExpected);
+        let invalid = Outcome::Invalid(Vec::new());
+        assert_eq!(status(Expected::Invalid, &[undecided(), invalid], true), Status::AsExpected);
+        assert_eq!(status(Expected::Invalid, &[undecided()], false), Status::Undecided);
+        assert_eq!(status(Expected::Invalid, &[Outcome::Valid], false), Status::NotAsExpected);
+    }
+
+    #[test]
+    fn success_needs_every_row_decided() {
+        let code = |statuses: &[Status]| {
+            let rows = rows().unwrap().into_iter().zip(statuses);
+            let rows = rows
+                .map(|(row, &status)| RowRecord { status, ..RowRecord::new(row, String::new()) });
+            let mut record = FindingsRecord::new(String::new(), 1, rows.collect());
+            record.finished = Some(String::new());
+            record.exit_code()
+        };
+        assert_eq!(code(&[Status::AsExpected, Status::Skipped]), exit_code::VALID);
+        assert_eq!(code(&[Status::Skipped]), exit_code::UNKNOWN);
+        assert_eq!(code(&[Status::AsExpected, Status::Undecided]), exit_code::UNKNOWN);
+        assert_eq!(code(&[Status::AsExpected, Status::NotRun]), exit_code::UNKNOWN);
+        assert_eq!(code(&[Status::NotAsExpected, Status::Undecided]), exit_code::INVALID);
+    }
 }

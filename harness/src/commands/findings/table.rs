@@ -45,6 +45,8 @@ pub(super) enum Origin {
     Documented,
     /// Others have published it.
     Published,
+    /// The example store of this repository, with the settings of a tutorial.
+    Tutorial,
 }
 
 impl Origin {
@@ -53,6 +55,7 @@ impl Origin {
         match self {
             Origin::Documented => "documented behaviour",
             Origin::Published => "published finding",
+            Origin::Tutorial => "our example store, set up as in a tutorial",
         }
     }
 }

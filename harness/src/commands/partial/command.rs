@@ -1,6 +1,6 @@
 //! The subcommand `partial`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use platform::output;
@@ -11,8 +11,9 @@ use systems::system;
 
 use super::measure::{Cell, Effect};
 use super::page;
-use crate::commands::suite::{Case, End, Job, Limits, SEEDS, SuiteFolder, execute};
+use crate::commands::suite::{Case, End, Job, Limits, RunRecord, SEEDS, SuiteFolder, execute};
 use crate::run::child_runs::ChildRuns;
+use crate::run::scenario_run::{Faults, Outcome};
 use crate::usage::{BadUsage, unknown};
 
 /// Version of `partial.json`.
@@ -54,8 +55,8 @@ pub(super) struct Table {
     pub(super) cells: Vec<Cell>,
 }
 
-/// Makes all runs and writes their table. Returns 1 if a system lost writes. Must be called
-/// while the process has one thread.
+/// Makes all runs and writes their table. Returns 1 if a system lost writes, and at least unknown if
+/// a run has no result. Must be called while the process has one thread.
 pub fn run(args: &PartialArgs) -> anyhow::Result<i32> {
     for name in &args.systems {
         let known = || systems::SYSTEMS.iter().map(|entry| entry.name);
@@ -90,18 +91,11 @@ pub fn run(args: &PartialArgs) -> anyhow::Result<i32> {
             });
             let limits = Limits::ONE_AT_A_TIME;
             end = execute(&runs, &folder.path, jobs.collect(), limits, Vec::new, |run| {
-                codes.push(match run.exit_code {
-                    // Without service nothing can be judged, which is a result here.
-                    exit_code::UNKNOWN => exit_code::VALID,
-                    code => code,
-                });
-                let effect =
-                    run.folder.as_ref().map(|it| Effect::read(&folder.path, it, run.exit_code));
+                let effect = effect(&folder.path, &run);
+                codes.push(run_code(run.exit_code, effect.is_ok()));
                 match effect {
-                    Some(Ok(Some(effect))) => cell.effects.push(effect),
-                    Some(Err(error)) => cell.failures.push(error.to_string()),
-                    Some(Ok(None)) => cell.failures.push("the links were not cut".to_owned()),
-                    None => cell.failures.push(run.summary),
+                    Ok(effect) => cell.effects.push(effect),
+                    Err(reason) => cell.failures.push(reason),
                 }
                 Ok(())
             })?;
@@ -111,10 +105,34 @@ pub fn run(args: &PartialArgs) -> anyhow::Result<i32> {
             files::write_atomically(&folder.path.join("index.html"), page.as_bytes())?;
         }
     }
-    let code = if end == End::Stopped { exit_code::UNKNOWN } else { exit_code::worst(codes) };
+    if end == End::Stopped || codes.is_empty() {
+        codes.push(exit_code::UNKNOWN);
+    }
+    let code = exit_code::worst(codes);
     let index = folder.path.join("index.html");
     output::result(&format!("{}exit code {code}\nindex       {}\n", text(&table), index.display()));
     Ok(code)
+}
+
+/// The effect of the partition in a run, or the reason why the run does not show it.
+fn effect(root: &Path, run: &RunRecord) -> Result<Effect, String> {
+    let Some(folder) = &run.folder else { return Err(run.summary.clone()) };
+    // A partition under which no operation succeeds is a result here.
+    let outcome = Outcome::read(run.exit_code, Some(root.join(folder).as_path()), Faults::Optional);
+    if matches!(outcome, Outcome::Undecided(_) | Outcome::NotRecovered) {
+        return Err(outcome.to_string());
+    }
+    let effect = Effect::read(root, folder, run.exit_code).map_err(|error| error.to_string())?;
+    effect.ok_or_else(|| "the links were not cut".to_owned())
+}
+
+/// The share of a run in the exit code of the command.
+fn run_code(code: i32, has_effect: bool) -> i32 {
+    match code {
+        exit_code::VALID | exit_code::UNKNOWN if has_effect => exit_code::VALID,
+        exit_code::VALID => exit_code::UNKNOWN,
+        _ => code,
+    }
 }
 
 fn text(table: &Table) -> String {
@@ -130,5 +148,20 @@ fn text(table: &Table) -> String {
             text += &format!("  a run without a result: {failure}\n");
         }
     }
-    text + "median (least to most) of all runs; lost writes are the sum\n"
+    text + "median (least to most) of the runs with a result; lost writes are their sum\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_is_good_only_if_it_shows_the_effect_of_its_partition() {
+        for code in [exit_code::VALID, exit_code::UNKNOWN] {
+            assert_eq!(run_code(code, true), exit_code::VALID);
+            assert_eq!(run_code(code, false), exit_code::UNKNOWN);
+        }
+        assert_eq!(run_code(exit_code::INVALID, true), exit_code::INVALID);
+        assert_eq!(run_code(exit_code::HARNESS_FAILURE, false), exit_code::HARNESS_FAILURE);
+    }
 }

@@ -9,6 +9,9 @@ use report::words;
 use serde::Serialize;
 use workloads::checker::Check;
 
+/// In place of a figure of a cell without any effect.
+const NOT_MEASURED: &str = "not measured";
+
 /// The effects of the partition in one run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Effect {
@@ -70,29 +73,33 @@ pub(super) struct Cell {
 impl Cell {
     /// The median of the time without service, with the shortest and the longest.
     pub(super) fn without_service(&self) -> String {
-        let [least, middle, most] = spread(self.effects.iter().map(|it| it.without_service));
+        let times = self.effects.iter().map(|effect| effect.without_service);
+        let Some([least, middle, most]) = spread(times) else { return NOT_MEASURED.to_owned() };
         let seconds = |time: u64| format!("{:.1}", time as f64 / 1e9);
         format!("{} s ({} to {})", seconds(middle), seconds(least), seconds(most))
     }
 
     /// The same for the changes of the leader.
     pub(super) fn leader_changes(&self) -> String {
-        let [least, middle, most] = spread(self.effects.iter().map(|it| it.leader_changes));
+        let changes = self.effects.iter().map(|effect| effect.leader_changes);
+        let Some([least, middle, most]) = spread(changes) else { return NOT_MEASURED.to_owned() };
         format!("{middle} ({least} to {most})")
     }
 
     /// The number of lost elements in all runs.
     pub(super) fn lost(&self) -> String {
+        if self.effects.is_empty() {
+            return NOT_MEASURED.to_owned();
+        }
         words::count(self.effects.iter().map(|it| it.lost).sum())
     }
 }
 
-/// The least, the middle and the greatest value; zeros without any.
-fn spread(values: impl Iterator<Item = u64>) -> [u64; 3] {
+/// The least, the middle and the greatest value; none without any.
+fn spread(values: impl Iterator<Item = u64>) -> Option<[u64; 3]> {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable();
-    let at = |position: usize| values.get(position).copied().unwrap_or_default();
-    [at(0), at(values.len() / 2), at(values.len().saturating_sub(1))]
+    Some([*values.first()?, values[values.len() / 2], *values.last()?])
 }
 
 #[cfg(test)]
@@ -125,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_spread_has_the_middle_value() {
-        assert_eq!(spread([5, 1, 9, 2, 3].into_iter()), [1, 3, 9]);
-        assert_eq!(spread(std::iter::empty()), [0, 0, 0]);
+        assert_eq!(spread([5, 1, 9, 2, 3].into_iter()), Some([1, 3, 9]));
+        assert_eq!(spread(std::iter::empty()), None);
     }
 }

@@ -17,7 +17,8 @@ pub(super) fn render(table: &Table) -> String {
                 h1 { "Partial partitions" }
                 p.summary {
                     "Nodes that reach each other only in part, with the leader on the wrong side. \
-                    Median of all runs, with the least and the most; lost writes are the sum."
+                    Median of the runs with a result, with the least and the most; lost writes are \
+                    their sum."
                 }
             }
             @for scenario in SCENARIOS.into_iter().filter(|&it| cells(it).next().is_some()) {
