@@ -137,6 +137,11 @@ impl Measurement {
     fn is_of(&self, operation: Operation, clients: usize) -> bool {
         self.operation == operation && self.clients == clients
     }
+
+    /// A latency of this measurement; none if no operation succeeded.
+    fn if_served(&self, latency: u64) -> Option<f64> {
+        (self.completed > 0).then_some(latency as f64)
+    }
 }
 
 /// The medians of all systems under all loads.
@@ -160,9 +165,9 @@ pub(super) fn medians(
                 clients,
                 system,
                 throughput: median_of(|it| Some(it.throughput)),
-                p50: median_of(|it| Some(it.latency.p50 as f64)),
-                p99: median_of(|it| Some(it.latency.p99 as f64)),
-                p99_9: median_of(|it| Some(it.latency.p99_9 as f64)),
+                p50: median_of(|round| round.if_served(round.latency.p50)),
+                p99: median_of(|round| round.if_served(round.latency.p99)),
+                p99_9: median_of(|round| round.if_served(round.latency.p99_9)),
                 server_cpu_per_1000: median_of(|it| it.server_cpu_per_1000),
                 client_cpu_per_1000: median_of(|it| it.client_cpu_per_1000),
                 idle_cores: median_of(|it| Some(it.idle_cores)),
@@ -201,21 +206,32 @@ pub(super) fn ratios(
     };
     Ratios {
         throughput: by_load(|it| Some(it.throughput)),
-        p50: by_load(|it| Some(it.latency.p50 as f64)),
-        p99: by_load(|it| Some(it.latency.p99 as f64)),
+        p50: by_load(|round| round.if_served(round.latency.p50)),
+        p99: by_load(|round| round.if_served(round.latency.p99)),
         server_cpu_per_1000: by_load(|it| it.server_cpu_per_1000),
+    }
+}
+
+impl Report {
+    /// Number of measurements that the options ask for.
+    pub(super) fn expected(&self) -> usize {
+        let loads = self.options.operations.len() * self.options.clients.len();
+        loads * self.systems.len() * self.options.rounds as usize
+    }
+
+    /// Number of measurements in which an operation succeeded.
+    pub(super) fn measured(&self) -> usize {
+        self.rounds.iter().filter(|round| round.completed > 0).count()
     }
 }
 
 /// The exit code of a bench.
 pub(super) fn exit_code(report: &Report) -> i32 {
-    let loads = report.options.operations.len() * report.options.clients.len();
-    let expected = loads * report.systems.len() * report.options.rounds as usize;
-    let measured = report.rounds.iter().filter(|it| it.completed > 0).count();
+    let is_whole = report.measured() > 0 && report.measured() == report.expected();
     exit_code::worst([
         if report.findings.is_empty() { exit_code::VALID } else { exit_code::INVALID },
         if report.failures.is_empty() { exit_code::VALID } else { exit_code::HARNESS_FAILURE },
-        if measured == expected { exit_code::VALID } else { exit_code::UNKNOWN },
+        if is_whole { exit_code::VALID } else { exit_code::UNKNOWN },
     ])
 }
 
@@ -307,6 +323,14 @@ mod tests {
         assert_eq!(all[0].server_cpu_per_1000, Some(2.5));
         assert_eq!((all[1].system, all[1].throughput), ("etcd", Some(70.0)));
         assert_eq!((all[2].operation, all[2].throughput), (Operation::Get, None));
+    }
+
+    #[test]
+    fn a_round_without_a_success_has_no_latency() {
+        let idle = Measurement { completed: 0, ..measurement(1, "store", 0.0, 1.0) };
+        let rounds = [idle, measurement(1, "etcd", 50.0, 1.0), measurement(2, "store", 8.0, 1.0)];
+        assert_eq!(medians(&rounds, LOADS, &["store"])[0].p99, Some(8.0));
+        assert!(ratios(&rounds, LOADS, ["store", "etcd"]).p99.is_empty());
     }
 
     #[test]

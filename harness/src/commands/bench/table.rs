@@ -153,6 +153,13 @@ fn notes(report: &Report) -> Vec<String> {
     if unfinished > 0 {
         notes.push(format!("{} without an answer", counted(unfinished, "operation")));
     }
+    if report.measured() < report.expected() {
+        notes.push(format!(
+            "only {} of {} measurements were made and had a successful operation",
+            report.measured(),
+            report.expected()
+        ));
+    }
     if report.interrupted {
         notes.push("stopped before the end".to_owned());
     }

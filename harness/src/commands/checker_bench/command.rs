@@ -14,7 +14,7 @@ use super::case::{CaseError, Measured, measure};
 use super::grid::{Case, grid, same_series};
 use super::options::CheckerBenchArgs;
 use super::porcupine::Porcupine;
-use super::table::{Row, line, table};
+use super::table::{Row, code, line, table};
 
 /// Additional time for generating the history.
 const GENERATION_MAX: Duration = Duration::from_secs(300);
@@ -92,17 +92,6 @@ pub fn run(args: &CheckerBenchArgs, seed: u64, json: bool) -> Result<i32, Checke
         output::result(&table(&rows, &missing, path.as_deref()));
     }
     Ok(code(&rows))
-}
-
-/// The exit code: wrong verdicts take precedence over missing ones.
-fn code(rows: &[Row]) -> i32 {
-    if rows.iter().any(Row::is_wrong) {
-        exit_code::INVALID
-    } else if rows.iter().any(|it| it.verdict() != Some(it.expected()) && !it.is_open()) {
-        exit_code::UNKNOWN
-    } else {
-        exit_code::VALID
-    }
 }
 
 /// Exponent of the growth of time with size, by least squares over the logarithms.

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use report::exit_code;
 use serde::Serialize;
 use workloads::checker::Verdict;
 use workloads::plural::count;
@@ -56,6 +57,18 @@ impl Row {
     /// Whether the verdict is the opposite of the expected one.
     pub(super) fn is_wrong(&self) -> bool {
         self.verdict().is_some_and(|it| it != Verdict::Unknown && it != self.expected())
+    }
+}
+
+/// The exit code: wrong verdicts take precedence over missing ones.
+pub(super) fn code(rows: &[Row]) -> i32 {
+    let is_right = |row: &Row| row.verdict() == Some(row.expected());
+    if rows.iter().any(Row::is_wrong) {
+        exit_code::INVALID
+    } else if rows.iter().any(is_right) && rows.iter().all(|row| is_right(row) || row.is_open()) {
+        exit_code::VALID
+    } else {
+        exit_code::UNKNOWN
     }
 }
 
@@ -118,6 +131,11 @@ fn write_measured(text: &mut String, row: &Row, measured: &Measured) -> std::fmt
     match row.porcupine {
         None => {}
         Some(Answer::GaveUp) => write!(text, "  porcupine gave up")?,
+        Some(Answer::Judged { .. })
+            if matches!(measured.verdict, None | Some(Verdict::Unknown)) =>
+        {
+            write!(text, "  only porcupine has a verdict")?;
+        }
         Some(Answer::Judged { verdict, .. }) if Some(verdict) != measured.verdict => {
             write!(text, "  porcupine says the opposite")?;
         }
@@ -162,7 +180,7 @@ pub(super) fn table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -
             writeln!(
                 text,
                 "porcupine: no program of this name on the PATH, nothing to compare\n\
-                 hint: docs/performance.md says how to build it"
+                 hint: docs/performance.md describes the program"
             )
         }
     };
@@ -202,6 +220,15 @@ mod tests {
         assert!(with(judged(Verdict::Valid)).ends_with("porcupine 20.0 times as long"));
         assert!(with(judged(Verdict::Invalid)).ends_with("porcupine says the opposite"));
         assert!(with(Answer::GaveUp).ends_with("porcupine gave up"));
+    }
+
+    #[test]
+    fn success_needs_a_verdict_and_all_verdicts_right() {
+        let right = || row(None, Verdict::Valid);
+        assert_eq!(code(&[right()]), exit_code::VALID);
+        assert_eq!(code(&[]), exit_code::UNKNOWN);
+        assert_eq!(code(&[right(), row(None, Verdict::Unknown)]), exit_code::UNKNOWN);
+        assert_eq!(code(&[right(), row(None, Verdict::Invalid)]), exit_code::INVALID);
     }
 
     #[test]

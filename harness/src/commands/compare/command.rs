@@ -27,7 +27,8 @@ pub struct CompareArgs {
     pub page: Option<PathBuf>,
 }
 
-/// Compares two groups of runs. Returns the exit code; a difference is not a failure.
+/// Compares two groups of runs. Returns the exit code: unknown if nothing could be compared. A
+/// difference is not a failure.
 pub fn compare(args: &CompareArgs) -> anyhow::Result<i32> {
     let (a, b) = (Group::read(&args.a)?, Group::read(&args.b)?);
     let comparison = compare_groups(&a, &b);
@@ -39,5 +40,5 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<i32> {
     } else {
         output::result(&text::render(&comparison))
     }
-    Ok(exit_code::VALID)
+    Ok(if comparison.has_evidence() { exit_code::VALID } else { exit_code::UNKNOWN })
 }

@@ -35,6 +35,18 @@ pub struct Comparison {
     pub method: String,
 }
 
+impl Comparison {
+    /// Number of measures for which both groups have enough data.
+    pub(super) fn measured(&self) -> usize {
+        self.rows.iter().filter(|row| row.difference != Difference::NotMeasured).count()
+    }
+
+    /// Whether both groups have operations, and at least one measure could be compared.
+    pub(super) fn has_evidence(&self) -> bool {
+        self.a.operations > 0 && self.b.operations > 0 && self.measured() > 0
+    }
+}
+
 /// One of the two groups.
 #[derive(Debug, Clone, Serialize)]
 pub struct RunGroup {
@@ -227,7 +239,8 @@ fn method(a: &Group, b: &Group) -> String {
         blocks of {} s are drawn again with replacement (bootstrap). {runs} With so many \
         measures some intervals miss \"no change\" by chance: a difference is named only if, of \
         all that are named, no more than {:.0} % are expected to be chance (Benjamini and Hochberg \
-        1995).",
+        1995). A fault after which the nodes did not serve again has no recovery time, and is left \
+        out of that measure.",
         CONFIDENCE * 100.0,
         BLOCK / 1_000_000_000,
         (1.0 - CONFIDENCE) * 100.0
@@ -317,5 +330,14 @@ pub(super) mod tests {
         assert_ne!(found(&comparison, "latency p50, whole run"), Difference::NotMeasured);
         // With one run on each side there is only one longest gap.
         assert_eq!(found(&comparison, "longest time without a success"), Difference::NotMeasured);
+    }
+
+    #[test]
+    fn a_group_without_operations_is_no_evidence() {
+        let full = group("a", &[10], "250");
+        assert!(compare_groups(&full, &full).has_evidence());
+        let mut empty = group("b", &[10], "250");
+        empty.runs[0].blocks = vec![Block { length: BLOCK, ..Block::default() }];
+        assert!(!compare_groups(&full, &empty).has_evidence());
     }
 }

@@ -16,8 +16,10 @@ const HEIGHT: f64 = 22.0;
 pub fn render(comparison: &Comparison) -> String {
     let [better, worse] = [Difference::Better, Difference::Worse]
         .map(|wanted| comparison.rows.iter().filter(|row| row.difference == wanted).count());
+    let measured = comparison.measured();
     let headline = match (better, worse) {
-        (0, 0) => "No difference seen".to_owned(),
+        _ if !comparison.has_evidence() => "Too little data to compare".to_owned(),
+        (0, 0) => format!("No difference seen in {measured} of {} measures", comparison.rows.len()),
         (better, 0) => format!("B is better in {better} of {}", comparison.rows.len()),
         (0, worse) => format!("B is worse in {worse} of {}", comparison.rows.len()),
         (better, worse) => format!("B is better in {better}, worse in {worse}"),

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use nemesis::record::FaultRecord;
-use report::measure;
 use report::numbers::{FaultWindow, LatencyScope};
 use report::operations::{self, TimedOperation};
+use report::{exit_code, measure};
 use workloads::checker::Verdict;
 use workloads::history::EventKind;
 
@@ -86,7 +86,11 @@ impl Group {
         }
         let mut runs = Vec::with_capacity(folders.len());
         for folder in &folders {
-            let verdict = recorded_run::results(folder).ok().map(|results| results.verdict);
+            // The verdict of a run in which the harness failed says nothing about the system.
+            let verdict = recorded_run::results(folder)
+                .ok()
+                .filter(|results| results.exit_code != exit_code::HARNESS_FAILURE)
+                .map(|results| results.verdict);
             runs.push(sample(&RecordedRun::read(folder)?, verdict));
         }
         Ok(Group { name, runs })

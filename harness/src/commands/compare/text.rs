@@ -34,6 +34,9 @@ pub(super) fn render(comparison: &Comparison) -> String {
         text.push_str(line.trim_end());
         text.push('\n');
     }
+    if !comparison.has_evidence() {
+        text.push_str("\nunknown: too little data to compare\n");
+    }
     text.push_str(&format!("\n{}\n", comparison.method));
     text
 }
