@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
+use workloads::checker::Verdict;
 
 use super::cluster::Cluster;
 use super::model::{Action, ClusterModel, ModelOptions};
@@ -106,8 +107,28 @@ pub fn model_check(options: &ModelOptions, limits: Limits) -> ModelCheckReport {
     report
 }
 
-impl fmt::Display for ModelCheckReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ModelCheckReport {
+    /// Unknown without a state, or if one of the `required` coverage properties was never seen.
+    pub(super) fn verdict(&self, required: &[&str]) -> Verdict {
+        let is_seen = |name: &&str| self.covered.iter().any(|covered| covered == name);
+        if !self.findings.is_empty() {
+            Verdict::Invalid
+        } else if self.states > 0 && required.iter().all(is_seen) {
+            Verdict::Valid
+        } else {
+            Verdict::Unknown
+        }
+    }
+
+    /// The report as text, with the verdict for these coverage properties.
+    pub(super) fn text(&self, required: &[&str]) -> String {
+        let mut text = String::new();
+        // Writing to a string cannot fail.
+        let _ = self.write(&mut text, required);
+        text
+    }
+
+    fn write(&self, f: &mut impl fmt::Write, required: &[&str]) -> fmt::Result {
         writeln!(f, "states:    {} distinct, {} generated", self.states, self.generated)?;
         writeln!(f, "depth:     {}", self.depth_max)?;
         writeln!(f, "time:      {:.1} s", self.elapsed.as_secs_f64())?;
@@ -125,10 +146,42 @@ impl fmt::Display for ModelCheckReport {
                 writeln!(f, "           {action}")?;
             }
         }
-        if self.findings.is_empty() {
-            writeln!(f, "verdict:   valid within the bounds")
-        } else {
-            writeln!(f, "verdict:   invalid")
-        }
+        let verdict = match self.verdict(required) {
+            Verdict::Valid if self.exhausted => "valid within the bounds",
+            Verdict::Valid => "valid in the explored states; others within the bounds are left",
+            Verdict::Unknown => "unknown: the states that this scope is about were not reached",
+            Verdict::Invalid => "invalid",
+        };
+        writeln!(f, "verdict:   {verdict}")
+    }
+}
+
+impl fmt::Display for ModelCheckReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, &[])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_verdict_claims_only_the_explored_states() {
+        let report = ModelCheckReport {
+            generated: 9,
+            states: 5,
+            depth_max: 2,
+            elapsed: Duration::ZERO,
+            exhausted: true,
+            findings: Vec::new(),
+            covered: vec!["restart"],
+            uncovered: vec!["snapshot"],
+        };
+        assert!(report.text(&["restart"]).ends_with("valid within the bounds\n"));
+        assert!(report.text(&["snapshot"]).contains("verdict:   unknown"));
+        let limited = ModelCheckReport { exhausted: false, ..report };
+        assert!(limited.text(&["restart"]).contains("valid in the explored states"));
+        assert_eq!(ModelCheckReport { states: 0, ..limited }.verdict(&[]), Verdict::Unknown);
     }
 }

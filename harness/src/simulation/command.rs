@@ -7,6 +7,7 @@ use std::time::Instant;
 use planted_bugs::Bug;
 
 use super::options::{Checks, SimulationOptions, TraceMode};
+use super::report::code;
 use super::seeds::run_seeds;
 use super::world::run;
 use systems::setup::SetupSpec;
@@ -28,7 +29,8 @@ pub struct SimulateCommand {
     pub trace: bool,
 }
 
-/// Runs the seeds and writes a table. Returns the exit code: 0 valid, 1 invalid.
+/// Runs the seeds and writes a table. Returns the exit code: 0 valid, 1 invalid, 2 if a run is
+/// undecided or no operation was answered.
 pub fn simulate(command: &SimulateCommand, out: &mut impl Write) -> io::Result<i32> {
     let mut options = SimulationOptions::standard(command.seeds.start);
     options.setup = command.setup.clone();
@@ -37,13 +39,14 @@ pub fn simulate(command: &SimulateCommand, out: &mut impl Write) -> io::Result<i
     if command.trace {
         options.trace = TraceMode::Text;
         let report = run(&options);
+        let verdict = report.verdict();
         writeln!(out, "setup: {}", report.setup)?;
         out.write_all(report.trace.unwrap_or_default().as_bytes())?;
         writeln!(out, "trace hash: {:016x}", report.trace_hash)?;
-        return match report.violation {
-            None => Ok(0),
-            Some(violation) => writeln!(out, "{violation}").map(|()| 1),
-        };
+        if let Some(violation) = report.violation {
+            writeln!(out, "{violation}")?;
+        }
+        return Ok(code(verdict));
     }
     let start = Instant::now();
     let summary = run_seeds(command.seeds.clone(), &options, command.threads);
@@ -51,5 +54,8 @@ pub fn simulate(command: &SimulateCommand, out: &mut impl Write) -> io::Result<i
     write!(out, "{summary}")?;
     let speed = summary.cluster_time.as_secs_f64() / elapsed.max(f64::EPSILON);
     writeln!(out, "speed:           {speed:.0} cluster-seconds a second")?;
-    Ok(i32::from(summary.findings > 0))
+    if command.checks == Checks::History {
+        writeln!(out, "checked:         the history only")?;
+    }
+    Ok(code(summary.verdict()))
 }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use ::report::exit_code;
+use workloads::checker::Verdict;
 use workloads::history::Event;
 
 use super::coverage::Coverage;
@@ -45,6 +47,11 @@ pub enum Violation {
 }
 
 impl Violation {
+    /// Whether it shows no defect, because the checker gave up.
+    pub(super) fn is_undecided(&self) -> bool {
+        matches!(self, Violation::Undecided { .. })
+    }
+
     /// The check that found it, such as `linearizable` or `election-safety`.
     pub fn check(&self) -> &'static str {
         match self {
@@ -71,6 +78,24 @@ impl fmt::Display for Violation {
     }
 }
 
+/// The verdict on runs with this worst violation and this number of answered operations.
+pub(super) fn verdict(violation: Option<&Violation>, answered: u64) -> Verdict {
+    match violation {
+        Some(violation) if !violation.is_undecided() => Verdict::Invalid,
+        None if answered > 0 => Verdict::Valid,
+        Some(_) | None => Verdict::Unknown,
+    }
+}
+
+/// The exit code for a verdict.
+pub(super) fn code(verdict: Verdict) -> i32 {
+    match verdict {
+        Verdict::Valid => exit_code::VALID,
+        Verdict::Unknown => exit_code::UNKNOWN,
+        Verdict::Invalid => exit_code::INVALID,
+    }
+}
+
 /// The result of one run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SimulationReport {
@@ -92,4 +117,25 @@ pub struct SimulationReport {
     pub cluster_time: Duration,
     /// Time from the heal until every client was served. None if that never happened.
     pub recovery_time: Option<Duration>,
+}
+
+impl SimulationReport {
+    pub(super) fn verdict(&self) -> Verdict {
+        verdict(self.violation.as_ref(), self.coverage.completed())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn valid_needs_answered_operations_and_invalid_needs_a_defect() {
+        let undecided = Violation::Undecided { summary: String::new() };
+        let defect = Violation::Liveness { summary: String::new() };
+        assert_eq!(verdict(None, 1), Verdict::Valid);
+        assert_eq!(verdict(None, 0), Verdict::Unknown);
+        assert_eq!(verdict(Some(&undecided), 1), Verdict::Unknown);
+        assert_eq!(verdict(Some(&defect), 0), Verdict::Invalid);
+    }
 }

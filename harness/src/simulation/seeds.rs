@@ -6,9 +6,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use workloads::checker::Verdict;
+
 use super::coverage::{Counter, Coverage};
 use super::options::SimulationOptions;
-use super::report::Violation;
+use super::report::{Violation, verdict};
 use super::world::run;
 
 /// Most violations that are kept and printed.
@@ -29,9 +31,9 @@ pub struct SeedsSummary {
     pub cluster_time: Duration,
     /// Longest time from a heal until every client was served.
     pub recovery_max: Duration,
-    /// Number of runs with a violation.
+    /// Number of runs with a violation, including undecided runs.
     pub findings: u64,
-    /// The first violations, by seed.
+    /// The first violations, by seed; undecided runs come after all others.
     pub first_findings: Vec<Finding>,
     /// All trace hashes, combined in the order of seeds.
     pub trace_hash: u64,
@@ -93,12 +95,15 @@ pub fn run_seeds(seeds: Range<u64>, options: &SimulationOptions, threads: usize)
         summary.trace_hash = summary.trace_hash.rotate_left(7) ^ report.trace_hash;
         if let Some(violation) = report.violation {
             summary.findings += 1;
-            if summary.first_findings.len() < FINDINGS_MAX {
-                let (seed, setup) = (report.seed, report.setup);
-                summary.first_findings.push(Finding { seed, setup, violation });
-            }
+            summary.first_findings.push(Finding {
+                seed: report.seed,
+                setup: report.setup,
+                violation,
+            });
         }
     }
+    summary.first_findings.sort_by_key(|finding| finding.violation.is_undecided());
+    summary.first_findings.truncate(FINDINGS_MAX);
     summary
 }
 
@@ -108,6 +113,13 @@ pub fn first_violation(seeds: Range<u64>, options: &SimulationOptions) -> Option
         let violation = run(&SimulationOptions { seed, ..options.clone() }).violation?;
         Some((seed, violation))
     })
+}
+
+impl SeedsSummary {
+    pub(super) fn verdict(&self) -> Verdict {
+        let worst = self.first_findings.first().map(|finding| &finding.violation);
+        verdict(worst, self.coverage.completed())
+    }
 }
 
 impl fmt::Display for SeedsSummary {
@@ -133,9 +145,13 @@ impl fmt::Display for SeedsSummary {
         if self.findings > self.first_findings.len() as u64 {
             writeln!(f, "and {} more seeds", self.findings - self.first_findings.len() as u64)?;
         }
-        match self.findings {
-            0 => writeln!(f, "verdict:         valid"),
-            count => writeln!(f, "verdict:         invalid, in {count} of {runs} runs"),
-        }
+        let findings = self.findings;
+        let verdict = match self.verdict() {
+            Verdict::Valid => "valid".to_owned(),
+            Verdict::Invalid => format!("invalid; {findings} of {runs} runs are not valid"),
+            Verdict::Unknown if findings == 0 => "unknown; no operation was answered".to_owned(),
+            Verdict::Unknown => format!("unknown; {findings} of {runs} runs are undecided"),
+        };
+        writeln!(f, "verdict:         {verdict}")
     }
 }

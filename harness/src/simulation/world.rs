@@ -416,7 +416,8 @@ impl World {
                 Judgement::Undecided(summary) => Some(Violation::Undecided { summary }),
             };
         }
-        if violation.is_none() && recovery.is_none() && checks != Checks::History {
+        let has_no_defect = violation.as_ref().is_none_or(Violation::is_undecided);
+        if has_no_defect && recovery.is_none() && checks != Checks::History {
             let waiting: Vec<String> = self
                 .clients
                 .iter()

@@ -9,13 +9,14 @@ use clap::Args;
 use planted_bugs::Bug;
 use platform::{cpu, output};
 use report::{exit_code, words};
+use workloads::checker::Verdict;
 
 use super::super::options::{SimulationOptions, TraceMode};
 use super::super::plan::Plan;
-use super::super::report::Violation;
+use super::super::report::{Violation, code};
 use super::super::world::{PlannedRun, run, run_plan};
-use super::Search;
 use super::found::command_with_bug;
+use super::{Attempt, Search};
 use crate::usage::{BadUsage, duration};
 use crate::worlds::{bug, seeds};
 
@@ -55,14 +56,16 @@ pub fn explore(args: &ExploreArgs) -> anyhow::Result<i32> {
     if let Some(path) = &args.plan {
         return repeat(path, bug, args.trace);
     }
-    let mut times = Vec::new();
+    let mut searches = Vec::new();
     for seed in args.seeds.clone() {
-        times.push(if args.random {
+        searches.push(if args.random {
             search_at_random(args, seed, bug)
         } else {
             search_with_guidance(args, seed, bug)?
         });
     }
+    let code = searches_code(&searches);
+    let times: Vec<Option<Duration>> = searches.into_iter().map(Attempt::violation).collect();
     let found = times.iter().flatten().count();
     if times.len() > 1 {
         let median = match median(&times) {
@@ -74,20 +77,33 @@ pub fn explore(args: &ExploreArgs) -> anyhow::Result<i32> {
             "\n{found} of {all} searches found a violation; median: {median}\n"
         ));
     }
-    Ok(if found > 0 { exit_code::INVALID } else { exit_code::VALID })
+    Ok(code)
+}
+
+/// Unknown without a search, or if one decided none of its runs.
+fn searches_code(searches: &[Attempt<Duration>]) -> i32 {
+    if searches.is_empty() {
+        return exit_code::UNKNOWN;
+    }
+    exit_code::worst(searches.iter().map(|search| match search {
+        Attempt::Valid => exit_code::VALID,
+        Attempt::Undecided => exit_code::UNKNOWN,
+        Attempt::Violation(_) => exit_code::INVALID,
+    }))
 }
 
 fn repeat(path: &Path, bug: Option<Bug>, has_trace: bool) -> anyhow::Result<i32> {
     let plan = Plan::read(path).map_err(BadUsage)?;
     let PlannedRun { report, last_events, .. } = run_plan(&plan, bug, TraceMode::Text);
+    let verdict = report.verdict();
     output::result(&report.trace.filter(|_| has_trace).unwrap_or_default());
     output::result(&format!("trace hash: {:016x}\n", report.trace_hash));
-    let Some(violation) = report.violation else {
-        output::result("valid\n");
-        return Ok(exit_code::VALID);
-    };
-    output::result(&describe(&violation, &last_events));
-    Ok(exit_code::INVALID)
+    output::result(&match report.violation {
+        Some(violation) => describe(&violation, &last_events),
+        None if verdict == Verdict::Valid => "valid\n".to_owned(),
+        None => "unknown: no operation was answered\n".to_owned(),
+    });
+    Ok(code(verdict))
 }
 
 /// Returns the time to the first violation.
@@ -95,11 +111,12 @@ fn search_with_guidance(
     args: &ExploreArgs,
     seed: u64,
     bug: Option<Bug>,
-) -> anyhow::Result<Option<Duration>> {
+) -> anyhow::Result<Attempt<Duration>> {
     let mut search = Search::new(seed, bug);
-    let Some((time, mut found)) = first(seed, args.budget, |_| search.step()) else {
+    let (result, found) = first(seed, args.budget, |_| search.attempt());
+    let Some(mut found) = found else {
         output::result(&format!("  {} behaviours\n", words::count(search.features() as u64)));
-        return Ok(None);
+        return Ok(result);
     };
     found.shorten();
     let folder = args.out.join("explore");
@@ -107,40 +124,59 @@ fn search_with_guidance(
     let command = found.write(&folder)?;
     let description = describe(&found.violation, &found.last_events());
     output::result(&format!("{description}  repeat  {command}\n"));
-    Ok(Some(time))
+    Ok(result)
 }
 
-fn search_at_random(args: &ExploreArgs, seed: u64, bug: Option<Bug>) -> Option<Duration> {
-    let attempt = |number| {
+fn search_at_random(args: &ExploreArgs, seed: u64, bug: Option<Bug>) -> Attempt<Duration> {
+    let attempt = |number: u64| {
         let seed = seed.wrapping_mul(SEEDS_OF_A_SEARCH).wrapping_add(number);
-        Some((
-            seed,
-            run(&SimulationOptions { bug, ..SimulationOptions::standard(seed) }).violation?,
-        ))
+        let report = run(&SimulationOptions { bug, ..SimulationOptions::standard(seed) });
+        let verdict = report.verdict();
+        match (verdict, report.violation) {
+            (Verdict::Invalid, Some(violation)) => Attempt::Violation((seed, violation)),
+            (Verdict::Valid, _) => Attempt::Valid,
+            _ => Attempt::Undecided,
+        }
     };
-    let (time, (seed, violation)) = first(seed, args.budget, attempt)?;
-    let command = command_with_bug(&format!("simulate --seeds {seed}"), bug);
-    output::result(&format!("  {violation}\n  repeat  {command}\n"));
-    Some(time)
+    let (result, found) = first(seed, args.budget, attempt);
+    if let Some((seed, violation)) = found {
+        let command = command_with_bug(&format!("simulate --seeds {seed}"), bug);
+        output::result(&format!("  {violation}\n  repeat  {command}\n"));
+    }
+    result
 }
 
 /// Makes attempts, numbered from 0, until one finds something or the budget is used up. Prints the
 /// effort. It is measured in processor time, which depends less on other work than elapsed time.
+/// Returns the result of the search with its time, and what was found.
 fn first<T>(
     seed: u64,
     budget: Duration,
-    mut attempt: impl FnMut(u64) -> Option<T>,
-) -> Option<(Duration, T)> {
-    let (began, mut runs) = (cpu::of_thread(), 0);
+    mut attempt: impl FnMut(u64) -> Attempt<T>,
+) -> (Attempt<Duration>, Option<T>) {
+    let began = cpu::of_thread();
+    let mut runs = 0_u64;
+    let mut undecided = 0_u64;
     loop {
-        let found = attempt(runs);
+        let outcome = attempt(runs);
         runs += 1;
+        undecided += u64::from(matches!(outcome, Attempt::Undecided));
+        let found = outcome.violation();
         let time = cpu::of_thread().saturating_sub(began);
         if found.is_some() || time >= budget {
-            let result = if found.is_some() { "a violation" } else { "no violation" };
-            let (took, runs) = (seconds(time), words::counted(runs, "run"));
-            output::result(&format!("seed {seed}: {result} after {took} and {runs}\n"));
-            return found.map(|found| (time, found));
+            let (result, answer) = if found.is_some() {
+                (Attempt::Violation(time), "a violation")
+            } else if undecided == runs {
+                (Attempt::Undecided, "unknown")
+            } else {
+                (Attempt::Valid, "no violation")
+            };
+            output::result(&format!(
+                "seed {seed}: {answer} after {} and {}, {undecided} undecided\n",
+                seconds(time),
+                words::counted(runs, "run")
+            ));
+            return (result, found);
         }
     }
 }
@@ -171,5 +207,15 @@ mod tests {
         assert_eq!(median(&[after(9), None, after(1), after(3)]), after(6));
         assert_eq!(median(&[after(9), None, after(1)]), after(9));
         assert_eq!(median(&[after(9), None]), None);
+    }
+
+    #[test]
+    fn a_search_needs_a_decided_run() {
+        let code =
+            |attempt: fn(u64) -> Attempt<()>| searches_code(&[first(0, Duration::ZERO, attempt).0]);
+        assert_eq!(code(|_| Attempt::Valid), exit_code::VALID);
+        assert_eq!(code(|_| Attempt::Undecided), exit_code::UNKNOWN);
+        assert_eq!(code(|_| Attempt::Violation(())), exit_code::INVALID);
+        assert_eq!(searches_code(&[]), exit_code::UNKNOWN);
     }
 }

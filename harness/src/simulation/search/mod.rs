@@ -39,6 +39,23 @@ const CORPUS_MAX: usize = 48;
 /// Most features that are remembered of a run.
 const RAREST_MAX: usize = 1_000;
 
+/// The result of a run, or of a search.
+enum Attempt<T> {
+    Valid,
+    /// The checker gave up, or no operation was answered.
+    Undecided,
+    Violation(T),
+}
+
+impl<T> Attempt<T> {
+    fn violation(self) -> Option<T> {
+        match self {
+            Attempt::Violation(found) => Some(found),
+            Attempt::Valid | Attempt::Undecided => None,
+        }
+    }
+}
+
 /// The state of a search.
 pub(crate) struct Search {
     rng: ChaCha8Rng,
@@ -75,6 +92,10 @@ impl Search {
 
     /// Makes one run. Returns its violation, if it has one.
     pub(crate) fn step(&mut self) -> Option<Found> {
+        self.attempt().violation()
+    }
+
+    fn attempt(&mut self) -> Attempt<Found> {
         let plan = self.next_plan();
         let PlannedRun { report, behaviour, events, .. } =
             run_plan(&plan, self.bug, TraceMode::Hash);
@@ -82,8 +103,9 @@ impl Search {
         rarest.iter().for_each(|(feature, _)| self.runs_with[feature.number()] += 1);
         match report.violation {
             // A history that is too hard for the checker shows no defect of the store.
-            Some(Violation::Undecided { .. }) => return None,
-            Some(violation) => return Some(Found { plan, bug: self.bug, violation }),
+            Some(Violation::Undecided { .. }) => return Attempt::Undecided,
+            Some(violation) => return Attempt::Violation(Found { plan, bug: self.bug, violation }),
+            None if report.coverage.completed() == 0 => return Attempt::Undecided,
             None => {}
         }
         if rarest.len() > RAREST_MAX {
@@ -96,7 +118,7 @@ impl Search {
             let worst = weights.min_by(|one, other| one.1.total_cmp(&other.1));
             self.corpus.swap_remove(worst.map_or(0, |(place, _)| place));
         }
-        None
+        Attempt::Valid
     }
 
     /// Number of different features in all runs so far.
