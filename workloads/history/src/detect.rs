@@ -6,11 +6,29 @@ use super::reader::Format;
 use super::source::{ReadError, quoted};
 use super::text::is_event;
 use super::unpack::{Source, with_newlines};
+use super::{etcd, table};
 
 /// Longest part of a line that is looked at, in bytes.
 const LINE_MAX: usize = 1 << 16;
 /// Longest text before the first event of a log, in bytes.
 const LOG_MAX: usize = 16 << 20;
+
+/// Most lines of an object that are looked at.
+const OBJECT_LINES_MAX: usize = 64;
+/// Most lines above the header of a table.
+const TITLE_LINES_MAX: u64 = 16;
+
+/// The way in which a text is read.
+pub(super) enum Layout {
+    Of(Format),
+    /// A table, whose text begins with its header. `before` lines above it were left out.
+    Table {
+        delimiter: u8,
+        before: u64,
+    },
+    /// A report of etcd's robustness tests.
+    Etcd,
+}
 
 /// The beginning of a text, line by line.
 struct Beginning<'a> {
@@ -27,6 +45,29 @@ impl<'a> Beginning<'a> {
         Ok((self.text.len() > start).then_some(start..self.text.len()))
     }
 
+    /// Whether the JSON so far begins a report of etcd. Reads on only within the first object,
+    /// because a stream may not have more yet.
+    fn is_of_etcd(&mut self) -> Result<bool, ReadError> {
+        for _ in 0..OBJECT_LINES_MAX {
+            let mut text = String::from_utf8_lossy(&self.text).into_owned();
+            text.retain(|sign| !sign.is_whitespace());
+            if etcd::is_report(&text) {
+                return Ok(true);
+            }
+            let is_open = text.matches('{').count() > text.matches('}').count();
+            if !is_open || self.text.len() >= LINE_MAX || self.line()?.is_none() {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    /// The text as a table whose header begins at `start`.
+    fn table(mut self, start: usize, delimiter: u8) -> (Layout, Source<'a>) {
+        let before = self.text.drain(..start).filter(|&byte| byte == b'\n').count() as u64;
+        (Layout::Table { delimiter, before }, self.again())
+    }
+
     /// The whole text again.
     fn again(self) -> Source<'a> {
         // Nothing but carriage returns ends the lines of some old files.
@@ -37,8 +78,17 @@ impl<'a> Beginning<'a> {
     }
 }
 
-/// Detects the format of a text, and returns the text as it was. An empty text may have any format.
-pub(super) fn detect(source: Source<'_>) -> Result<(Format, Source<'_>), ReadError> {
+/// Detects the layout of a text, and returns the text. An empty text may have any format.
+///
+/// [`Format::Jsonl`] as the given format stands for all layouts that have no format of their own.
+pub(super) fn detect(
+    source: Source<'_>,
+    given: Option<Format>,
+) -> Result<(Layout, Source<'_>), ReadError> {
+    if let Some(format) = given.filter(|&format| format != Format::Jsonl) {
+        return Ok((Layout::Of(format), source));
+    }
+    let of = |format| Layout::Of(given.unwrap_or(format));
     let mut beginning = Beginning { source, text: Vec::new() };
     // The first line that says something.
     let (mut number, mut first) = (0, None);
@@ -46,51 +96,62 @@ pub(super) fn detect(source: Source<'_>) -> Result<(Format, Source<'_>), ReadErr
         number += 1;
         let start = first.map_or(line.start, |(start, _)| start);
         let text = String::from_utf8_lossy(&beginning.text[start..]).into_owned();
-        if first.is_none() && is_blank(text.trim()) {
+        if first.is_none() && is_blank(text.trim()) && known_header(&text).is_none() {
             continue;
         }
         first.get_or_insert((start, number));
         match structure(&text) {
-            Structure::Is(format) => return Ok((format, beginning.again())),
+            Structure::Is(Format::Jsonl) if beginning.is_of_etcd()? => {
+                return Ok((Layout::Etcd, beginning.again()));
+            }
+            Structure::Is(format) => return Ok((of(format), beginning.again())),
             Structure::Continues if beginning.text.len() < LINE_MAX => {}
             Structure::Continues | Structure::None => break,
         }
     }
-    let Some((start, number)) = first else { return Ok((Format::Jsonl, beginning.again())) };
+    let Some((start, number)) = first else { return Ok((of(Format::Jsonl), beginning.again())) };
     let line = String::from_utf8_lossy(&beginning.text[start..]).into_owned();
     let line = line.split(['\n', '\r']).next().unwrap_or_default().trim();
-    if let Some(format) = format_of(line) {
-        return Ok((format, beginning.again()));
+    if let Some(format) = format_of(line).filter(|_| given.is_none()) {
+        return Ok((of(format), beginning.again()));
     }
-    // A log begins with other lines.
+    if let Some(delimiter) = known_header(line) {
+        return Ok(beginning.table(start, delimiter));
+    }
+    // A log begins with other lines, and a table may have a title.
+    let mut lines = 0;
     while beginning.text.len() < LOG_MAX
+        && (given.is_none() || lines < TITLE_LINES_MAX)
         && let Some(next) = beginning.line()?
     {
-        if is_event(&String::from_utf8_lossy(&beginning.text[next])) {
-            return Ok((Format::JepsenLog, beginning.again()));
+        lines += 1;
+        let text = String::from_utf8_lossy(&beginning.text[next.clone()]);
+        if given.is_none() && is_event(&text) {
+            return Ok((of(Format::JepsenLog), beginning.again()));
+        }
+        if lines <= TITLE_LINES_MAX
+            && let Some(delimiter) = known_header(&text)
+        {
+            return Ok(beginning.table(next.start, delimiter));
         }
     }
-    let quoted = quoted(line.as_bytes());
-    let (got, hint) = if is_table(line) {
-        (
-            format!("a table with the columns `{quoted}`"),
-            "docs/checker.md, \"Converting a log\", shows how to make events of it",
-        )
-    } else {
-        (format!("`{quoted}`"), "docs/histories.md shows the formats; --format names one")
-    };
-    Err(ReadError::UnknownFormat { line: number, got, hint })
+    match (table::delimiter(line), given) {
+        (Some((delimiter, _)), _) => Ok(beginning.table(start, delimiter)),
+        (None, Some(format)) => Ok((Layout::Of(format), beginning.again())),
+        (None, None) => Err(ReadError::UnknownFormat {
+            line: number,
+            got: format!("`{}`", quoted(line.as_bytes())),
+            hint: "docs/histories.md shows the formats; --format names one",
+        }),
+    }
 }
 
-/// Whether a line has the names of columns.
-fn is_table(line: &str) -> bool {
-    let is_name = |cell: &str| {
-        let cell = cell.trim().trim_matches('"');
-        !cell.is_empty() && cell.chars().all(|it| it.is_alphanumeric() || "_- .".contains(it))
-    };
-    [',', ';', '\t', '|']
-        .iter()
-        .any(|&sign| line.split(sign).count() >= 3 && line.split(sign).all(is_name))
+/// The delimiter of a line with at least three names that the columns of histories have. A comment
+/// or an event of a log is none.
+fn known_header(line: &str) -> Option<u8> {
+    let is_other = line.starts_with(['#', '/']) || line.starts_with("; ") || is_event(line);
+    let (delimiter, known) = table::delimiter(line.lines().next()?).filter(|_| !is_other)?;
+    (known >= 3).then_some(delimiter)
 }
 
 /// Whether a line is empty or a comment.

@@ -111,7 +111,7 @@ pub(super) fn any_line(
 
 /// Puts integers with more than 64 bits in quotes, as in EDN. As fractions they would be rounded, so
 /// that different ones would be equal.
-fn with_exact_numbers(line: &[u8]) -> Cow<'_, [u8]> {
+pub(super) fn with_exact_numbers(line: &[u8]) -> Cow<'_, [u8]> {
     /// Number of digits from which on an integer may be too large.
     const DIGITS: usize = 19;
     if !line

@@ -7,7 +7,7 @@ use super::fields::{Unfit, any_line};
 use super::names::Names;
 use super::objects::{Objects, Part, is_multiline};
 use super::scan::{Line, Scanner, Who};
-use super::source::EVENT_BYTES_MAX;
+use super::source::{EVENT_BYTES_MAX, too_long};
 use super::times::Times;
 use super::unread::Unread;
 use super::{Event, ReadError, TruncatedTail};
@@ -74,10 +74,7 @@ impl<R: BufRead> JsonlReader<R> {
     fn parse(&mut self) -> Result<Option<Event>, ReadError> {
         let has_usual_names = self.names.fields.is_empty();
         let line = match has_usual_names.then(|| self.scanner.line(&self.buffer)).flatten() {
-            Some(line) => {
-                self.times.note_time(line.time);
-                Ok(Some(line))
-            }
+            Some(line) => Ok(Some(Line { time: self.times.read_whole(line.time), ..line })),
             None => self.unusual_line(),
         };
         let line = match line {
@@ -109,9 +106,6 @@ impl<R: BufRead> JsonlReader<R> {
         };
         match any_line(text, &self.names, &mut self.times, &mut self.unread) {
             Ok(line) => Ok(Some(line)),
-            Err(_) if self.buffer.len() >= EVENT_BYTES_MAX => {
-                malformed(1, format!("a line of more than {EVENT_BYTES_MAX} bytes"))
-            }
             Err(Unfit::Field(name, got)) => {
                 let name = format!("\"{name}\"");
                 let found = text.windows(name.len()).position(|part| part == name.as_bytes());
@@ -141,7 +135,10 @@ impl<R: BufRead> JsonlReader<R> {
         self.line += 1;
         let limit = EVENT_BYTES_MAX as u64;
         let read = (&mut self.source).take(limit).read_until(b'\n', &mut self.buffer);
-        read.map(|length| length > 0).map_err(|source| ReadError::Io { line: self.line, source })
+        match read.map_err(|source| ReadError::Io { line: self.line, source })? {
+            EVENT_BYTES_MAX.. => Err(too_long(self.line)),
+            length => Ok(length > 0),
+        }
     }
 
     /// Reads the next object into the buffer, as if it were a line.
@@ -166,7 +163,7 @@ impl<R: BufRead> JsonlReader<R> {
             }
             Part::Truncated => Err(ReadError::Truncated { line: self.line, column: 1 }),
             Part::Other(byte) => malformed(format!("`{}`", char::from(byte))),
-            Part::TooLong => malformed(format!("an object of more than {EVENT_BYTES_MAX} bytes")),
+            Part::TooLong => Err(too_long(self.line)),
         }
     }
 }
@@ -210,10 +207,20 @@ impl<R: BufRead> Iterator for JsonlReader<R> {
     }
 }
 
-fn malformed_json(line: u64, text: &[u8], error: &serde_json::Error) -> ReadError {
+/// The message of an error, without its position.
+pub(super) fn problem(error: &serde_json::Error) -> String {
     let message = error.to_string();
+    match message.split(" at line ").next().unwrap_or(&message) {
+        "recursion limit exceeded" => {
+            "lists and objects that are nested 128 levels deep".to_owned()
+        }
+        other => other.to_owned(),
+    }
+}
+
+fn malformed_json(line: u64, text: &[u8], error: &serde_json::Error) -> ReadError {
     let got = match std::str::from_utf8(text) {
-        Ok(_) => message.split(" at line ").next().unwrap_or(&message).to_owned(),
+        Ok(_) => problem(error),
         Err(_) => "text that is not in UTF-8".to_owned(),
     };
     // serde_json reports line and column in the text.

@@ -3,7 +3,9 @@
 //! ```text
 //! JSON ───────── jsonl ──┐
 //! EDN ────────── edn ────┼──> EventReader ──> Event ── Pairing ──> Operation ──> checkers
-//! other texts ── text ───┘      (reader)         └──── record ────────┘
+//! CSV ────────── table ──┤      (reader)         └──── record ────────┘
+//! etcd's tests ─ etcd ───┤
+//! other texts ── text ───┘
 //! ```
 //!
 //! [`record`] is for histories of other programs: it repairs what they do differently.
@@ -22,6 +24,7 @@
 mod clients;
 mod detect;
 pub mod edn;
+mod etcd;
 mod event;
 mod fields;
 pub mod jsonl;
@@ -37,6 +40,8 @@ mod recording;
 mod scan;
 mod shared;
 mod source;
+mod spans;
+mod table;
 pub mod text;
 mod times;
 mod unpack;
@@ -56,4 +61,6 @@ pub use recording::{
 pub use shared::Shared;
 pub use smol_str::SmolStr;
 pub use source::{ReadError, TruncatedTail};
+pub use times::rescale;
+pub use unpack::decode_text;
 pub use value::{Float, Value};

@@ -50,6 +50,11 @@ impl Names {
         self.functions.iter().find(|(_, theirs)| theirs == name).map(|(usual, _)| usual)
     }
 
+    /// The name that a function has after `translate`.
+    pub(super) fn usual_function<'a>(&'a self, name: &'a str) -> &'a str {
+        self.function(plain(name)).map_or(plain(name), SmolStr::as_str)
+    }
+
     /// Gives the function of an event, and those in the steps of a transaction, their usual names.
     /// A colon at their beginning is left out: it is that of a keyword which was written as text.
     pub(super) fn translate(&self, event: &mut Event) {

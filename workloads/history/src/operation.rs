@@ -199,6 +199,14 @@ impl Pairing {
         &self.operations
     }
 
+    /// Changes the times of the operations so far.
+    pub(super) fn change_times(&mut self, change: impl Fn(u64) -> u64) {
+        for operation in &mut self.operations {
+            operation.invoke_time = change(operation.invoke_time);
+            operation.complete_time = operation.complete_time.map(&change);
+        }
+    }
+
     /// The latest operation of a client.
     pub(super) fn latest(&self, client: u64) -> Option<&Operation> {
         let process = self.seats.get(&client)?.process;

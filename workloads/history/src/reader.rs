@@ -3,19 +3,23 @@
 use std::io::BufRead;
 
 use super::clients::Clients;
-use super::detect::detect;
+use super::detect::{Layout, detect};
 use super::edn::EdnReader;
+use super::etcd::EtcdReader;
 use super::jsonl::JsonlReader;
 use super::plural::counted;
 use super::source::{ReadError, TruncatedTail};
+use super::table::TableReader;
 use super::text::{CallsReader, JepsenLogReader, accesses, intervals, sessions};
+use super::times::Times;
 use super::unpack::unpack;
 use super::{Event, EventKind, Names, Process, Value};
 
 /// A format of histories; see docs/histories.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// JSON, one event per line, or all in an array.
+    /// JSON, one event per line, or all in an array. Also stands for CSV and for the reports of etcd's
+    /// robustness tests, which are recognised by their beginning.
     Jsonl,
     /// EDN, one map after the other, or all in a vector or list.
     Edn,
@@ -70,6 +74,10 @@ pub struct EventReader<'a> {
     names: Names,
     /// Number of operations that answered false, and changed nothing.
     denied: u64,
+    /// Whether such operations stay `ok`.
+    keeps_false: bool,
+    /// Number of lines above the header of a table.
+    above_header: u64,
 }
 
 /// Functions that change nothing if they answer false. Some clients call that a success.
@@ -80,6 +88,8 @@ enum AnyReader<'a> {
     Edn(EdnReader<'a>),
     JepsenLog(JepsenLogReader<'a>),
     Calls(CallsReader<'a>),
+    Table(Box<TableReader<'a>>),
+    Etcd(EtcdReader<'a>),
     Ready(std::vec::IntoIter<Event>),
 }
 
@@ -87,21 +97,34 @@ impl<'a> EventReader<'a> {
     /// Reads events from `source`, which may be compressed with gzip, or be in UTF-16. Fails if the
     /// format is unknown.
     pub fn new(source: Box<dyn BufRead + 'a>, options: &ReadOptions) -> Result<Self, ReadError> {
-        let source = unpack(source)?;
-        let (format, source) = match options.format {
-            Some(format) => (format, source),
-            None => detect(source)?,
+        let (layout, source) = detect(unpack(source)?, options.format)?;
+        let (format, above_header) = match layout {
+            Layout::Of(format) => (format, 0),
+            Layout::Table { before, .. } => (Format::Jsonl, before),
+            Layout::Etcd => (Format::Jsonl, 0),
         };
-        let reader = match format {
-            Format::Jsonl => AnyReader::Jsonl(JsonlReader::new(source, options.tail)),
-            Format::Edn => AnyReader::Edn(EdnReader::new(source, options.tail)),
-            Format::JepsenLog => AnyReader::JepsenLog(JepsenLogReader::new(source)),
-            Format::Calls => AnyReader::Calls(CallsReader::new(source)),
-            Format::Intervals => AnyReader::Ready(intervals(source)?.into_iter()),
-            Format::Sessions => AnyReader::Ready(sessions(source)?.into_iter()),
-            Format::Accesses => AnyReader::Ready(accesses(source)?.into_iter()),
+        let reader = match layout {
+            Layout::Of(Format::Jsonl) => AnyReader::Jsonl(JsonlReader::new(source, options.tail)),
+            Layout::Of(Format::Edn) => AnyReader::Edn(EdnReader::new(source, options.tail)),
+            Layout::Of(Format::JepsenLog) => AnyReader::JepsenLog(JepsenLogReader::new(source)),
+            Layout::Of(Format::Calls) => AnyReader::Calls(CallsReader::new(source)),
+            Layout::Of(Format::Intervals) => AnyReader::Ready(intervals(source)?.into_iter()),
+            Layout::Of(Format::Sessions) => AnyReader::Ready(sessions(source)?.into_iter()),
+            Layout::Of(Format::Accesses) => AnyReader::Ready(accesses(source)?.into_iter()),
+            Layout::Table { delimiter, before } => {
+                AnyReader::Table(Box::new(TableReader::new(source, delimiter, before)))
+            }
+            Layout::Etcd => AnyReader::Etcd(EtcdReader::new(source)),
         };
-        Ok(Self { format, reader, keyed: options.keyed, names: Names::default(), denied: 0 })
+        Ok(Self {
+            format,
+            reader,
+            keyed: options.keyed,
+            names: Names::default(),
+            denied: 0,
+            keeps_false: false,
+            above_header,
+        })
     }
 
     /// Reads a history whose fields and functions have other names.
@@ -109,19 +132,55 @@ impl<'a> EventReader<'a> {
         match &mut self.reader {
             AnyReader::Jsonl(reader) => reader.names = names.clone(),
             AnyReader::Edn(reader) => reader.names = names.clone(),
-            AnyReader::JepsenLog(_) | AnyReader::Calls(_) | AnyReader::Ready(_) => {}
+            AnyReader::Table(reader) => reader.names = names.clone(),
+            AnyReader::JepsenLog(_)
+            | AnyReader::Calls(_)
+            | AnyReader::Etcd(_)
+            | AnyReader::Ready(_) => {}
         }
         self.names = names;
         self
     }
 
+    /// Leaves a `cas`, `acquire` or `release` that answered false `ok`, for a model that judges
+    /// this answer. Otherwise it becomes `fail`.
+    pub fn keeping_false(mut self) -> Self {
+        self.keeps_false = true;
+        self
+    }
+
+    /// Reads a report of etcd as a history of the model `watch`. Otherwise its keys are registers.
+    pub fn for_watches(mut self) -> Self {
+        if let AnyReader::Etcd(reader) = &mut self.reader {
+            reader.is_for_watches = true;
+        }
+        self
+    }
+
+    /// The times so far, if the format has a field for them.
+    fn times(&self) -> Option<&Times> {
+        match &self.reader {
+            AnyReader::Jsonl(reader) => Some(&reader.times),
+            AnyReader::Edn(reader) => Some(&reader.times),
+            AnyReader::Table(reader) => Some(&reader.times),
+            AnyReader::JepsenLog(_)
+            | AnyReader::Calls(_)
+            | AnyReader::Etcd(_)
+            | AnyReader::Ready(_) => None,
+        }
+    }
+
     /// Whether all events so far had a time.
     pub fn is_timed(&self) -> bool {
-        match &self.reader {
-            AnyReader::Jsonl(reader) => reader.times.are_complete,
-            AnyReader::Edn(reader) => reader.times.are_complete,
-            AnyReader::JepsenLog(_) | AnyReader::Calls(_) | AnyReader::Ready(_) => false,
-        }
+        matches!(self.reader, AnyReader::Etcd(_))
+            || self.times().is_some_and(|times| times.are_complete)
+    }
+
+    /// The unit of the times in the file in nanoseconds, as far as the events so far show it. It
+    /// changes with the first time that has a fraction: then the times of all earlier events need
+    /// [`rescale`](super::rescale).
+    pub fn unit_of_time(&self) -> u64 {
+        self.times().map_or(1, Times::unit)
     }
 
     /// Number of events so far that name no process, and count as those of process 0.
@@ -152,22 +211,34 @@ impl<'a> EventReader<'a> {
                 }
                 None
             }
+            AnyReader::Table(reader) => {
+                if self.above_header > 0 {
+                    notes.push(format!("the table begins on line {}", self.above_header + 1));
+                }
+                notes.extend(reader.notes());
+                None
+            }
+            AnyReader::Etcd(reader) => {
+                notes.extend(reader.notes.iter().cloned());
+                None
+            }
             AnyReader::Calls(_) | AnyReader::Ready(_) => None,
         };
         let clients = match &self.reader {
             AnyReader::Jsonl(reader) => Some(&reader.clients),
             AnyReader::Edn(reader) => Some(&reader.clients),
             AnyReader::JepsenLog(reader) => Some(&reader.clients),
-            AnyReader::Calls(_) | AnyReader::Ready(_) => None,
+            AnyReader::Table(reader) => Some(&reader.clients),
+            AnyReader::Calls(_) | AnyReader::Etcd(_) | AnyReader::Ready(_) => None,
         };
         notes.extend(clients.and_then(Clients::note));
         notes.extend(clients.and_then(Clients::note_of_faults));
-        let (times, unread) = match &self.reader {
-            AnyReader::Jsonl(reader) => (reader.times.note(), reader.unread.note()),
-            AnyReader::Edn(reader) => (reader.times.note(), reader.unread.note()),
-            AnyReader::JepsenLog(_) | AnyReader::Calls(_) | AnyReader::Ready(_) => (None, None),
-        };
-        notes.extend(times.into_iter().chain(unread));
+        notes.extend(self.times().and_then(Times::note));
+        notes.extend(match &self.reader {
+            AnyReader::Jsonl(reader) => reader.unread.note(),
+            AnyReader::Edn(reader) => reader.unread.note(),
+            _ => None,
+        });
         if self.denied > 0 {
             let denied = counted(self.denied, "operation");
             notes.push(format!("{denied} answered false, which counts as `fail`"));
@@ -192,6 +263,8 @@ impl Iterator for EventReader<'_> {
             AnyReader::Edn(reader) => (reader.next()?, reader.line()),
             AnyReader::JepsenLog(reader) => (reader.next()?, reader.line()),
             AnyReader::Calls(reader) => (reader.next()?, 0),
+            AnyReader::Table(reader) => (reader.next()?, reader.line),
+            AnyReader::Etcd(reader) => (reader.next()?, 0),
             AnyReader::Ready(events) => (Ok(events.next()?), 0),
         };
         let event = event.map(|mut event| {
@@ -205,6 +278,7 @@ impl Iterator for EventReader<'_> {
         Some(event.map(|mut event| {
             if event.kind == EventKind::Ok
                 && event.value == Value::Bool(false)
+                && !self.keeps_false
                 && CONDITIONAL.contains(&event.f.as_str())
             {
                 event.kind = EventKind::Fail;

@@ -7,6 +7,12 @@ use thiserror::Error;
 /// Largest event in bytes.
 pub(super) const EVENT_BYTES_MAX: usize = 64 << 20;
 
+/// The error for an event that is larger.
+pub(super) fn too_long(line: u64) -> ReadError {
+    let expected = format!("an event of at most {} MiB", EVENT_BYTES_MAX >> 20);
+    ReadError::Malformed { line, column: 1, expected, got: "a longer one".to_owned() }
+}
+
 /// A history that could not be read.
 #[derive(Debug, Error)]
 pub enum ReadError {

@@ -10,7 +10,7 @@ use encoding_rs::{Encoding, UTF_16BE, UTF_16LE};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::bufread::MultiGzDecoder;
 
-use super::source::ReadError;
+use super::source::{EVENT_BYTES_MAX, ReadError};
 
 /// A source of text.
 pub(super) type Source<'a> = Box<dyn BufRead + 'a>;
@@ -44,6 +44,21 @@ pub(super) fn unpack(source: Source<'_>) -> Result<Source<'_>, ReadError> {
     }
     let (beginning, source) = peek(Box::new(BufReader::new(MultiGzDecoder::new(source))))?;
     decode(&beginning, source)
+}
+
+/// Decodes a small file as a history would be. Its lines end with a newline alone.
+pub fn decode_text(bytes: &[u8]) -> Result<String, ReadError> {
+    let mut text = String::new();
+    let read = unpack(Box::new(bytes))?.take(EVENT_BYTES_MAX as u64).read_to_string(&mut text);
+    match read.map_err(|source| ReadError::Io { line: 1, source })? {
+        EVENT_BYTES_MAX.. => Err(ReadError::Malformed {
+            line: 1,
+            column: 1,
+            expected: format!("a text of at most {} MiB", EVENT_BYTES_MAX >> 20),
+            got: "a longer one".to_owned(),
+        }),
+        _ => Ok(text.replace("\r\n", "\n").replace('\r', "\n")),
+    }
 }
 
 /// The first bytes of a source, and the source as it was.

@@ -2,7 +2,7 @@
 
 use std::io::BufRead;
 
-use crate::source::{EVENT_BYTES_MAX, ReadError, quoted};
+use crate::source::{EVENT_BYTES_MAX, ReadError, quoted, too_long};
 
 /// A source with one byte of lookahead.
 pub(super) struct Bytes<'a> {
@@ -26,6 +26,11 @@ impl<'a> Bytes<'a> {
         self.taken = 0;
     }
 
+    /// Number of bytes since the beginning of the event.
+    pub(super) fn taken(&self) -> usize {
+        self.taken
+    }
+
     /// The line and column of the next byte, counted from 1.
     pub(super) fn place(&self) -> (u64, usize) {
         (self.line, self.column)
@@ -43,8 +48,7 @@ impl<'a> Bytes<'a> {
     #[cold]
     fn refill(&mut self) -> Result<Option<u8>, ReadError> {
         if self.taken > EVENT_BYTES_MAX {
-            let expected = format!("an event of at most {EVENT_BYTES_MAX} bytes");
-            return Err(self.malformed(expected, "a longer one".to_owned()));
+            return Err(too_long(self.line));
         }
         self.buffer.clear();
         self.next = 0;

@@ -11,9 +11,14 @@ const DEPTH_MAX: usize = 128;
 
 /// Parses the value at the beginning of `text`, which is at this position. Returns it with the rest
 /// of the text.
-pub(crate) fn value_of_text(text: &[u8], line: u64, column: usize) -> Result<Value, ReadError> {
-    let mut reader = ValueReader::new(Bytes::new(Box::new(text), line, column));
-    reader.value(0)
+pub(crate) fn value_of_text(
+    text: &str,
+    line: u64,
+    column: usize,
+) -> Result<(Value, &str), ReadError> {
+    let mut reader = ValueReader::new(Bytes::new(Box::new(text.as_bytes()), line, column));
+    let value = reader.value(0)?;
+    Ok((value, text.get(reader.bytes.taken()..).unwrap_or_default()))
 }
 
 /// Parses one form after the other.

@@ -19,6 +19,7 @@ use rustc_hash::FxHashSet;
 use thiserror::Error;
 
 use super::plural::counted;
+use super::times::rescale;
 use super::{
     Event, EventKind, EventReader, HistoryError, Operation, Pairing, ProcessReuse, ReadError, Value,
 };
@@ -158,7 +159,12 @@ pub fn record(
     const EVENTS_PER_QUESTION: u64 = 4096;
     let mut collector = Collector::new(*options);
     let mut events = 0;
+    let mut unit = reader.unit_of_time();
     while let Some(event) = reader.next() {
+        let old = std::mem::replace(&mut unit, reader.unit_of_time());
+        if old != unit {
+            collector.pairing.change_times(|time| rescale(time, old, unit));
+        }
         collector.push(event?, reader.without_process() > 0)?;
         events += 1;
         if events % EVENTS_PER_QUESTION == 0 && !go_on(events) {

@@ -1,6 +1,8 @@
 //! Histories as other programs write them. Each text is small, and shows one kind of difference.
 
 mod homemade;
+mod tables;
+mod units;
 
 use std::io::{Cursor, Write};
 

@@ -24,7 +24,7 @@ fn check(text: &str, expect: Expect) {
 
 #[track_caller]
 fn check_value(text: &str, json: &str) {
-    assert_eq!(value_of_text(text.as_bytes(), 1, 1).unwrap().to_string(), json, "{text}");
+    assert_eq!(value_of_text(text, 1, 1).unwrap().0.to_string(), json, "{text}");
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn values_keep_what_they_are() {
     ] {
         check_value(text, json);
     }
-    assert_eq!(value_of_text(b"7", 1, 1).unwrap(), Value::from(7));
+    assert_eq!(value_of_text("7 8", 1, 1).unwrap(), (Value::from(7), " 8"));
 }
 
 #[test]

@@ -15,7 +15,7 @@ use rustc_hash::FxHashMap;
 use super::lines::{Lines, malformed};
 use crate::clients::Clients;
 use crate::edn::value_of_text;
-use crate::source::ReadError;
+use crate::source::{ReadError, quoted};
 use crate::{Event, EventKind, Process, Value};
 
 /// Reads events from such a log, one at a time.
@@ -138,11 +138,31 @@ fn event_of(
     };
     let column = parts.column + (parts.rest.len() - rest.len());
     let is_keyword = rest.trim_start().starts_with(':');
-    let mut value = match rest.trim() {
-        "" => Value::Null,
-        _ => value_of_text(rest.as_bytes(), line, column)?,
+    let (mut value, after) = match rest.trim() {
+        "" => (Value::Null, ""),
+        _ => value_of_text(rest, line, column)?,
+    };
+    // Jepsen writes an error after a tab. Other text may be the rest of a value without quotes.
+    let is_error = match parts.kind {
+        EventKind::Invoke => false,
+        EventKind::Ok => after.trim_start_matches(' ').starts_with('\t'),
+        EventKind::Fail | EventKind::Info => true,
     };
     let mut error = None;
+    match after.trim() {
+        "" => {}
+        _ if process == Process::Nemesis => value = rest.trim().into(),
+        after if is_error => error = Some(after.trim_start_matches(':').into()),
+        _ => {
+            let got = quoted(rest.trim().as_bytes());
+            return Err(ReadError::Malformed {
+                line,
+                column,
+                expected: "one value".to_owned(),
+                got: format!("`{got}`\nhint: a text with spaces, commas or brackets needs quotes"),
+            });
+        }
+    }
     if let Process::Client(process) = process {
         match parts.kind {
             EventKind::Invoke => {
@@ -151,7 +171,7 @@ fn event_of(
             EventKind::Ok => {}
             // A keyword instead of the argument is the reason, such as `:timed-out`.
             EventKind::Fail | EventKind::Info if is_keyword => {
-                error = value.as_str().map(Into::into);
+                error = value.as_str().map(Into::into).or(error);
                 value = open.remove(&process).unwrap_or(Value::Null);
             }
             EventKind::Fail | EventKind::Info => {}

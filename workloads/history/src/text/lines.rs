@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, Read};
 
-use crate::source::{EVENT_BYTES_MAX, ReadError};
+use crate::source::{EVENT_BYTES_MAX, ReadError, too_long};
 
 /// The lines of a source.
 pub(super) struct Lines<'a> {
@@ -32,6 +32,9 @@ impl<'a> Lines<'a> {
             (&mut self.source).take(limit).read_until(b'\n', &mut self.buffer).map_err(io)?;
         if length == 0 {
             return Ok(None);
+        }
+        if length >= EVENT_BYTES_MAX {
+            return Err(too_long(line));
         }
         match std::str::from_utf8(&self.buffer) {
             Ok(text) => Ok(Some((line, text.trim_end()))),
