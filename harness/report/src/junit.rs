@@ -7,11 +7,12 @@
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
-use record::{FaultOutcome, FaultRecord};
+use record::{FaultOutcome, FaultRecord, output};
 use workloads::checker::{Check, Verdict};
 
 use crate::numbers::RecoveryOutcome;
 use crate::results::{Results, RunFacts, RunInfo};
+use crate::shown;
 
 /// Renders `junit.xml`.
 pub fn render(
@@ -41,10 +42,11 @@ pub fn render(
     let mut report = Report::new("harness");
     report.set_time(length);
     report.add_test_suite(suite);
-    report.to_string()
+    report.to_string().map(|xml| output::printable(&xml))
 }
 
 fn check_case(check: &Check) -> TestCase {
+    let check = shown::check(check);
     let status = match check.verdict {
         Verdict::Valid => TestCaseStatus::success(),
         Verdict::Unknown => {
@@ -118,6 +120,18 @@ mod tests {
     use super::*;
     use crate::{analysis, fixtures};
     use expect_test::expect;
+
+    #[test]
+    fn characters_that_xml_forbids_are_escaped() {
+        let text = "a\u{ffff}\u{fffe}\0\x1b\u{9b}b";
+        let run = RunInfo { command: text.to_owned(), ..fixtures::run(&["kill"]) };
+        let facts = RunFacts { harness_failures: vec![text.to_owned()], ..fixtures::facts() };
+        let checks = vec![Check::new("linearizable", Verdict::Unknown, text.to_owned())];
+        let results = analysis::analyze(&run, &facts, &fixtures::steady(), &[], checks);
+        let xml = render(&run, &facts, &results, &[]).unwrap();
+        assert!(xml.chars().all(|sign| matches!(sign, '\n' | ' '..='~')), "{xml}");
+        assert_eq!(xml.matches(r"a\uffff\ufffe").count(), 3, "{xml}");
+    }
 
     #[test]
     fn checks_recovery_and_faults_are_cases() {

@@ -31,5 +31,6 @@ pub mod operations;
 pub mod recorded_run;
 pub mod results;
 mod run_checks;
+pub mod shown;
 pub mod terminal;
 pub mod words;

@@ -3,13 +3,14 @@
 use std::io::IsTerminal;
 
 use record::FaultOutcome;
+use record::output::one_line;
 use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation, Verdict};
 
 use crate::exit_code;
 use crate::latency::LatencyPercentiles;
 use crate::numbers::{FunctionCounts, LatencyScope, RecoveryOutcome};
 use crate::results::{Results, RunFacts, RunInfo};
-use crate::words;
+use crate::{shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +59,7 @@ pub fn summary(
 ) -> String {
     let mut lines = vec![String::new()];
     for check in &results.checks {
+        let check = &shown::check(check);
         if let Some(counterexample) = check.counterexamples.first() {
             lines.extend(counterexample_lines(check, counterexample, colour));
             lines.push(String::new());
@@ -69,7 +71,7 @@ pub fn summary(
     let mut line = |name: &str, text: String| lines.push(format!("{name:<11} {text}"));
     line("verdict", verdict_text(results, colour));
     for failure in &facts.harness_failures {
-        line("harness", format!("failed: {failure}"));
+        line("harness", format!("failed: {}", one_line(failure)));
     }
     for (position, check) in results.checks.iter().enumerate() {
         line(if position == 0 { "checks" } else { "" }, check_text(check, colour));
@@ -77,13 +79,13 @@ pub fn summary(
     line("operations", operations_text(results));
     line("faults", faults_text(results));
     line("latency", latency_text(results));
-    line("recovery", results.recovery.summary.clone());
+    line("recovery", shown::line(&results.recovery.summary));
     if let Some(bug) = &run.bug {
         line("bug", format!("`{bug}` was planted"));
     }
     line("seed", run.seed.to_string());
-    line("repeat", run.command.clone());
-    line("report", report.to_owned());
+    line("repeat", one_line(&run.command));
+    line("report", one_line(report));
     lines.push(String::new());
     lines.join("\n")
 }
@@ -115,14 +117,14 @@ pub fn check_text(check: &Check, colour: Colour) -> String {
     let word = verdict_word(check.verdict);
     let padding = " ".repeat(7 - word.len());
     let reason = match (check.verdict, check.reason.as_deref()) {
-        (Verdict::Unknown, Some(reason)) => format!(" ({reason})"),
+        (Verdict::Unknown, Some(reason)) => format!(" ({})", shown::line(reason)),
         _ => String::new(),
     };
     format!(
         "{}{padding}  {}: {}{reason}",
         colour.verdict(check.verdict, word),
         check.name,
-        check.summary
+        shown::line(&check.summary)
     )
 }
 
@@ -293,6 +295,21 @@ mod tests {
             report      results/latest/report.html
         "#]],
         );
+    }
+
+    #[test]
+    fn a_text_of_the_system_adds_no_line() {
+        let text = "refused\x1b[2J\nverdict     Valid";
+        let mut invalid = fixtures::invalid_check();
+        invalid.counterexamples[0].operations[0].node = Some(text.to_owned());
+        let unknown = Check::new("other", Verdict::Unknown, text.to_owned());
+        let checks = vec![invalid, Check { reason: Some(text.to_owned()), ..unknown }];
+        let run = fixtures::run(&[]);
+        let facts = RunFacts { harness_failures: vec![text.to_owned()], ..fixtures::facts() };
+        let results = analysis::analyze(&run, &facts, &fixtures::steady(), &[], checks);
+        let summary = summary(&run, &facts, &results, "report.html", Colour::Never);
+        assert_eq!(summary.matches("\nverdict").count(), 1, "{summary}");
+        assert_eq!(summary.matches(r"refused\u001b[2J\nverdict").count(), 4, "{summary}");
     }
 
     #[test]

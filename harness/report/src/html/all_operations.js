@@ -137,6 +137,10 @@
   }
 
   function drawFaults() {
+    const fits = (fault, text) =>
+      pen.measureText(text).width + 6 < Math.min(x(fault.to), width) - Math.max(x(fault.from), LEFT);
+    // The labels of all faults have one form.
+    const numbersOnly = meta.faults.some((fault) => fits(fault, fault.number) && !fits(fault, fault.label));
     for (const fault of meta.faults) {
       const from = Math.max(x(fault.from), LEFT), to = Math.min(x(fault.to), width);
       if (to < from) continue;
@@ -149,7 +153,8 @@
       pen.globalAlpha = 1;
       pen.strokeRect(from, 3 + fault.row * 18, wide, 15);
       pen.fillStyle = colours.ink;
-      if (pen.measureText(fault.label).width + 6 < wide) pen.fillText(fault.label, from + 4, 11 + fault.row * 18);
+      const text = numbersOnly ? fault.number : fault.label;
+      if (fits(fault, text)) pen.fillText(text, from + 4, 11 + fault.row * 18);
     }
   }
 

@@ -50,6 +50,7 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
                 "row": placed.row,
                 "colour": placed.colour,
                 "label": fault_label(window),
+                "number": format!("#{}", window.index),
                 "title": fault_title(window),
             })
         })

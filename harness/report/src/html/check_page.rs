@@ -11,7 +11,7 @@ use crate::html::document::document;
 use crate::html::page::{verdict_class, verdict_mark};
 use crate::html::{anomaly, counterexample, evidence};
 use crate::terminal::verdict_word;
-use crate::words;
+use crate::{shown, words};
 
 /// Input of the page.
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +36,9 @@ pub struct CheckPage<'a> {
 
 /// Renders the page.
 pub fn render_check(page: &CheckPage<'_>) -> String {
-    let check = page.check;
+    let check = &shown::check(page.check);
+    let notes: Vec<String> = page.notes.iter().map(|note| shown::line(note)).collect();
+    let page = &CheckPage { check, notes: &notes, ..*page };
     let title = format!("{}: {}", verdict_word(check.verdict), page.file);
     let body = html! {
         main {

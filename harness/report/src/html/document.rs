@@ -1,16 +1,17 @@
 //! The frame of all HTML pages: head, style sheet and content security policy.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use record::output::printable;
 
 const STYLE: &str = include_str!("style.css");
 /// Forbids the page to load anything.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
 
 /// A page with the common style sheet, followed by `style`, and with `script` at its end. Both may be
-/// empty; without a script the page allows none.
+/// empty; without a script the page allows none. Control characters are escaped.
 pub fn document(title: &str, style: &str, script: &str, body: Markup) -> String {
     let allowed = if script.is_empty() { "" } else { "; script-src 'unsafe-inline'" };
-    html! {
+    let page = html! {
         (DOCTYPE)
         html lang="en" {
             head {
@@ -26,6 +27,6 @@ pub fn document(title: &str, style: &str, script: &str, body: Markup) -> String 
                 @if !script.is_empty() { script { (PreEscaped(script)) } }
             }
         }
-    }
-    .into_string()
+    };
+    printable(&page.into_string())
 }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use workloads::checker::{CounterexampleOperation, PrefixStep};
 use workloads::moments;
 
-use crate::html::plot::{FaultStrip, STRIP_BAR, fault_title, fitting_label, px};
+use crate::html::plot::{FaultStrip, Labels, STRIP_BAR, fault_title, px};
 use crate::numbers::FaultWindow;
 use crate::words;
 
@@ -171,6 +171,7 @@ fn draw(lanes: &Lanes<'_>, measures: &Measures) -> Markup {
         nodes.insert(operation.process, operation.node.as_deref());
     }
     let strip = FaultStrip::between(faults, from, to);
+    let labels = Labels::of(&strip, |window| time.x(window.end) - time.x(window.start));
     let lanes_top = strip.height();
     let lane_of = |process: u64| nodes.keys().position(|&lane| lane == process).unwrap_or(0);
     let top = |operation: &CounterexampleOperation| {
@@ -202,7 +203,7 @@ fn draw(lanes: &Lanes<'_>, measures: &Measures) -> Markup {
                     title { (fault_title(window)) }
                     rect.shade x=(px(left)) y=(px(lanes_top - 4.0)) width=(px(right - left)) height=(px(bottom - lanes_top + 4.0)) {}
                     rect.bar x=(px(left)) y=(px(placed.y())) width=(px(right - left)) height=(px(STRIP_BAR)) rx="3" {}
-                    @if let Some(label) = fitting_label(window, right - left) {
+                    @if let Some(label) = labels.fitting(window, right - left) {
                         text x=(px(left.midpoint(right))) y=(px(placed.y() + 11.5)) text-anchor="middle" { (label) }
                     }
                 }

@@ -11,6 +11,7 @@ use crate::html::{
     timeline,
 };
 use crate::numbers::RecoveryOutcome;
+use crate::shown;
 use crate::terminal::verdict_word;
 
 const SCRIPT: &str = include_str!("script.js");
@@ -28,6 +29,7 @@ pub fn render(input: &ReportInput<'_>) -> String {
             (hero(input))
             (facts::key_facts(input))
             @for check in invalid {
+                @let check = &shown::check(check);
                 (counterexample::section(check, Some(&input.results.fault_windows)))
                 (anomaly::section(check))
             }
@@ -70,7 +72,7 @@ fn hero(input: &ReportInput<'_>) -> Markup {
                     span.what { (run.workload) " under " (under) }
                 }
             }
-            p.summary { (evidence::prose(&results.summary)) }
+            p.summary { (evidence::prose(&shown::line(&results.summary))) }
             p.badges {
                 @match results.recovery.outcome {
                     RecoveryOutcome::Recovered => span.badge.good { "✓ recovered" },

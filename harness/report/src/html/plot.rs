@@ -135,16 +135,17 @@ impl Frame {
 
     /// Draws the faults: a labelled bar in the strip, and a shaded area in the plot.
     pub(crate) fn faults(&self, strip: &FaultStrip) -> Markup {
+        let labels = Labels::of(strip, |window| self.x(window.end) - self.x(window.start));
         html! {
             @for placed in &strip.placed {
                 @if placed.window.end > self.from && placed.window.start < self.to {
-                    (self.fault(placed))
+                    (self.fault(placed, labels))
                 }
             }
         }
     }
 
-    fn fault(&self, placed: &Placed) -> Markup {
+    fn fault(&self, placed: &Placed, labels: Labels) -> Markup {
         let window = &placed.window;
         let (x, end) = (self.x(window.start), self.x(window.end));
         let width = (end - x).max(2.0);
@@ -155,7 +156,7 @@ impl Frame {
                 title { (fault_title(window)) }
                 rect.shade x=(px(x)) y=(px(self.top)) width=(px(width)) height=(px(self.bottom - self.top)) {}
                 rect.bar x=(px(x)) y=(px(y)) width=(px(width)) height=(px(STRIP_BAR)) rx="3" {}
-                @if let Some(label) = fitting_label(window, width) {
+                @if let Some(label) = labels.fitting(window, width) {
                     text x=(px(x + width / 2.0)) y=(px(y + 11.5)) text-anchor="middle" { (label) }
                 }
             }
@@ -187,11 +188,33 @@ pub(crate) fn fault_label(window: &FaultWindow) -> String {
     format!("{} {}", window.kind, window.index)
 }
 
-/// The longest label that fits: kind and number, only the kind, or only the number.
-pub(crate) fn fitting_label(window: &FaultWindow, width: f64) -> Option<String> {
-    [fault_label(window), window.kind.clone(), window.index.to_string()]
-        .into_iter()
-        .find(|label| label.chars().count() as f64 * CHARACTER + 4.0 <= width)
+/// The form of the labels of all faults in one chart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Labels {
+    /// `kill 3`
+    Full,
+    /// `#3`
+    Numbers,
+}
+
+impl Labels {
+    /// Full labels, unless a bar has room only for its number. `width` is that of a fault's bar.
+    pub(crate) fn of(strip: &FaultStrip, width: impl Fn(&FaultWindow) -> f64) -> Labels {
+        let is_tight = |Placed { window, .. }: &Placed| {
+            let fits = |labels: Labels| labels.fitting(window, width(window)).is_some();
+            fits(Labels::Numbers) && !fits(Labels::Full)
+        };
+        if strip.placed.iter().any(is_tight) { Labels::Numbers } else { Labels::Full }
+    }
+
+    /// The label of a fault, if its bar has room for it.
+    pub(crate) fn fitting(self, window: &FaultWindow, width: f64) -> Option<String> {
+        let label = match self {
+            Labels::Full => fault_label(window),
+            Labels::Numbers => format!("#{}", window.index),
+        };
+        (label.chars().count() as f64 * CHARACTER + 4.0 <= width).then_some(label)
+    }
 }
 
 /// Faults in rows, so that those that overlap in time do not cover each other.
@@ -327,10 +350,13 @@ mod tests {
     }
 
     #[test]
-    fn a_label_is_shortened_to_the_kind_then_the_number_and_then_left_out() {
-        assert_eq!(fitting_label(&window(3, 0, 1), 100.0).as_deref(), Some("kill 3"));
-        assert_eq!(fitting_label(&window(3, 0, 1), 34.0).as_deref(), Some("kill"));
-        assert_eq!(fitting_label(&window(3, 0, 1), 20.0).as_deref(), Some("3"));
-        assert_eq!(fitting_label(&window(3, 0, 1), 8.0), None);
+    fn the_labels_of_a_chart_have_one_form() {
+        let labels = |widths: [u64; 3]| {
+            let windows = [0, 1, 2].map(|index| window(index, 0, widths[index as usize]));
+            let labels = Labels::of(&FaultStrip::new(&windows), |window| window.end as f64);
+            windows.map(|window| labels.fitting(&window, window.end as f64).unwrap_or_default())
+        };
+        assert_eq!(labels([100, 50, 8]), ["kill 0", "kill 1", ""]);
+        assert_eq!(labels([100, 34, 20]), ["#0", "#1", "#2"]);
     }
 }

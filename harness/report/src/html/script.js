@@ -43,6 +43,11 @@
 
   function draw() {
     scheduled = false;
+    const fits = (mark, text) =>
+      text.length * 6.1 + 8 <= Math.min(x(mark.end), right) - Math.max(x(mark.start), left);
+    // The labels of all faults have one form.
+    const numbersOnly = marks.some((mark) =>
+      mark.centred && mark.text && fits(mark, mark.letter) && !fits(mark, mark.full));
     for (const mark of marks) {
       const visible = mark.end >= view[0] && mark.start <= view[1];
       mark.group.style.display = visible ? "" : "none";
@@ -56,8 +61,8 @@
       if (!mark.text) continue;
       const shownFrom = Math.max(from, left), shownTo = Math.min(to, right);
       mark.text.setAttribute("x", mark.centred ? (shownFrom + shownTo) / 2 : shownFrom + 4);
-      const fits = (text) => text.length * 6.1 + 8 <= shownTo - shownFrom;
-      mark.text.textContent = [mark.full, mark.letter].find(fits) ?? "";
+      const texts = mark.centred && numbersOnly ? [mark.letter] : [mark.full, mark.letter];
+      mark.text.textContent = texts.find((text) => fits(mark, text)) ?? "";
     }
     drawTicks();
   }

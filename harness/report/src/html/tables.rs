@@ -7,7 +7,7 @@ use crate::html::page::verdict_class;
 use crate::html::{ReportInput, evidence};
 use crate::numbers::{AvailableShare, LatencyRow, LatencyScope, RecoveryOutcome};
 use crate::terminal::verdict_word;
-use crate::words;
+use crate::{shown, words};
 
 pub(crate) fn checks(input: &ReportInput<'_>) -> Markup {
     let results = input.results;
@@ -26,9 +26,9 @@ pub(crate) fn checks(input: &ReportInput<'_>) -> Markup {
                                 }
                             }
                             td data-label="Found" {
-                                (words::sentence(&check.summary)) "."
+                                (words::sentence(&shown::line(&check.summary))) "."
                                 @if let Some(reason) = &check.reason {
-                                    " " span.muted { (evidence::prose(&words::sentence(reason))) "." }
+                                    " " span.muted { (evidence::prose(&words::sentence(&shown::line(reason)))) "." }
                                 }
                                 @if let Some(partitions) = &check.partitions {
                                     " " span.muted {

@@ -11,11 +11,11 @@ use workloads::history::EventKind;
 
 use crate::html::ReportInput;
 use crate::html::plot::{
-    FaultStrip, STRIP_BAR, fault_label, fault_title, fitting_label, nice_step, number, px,
+    FaultStrip, Labels, STRIP_BAR, fault_label, fault_title, nice_step, number, px,
 };
 use crate::numbers::FaultWindow;
 use crate::operations::{TimedOperation, pair};
-use crate::words;
+use crate::{shown, words};
 
 const OPERATIONS_MAX: usize = 2_000;
 const LANES_MAX: usize = 64;
@@ -50,7 +50,7 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
     operations.truncate(OPERATIONS_MAX);
     operations.sort_by_key(|operation| operation.invocation.index);
     let lanes = lanes(&operations, LANES_MAX);
-    let of_key = key.map_or(String::new(), |key| format!(" on key {key}"));
+    let of_key = key.map_or(String::new(), |key| shown::line(&format!(" on key {key}")));
     html! {
         section #timeline {
             h2 { "Operations in real time" }
@@ -242,6 +242,7 @@ fn drawing(
                 text.name x=(LEFT - 8.0) y=(px(y + 15.0)) text-anchor="end" { (name) }
             }
             g clip-path="url(#timeline-clip)" {
+                @let form = Labels::of(&strip, |window| x(window.end).min(WIDTH) - x(window.start).max(LEFT));
                 @for placed in &strip.placed {
                     @let window = &placed.window;
                     @let (left, right) = (x(window.start), x(window.end));
@@ -250,9 +251,9 @@ fn drawing(
                         title { (fault_title(window)) }
                         rect.shade x=(px(left)) y=(px(top)) width=(px(right - left)) height=(px(bottom - top)) {}
                         rect.bar x=(px(left)) y=(px(placed.y())) width=(px(right - left)) height=(px(STRIP_BAR)) rx="3" {}
-                        @let label = fitting_label(window, shown).unwrap_or_default();
+                        @let label = form.fitting(window, shown).unwrap_or_default();
                         text x=(px(left.max(LEFT) + shown / 2.0)) y=(px(placed.y() + 11.5)) text-anchor="middle"
-                            data-full=(fault_label(window)) data-letter=(window.index) { (label) }
+                            data-full=(fault_label(window)) data-letter={ "#" (window.index) } { (label) }
                     }
                 }
                 @for operation in operations {
@@ -313,7 +314,7 @@ fn details(operation: &TimedOperation<'_>, label: Option<&str>, text: &str) -> S
     };
     let mut add = |part: String| {
         words.push_str(" · ");
-        words.push_str(&part);
+        words.push_str(&shown::line(&part));
     };
     if let Some(key) = &operation.invocation.key {
         add(format!("key {key}"));

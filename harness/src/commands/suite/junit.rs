@@ -31,7 +31,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         }
         report.add_test_suite(suite);
     }
-    report.to_string()
+    report.to_string().map(|xml| ::record::output::printable(&xml))
 }
 
 fn test_case(run: &RunRecord) -> TestCase {
