@@ -59,8 +59,8 @@ pub struct CheckArgs {
     pub doublecheck: bool,
     /// Check all histories of a table, and report verdicts that differ from it
     ///
-    /// Columns are separated by tabs and found by their names: file, model, property, verdict,
-    /// init.
+    /// Columns are separated by tabs, commas or semicolons, and found by their names: file, model,
+    /// property, verdict, init.
     #[arg(long, value_name = "FILE", conflicts_with_all = [
         "files", "model", "property", "initial", "total", "ignore", "only", "format", "independent", "order", "field",
         "function", "evidence", "html",
@@ -162,7 +162,9 @@ impl ReadingArgs {
 
 fn format() -> impl clap::builder::TypedValueParser<Value = Format> {
     use clap::builder::TypedValueParser;
-    clap::builder::PossibleValuesParser::new(FORMATS.iter().map(|(name, ..)| *name)).map(|name| {
+    // The reader recognises tables and the reports of etcd where it expects JSON.
+    let names = FORMATS.iter().map(|(name, ..)| *name).chain(["csv", "etcd"]);
+    clap::builder::PossibleValuesParser::new(names).map(|name| {
         let known = FORMATS.iter().find(|(known, ..)| *known == name);
         known.map_or(Format::Jsonl, |(_, format, _)| *format)
     })

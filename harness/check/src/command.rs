@@ -8,16 +8,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, anyhow};
 use record::output;
-use report::exit_code;
 use report::html::{CheckPage, render_check};
 use report::terminal::Colour;
+use report::{exit_code, shown};
 use serde::Serialize;
 use workloads::checker::{AnomalyFilter, Check, CheckOptions, Method, Verdict};
 use workloads::evidence::Evidence;
 use workloads::history::Operation;
 
 use crate::args::CheckArgs;
-use crate::history::{Source, is_run_of_jepsen};
+use crate::history::{Source, is_foreign_run};
 use crate::judging::{CheckerPanicked, Job, Judged, Spent, judge};
 use crate::promise::expectations_of_run;
 use crate::{initial, interrupt, manifest, table, text};
@@ -48,9 +48,14 @@ struct Report<'a> {
 /// Judges all files of the command line, or all histories of a manifest. Pages name the version of
 /// the program.
 pub fn check(args: &CheckArgs, version: &str) -> anyhow::Result<i32> {
-    if let Some(path) = &args.manifest {
-        return manifest::check(args, path);
+    match &args.manifest {
+        Some(path) => manifest::check(args, path),
+        None => check_files(args, version),
     }
+    .map_err(text::error)
+}
+
+fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<i32> {
     for (option, given) in [("--evidence", &args.evidence), ("--html", &args.html)] {
         if given.is_some() && args.files.len() > 1 {
             return Err(anyhow!(
@@ -82,8 +87,12 @@ pub fn check(args: &CheckArgs, version: &str) -> anyhow::Result<i32> {
         }
     }
     for (file, _) in jobs {
-        output::note(&format!("{}: not judged", file.display()));
+        text::note(&file.display().to_string(), "not judged");
         codes.push(exit_code::UNKNOWN);
+    }
+    if codes.is_empty() {
+        output::note("there is nothing to judge");
+        return Ok(exit_code::UNKNOWN);
     }
     Ok(exit_code::worst(codes))
 }
@@ -95,7 +104,7 @@ fn jobs_of(args: &CheckArgs, file: &Path) -> anyhow::Result<Vec<Job>> {
     if let Some(model) = &args.model {
         return Ok(vec![job(args, file, model, property)?]);
     }
-    if !file.is_dir() || is_run_of_jepsen(file) {
+    if !file.is_dir() || is_foreign_run(file) {
         return Err(table::which_model(file));
     }
     let is_of_one = property.is_some() || args.evidence.is_some() || args.html.is_some();
@@ -120,7 +129,7 @@ fn job(args: &CheckArgs, file: &Path, model: &str, property: Option<&str>) -> an
         method: Method::Fastest,
     };
     Ok(Job {
-        source: Source::new(file, &args.reading)?,
+        source: Source::new(file, &args.reading)?.for_model(model),
         model: model.to_owned(),
         checker,
         options,
@@ -142,19 +151,20 @@ fn judge_and_tell(
     let mut judged = judge(job, interrupted)?;
     let name = file.display().to_string();
     for note in &judged.notes {
-        output::note(&format!("{name}: {note}"));
+        text::note(&name, note);
     }
     if let Some(path) = &args.evidence {
         let evidence =
             Evidence::of(&judged.check, &job.model, job.checker.property(), &job.options);
         write_evidence(path, &evidence)?;
     }
+    // The witness order is only written to the evidence file.
+    judged.check.witness = Vec::new();
+    shown::shorten(&mut judged.check);
     if let Some(path) = &args.html {
         let page = page(&name, job, &judged, version);
         std::fs::write(path, page).with_context(|| format!("write {}", path.display()))?;
     }
-    // The witness order is only written to the evidence file.
-    judged.check.witness = Vec::new();
     if args.json {
         output::result(&json(&name, job, &judged)?);
     } else {
@@ -163,7 +173,7 @@ fn judge_and_tell(
     }
     let code = match (judged.check.verdict, &judged.contradiction) {
         (_, Some(contradiction)) => {
-            output::note(&format!("error: {name}: a defect of the checker: {contradiction}"));
+            text::note(&format!("error: {name}: a defect of the checker"), contradiction);
             exit_code::HARNESS_FAILURE
         }
         (Verdict::Valid, None) => exit_code::VALID,

@@ -3,28 +3,53 @@
 use std::fs::File;
 use std::io::{BufWriter, ErrorKind, Write};
 
-use anyhow::Context;
-use record::output;
+use anyhow::{Context, anyhow};
 use report::exit_code;
 use workloads::history::edn::EdnWriter;
 use workloads::history::jsonl::write_event;
+use workloads::history::{Event, EventReader, rescale};
 
 use crate::args::{ConvertArgs, Target};
 use crate::history::Source;
+use crate::text;
 
-/// Converts one event at a time.
+/// Number of events that are read before the first is written. They decide the unit of the times.
+const FIRST_EVENTS: usize = 10_000;
+
+/// Converts one event at a time. Returns 2 if there is none.
 pub fn convert(args: &ConvertArgs) -> anyhow::Result<i32> {
+    convert_and_tell(args).map_err(text::error)
+}
+
+fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<i32> {
     let source = Source::new(&args.file, &args.reading)?;
-    let mut events = source.events()?;
+    // The model is not known yet. Jepsen's tools expect `fail`.
+    let source = if args.to == Target::Jsonl { source.keeping_false() } else { source };
     let to = args.output.as_ref().map_or("stdout".to_owned(), |path| path.display().to_string());
+    if args.output.as_ref().is_some_and(|path| source.reads(path)) {
+        return Err(anyhow!("{to} is the history that is read\nhint: write to another file"));
+    }
+    let mut events = source.events()?;
+    let first = first_events(&mut events).with_context(|| source.name())?;
+    let is_empty = first.is_empty();
+    let unit = events.unit_of_time();
     let writing = || format!("write {to}");
     let mut sink: Box<dyn Write> = match &args.output {
         Some(path) => Box::new(BufWriter::new(File::create(path).with_context(writing)?)),
         None => Box::new(BufWriter::new(std::io::stdout().lock())),
     };
     let mut edn = EdnWriter::new();
-    for event in events.by_ref() {
+    let mut first = first.into_iter();
+    while let Some(event) = first.next().map(Ok).or_else(|| events.next()) {
         let event = event.with_context(|| source.name())?;
+        if events.unit_of_time() != unit {
+            return Err(anyhow!(
+                "{}: the time of event {} shows that the earlier times were written in a wrong \
+                unit\nhint: write all times as integers, or the first with a fraction, such as 0.0",
+                source.name(),
+                event.index
+            ));
+        }
         let written = match args.to {
             Target::Jsonl => write_event(&mut sink, &event),
             Target::Edn => edn.write(&mut sink, &event),
@@ -37,7 +62,27 @@ pub fn convert(args: &ConvertArgs) -> anyhow::Result<i32> {
     }
     sink.flush().with_context(writing)?;
     for note in events.notes() {
-        output::note(&format!("{}: {note}", source.name()));
+        text::note(&source.name(), &note);
+    }
+    if is_empty {
+        text::note(&source.name(), "there is no event to convert");
+        return Ok(exit_code::UNKNOWN);
     }
     Ok(exit_code::VALID)
+}
+
+/// The first events, with their times in one unit.
+fn first_events(events: &mut EventReader<'_>) -> anyhow::Result<Vec<Event>> {
+    let mut first: Vec<Event> = Vec::new();
+    while first.len() < FIRST_EVENTS {
+        let unit = events.unit_of_time();
+        let Some(event) = events.next().transpose()? else { break };
+        if events.unit_of_time() != unit {
+            for earlier in &mut first {
+                earlier.time = rescale(earlier.time, unit, events.unit_of_time());
+            }
+        }
+        first.push(event);
+    }
+    Ok(first)
 }

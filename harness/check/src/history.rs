@@ -1,23 +1,29 @@
 //! Reads histories from files, folders of runs, and stdin.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::fs::{File, Metadata};
+use std::io::{BufRead, BufReader, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use workloads::checker::Budget;
 use workloads::history::{
     EventOrder, EventReader, Names, ProcessReuse, ReadOptions, Recording, RecordingOptions,
-    TruncatedTail, record,
+    TruncatedTail, decode_text, record,
 };
 
 use crate::args::ReadingArgs;
+use crate::own;
 use crate::spending::Spending;
 
 /// The location and format of a history.
 #[derive(Debug, Clone)]
 pub(crate) struct Source {
     path: PathBuf,
+    /// The files that are read one after the other, if `path` is the folder of a report of etcd.
+    parts: Vec<PathBuf>,
+    is_for_watches: bool,
+    keeps_false: bool,
     options: ReadOptions,
     names: Names,
     reuse: ProcessReuse,
@@ -50,15 +56,40 @@ fn history_of_run(folder: &Path) -> anyhow::Result<PathBuf> {
     })
 }
 
-/// Whether a path is the folder of a run of Jepsen.
-pub(crate) fn is_run_of_jepsen(path: &Path) -> bool {
+/// The files of all clients, if a path is the folder of a report of etcd's robustness tests.
+fn files_of_etcd(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    if folder.is_dir() && history_of_run(folder).is_err() {
+        for entry in folder.read_dir()? {
+            let entry = entry?;
+            if entry.file_name().as_encoded_bytes().starts_with(b"client-") {
+                files.extend(["operations.json", "watch.json"].map(|name| entry.path().join(name)));
+            }
+        }
+    }
+    files.retain(|file| file.exists());
+    files.sort();
+    Ok(files)
+}
+
+/// Whether a path is the folder of a run of Jepsen, or of a report of etcd.
+pub(crate) fn is_foreign_run(path: &Path) -> bool {
     !path.join(OWN).exists() && OF_JEPSEN.iter().any(|name| path.join(name).is_file())
+        || files_of_etcd(path).is_ok_and(|files| !files.is_empty())
+}
+
+/// Reads a small file that a person may have typed, in any encoding that a history may have.
+pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
+    let reading = || format!("read {}", path.display());
+    decode_text(&std::fs::read(path).with_context(reading)?).with_context(reading)
 }
 
 impl Source {
     /// A file, the folder of a run, or `-` for stdin.
     pub(crate) fn new(path: &Path, reading: &ReadingArgs) -> anyhow::Result<Source> {
-        let file = if path.is_dir() { history_of_run(path)? } else { path.to_owned() };
+        let parts = files_of_etcd(path).with_context(|| format!("read {}", path.display()))?;
+        let file =
+            if path.is_dir() && parts.is_empty() { history_of_run(path)? } else { path.to_owned() };
         // Only a run of the harness may be cut short by a kill, and always follows the harness's
         // own rules for processes.
         let (tail, reuse, order) = if path.is_dir() && file.ends_with(OWN) {
@@ -67,7 +98,35 @@ impl Source {
             (TruncatedTail::Refuse, ProcessReuse::Rename, reading.order.into())
         };
         let (options, names) = (reading.options(tail), reading.names());
-        Ok(Source { path: file, options, names, reuse, order })
+        Ok(Source {
+            path: file,
+            parts,
+            is_for_watches: false,
+            keeps_false: false,
+            options,
+            names,
+            reuse,
+            order,
+        })
+    }
+
+    /// Reads the history as a model needs it. One of the user judges the answer `false` itself.
+    pub(crate) fn for_model(self, model: &str) -> Source {
+        Source { is_for_watches: model == "watch", keeps_false: own::is_file(model), ..self }
+    }
+
+    /// Leaves an operation that answered `false` as it is.
+    pub(crate) fn keeping_false(self) -> Source {
+        Source { keeps_false: true, ..self }
+    }
+
+    /// Whether this file is read.
+    pub(crate) fn reads(&self, file: &Path) -> bool {
+        let identity = |path: &Path| {
+            path.metadata().ok().filter(Metadata::is_file).map(|file| (file.dev(), file.ino()))
+        };
+        let mut read = self.parts.iter().chain([&self.path]);
+        identity(file).is_some_and(|file| read.any(|path| identity(path) == Some(file)))
     }
 
     /// The name in messages.
@@ -83,13 +142,20 @@ impl Source {
         if self.path.as_os_str() == "-" {
             return Ok(Box::new(BufReader::new(std::io::stdin())));
         }
-        let file = File::open(&self.path).with_context(|| format!("open {}", self.name()))?;
+        let open =
+            |path: &PathBuf| File::open(path).with_context(|| format!("open {}", path.display()));
+        let mut file: Box<dyn Read> = Box::new(open(self.parts.first().unwrap_or(&self.path))?);
+        for part in self.parts.iter().skip(1) {
+            file = Box::new(file.chain(open(part)?));
+        }
         Ok(Box::new(BufReader::with_capacity(1 << 18, file)))
     }
 
     /// Reads the events, one at a time.
     pub(crate) fn events(&self) -> anyhow::Result<EventReader<'static>> {
         let reader = EventReader::new(self.open()?, &self.options).with_context(|| self.name())?;
+        let reader = if self.keeps_false { reader.keeping_false() } else { reader };
+        let reader = if self.is_for_watches { reader.for_watches() } else { reader };
         Ok(reader.with_names(self.names.clone()))
     }
 

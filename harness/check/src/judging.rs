@@ -119,6 +119,9 @@ fn read_and_judge(job: &Job, spending: &Spending, cpu: Duration) -> anyhow::Resu
             if job.doublecheck {
                 (contradiction, proved) = second_opinion(job, &check, &operations, spending)?;
             }
+            if proved == Some(false) && contradiction.is_none() {
+                notes.push("the verifier could not confirm the verdict".to_owned());
+            }
             notes.extend(doubt_vacuous(&mut check, &operations));
             explain_lookalikes(&mut check, &operations);
             check

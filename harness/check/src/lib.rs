@@ -22,6 +22,7 @@ mod initial;
 mod interrupt;
 mod judging;
 mod manifest;
+mod manifest_rows;
 mod memory;
 mod opening;
 mod own;

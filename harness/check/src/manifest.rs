@@ -6,25 +6,18 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, anyhow};
-use record::output;
+use record::output::{self, one_line};
 use report::exit_code;
 use serde_json::Value;
 use workloads::checker::{Verdict, checker};
 use workloads::plural::counted;
 
 use crate::args::CheckArgs;
+use crate::history::read_text;
+use crate::manifest_rows::{Row, rows};
 
 /// The verdict of sources that search for anomalies, and do not prove that there is none.
 const NOT_FOUND: &str = "no-anomaly-found";
-
-/// A row of the table.
-struct Row<'a> {
-    file: &'a str,
-    model: &'a str,
-    property: &'a str,
-    verdict: &'a str,
-    initial: Option<&'a str>,
-}
 
 /// The result reported by the process of a row.
 struct Answer {
@@ -51,79 +44,54 @@ enum Agreement {
 }
 
 /// Judges every row, and prints a line for each and the totals. Returns 1 if a verdict disagrees or
-/// a row failed.
+/// a row failed, and 2 if a row was not judged or none was decided.
 pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<i32> {
-    let text = std::fs::read_to_string(path).with_context(|| format!("read {}", path.display()))?;
-    let rows = rows(&text).with_context(|| path.display().to_string())?;
+    let rows = rows(&read_text(path)?).with_context(|| path.display().to_string())?;
     let folder = path.parent().unwrap_or(Path::new("."));
     let mut not_judged: BTreeMap<String, u64> = BTreeMap::new();
     let mut numbers = Numbers::default();
     for row in &rows {
-        if checker(row.model, Some(row.property)).is_none() {
+        if checker(&row.model, Some(&row.property)).is_none() {
             *not_judged.entry(format!("{} {}", row.model, row.property)).or_default() += 1;
             continue;
         }
-        let answer = ask(args, &folder.join(row.file), row)?;
-        let agreement = agreement(row.verdict, &answer)?;
+        let answer = ask(args, &folder.join(&row.file), row)?;
+        let agreement = agreement(&row.verdict, &answer)?;
         numbers.add(&answer, agreement);
-        output::result(&line(row, &answer, agreement));
+        output::result(&format!("{}\n", one_line(&line(row, &answer, agreement))));
     }
     output::result(&numbers.text());
     for (what, number) in &not_judged {
         let rows = counted(*number, "row");
         output::result(&format!("NOT JUDGED  {rows}: there is no checker for {what}\n"));
     }
+    if numbers.decided == 0 {
+        let rows = counted(rows.len() as u64, "row");
+        output::result(&format!("NOTHING DECIDED  the table has {rows}\n"));
+    }
     Ok(if numbers.of(Agreement::Disagrees) + numbers.of(Agreement::Failed) > 0 {
         exit_code::INVALID
-    } else if numbers.of(Agreement::Undecided) > 0 || !not_judged.is_empty() {
+    } else if numbers.of(Agreement::Undecided) > 0 || !not_judged.is_empty() || numbers.decided == 0
+    {
         exit_code::UNKNOWN
     } else {
         exit_code::VALID
     })
 }
 
-fn rows(text: &str) -> anyhow::Result<Vec<Row<'_>>> {
-    let mut lines = text.lines();
-    let header: Vec<&str> = lines.next().unwrap_or_default().split('\t').collect();
-    let column = |name: &str| {
-        let position = header.iter().position(|&column| column == name);
-        position.ok_or_else(|| anyhow!("line 1: there is no column {name:?}\nhint: the columns file, model, property and verdict are needed, separated by tabs"))
-    };
-    let [file, model, property, verdict] =
-        [column("file")?, column("model")?, column("property")?, column("verdict")?];
-    let initial = column("init").ok();
-    let mut rows = Vec::new();
-    for (number, line) in (2..).zip(lines).filter(|(_, line)| !line.trim().is_empty()) {
-        let cells: Vec<&str> = line.split('\t').collect();
-        let cell = |position: usize| {
-            cells.get(position).copied().ok_or_else(|| {
-                anyhow!("line {number}: expected {} columns, got {}", header.len(), cells.len())
-            })
-        };
-        rows.push(Row {
-            file: cell(file)?,
-            model: cell(model)?,
-            property: cell(property)?,
-            verdict: cell(verdict)?,
-            initial: initial.map(cell).transpose()?,
-        });
-    }
-    Ok(rows)
-}
-
 /// Judges one history in a separate process.
-fn ask(args: &CheckArgs, file: &Path, row: &Row<'_>) -> anyhow::Result<Answer> {
+fn ask(args: &CheckArgs, file: &Path, row: &Row) -> anyhow::Result<Answer> {
     let program = std::env::current_exe().context("find this program")?;
     let mut command = Command::new(program);
     // The program is either `check` or `harness`, with `check` as its subcommand.
     let subcommand = std::env::args_os().nth(1).filter(|first| first == "check");
     command
         .args(subcommand)
-        .args(["--json", "--model", row.model, "--property", row.property])
+        .args(["--json", "--model", &row.model, "--property", &row.property])
         .arg(format!("--time-budget={}ms", args.time_budget.as_millis()))
         .arg(format!("--memory-budget={}", args.memory_budget))
         .arg(format!("--threads={}", args.threads))
-        .args(row.initial.map(|initial| format!("--initial={initial}")))
+        .args(row.initial.as_ref().map(|initial| format!("--initial={initial}")))
         .args((args.doublecheck || row.verdict == NOT_FOUND).then_some("--doublecheck"))
         .arg("--")
         .arg(file)
@@ -135,7 +103,9 @@ fn ask(args: &CheckArgs, file: &Path, row: &Row<'_>) -> anyhow::Result<Answer> {
     let reason = match report["reason"].as_str() {
         Some(reason) => reason.to_owned(),
         None if ended.status.code().is_none() => format!("ended by {}", ended.status),
-        None => stderr.lines().next_back().unwrap_or_default().to_owned(),
+        None => {
+            stderr.lines().rfind(|line| !line.starts_with("hint: ")).unwrap_or_default().to_owned()
+        }
     };
     Ok(Answer {
         verdict: serde_json::from_value(report["verdict"].clone()).ok(),
@@ -176,7 +146,7 @@ fn agreement(said: &str, answer: &Answer) -> anyhow::Result<Agreement> {
     })
 }
 
-fn line(row: &Row<'_>, answer: &Answer, agreement: Agreement) -> String {
+fn line(row: &Row, answer: &Answer, agreement: Agreement) -> String {
     let said = match answer.verdict {
         Some(verdict) => format!("{verdict:?}").to_lowercase(),
         None => "no verdict".to_owned(),
@@ -194,7 +164,7 @@ fn line(row: &Row<'_>, answer: &Answer, agreement: Agreement) -> String {
         Agreement::Failed => answer.reason.clone(),
     };
     format!(
-        "{word:<9} {:>8.3} s {:>8.3} s {:>6} MiB  {}  {} {}: {more}\n",
+        "{word:<9} {:>8.3} s {:>8.3} s {:>6} MiB  {}  {} {}: {more}",
         answer.seconds - answer.read_seconds,
         answer.read_seconds,
         answer.peak >> 20,
@@ -208,6 +178,8 @@ fn line(row: &Row<'_>, answer: &Answer, agreement: Agreement) -> String {
 #[derive(Default)]
 struct Numbers {
     counts: [u64; 4],
+    /// Number of histories that are valid or invalid.
+    decided: u64,
     seconds: f64,
     read_seconds: f64,
     cpu_seconds: f64,
@@ -219,6 +191,8 @@ struct Numbers {
 impl Numbers {
     fn add(&mut self, answer: &Answer, agreement: Agreement) {
         self.counts[agreement as usize] += 1;
+        self.decided +=
+            u64::from(answer.verdict.is_some_and(|verdict| verdict != Verdict::Unknown));
         let seconds = answer.seconds - answer.read_seconds;
         self.seconds += seconds;
         self.read_seconds += answer.read_seconds;

@@ -173,7 +173,7 @@ impl<'a> ProgressLine<'a> {
             return;
         }
         self.told = Some(Instant::now());
-        let text = format!("{}: {}", self.name, spending.progress());
+        let text = format!("{}: {}", output::one_line(self.name), spending.progress());
         if self.on_terminal {
             // A closed terminal must not stop the check.
             let _ = write!(std::io::stderr(), "\r\x1b[K{text}");

@@ -1,5 +1,8 @@
-//! The result of a check as text for the terminal.
+//! Results, notes and errors as text for the terminal.
 
+use anyhow::anyhow;
+use record::output::{self, one_line};
+use report::shown;
 use report::terminal::{Colour, check_text};
 use workloads::checker::{Anomaly, Check, Counterexample, Verdict};
 use workloads::history::{Operation, Value};
@@ -13,10 +16,22 @@ const ANOMALIES_MAX: usize = 3;
 /// Most steps of an explanation before the drawing.
 const STEPS_MAX: usize = 12;
 
+/// Prints a note about a history on one line.
+pub(crate) fn note(name: &str, note: &str) {
+    output::note(&format!("{}: {}", one_line(name), shown::line(note)));
+}
+
+/// An error that may quote a history, with no line breaks but those before its hints.
+pub(crate) fn error(error: anyhow::Error) -> anyhow::Error {
+    const HINT: &str = "\nhint: ";
+    let lines: Vec<String> = output::chain(error.as_ref()).split(HINT).map(shown::line).collect();
+    anyhow!(lines.join(HINT))
+}
+
 /// The verdict, its explanation, and the drawing.
 pub(crate) fn judged(name: &str, judged: &Judged, colour: Colour, width: usize) -> String {
-    let check = &judged.check;
-    let mut lines = vec![format!("{name}: {}", check_text(check, colour))];
+    let check = &shown::check(&judged.check);
+    let mut lines = vec![format!("{}: {}", one_line(name), check_text(check, colour))];
     lines.extend(partitions(check));
     if check.verdict == Verdict::Invalid || !check.anomalies.is_empty() {
         lines.extend(evidence(check, &judged.operations, width));
@@ -28,7 +43,7 @@ pub(crate) fn judged(name: &str, judged: &Judged, colour: Colour, width: usize) 
         lines.push(format!("  {}: {}", measurement.name, plain(&measurement.value)));
     }
     if let Some(contradiction) = &judged.contradiction {
-        lines.push(format!("  DEFECT OF THE CHECKER: {contradiction}"));
+        lines.push(format!("  DEFECT OF THE CHECKER: {}", shown::line(contradiction)));
     }
     lines.push(String::new());
     lines.join("\n")
@@ -106,5 +121,5 @@ fn indented(lines: Vec<String>) -> impl Iterator<Item = String> {
 
 /// Formats a value without quotes around plain words.
 fn plain(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    value.as_str().map_or_else(|| value.to_string(), one_line)
 }

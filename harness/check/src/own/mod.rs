@@ -7,6 +7,7 @@
 //! ```
 
 mod jq;
+mod overflow;
 mod program;
 
 use std::path::Path;
@@ -48,7 +49,7 @@ pub(super) fn load(model: &str) -> anyhow::Result<Arc<dyn Transitions>> {
         return Err(anyhow!("open the model {model}: there is no such file"));
     }
     Ok(match path.extension() {
-        Some(extension) if extension == "jq" => Arc::new(jq::Jq::load(path)?),
+        Some(extension) if extension.eq_ignore_ascii_case("jq") => Arc::new(jq::Jq::load(path)?),
         _ => Arc::new(program::Program::start(path)?),
     })
 }

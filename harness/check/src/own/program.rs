@@ -1,6 +1,7 @@
 //! A model as a program. It reads a question from each line of its stdin, and writes a line with the
 //! list of states after the operation.
 
+use std::fs::File;
 use std::io::{Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
@@ -36,6 +37,9 @@ struct Pipes {
 impl Program {
     /// Starts the program in a file.
     pub(super) fn start(path: &Path) -> anyhow::Result<Program> {
+        if let Some(flaw) = flaw_of_script(path) {
+            return Err(anyhow!("start the model {}: {flaw}", path.display()));
+        }
         let full = std::path::absolute(path)?;
         let mut command = Command::new(full);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -58,6 +62,30 @@ impl Program {
         let answers = answers.ok_or_else(|| anyhow!("the model has no stdout"))?;
         Ok(Program(Mutex::new(Pipes { child, questions, answers, rest: Vec::new() })))
     }
+}
+
+/// The reason why the first line of a script cannot start its interpreter.
+fn flaw_of_script(path: &Path) -> Option<String> {
+    /// The kernel reads no more of the line.
+    const LINE_MAX: u64 = 256;
+    const MARKED: &[&[u8]] = &[b"\xef\xbb\xbf#!", b"\xff\xfe", b"\xfe\xff", b"#\0!\0", b"\0#\0!"];
+    let mut beginning = Vec::new();
+    File::open(path).ok()?.take(LINE_MAX).read_to_end(&mut beginning).ok()?;
+    if MARKED.iter().any(|mark| beginning.starts_with(mark)) {
+        let flaw =
+            "it has a byte-order mark, or is in UTF-16\nhint: save it as UTF-8 without a mark";
+        return Some(flaw.to_owned());
+    }
+    let text = String::from_utf8_lossy(beginning.strip_prefix(b"#!")?);
+    let line = text.split('\n').next()?;
+    if line.contains('\r') {
+        let flaw = "its line ends have carriage returns (CRLF)\nhint: save it with Unix line ends \
+            (LF), for example with dos2unix";
+        return Some(flaw.to_owned());
+    }
+    let interpreter = line.split_whitespace().next()?;
+    (!Path::new(interpreter).exists())
+        .then(|| format!("its interpreter {interpreter} does not exist"))
 }
 
 impl Transitions for Program {
