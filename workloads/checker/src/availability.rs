@@ -126,7 +126,7 @@ pub fn recovery(operations: &[Operation], moment: u64) -> Option<u64> {
     slowest
 }
 
-/// [`availability`] as a check, which is always valid.
+/// [`availability`] as a check, which is valid if there is an operation to measure.
 pub(super) fn check(
     operations: &[Operation],
     _options: &CheckOptions,
@@ -158,7 +158,9 @@ pub(super) fn check(
         operations.len(),
         duration(outage.map_or(0, |it| it.length()))
     );
-    Ok(Check { measurements, ..Check::new("availability", Verdict::Valid, summary) })
+    let reason = operations.is_empty().then(|| "no operation was recorded".to_owned());
+    let verdict = if reason.is_some() { Verdict::Unknown } else { Verdict::Valid };
+    Ok(Check { reason, measurements, ..Check::new("availability", verdict, summary) })
 }
 
 #[cfg(test)]

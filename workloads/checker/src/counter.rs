@@ -9,7 +9,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 
 use super::bounds::Bounds;
-use super::findings::{Findings, Spending, brief, measured};
+use super::findings::{Basis, Findings, Spending, brief, measured};
 use super::order::{Moment, by_key, moments};
 use crate::model::{Initial, UnsuitableOperation};
 use crate::{Budget, Check, CheckOptions};
@@ -75,7 +75,11 @@ pub(super) fn check(
         measured("reads too low", judge.findings.count("counter-too-low")),
         measured("reads too high", judge.findings.count("counter-too-high")),
     ];
-    let valid = || format!("{} within bounds", counted(reads, "read"));
+    let summary = format!("{} within bounds", counted(reads, "read"));
+    // Additions alone are valid, as the published verdicts of such histories say.
+    let has_only_additions = actions.iter().all(|action| matches!(action, Action::Add(_)));
+    let compared = if has_only_additions { actions.len() as u64 } else { reads };
+    let valid = Basis::new(compared, summary, "no read succeeded").without_unread_keys(operations);
     Ok(judge.findings.check("counter-bounds", spent, valid, measurements))
 }
 
@@ -273,7 +277,9 @@ impl<'a> Judge<'a> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{judged, judged_with, kinds, number, options, words};
+    use crate::script::{
+        assert_proves_nothing, judged, judged_with, kinds, number, options, words,
+    };
 
     #[track_caller]
     fn valid(text: &str) {
@@ -333,8 +339,9 @@ mod tests {
     }
 
     #[test]
-    fn a_history_without_reads_is_valid() {
+    fn a_history_without_reads_is_valid_unless_some_were_tried() {
         valid("0 add 1 ; 0 add 1");
+        assert_proves_nothing(check, "0 add 1 ; 0 read !");
     }
 
     #[test]

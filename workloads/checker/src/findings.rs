@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use history::plural::{count, counted};
 use history::{EventKind, Operation, Outcome, Value};
 
+use crate::order::by_key;
 use crate::{Anomaly, Budget, Check, CounterexampleOperation, Measurement, Verdict};
 
 /// Most anomalies of a kind that are shown; further ones are only counted.
@@ -13,6 +15,71 @@ pub(super) const SHOWN_MAX: usize = 8;
 const VALUE_CHARS: usize = 60;
 /// Number of steps between two checks of the budget.
 const STEPS_PER_QUESTION: u64 = 4096;
+
+/// What a valid verdict rests on, and what it leaves out.
+pub(super) struct Basis {
+    compared: u64,
+    claim: String,
+    lack: &'static str,
+    left_out: Vec<String>,
+}
+
+impl Basis {
+    /// `claim` is the summary if `compared` results could have been wrong and were not. If there
+    /// were none, `lack` is the reason for an unknown verdict.
+    pub(super) fn new(compared: u64, claim: String, lack: &'static str) -> Basis {
+        Basis { compared, claim, lack, left_out: Vec::new() }
+    }
+
+    /// Names things that were not judged, such as 3 `key` `without a read`.
+    pub(super) fn without(mut self, count: u64, noun: &str, which: &str) -> Basis {
+        if count > 0 {
+            self.left_out.push(format!("{} {which}", counted(count, noun)));
+        }
+        self
+    }
+
+    /// Names the operations that have none of these functions.
+    pub(super) fn without_others(self, operations: &[Operation], functions: &[&str]) -> Basis {
+        let others = operations.iter().filter(|other| !functions.contains(&other.f.as_str()));
+        self.without(others.count() as u64, "operation", "of other functions")
+    }
+
+    /// Names the keys on which no read succeeded.
+    pub(super) fn without_unread_keys(self, operations: &[Operation]) -> Basis {
+        let is_read = |&position: &usize| {
+            operations[position].f == "read" && operations[position].outcome == Outcome::Ok
+        };
+        let keys = by_key(operations);
+        let unread = keys.iter().filter(|(_, members)| !members.iter().any(is_read));
+        self.without(unread.count() as u64, "key", "without a read")
+    }
+
+    fn summary(self, operations: &[Operation]) -> String {
+        let mut summary = self.claim + &unanswered(operations);
+        if !self.left_out.is_empty() {
+            summary += &format!("; left out: {}", self.left_out.join(", "));
+        }
+        summary
+    }
+}
+
+/// The end of the summary of a valid history: the operations that returned nothing to compare, such
+/// as `; of 20 operations 3 failed and 1 has an unknown outcome`. Empty if there are none.
+pub(super) fn unanswered(operations: &[Operation]) -> String {
+    let with = |outcome| operations.iter().filter(|other| other.outcome == outcome).count() as u64;
+    let (failed, unknown) = (with(Outcome::Fail), with(Outcome::Info));
+    let has = if unknown == 1 { "has" } else { "have" };
+    let parts = [
+        (failed > 0).then(|| format!("{} failed", count(failed))),
+        (unknown > 0).then(|| format!("{} {has} an unknown outcome", count(unknown))),
+    ];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    if parts.is_empty() {
+        return String::new();
+    }
+    format!("; of {} {}", counted(operations.len() as u64, "operation"), parts.join(" and "))
+}
 
 /// The anomalies found in `operations`.
 pub(super) struct Findings<'a> {
@@ -81,25 +148,24 @@ impl<'a> Findings<'a> {
     }
 
     /// The check: invalid if there are anomalies, else unknown if `spent` names an exhausted
-    /// budget, else valid.
+    /// budget or nothing was compared, else valid.
     pub(super) fn check(
         self,
         name: &str,
         spent: Option<String>,
-        valid: impl FnOnce() -> String,
+        valid: Basis,
         measurements: Vec<Measurement>,
     ) -> Check {
-        let (verdict, summary) = match (&spent, self.counts.is_empty()) {
-            (_, false) => (Verdict::Invalid, self.summary()),
-            (Some(spent), true) => (Verdict::Unknown, format!("not decided: {spent}")),
-            (None, true) => (Verdict::Valid, valid()),
+        let (verdict, summary, reason) = match (spent, self.counts.is_empty()) {
+            (spent, false) => (Verdict::Invalid, self.summary(), spent),
+            (Some(spent), true) => (Verdict::Unknown, format!("not decided: {spent}"), Some(spent)),
+            (None, true) if valid.compared == 0 => {
+                let summary = "nothing was compared, so nothing is proved".to_owned();
+                (Verdict::Unknown, summary, Some(valid.lack.to_owned()))
+            }
+            (None, true) => (Verdict::Valid, valid.summary(self.operations), None),
         };
-        Check {
-            reason: spent,
-            anomalies: self.shown,
-            measurements,
-            ..Check::new(name, verdict, summary)
-        }
+        Check { reason, anomalies: self.shown, measurements, ..Check::new(name, verdict, summary) }
     }
 
     /// A summary such as `found 2 lost-element, 1 duplicate-element`.

@@ -20,7 +20,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, brief, measured};
+use super::findings::{Basis, Findings, Spending, brief, measured};
 use super::order::{Moment, by_key, moments};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -77,6 +77,8 @@ fn judge(
     let mut findings = Findings::new(operations);
     let mut spending = Spending::new(budget);
     let (mut acquisitions, mut spent) = (0_u64, None);
+    let mut tokens = 0;
+    let mut compared = 0;
     for (key, members) in by_key(operations) {
         let mut lock =
             Lock { operations, actions: &actions, key, members: &members, findings: &mut findings };
@@ -88,13 +90,37 @@ fn judge(
             spent = Some(reason);
             break;
         }
-        let acquired = |&&it: &&usize| {
-            matches!(actions[it], Action::Acquire { .. }) && operations[it].outcome == Outcome::Ok
+        let succeeded = |is_counted: fn(&Action) -> bool| {
+            let is_ok = |&&position: &&usize| operations[position].outcome == Outcome::Ok;
+            members.iter().filter(is_ok).filter(|&&position| is_counted(&actions[position])).count()
+                as u64
         };
-        acquisitions += members.iter().filter(acquired).count() as u64;
+        let acquired = succeeded(|action| matches!(action, Action::Acquire { .. }));
+        let given = succeeded(|action| matches!(action, Action::Acquire { token: Some(_), .. }));
+        let used = succeeded(|action| matches!(action, Action::Use { .. }));
+        acquisitions += acquired;
+        tokens += given;
+        compared += match question {
+            Question::Exclusion => acquired.saturating_sub(1),
+            Question::Fencing => given.saturating_sub(1) + used.saturating_sub(1),
+        };
     }
     let measurements = vec![measured("acquisitions", acquisitions)];
-    let valid = || format!("{} without a conflict", counted(acquisitions, "acquisition"));
+    let valid = match question {
+        Question::Exclusion => {
+            let summary = format!("{} without a conflict", counted(acquisitions, "acquisition"));
+            Basis::new(compared, summary, "no lock was acquired more than once")
+        }
+        Question::Fencing => {
+            let summary = format!("{} without a conflict", counted(tokens, "acquisition"));
+            Basis::new(
+                compared,
+                summary,
+                "no lock has two tokens that were given, or two that were used",
+            )
+            .without(acquisitions - tokens, "acquisition", "without a token")
+        }
+    };
     let name = match question {
         Question::Exclusion => "mutual-exclusion",
         Question::Fencing => "fencing",
@@ -286,7 +312,7 @@ impl Lock<'_, '_> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{judged, kinds, words};
+    use crate::script::{assert_proves_nothing, judged, kinds, words};
 
     #[track_caller]
     fn valid(text: &str) {
@@ -306,7 +332,7 @@ mod tests {
         // The release may have taken effect as soon as it began.
         valid("0 acquire ; 0 release ... ; 1 acquire ; 1 release");
         valid("0 acquire ; 0 release ? ; 1 acquire ; 1 release");
-        valid("0 acquire | 1 acquire ! ; 0 release");
+        valid("0 acquire | 1 acquire ! ; 0 release ; 1 acquire");
     }
 
     #[test]
@@ -320,13 +346,13 @@ mod tests {
 
     #[test]
     fn an_acquisition_of_unknown_outcome_is_nobodys_certainty() {
-        valid("0 acquire ? ; 1 acquire ; 1 release");
-        valid("0 acquire ! ; 1 acquire");
+        valid("0 acquire ? ; 1 acquire ; 1 release ; 2 acquire");
+        assert_proves_nothing(check_exclusion, "0 acquire ! ; 1 acquire");
     }
 
     #[test]
     fn each_key_is_a_lock() {
-        valid("0 @a acquire ; 1 @b acquire");
+        valid("0 @a acquire ; 1 @b acquire ; 1 @b release ; 2 @b acquire");
     }
 
     #[test]
@@ -360,7 +386,7 @@ mod tests {
         assert_eq!(kinds(&fenced("0 acquire -> 1 ; 1 acquire -> 1")), ["token-reused"]);
         // Concurrent operations may have any order.
         assert_eq!(fenced("0 acquire -> 2 | 1 acquire -> 1").verdict, Verdict::Valid);
-        assert_eq!(fenced("0 acquire -> 2 ; 1 acquire -> 1 ?").verdict, Verdict::Valid);
+        assert_proves_nothing(check_fencing, "0 acquire -> 2 ; 1 acquire -> 1 ?");
     }
 
     #[test]
@@ -368,7 +394,7 @@ mod tests {
         let fenced = |text: &str| judged(check_fencing, text);
         assert_eq!(fenced("0 use 1 ; 1 use 2 ; 1 use 2").verdict, Verdict::Valid);
         assert_eq!(kinds(&fenced("1 use 2 ; 0 use 1")), ["stale-token-accepted"]);
-        assert_eq!(fenced("1 use 2 ; 0 use 1 !").verdict, Verdict::Valid);
+        assert_eq!(fenced("1 use 2 ; 0 use 1 ! ; 1 use 2").verdict, Verdict::Valid);
         assert_eq!(fenced("1 use 2 | 0 use 1").verdict, Verdict::Valid);
     }
 

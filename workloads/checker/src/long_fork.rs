@@ -16,7 +16,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, brief, measured};
+use super::findings::{Basis, Findings, Spending, brief, measured};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions, Verdict};
 
@@ -90,12 +90,14 @@ pub(super) fn check(
         measured("reads too late to tell", judge.late),
     ];
     let forks = judge.findings.count("long-fork");
-    let valid = || format!("{} in one order", counted(reads.len() as u64, "read"));
+    let summary = format!("{} in one order", counted(reads.len() as u64, "read"));
+    let valid = Basis::new(reads.len() as u64 - judge.early, summary, "no read saw a write")
+        .without(judge.early + judge.late, "read", "of all writes or none, which show no order");
     let mut check = judge.findings.check("long-fork", spent, valid, measurements);
     if forks > 0 {
         check.broken.push("snapshot-isolation".to_owned());
     }
-    if check.verdict == Verdict::Valid
+    if check.verdict != Verdict::Invalid
         && let Some(key) = writes.iter().position(|&writes| writes > 1)
     {
         let name = keys.iter().find(|(_, number)| **number == key as u32);
@@ -293,7 +295,11 @@ mod tests {
             let (first, second) = (pattern & 7, pattern >> 3);
             let text = format!("0 {} ; 1 {} ; 2 {}", read(first), read(second), read(0));
             let forked = first & !second != 0 && second & !first != 0;
-            let expected = if forked { Verdict::Invalid } else { Verdict::Valid };
+            let expected = match pattern {
+                0 => Verdict::Unknown,
+                _ if forked => Verdict::Invalid,
+                _ => Verdict::Valid,
+            };
             assert_eq!(judged(check, &text).verdict, expected, "{first:03b} {second:03b}");
         }
     }

@@ -9,8 +9,8 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::findings::{Findings, Spending, brief, measured};
-use super::order::{Moment, acknowledged, by_key, moments};
+use super::findings::{Basis, Findings, Spending, brief, measured};
+use super::order::{Moment, acknowledged, by_key, moments, precedes};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
 
@@ -65,6 +65,7 @@ fn judge(
     let mut findings = Findings::new(operations);
     let mut spending = Spending::new(budget);
     let (mut rows, mut spent) = (0_u64, None);
+    let mut unread = 0;
     for (key, members) in by_key(operations) {
         let mut judge = Judge {
             operations,
@@ -75,6 +76,7 @@ fn judge(
             freshness,
         };
         let judged = judge.real_time(&mut spending).and_then(|()| judge.reads(&mut spending));
+        unread += judge.unread();
         match judged {
             Ok(count) => rows += count,
             Err(reason) => {
@@ -85,7 +87,15 @@ fn judge(
     }
     let measurements =
         vec![measured("rows read", rows), measured("lost", findings.count("lost-row"))];
-    let valid = || format!("{} in order", counted(rows, "row"));
+    let is_single = |action: &&Action| matches!(action, Action::Added(_) | Action::Greatest(_));
+    let single = actions.iter().filter(is_single).count() as u64;
+    let summary = format!("{} in order", counted(rows + single, "value"));
+    let compared = (rows + single).saturating_sub(1);
+    let valid = Basis::new(compared, summary, "fewer than two values were added or read").without(
+        unread,
+        "addition",
+        "that no later read of all rows could miss",
+    );
     let name = match freshness {
         Freshness::RealTime => "monotonic",
         Freshness::Process => "monotonic-per-process",
@@ -180,6 +190,19 @@ impl Judge<'_, '_> {
         Ok(())
     }
 
+    /// Number of additions whose loss no read would show.
+    fn unread(&self) -> u64 {
+        let is_whole = |&&position: &&usize| matches!(self.actions[position], Action::Rows(_));
+        let last =
+            self.members.iter().rfind(is_whole).filter(|_| self.freshness == Freshness::RealTime);
+        let is_unread = |&&position: &&usize| {
+            let addition = &self.operations[position];
+            matches!(self.actions[position], Action::Added(_))
+                && last.is_none_or(|&last| !precedes(addition, &self.operations[last]))
+        };
+        self.members.iter().filter(is_unread).count() as u64
+    }
+
     /// Checks each read of all rows, and the last one for lost values. Returns the number of rows.
     fn reads(&mut self, spending: &mut Spending<'_>) -> Result<u64, String> {
         let mut count = 0;
@@ -232,7 +255,7 @@ impl Judge<'_, '_> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{judged, kinds, words};
+    use crate::script::{assert_proves_nothing, judged, kinds, words};
 
     #[track_caller]
     fn valid(text: &str) {
@@ -263,9 +286,10 @@ mod tests {
     #[test]
     fn what_was_added_is_read() {
         invalid("0 add -> [1,10] ; 1 read -> []", "lost-row");
-        valid("0 add -> [1,10] | 1 read -> []");
-        valid("0 add -> [1,10] ? ; 1 read -> []");
-        valid("0 add -> [1,10] ? ; 1 read -> [[1,10]]");
+        valid("0 add -> [1,10] ; 0 add -> [2,20] | 1 read -> [[1,10]]");
+        valid("0 add -> [1,10] ; 0 add -> [2,20] ? ; 1 read -> [[1,10]]");
+        valid("0 add -> [1,10] ; 0 add -> [2,20] ? ; 1 read -> [[1,10],[2,20]]");
+        assert_proves_nothing(check, "0 add -> [1,10] | 1 read -> []");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use history::{Operation, Value};
 pub(crate) use synthetic::script;
 
 use crate::linearizable::Unlimited;
-use crate::{Budget, Check, CheckFn, CheckOptions};
+use crate::{Budget, Check, CheckFn, CheckOptions, Verdict};
 
 /// Default options.
 pub(crate) fn options() -> CheckOptions {
@@ -28,6 +28,14 @@ pub(crate) fn judged(check: CheckFn, text: &str) -> Check {
 /// Checks a history in this notation, with options.
 pub(crate) fn judged_with(check: CheckFn, options: &CheckOptions, text: &str) -> Check {
     check(&script(text), options, &Unlimited).expect("the operations are those of the model")
+}
+
+/// Asserts that a history has no anomaly, and nothing that could have been one.
+#[track_caller]
+pub(crate) fn assert_proves_nothing(check: CheckFn, text: &str) {
+    let Check { verdict, summary, .. } = judged(check, text);
+    let is_vacuous = verdict == Verdict::Unknown && summary.starts_with("nothing was compared");
+    assert!(is_vacuous, "{text}: {summary}");
 }
 
 /// Checks operations with an exhausted budget.

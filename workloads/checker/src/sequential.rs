@@ -10,7 +10,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, brief, measured};
+use super::findings::{Basis, Findings, Spending, brief, measured};
 use super::order::{acknowledged, by_key, expect_some};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -74,7 +74,10 @@ pub(super) fn check_sequential(
         measured("reads of some", counts[1]),
         measured("reads of all", counts[2]),
     ];
-    let valid = || format!("{} in order", counted(counts.iter().sum::<u64>(), "read"));
+    let summary = format!("{} in order", counted(counts[1] + counts[2], "read"));
+    let valid = Basis::new(counts[1] + counts[2], summary, "no read found a write")
+        .without(counts[0], "read", "that found nothing")
+        .without_others(operations, &["read", "write"]);
     Ok(findings.check("sequential", spent, valid, measurements))
 }
 
@@ -97,6 +100,7 @@ pub(super) fn check_comments(
     let mut findings = Findings::new(operations);
     let mut spending = Spending::new(budget);
     let (mut reads, mut spent) = (0_u64, None);
+    let mut compared = 0;
     'keys: for (key, members) in by_key(operations) {
         let mut writers: FxHashMap<&Value, usize> = FxHashMap::default();
         // The end and the position of each acknowledged write, sorted by time.
@@ -135,6 +139,7 @@ pub(super) fn check_comments(
             let mut found: Vec<usize> =
                 seen.iter().filter_map(|it| writers.get(it).copied()).collect();
             let Some(last) = found.iter().copied().max() else { continue };
+            compared += 1;
             let began = operations[last].invoke_index;
             let expected = &ended[..ended.partition_point(|&(completed, _)| completed < began)];
             found.sort_unstable();
@@ -154,7 +159,10 @@ pub(super) fn check_comments(
             });
         }
     }
-    let valid = || format!("{} in order", counted(reads, "read"));
+    let summary = format!("{} in order", counted(compared, "read"));
+    let valid = Basis::new(compared, summary, "no read found a write")
+        .without(reads - compared, "read", "that found no write")
+        .without_unread_keys(operations);
     let mut check = findings.check("comments", spent, valid, vec![measured("reads", reads)]);
     if !check.anomalies.is_empty() {
         check.broken.push("strict-serializable".to_owned());
@@ -166,12 +174,13 @@ pub(super) fn check_comments(
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{judged, kinds, words};
+    use crate::script::{assert_proves_nothing, judged, kinds, words};
 
     #[test]
     fn a_later_subkey_without_an_earlier_one() {
         let verdict = |list: &str| judged(check_sequential, &format!("0 read -> {list}")).verdict;
-        for legal in ["[null,null]", "[null,\"x_0\"]", "[\"x_1\",\"x_0\"]", "[]"] {
+        assert_proves_nothing(check_sequential, "0 read -> [null,null] ; 0 read -> []");
+        for legal in ["[null,\"x_0\"]", "[\"x_1\",\"x_0\"]"] {
             assert_eq!(verdict(legal), Verdict::Valid, "{legal}");
         }
         assert_eq!(verdict("[\"x_1\",null]"), Verdict::Invalid);
@@ -193,7 +202,7 @@ mod tests {
             "0 write 1 | 1 write 2 ; 2 read -> [2]",
             "0 write 1 ? ; 1 write 2 ; 2 read -> [2]",
             "0 write 1 ! ; 1 write 2 ; 2 read -> [2]",
-            "0 write 1 ; 1 write 2 ; 2 read -> []",
+            "0 write 1 ; 1 write 2 ; 2 read -> [] ; 2 read -> [1]",
         ] {
             assert_eq!(of(legal).verdict, Verdict::Valid, "{legal}");
         }

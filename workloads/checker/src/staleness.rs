@@ -13,6 +13,7 @@ use history::{Operation, Value};
 use super::findings::seconds;
 use super::linearizable::{Meter, decide, partition};
 use super::{Anomaly, Budget, Check, CheckOptions, Measurement, PartitionCounts, Verdict};
+use crate::findings::unanswered;
 use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
 
 /// Bounds below this count as zero: 1 µs.
@@ -77,7 +78,9 @@ pub fn check_staleness<M: ObjectModel>(
         PartitionCounts { unknown, .. } if unknown > 0 => {
             (Verdict::Unknown, format!("{unknown} keys could not be decided"))
         }
-        _ => (Verdict::Valid, format!("every read is {}", at_most(worst))),
+        _ => {
+            (Verdict::Valid, format!("every read is {}{}", at_most(worst), unanswered(operations)))
+        }
     };
     let value = Value::from(worst as f64 / 1e6);
     Ok(Check {

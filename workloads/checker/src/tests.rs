@@ -4,8 +4,10 @@ use history::{Operation, Outcome, Value};
 use synthetic::{SYNTHETIC, SyntheticModel, SyntheticOptions, generate, synthetic};
 
 use super::linearizable::Unlimited;
-use super::script::{kinds, options, words};
-use super::{CHECKERS, Check, CheckOptions, Verdict, check_filtered, final_anomalies};
+use super::script::{judged, kinds, options, words};
+use super::{
+    CHECKERS, Check, CheckOptions, Verdict, check_filtered, checker, doubt_vacuous, final_anomalies,
+};
 
 /// The result of the checker for this model and property, if the table has one.
 fn judge(model: &SyntheticModel, property: &str, operations: &[Operation]) -> Option<Check> {
@@ -149,4 +151,56 @@ fn foreign_functions_are_refused() {
         let check = (info.check)(&operations, &CheckOptions::default(), &Unlimited);
         assert!(check.is_err(), "{:?} {}: {check:?}", info.models, info.property);
     }
+}
+
+#[test]
+fn no_checker_says_valid_without_a_comparison() {
+    let transfer = r#"0 transfer {"from":1,"to":2,"amount":3}"#;
+    for (model, property, text) in [
+        ("bank", "bank-total", transfer),
+        ("bank", "bank-total", r#"0 read -> {"1":5}"#),
+        ("bank", "bank-balances", transfer),
+        ("counter", "counter-bounds", "0 add 1 ; 1 read ?"),
+        ("long-fork", "snapshot-isolation", r#"0 txn [["w",1,1]] ; 1 txn [["r",1,null]]"#),
+        ("set-full", "set-full", "0 add 1"),
+        ("total-queue", "total-queue", "0 enqueue 1 ; 1 dequeue ? ; 2 dequeue -> null"),
+        ("unique-ids", "unique-ids", "0 generate -> 1"),
+        ("lock", "mutual-exclusion", "0 acquire ; 0 release ; 1 acquire !"),
+        ("lock", "fencing", "0 acquire ; 0 release ; 1 acquire"),
+        ("kafka", "kafka", r#"0 send [["send",1,7]]"#),
+        ("watch", "watch", r#"0 put ["a",1] -> {"revision":2} ; 1 watch {"from":1} -> []"#),
+        ("watch", "revisions", r#"0 put ["a",1] ; 0 put ["a",2]"#),
+        ("monotonic", "monotonic", "0 read -> []"),
+        ("sequential", "sequential", "0 write 1 ; 1 read -> [null,null]"),
+        ("comments", "strict-serializable", "0 write 1 ; 1 read -> []"),
+        ("list-append", "serializable", r#"0 txn [["append",1,1]]"#),
+        ("availability", "availability", ""),
+    ] {
+        let check = judged(checker(model, Some(property)).unwrap().check, text);
+        assert!(check.verdict == Verdict::Unknown && check.reason.is_some(), "{text}: {check:?}");
+    }
+    for info in CHECKERS {
+        let mut check = (info.check)(&[], &options(), &Unlimited).unwrap();
+        doubt_vacuous(&mut check, &[]);
+        assert_eq!(check.verdict, Verdict::Unknown, "{:?} {}", info.models, info.property);
+    }
+}
+
+#[test]
+fn a_summary_says_what_was_left_out() {
+    let summary =
+        |model, property, text| judged(checker(model, Some(property)).unwrap().check, text).summary;
+    assert_eq!(
+        summary("register", "linearizable", "0 write 1 ; 1 write 2 ! ; 2 read ? ; 0 read -> 1"),
+        "4 operations on 1 key fit in a legal order; of 4 operations 1 failed and 1 has an unknown \
+        outcome"
+    );
+    assert_eq!(
+        summary("counter", "counter-bounds", "0 @a add 1 ; 0 @b add 1 ; 0 @a read -> 1"),
+        "1 read within bounds; left out: 1 key without a read"
+    );
+    assert_eq!(
+        summary("monotonic", "monotonic", "0 add -> [1,1] ; 0 add -> [2,2]"),
+        "2 values in order; left out: 2 additions that no later read of all rows could miss"
+    );
 }

@@ -10,7 +10,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, brief, measured, some_of};
+use super::findings::{Basis, Findings, Spending, brief, measured, some_of};
 use super::order::{Moment, by_key, moments};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -106,7 +106,13 @@ fn judge(
         measured("duplicated", tally.duplicated),
         measured("recovered", tally.recovered),
     ];
-    let valid = || format!("{} came out, none is lost", counted(tally.out, "element"));
+    let lost = if tally.perhaps_taken == 0 { "none is lost" } else { "none is known to be lost" };
+    let summary = format!("{} came out, {lost}", counted(tally.out, "element"));
+    let valid = Basis::new(tally.out, summary, "no element came out").without(
+        tally.perhaps_taken,
+        "element",
+        "that dequeues of unknown outcome may have taken",
+    );
     Ok(findings.check(name, spent, valid, measurements))
 }
 
@@ -331,7 +337,7 @@ impl<'a> Queue<'a, '_> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{judged, kinds, number, words};
+    use crate::script::{assert_proves_nothing, judged, kinds, number, words};
 
     #[track_caller]
     fn valid(text: &str) {
@@ -372,7 +378,7 @@ mod tests {
 
     #[test]
     fn an_enqueue_of_unknown_outcome_may_come_out_or_not() {
-        valid("0 enqueue 1 ? ; 1 drain -> []");
+        valid("0 enqueue 1 ? ; 1 enqueue 2 ; 1 drain -> [2]");
         let check = judged(check, "0 enqueue 1 ? ; 1 dequeue -> 1");
         assert_eq!(check.verdict, Verdict::Valid);
         assert_eq!(number(&check, "recovered"), 1.into());
@@ -380,8 +386,9 @@ mod tests {
 
     #[test]
     fn a_dequeue_of_unknown_outcome_may_have_taken_one() {
-        valid("0 enqueue 1 ; 1 dequeue ? ; 2 drain -> []");
-        valid("0 enqueue 1 ; 0 enqueue 2 ; 1 drain ? ; 2 drain -> []");
+        assert_proves_nothing(check, "0 enqueue 1 ; 1 dequeue ? ; 2 drain -> []");
+        valid("0 enqueue 1 ; 0 enqueue 2 ; 1 dequeue ? ; 2 drain -> [2]");
+        valid("0 enqueue 1 ; 0 enqueue 2 ; 0 enqueue 3 ; 1 drain ? ; 2 drain -> [3]");
         invalid("0 enqueue 1 ; 0 enqueue 2 ; 1 dequeue ? ; 2 drain -> []", "lost-element");
         invalid("0 enqueue 1 ; 1 dequeue ! ; 2 drain -> []", "lost-element");
     }

@@ -7,7 +7,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, brief, measured};
+use super::findings::{Basis, Findings, Spending, brief, measured};
 use super::order::by_key;
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -28,6 +28,7 @@ pub(super) fn check(
     let mut findings = Findings::new(operations);
     let mut spending = Spending::new(budget);
     let (mut acknowledged, mut spent) = (0_u64, None);
+    let mut compared = 0;
     let mut range: Option<(&Value, &Value)> = None;
     'keys: for (key, members) in by_key(operations) {
         let mut owners: FxHashMap<&Value, usize> = FxHashMap::default();
@@ -43,6 +44,7 @@ pub(super) fn check(
             acknowledged += 1;
             let id = &operation.result;
             range = Some(range.map_or((id, id), |(low, high)| (low.min(id), high.max(id))));
+            compared += u64::from(!owners.is_empty());
             let owner = *owners.entry(id).or_insert(position);
             if owner != position {
                 findings.add("duplicate-id", key, &[owner, position], || {
@@ -61,7 +63,8 @@ pub(super) fn check(
         measurements.push(measured("lowest", low.clone()));
         measurements.push(measured("highest", high.clone()));
     }
-    let valid = || format!("{}, each given once", counted(acknowledged, "id"));
+    let summary = format!("{}, each given once", counted(acknowledged, "id"));
+    let valid = Basis::new(compared, summary, "fewer than two ids were given on each key");
     Ok(findings.check("unique-ids", spent, valid, measurements))
 }
 
@@ -82,14 +85,17 @@ mod tests {
 
     #[test]
     fn ids_that_nobody_was_given_do_not_count() {
-        let check = judged(check, "0 generate -> 1 ; 1 generate -> 1 ? ; 2 generate -> 1 !");
+        let check = judged(
+            check,
+            "0 generate -> 1 ; 1 generate -> 1 ? ; 2 generate -> 1 ! ; 0 generate -> 2",
+        );
         assert_eq!(check.verdict, Verdict::Valid);
     }
 
     #[test]
     fn each_key_has_its_own_ids() {
         assert_eq!(
-            judged(check, "0 @a generate -> 1 ; 0 @b generate -> 1").verdict,
+            judged(check, "0 @a generate -> 1 ; 0 @b generate -> 1 ; 0 @b generate -> 2").verdict,
             Verdict::Valid
         );
     }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use history::plural::counted;
 use history::{Operation, Outcome};
+use rustc_hash::FxHashSet;
 
-use super::{Check, Verdict};
+use super::{Check, Guarantee, Verdict};
 
 /// Functions that show the state of an object, for the checkers that compare nothing else. For other
 /// properties, any operation that succeeded may contradict the others.
@@ -33,40 +34,79 @@ const CHANGES: &[&str] =
 const CONDITIONAL: &[&str] =
     &["cas", "acquire", "release", "dequeue", "pop", "delete-min", "delete-max", "transfer"];
 
+/// Whether an operation returned something that a checker can find wrong: it succeeded, and is no
+/// change that was only acknowledged.
+pub(crate) fn is_observation(operation: &Operation) -> bool {
+    let result = &operation.result;
+    let is_receipt = result.is_null() || *result == operation.invoked;
+    operation.outcome == Outcome::Ok && !(is_change(operation) && is_receipt)
+}
+
+fn is_change(operation: &Operation) -> bool {
+    CHANGES.contains(&operation.f.as_str())
+}
+
 /// Turns a valid verdict into an unknown one if no operation succeeded that could have contradicted
-/// the property, although some were tried. Returns a note if only changes were tried, of which any
-/// order is legal.
+/// the property. Returns a note if only changes succeeded, of which any order is legal.
 pub fn doubt_vacuous(check: &mut Check, operations: &[Operation]) -> Option<String> {
     // Measures how many operations succeeded, so none is a result.
-    if check.verdict == Verdict::Invalid || check.name == "availability" || operations.is_empty() {
+    if check.verdict == Verdict::Invalid || check.name == "availability" {
         return None;
     }
-    let is_answer = |it: &&Operation| match it.outcome {
-        Outcome::Ok => true,
-        Outcome::Fail => it.error.is_none() && CONDITIONAL.contains(&it.f.as_str()),
-        Outcome::Info => false,
-    };
+    let succeeded = || operations.iter().filter(|operation| operation.outcome == Outcome::Ok);
     let observers = OBSERVERS.iter().find(|(property, _)| *property == check.name);
     let observers = observers.map_or(&[][..], |(_, functions)| functions);
-    let observes = |it: &&Operation| observers.contains(&it.f.as_str());
-    let nothing = if !operations.iter().any(|it| is_answer(&it)) {
-        "operation".to_owned()
-    } else if operations.iter().any(|it| observes(&it))
-        && !operations.iter().any(|it| observes(&it) && it.outcome == Outcome::Ok)
+    let observes = |operation: &Operation| observers.contains(&operation.f.as_str());
+    let guarantee = Guarantee::ALL.into_iter().find(|guarantee| guarantee.name() == check.name);
+    let is_refusal = |operation: &Operation| {
+        operation.outcome == Outcome::Fail
+            && operation.error.is_none()
+            && CONDITIONAL.contains(&operation.f.as_str())
+    };
+    let has_refusal = operations.iter().any(is_refusal);
+    let lack = if succeeded().next().is_none() && !has_refusal {
+        "no operation succeeded".to_owned()
+    } else if operations.iter().any(observes) && !succeeded().any(observes) {
+        format!("no {} succeeded", observers.join(" or "))
+    } else if !has_refusal
+        && !operations.iter().all(is_change)
+        && !operations.iter().any(is_observation)
     {
-        observers.join(" or ")
+        "no read succeeded".to_owned()
+    } else if let Some(lack) = guarantee.and_then(|guarantee| untested(guarantee, operations)) {
+        lack
     } else {
-        let only_changes = operations
-            .iter()
-            .filter(|it| it.outcome == Outcome::Ok)
-            .all(|it| CHANGES.contains(&it.f.as_str()));
-        return (only_changes && check.verdict == Verdict::Valid)
+        return (succeeded().all(is_change) && check.verdict == Verdict::Valid)
             .then(|| "nothing was read: any order of the changes is legal".to_owned());
     };
     check.verdict = Verdict::Unknown;
-    check.summary = format!("no {nothing} succeeded, so nothing is proved");
+    check.summary = format!("{lack}, so nothing is proved");
     check.reason = Some(outcomes(operations));
     None
+}
+
+/// What is missing if no session has the two operations whose order a guarantee is about.
+fn untested(guarantee: Guarantee, operations: &[Operation]) -> Option<String> {
+    let (first, second) = match guarantee {
+        Guarantee::ReadYourWrites => ("write", "read"),
+        Guarantee::MonotonicReads => ("read", "read"),
+        Guarantee::MonotonicWrites => ("write", "write"),
+        Guarantee::WritesFollowReads => ("read", "write"),
+    };
+    let is = |operation: &Operation, kind: &str| {
+        operation.f == "cas" || (operation.f == "read") == (kind == "read")
+    };
+    let mut begun = FxHashSet::default();
+    for operation in operations.iter().filter(|operation| operation.outcome == Outcome::Ok) {
+        let session = (operation.process, &operation.key);
+        if is(operation, second) && begun.contains(&session) {
+            return None;
+        }
+        if is(operation, first) {
+            begun.insert(session);
+        }
+    }
+    Some(format!("no process has a {second} after a {first} of the same key"))
 }
 
 /// The outcomes of operations that did not succeed, with the most frequent error.
@@ -107,8 +147,23 @@ mod tests {
         assert_eq!(doubted("availability", "p0 w1!"), (Verdict::Valid, None));
         // The register had another value, which is an answer.
         assert_eq!(doubted("linearizable", "p0 c1:2!").0, Verdict::Valid);
+        assert_eq!(doubted("linearizable", "p0 c_:2").0, Verdict::Valid);
         assert_eq!(doubted("counter-bounds", "p0 w1").0, Verdict::Valid);
-        let (verdict, note) = doubted("linearizable", "p0 w1 ; p1 r1?");
-        assert!(verdict == Verdict::Valid && note.is_some());
+        assert_eq!(doubted("linearizable", "p0 w1 ; p1 r1?"), (Verdict::Unknown, None));
+    }
+
+    #[test]
+    fn the_result_of_a_change_is_evidence() {
+        let mut check = Check::new("linearizable", Verdict::Valid, String::new());
+        let note = doubt_vacuous(&mut check, &crate::script::script("0 add 1 -> [1,true]"));
+        assert!(check.verdict == Verdict::Valid && note.is_some());
+    }
+
+    #[test]
+    fn a_session_guarantee_needs_a_session_that_tests_it() {
+        assert_eq!(doubted("read-your-writes", "p0 w1 ; p1 r1").0, Verdict::Unknown);
+        assert_eq!(doubted("read-your-writes", "p0 w1 ; p0 r1").0, Verdict::Valid);
+        assert_eq!(doubted("monotonic-reads", "p0 w1 ; p0 r1").0, Verdict::Unknown);
+        assert_eq!(doubted("writes-follow-reads", "p0 r_ ; p0 w1").0, Verdict::Valid);
     }
 }

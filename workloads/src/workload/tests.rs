@@ -84,7 +84,10 @@ const CASES: &[Case] = &[
     stale("wr", r#"0 txn [["w",1,1]] ; 1 txn [["r",1,null]] ; 1 txn [["r",1,1]]"#),
     wrong("wr", r#"0 txn [["w",1,1],["w",1,2]] ; 1 txn [["r",1,1]]"#),
     right("long-fork", r#"0 txn [["w",0,1]] ; 1 txn [["r",0,1],["r",1,null]] ; 0 txn [["w",1,1]]"#),
-    stale("long-fork", r#"0 txn [["w",0,1]] ; 1 txn [["r",0,null],["r",1,null]]"#),
+    stale(
+        "long-fork",
+        r#"0 txn [["w",0,1]] ; 1 txn [["r",0,null],["r",1,null]] ; 1 txn [["r",0,1],["r",1,null]]"#,
+    ),
     wrong(
         "long-fork",
         r#"0 txn [["w",0,1]] | 1 txn [["w",1,1]] | 2 txn [["r",0,1],["r",1,null]] | 3 txn [["r",0,null],["r",1,1]]"#,
@@ -98,7 +101,10 @@ const CASES: &[Case] = &[
         "log",
         r#"0 send [["send",0,1]] -> [["send",0,[0,1]]] ; 1 poll [["poll",{"0":[]}]] -> [["poll",{"0":[[0,1]]}]]"#,
     ),
-    stale("log", r#"0 send [["send",0,1]] -> [["send",0,[0,1]]] ; 1 poll [["poll",{"0":[]}]]"#),
+    stale(
+        "log",
+        r#"0 send [["send",0,1]] -> [["send",0,[0,1]]] ; 0 send [["send",0,2]] -> [["send",0,[1,2]]] ; 1 poll [["poll",{"0":[]}]] -> [["poll",{"0":[[0,1]]}]]"#,
+    ),
     wrong(
         "log",
         r#"0 send [["send",0,1]] -> [["send",0,[0,1]]] ; 1 poll [["poll",{"0":[]}]] -> [["poll",{"0":[[0,2]]}]]"#,
@@ -117,7 +123,7 @@ const CASES: &[Case] = &[
     ),
     right(
         "lease",
-        r#"0 @x acquire -> {"token":1,"lease-ms":700,"lease":5} ; 0 @x acquire {"lease":5} -> {"lease-ms":700,"lease":5} ; 0 @x release"#,
+        r#"0 @x acquire -> {"token":1,"lease-ms":700,"lease":5} ; 0 @x acquire {"lease":5} -> {"lease-ms":700,"lease":5} ; 0 @x release ; 1 @x acquire -> {"token":2,"lease-ms":700}"#,
     ),
     wrong(
         "lease",
@@ -137,11 +143,14 @@ const CASES: &[Case] = &[
         "monotonic",
         r#"0 @x add -> [1,10] ; 1 @x read "rows" -> [[1,10]] ; 1 @x read "greatest" -> 1"#,
     ),
-    stale("monotonic", r#"0 @x add -> [1,10] ; 1 @x read "rows" -> []"#),
+    stale("monotonic", r#"0 @x add -> [1,10] ; 0 @x add -> [2,20] ; 1 @x read "rows" -> [[1,10]]"#),
     wrong("monotonic", r#"0 @x read "greatest" -> 2 ; 0 @x read "greatest" -> 1"#),
     right("sequential", "0 @x write 3 ; 1 @x read 3 -> [null,1,0]"),
     wrong("sequential", "0 @x write 3 ; 1 @x read 3 -> [2,null,0]"),
-    right("revisions", r#"0 put ["a",1] -> {"revision":1} ; 1 put ["a",2] -> {"revision":2}"#),
+    right(
+        "revisions",
+        r#"0 put ["a",1] -> {"revision":1} ; 1 put ["a",2] -> {"revision":2} ; 0 watch {"from":2} -> [{"events":[{"revision":2,"key":"a","value":2}]}]"#,
+    ),
     wrong("revisions", r#"0 put ["a",1] -> {"revision":2} ; 1 put ["a",2] -> {"revision":1}"#),
     right("session", "0 @x write 1 ; 0 @x read -> 1"),
     stale("session", "0 @x write 1 ; 0 @x read -> null"),

@@ -1,6 +1,6 @@
 use super::*;
 use crate::model::Initial;
-use crate::script::{judged, judged_with, kinds, number, options, words};
+use crate::script::{assert_proves_nothing, judged, judged_with, kinds, number, options, words};
 use crate::{CheckOptions, Verdict};
 
 fn transfer(process: u64, from: i64, to: i64, amount: i64) -> String {
@@ -25,8 +25,8 @@ fn a_read_shows_the_total() {
 }
 
 #[test]
-fn a_history_without_reads_is_valid() {
-    valid(&transfer(0, 0, 1, 3));
+fn a_history_without_reads_proves_nothing() {
+    assert_proves_nothing(check_total, &transfer(0, 0, 1, 3));
 }
 
 #[test]
@@ -122,7 +122,9 @@ fn an_account_that_nobody_opened() {
 
 #[test]
 fn each_key_is_a_bank() {
-    valid(r#"0 @a read -> {"0":10} ; 0 @b read -> {"0":7}"#);
+    let reads = r#"0 @a read -> {"0":10} ; 0 @b read -> {"0":7}"#;
+    assert_proves_nothing(check_total, reads);
+    valid(&format!("{reads} ; {reads}"));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::half_seen::half_seen;
 use super::parse::{Bank, Read, banks};
-use crate::findings::{Findings, Spending, measured};
+use crate::findings::{Basis, Findings, Spending, measured};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions, Verdict};
 
@@ -66,6 +66,9 @@ fn check(
     let held: usize = banks.iter().map(|(_, bank, _)| bank.bytes()).sum();
     let (mut spent, mut reads, mut wrong) = (None, 0_u64, Extremes::default());
     let mut unknown_start = None;
+    let is_total_known =
+        options.total.is_some() || banks.iter().all(|(_, bank, _)| bank.start.is_some());
+    let mut compared = 0;
     for (key, bank, members) in &banks {
         let total = options.total.map(i128::from).or_else(|| total(bank));
         let judged = totals(operations, *key, bank, total, demands, &mut findings, &mut wrong)
@@ -86,6 +89,7 @@ fn check(
             })
             .and_then(|known| spending.step(bank.reads.len(), held).map(|()| known));
         reads += bank.reads.len() as u64;
+        compared += (bank.reads.len() as u64).saturating_sub(u64::from(!is_total_known));
         match judged {
             Ok(true) => {}
             Ok(false) => {
@@ -110,7 +114,13 @@ fn check(
         measurements.push(measured("highest wrong total", wide(highest)));
     }
     let skewed = findings.count("wrong-total") > 0;
-    let valid = || format!("{} with the right total", counted(reads, "read"));
+    let which = if is_total_known { "the right total" } else { "the same total" };
+    let summary = format!("{} with {which}", counted(reads, "read"));
+    let lack = match reads {
+        0 => "no read succeeded",
+        _ => "a single read has no total to be compared with\nhint: --total",
+    };
+    let valid = Basis::new(compared, summary, lack).without_unread_keys(operations);
     let mut check = findings.check(demands.name, spent.or(unknown_start), valid, measurements);
     if check.verdict == Verdict::Invalid && skewed {
         check.broken.push("snapshot-isolation".to_owned());

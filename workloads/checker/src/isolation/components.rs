@@ -1,14 +1,14 @@
 //! Strongly connected components (Tarjan 1972), without recursion.
 
 /// The edges of a graph, grouped by their start.
-pub(super) struct Adjacency {
+pub(crate) struct Adjacency {
     first: Vec<u32>,
     to: Vec<u32>,
 }
 
 impl Adjacency {
     /// A graph with this many nodes. `edges` is called twice with a function that takes an edge.
-    pub(super) fn new(nodes: usize, edges: impl Fn(&mut dyn FnMut(u32, u32))) -> Self {
+    pub(crate) fn new(nodes: usize, edges: impl Fn(&mut dyn FnMut(u32, u32))) -> Self {
         let mut first = vec![0u32; nodes + 2];
         edges(&mut |from, _| first[from as usize + 2] += 1);
         for node in 2..first.len() {
@@ -41,7 +41,7 @@ impl Adjacency {
 
 /// The number of each node's component, and the number of components. An edge never leads to a
 /// component with a higher number.
-pub(super) fn components(graph: &Adjacency) -> (Vec<u32>, u32) {
+pub(crate) fn components(graph: &Adjacency) -> (Vec<u32>, u32) {
     const NEW: u32 = u32::MAX;
     let nodes = graph.nodes();
     let mut component = vec![NEW; nodes];

@@ -13,6 +13,7 @@ use super::meter::{Meter, Stop};
 use super::reasons::Reasons;
 use super::transactions::{Model, NONE, Transactions};
 use super::words;
+use crate::findings::unanswered;
 use crate::model::UnsuitableOperation;
 use crate::{AnomalyFilter, Budget, Check, Measurement, Verdict, Witness};
 
@@ -53,7 +54,7 @@ pub(super) fn check_list_append(
     let mut outcome = Outcome { findings: Findings::new(filter), ..Outcome::default() };
     let end = judge_lists(operations, level, witness, &mut Meter::new(budget), &mut outcome);
     let order = outcome.order.take();
-    let mut check = conclude(level, level, operations.len(), outcome, end)?;
+    let mut check = conclude(level, level, operations, outcome, end)?;
     if let Some(order) = order.filter(|_| check.verdict == Verdict::Valid) {
         let order = order.iter().map(|&it| operations[it as usize].invoke_index).collect();
         check.witness.push(Witness { key: None, order });
@@ -158,7 +159,7 @@ impl Outcome {
 pub(super) fn conclude(
     level: Level,
     judged: Level,
-    transactions: usize,
+    operations: &[Operation],
     outcome: Outcome,
     end: Result<(), Stop>,
 ) -> Result<Check, UnsuitableOperation> {
@@ -167,6 +168,7 @@ pub(super) fn conclude(
         Err(Stop::Spent(spent)) => Some(spent),
         Err(Stop::Unsuitable(unsuitable)) => return Err(unsuitable),
     };
+    let transactions = operations.len();
     let broken = Levels::broken(outcome.kinds());
     let name = level.name();
     let counted = |breaking: bool| {
@@ -220,7 +222,7 @@ pub(super) fn conclude(
                 format!("{transactions} transactions, no anomaly that {name} rules out{others}")
             }
         };
-        (Verdict::Valid, summary)
+        (Verdict::Valid, summary + &unanswered(operations))
     };
     let count = |count: usize| Value::from(count as u64);
     let mut measurements =

@@ -47,7 +47,7 @@ pub(super) fn check_rw_register(
 ) -> Result<Check, UnsuitableOperation> {
     let mut outcome = Outcome { findings: Findings::new(filter), ..Outcome::default() };
     let end = judge(operations, level, initial, &mut Meter::new(budget), &mut outcome);
-    conclude(level, with_sessions(level), operations.len(), outcome, end)
+    conclude(level, with_sessions(level), operations, outcome, end)
 }
 
 /// The corresponding level with the order of each process.

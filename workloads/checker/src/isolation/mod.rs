@@ -17,7 +17,7 @@
 //! longer cycle, but never changes a verdict.
 
 mod classify;
-mod components;
+pub(crate) mod components;
 mod cyclic_component;
 mod exact;
 mod findings;

@@ -2,11 +2,13 @@
 
 use history::plural::counted;
 use history::{Operation, Outcome};
+use rustc_hash::FxHashSet;
 
+use super::cycles::{cycles, early_polls};
 use super::logs::Logs;
 use super::order::orders;
 use super::traffic::{Action, Message, Traffic};
-use crate::findings::{Findings, Spending, measured};
+use crate::findings::{Basis, Findings, Spending, measured};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -66,9 +68,16 @@ fn judge(
         measured("messages unseen", judge.unseen),
         measured("messages lost", judge.findings.count("lost-write")),
     ];
-    let (polled, keys) = (judge.polled, traffic.keys.len() as u64);
-    let valid =
-        || format!("{} polled from {}, in order", counted(polled, "message"), counted(keys, "log"));
+    let polled_from = traffic.fates.iter().filter(|fate| fate.seen).map(|fate| fate.key);
+    let keys = polled_from.collect::<FxHashSet<u32>>().len() as u64;
+    let summary = format!(
+        "{} polled from {}, in order",
+        counted(judge.polled, "message"),
+        counted(keys, "log")
+    );
+    let valid = Basis::new(judge.polled, summary, "no poll returned a message")
+        .without(judge.unseen, "acknowledged message", "that nobody polled")
+        .without_others(operations, FUNCTIONS);
     Ok(judge.findings.check(name, spent, valid, measurements))
 }
 
@@ -90,6 +99,9 @@ impl Judge<'_, '_> {
         self.origins();
         spending.step(self.traffic.fates.len(), bytes)?;
         self.lost(tail);
+        spending.step(self.traffic.actions.len(), bytes)?;
+        early_polls(self.operations, self.traffic, &mut self.findings);
+        cycles(self.traffic, &mut self.findings);
         orders(self.operations, self.traffic, self.logs, &mut self.findings, bytes, spending)
     }
 

@@ -8,15 +8,17 @@
 //! offsets, in order, from the consumer's position on. Offsets may have gaps (transaction markers
 //! take some), so the position of a message is its rank among all observed offsets.
 //!
-//! The anomalies are those of Jepsen's `tests.kafka`. Cycles of transactions are left to the
-//! isolation checkers, and `int-send-skip` is left out, because transactions interleave there by
-//! design.
+//! The anomalies are those of Jepsen's `tests.kafka`, and `polled-before-sent`. The sends of
+//! transactions interleave by design, so `int-send-skip` and cycles through the order of sends are
+//! left out.
 //!
 //! ```text
 //! inconsistent-offsets    two messages at one offset
 //! duplicate               one message at two offsets
 //! lost-write              a message was acknowledged, later ones were polled, and it never was
 //! G1a                     a message was polled whose send failed
+//! G1c                     transactions polled each other's messages, in a cycle
+//! polled-before-sent      a poll of a message ended before its send began
 //! unexpected-message      a message was polled that was never sent
 //! precommitted-read       a transaction polled what it sent itself
 //! poll-skip               a consumer went on further than where it stood (int-: within one operation)
@@ -27,8 +29,10 @@
 //!
 //! A send with an unknown outcome took effect if any message of its operation was polled. A process
 //! that uses `subscribe` may get other keys at any time, so its polls may skip and go back between
-//! operations.
+//! operations. Polls count whatever the outcome of their operation is, but after one that failed, a
+//! consumer may have gone back to where it stood before.
 
+mod cycles;
 mod judge;
 mod logs;
 mod order;

@@ -16,6 +16,8 @@ type Last = FxHashMap<u32, (Message, usize)>;
 #[derive(Default)]
 struct Process {
     polled: Last,
+    /// The same for operations that failed since then.
+    aborted: Last,
     sent: Last,
 }
 
@@ -49,14 +51,13 @@ pub(super) fn orders<'a>(
                 }
                 if operation.outcome != Outcome::Fail {
                     process.polled.retain(|key, _| keys.contains(key));
+                    process.aborted.retain(|key, _| keys.contains(key));
                 }
             }
             Action::Data { sent, polled } => {
                 spending.step(sent.len() + polled.len(), bytes)?;
-                if operation.outcome == Outcome::Ok {
-                    let rebalanced = subscribers.contains(&operation.process);
-                    order.polls(position, polled, &mut process.polled, rebalanced);
-                }
+                let rebalanced = subscribers.contains(&operation.process);
+                order.polls(position, operation.outcome, polled, process, rebalanced);
                 if logs.is_visible(position) {
                     order.sends(position, sent, &mut process.sent);
                 }
@@ -73,7 +74,14 @@ struct Order<'a, 't, 'f> {
 }
 
 impl Order<'_, '_, '_> {
-    fn polls(&mut self, position: usize, polled: &[Transport], last: &mut Last, rebalanced: bool) {
+    fn polls(
+        &mut self,
+        position: usize,
+        outcome: Outcome,
+        polled: &[Transport],
+        process: &mut Process,
+        rebalanced: bool,
+    ) {
         let mut within: FxHashMap<u32, (Message, u32)> = FxHashMap::default();
         for it in polled {
             if let Some((message, micro)) = within.insert(it.key, (it.message, it.micro)) {
@@ -83,13 +91,21 @@ impl Order<'_, '_, '_> {
                 }
                 continue;
             }
-            if let Some(&before) = last.get(&it.key).filter(|_| !rebalanced) {
+            let goes_on = process.aborted.get(&it.key).is_some_and(|&(message, _)| {
+                outcome != Outcome::Ok && self.disorder(message, it.message).is_none()
+            });
+            if let Some(&before) = process.polled.get(&it.key).filter(|_| !rebalanced && !goes_on) {
                 let kinds = ("poll-skip", "nonmonotonic-poll");
                 self.pair(kinds, it.key, before, (it.message, position));
             }
         }
         for (key, (message, _)) in within {
-            last.insert(key, (message, position));
+            if outcome == Outcome::Fail {
+                process.aborted.insert(key, (message, position));
+            } else {
+                process.aborted.remove(&key);
+                process.polled.insert(key, (message, position));
+            }
         }
     }
 

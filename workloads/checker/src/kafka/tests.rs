@@ -139,5 +139,63 @@ fn a_transaction_does_not_poll_what_it_sends() {
 
 #[test]
 fn other_operations_are_let_pass() {
-    valid("0 crash ? ; 1 assign [1] ; 1 poll [[\"poll\"]] -> [[\"poll\",{}]]");
+    let text = history(&["0 crash ? ; 1 assign [1]".to_owned(), send(2, 7, 0), poll(1, &[(0, 7)])]);
+    valid(&text);
+    assert!(judged(check, &text).summary.ends_with("left out: 1 operation of other functions"));
+}
+
+#[test]
+fn empty_polls_prove_nothing() {
+    let text = history(&[send(0, 7, 0), poll(1, &[])]);
+    let empty = judged(check, &text);
+    assert_eq!(empty.verdict, Verdict::Unknown);
+    assert_eq!(empty.reason.as_deref(), Some("no poll returned a message"));
+    let some = judged(check, &history(&[text, send(0, 8, 1), poll(1, &[(0, 7)])]));
+    assert!(some.summary.ends_with("left out: 1 acknowledged message that nobody polled"));
+}
+
+#[test]
+fn a_message_is_not_polled_before_its_send_began() {
+    invalid(&history(&[poll(1, &[(0, 7)]), send(0, 7, 0)]), "polled-before-sent");
+    valid(&[poll(1, &[(0, 7)]), send(0, 7, 0)].join(" | "));
+}
+
+#[test]
+fn transactions_do_not_poll_each_other() {
+    // Each process sends its number to the log of that number.
+    let txn = |own: u64, other: u64| {
+        format!(
+            r#"{own} txn [["poll"],["send",{own},{own}]] -> [["poll",{{"{other}":[[0,{other}]]}}],["send",{own},[0,{own}]]]"#
+        )
+    };
+    invalid(&[txn(1, 2), txn(2, 1)].join(" | "), "G1c");
+    invalid(&[txn(1, 2), txn(2, 1) + " ?"].join(" | "), "G1c");
+    let three = judged(check, &[txn(1, 2), txn(2, 3), txn(3, 1), txn(4, 1)].join(" | "));
+    assert_eq!(
+        three.anomalies[0].explanation[..3],
+        [
+            "A polled 2 from log 2, which B sent.",
+            "B polled 3 from log 3, which C sent.",
+            "C polled 1 from log 1, which A sent."
+        ]
+    );
+    assert_eq!(three.summary, "found 1 G1c");
+    valid(&[send(1, 1, 0), txn(2, 1), txn(3, 2)].join(" | "));
+    // The message may be that of the other send.
+    valid(&[txn(1, 2), txn(2, 1), send(3, 1, 0)].join(" | "));
+}
+
+#[test]
+fn polls_count_in_operations_that_did_not_succeed() {
+    let all = [send(0, 7, 0), send(0, 8, 1), send(0, 9, 2), poll(9, &[(0, 7), (1, 8), (2, 9)])];
+    let with = |polls: &[String]| history(&[&all[..], polls].concat());
+    for outcome in [" ?", " !"] {
+        invalid(&with(&[poll(1, &[(0, 7)]), poll(1, &[(2, 9)]) + outcome]), "poll-skip");
+        invalid(&with(&[poll(1, &[(0, 7), (2, 9)]) + outcome]), "int-poll-skip");
+        // After a failure the consumer may go on, or go back.
+        for next in [(1, 8), (2, 9)] {
+            let failed = poll(1, &[(1, 8)]) + " !";
+            valid(&with(&[poll(1, &[(0, 7)]), failed, poll(1, &[next]) + outcome]));
+        }
+    }
 }

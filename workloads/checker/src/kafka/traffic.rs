@@ -38,6 +38,8 @@ pub(super) struct Fate {
     pub(super) key: u32,
     /// The operation that sent it, if one did not fail.
     pub(super) sender: Option<usize>,
+    /// Whether another operation that did not fail sent it too.
+    pub(super) is_resent: bool,
     /// An operation that failed to send it.
     pub(super) failed: Option<usize>,
     /// The first acknowledged operation that polled it, and the first with any outcome.
@@ -103,6 +105,7 @@ impl<'a> Traffic<'a> {
                 Outcome::Fail => fate.failed.get_or_insert(position),
                 Outcome::Ok | Outcome::Info => fate.sender.get_or_insert(position),
             };
+            fate.is_resent |= outcome != Outcome::Fail && fate.sender != Some(position);
         }
         for it in polled {
             let fate = &mut self.fates[it.message as usize];

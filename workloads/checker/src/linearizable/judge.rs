@@ -14,6 +14,7 @@ use super::minimise::minimise;
 use super::search::search;
 use super::verify::verify;
 use super::weaker_guarantees::weaker_guarantees;
+use crate::findings::unanswered;
 use crate::model::{
     Decision, Encoded, Entry, Initial, Model, ModelInfo, ObjectModel, UnsuitableOperation,
 };
@@ -80,7 +81,7 @@ pub fn check_object<M: ObjectModel>(
         .map(|((_, operations), _)| operations.as_slice())
         .collect();
     let still = weaker_guarantees::<M>(&invalid, &initial, budget)?;
-    let mut check = summarise(&keys, verdicts, operations.len());
+    let mut check = summarise(&keys, verdicts, operations);
     if let Some(still) = still {
         check.summary.push_str(&still);
     }
@@ -100,7 +101,7 @@ pub(crate) fn check_encoded<M: Model>(
 ) -> Result<Check, UnsuitableOperation> {
     let keys = partition(operations);
     let verdicts = judge_keys(&keys, options, budget, encode)?;
-    Ok(summarise(&keys, verdicts, operations.len()))
+    Ok(summarise(&keys, verdicts, operations))
 }
 
 /// The verdict for each key.
@@ -193,7 +194,7 @@ fn judge_object<M: Model>(
 fn summarise(
     keys: &[(Option<Value>, Vec<&Operation>)],
     verdicts: Vec<KeyVerdict>,
-    operations: usize,
+    operations: &[Operation],
 ) -> Check {
     let mut counts = PartitionCounts::default();
     let mut reason = None;
@@ -234,8 +235,8 @@ fn summarise(
             format!("{} of {total} could not be decided", count(counts.unknown as u64)),
         )
     } else {
-        let operations = counted(operations as u64, "operation");
-        (Verdict::Valid, format!("{operations} on {total} fit in a legal order"))
+        let all = counted(operations.len() as u64, "operation");
+        (Verdict::Valid, format!("{all} on {total} fit in a legal order{}", unanswered(operations)))
     };
     Check {
         reason,

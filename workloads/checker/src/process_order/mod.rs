@@ -26,6 +26,7 @@ use history::Operation;
 
 use super::linearizable::{Meter, decide, partition};
 use super::{Anomaly, Budget, Check, CheckOptions, PartitionCounts, Verdict, Witness};
+use crate::findings::unanswered;
 use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
 
 /// Most steps of the preceding linearizability check.
@@ -92,7 +93,10 @@ pub fn check_sequential<M: ObjectModel>(
         }
         _ => (
             Verdict::Valid,
-            format!("{total} {objects}, each with an order that keeps that of each process"),
+            format!(
+                "{total} {objects}, each with an order that keeps that of each process{}",
+                unanswered(operations)
+            ),
         ),
     };
     Ok(Check {

@@ -22,6 +22,7 @@ mod tests;
 
 use history::{Operation, Value};
 
+use super::findings::unanswered;
 use super::linearizable::partition;
 use super::{Anomaly, Budget, Check, CheckOptions, PartitionCounts, Verdict};
 use crate::model::{Initial, ObjectModel, Register, UnsuitableOperation};
@@ -142,7 +143,9 @@ fn check(
             Verdict::Unknown,
             format!("{name} could not be decided on {unknown} of {total} {objects}"),
         ),
-        _ => (Verdict::Valid, format!("{name} holds on {total} {objects}")),
+        _ => {
+            (Verdict::Valid, format!("{name} holds on {total} {objects}{}", unanswered(operations)))
+        }
     };
     anomalies.truncate(ANOMALIES_MAX);
     Ok(Check {

@@ -5,10 +5,10 @@ use history::plural::counted;
 use history::{Float, Operation, Value};
 
 use super::timeline::{Element, Timeline};
-use crate::findings::{Findings, Spending, brief, label, measured, text};
+use crate::findings::{Basis, Findings, Spending, brief, label, measured, text};
 use crate::model::{Initial, UnsuitableOperation};
 use crate::order::by_key;
-use crate::{Budget, Check, CheckOptions, Measurement, Verdict};
+use crate::{Budget, Check, CheckOptions, Measurement};
 
 /// Quantiles of the latencies, as shares of all elements.
 const QUANTILES: [(&str, f64); 5] =
@@ -51,16 +51,10 @@ pub(crate) fn check(
         }
     }
     let measurements = measurements(&mut tally, &findings);
-    let valid =
-        || format!("{} stable, {} never read", counted(tally.stable, "element"), tally.never_read);
-    let mut check = findings.check("set-full", spent, valid, measurements);
-    if check.verdict == Verdict::Valid && tally.stable == 0 {
-        let reason = "no element was ever seen to stay, so the history proves nothing".to_owned();
-        check.verdict = Verdict::Unknown;
-        check.summary.clone_from(&reason);
-        check.reason = Some(reason);
-    }
-    Ok(check)
+    let summary =
+        format!("{} stable, {} never read", counted(tally.stable, "element"), tally.never_read);
+    let valid = Basis::new(tally.stable, summary, "no element was ever seen to stay");
+    Ok(findings.check("set-full", spent, valid, measurements))
 }
 
 struct Judge<'a, 'f> {

@@ -56,10 +56,16 @@ impl<'a> Changes<'a> {
         for (first, change) in &self.contradictions {
             let involved = [*first, change.witness];
             findings.add("inconsistent-change", Some(change.key), &involved, || {
-                vec![format!(
+                let mut words = vec![format!(
                     "B tells of {}, and A of something else for that key at that revision.",
                     name(change)
-                )]
+                )];
+                let mut reports = self.of_key(change.key, change.revision, change.revision).iter();
+                let first = reports.next().and_then(|&number| self.all[number].value);
+                if matches!((first, change.value), (None, Some(_)) | (Some(_), None)) {
+                    words.push(r#"An event tells of a deletion by "deleted":true."#.to_owned());
+                }
+                words
             });
         }
     }

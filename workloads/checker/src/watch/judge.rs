@@ -6,7 +6,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::changes::Changes;
 use super::streams::{Change, Range, Stream, Watch, name, streams};
-use crate::findings::{Findings, Spending, brief, measured};
+use crate::findings::{Basis, Findings, Spending, brief, measured};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -23,12 +23,17 @@ pub(crate) fn check(
     let mut judge = Judge { changes: &changes, findings: Findings::new(operations) };
     let mut spending = Spending::new(budget);
     let (mut watches, mut delivered, mut spent) = (0_u64, 0_u64, None);
+    let mut bookmarks = 0;
+    let mut silent = 0;
     changes.report_contradictions(&mut judge.findings);
     for stream in &streams {
         let Stream::Watch(watch) = stream else { continue };
         watches += 1;
         let count = watch.changes().count();
         delivered += count as u64;
+        let has_bookmark = watch.responses.iter().any(|response| response.progress.is_some());
+        bookmarks += u64::from(has_bookmark && watch.from.is_some());
+        silent += u64::from(count == 0 && !has_bookmark);
         if let Err(reason) = spending
             .step(count + 1, changes.bytes())
             .and_then(|()| judge.watch(watch, &mut spending))
@@ -42,13 +47,14 @@ pub(crate) fn check(
         measured("changes delivered", delivered),
         measured("changes known", changes.all.len() as u64),
     ];
-    let valid = || {
-        format!(
-            "{} delivered {} as promised",
-            counted(watches, "watch"),
-            counted(delivered, "change")
-        )
-    };
+    let summary = format!(
+        "{} delivered {} as promised",
+        counted(watches, "watch"),
+        counted(delivered, "change")
+    );
+    let valid =
+        Basis::new(delivered + bookmarks, summary, "no watch delivered a change or a bookmark")
+            .without(silent, "watch", "that delivered nothing");
     Ok(judge.findings.check("watch", spent, valid, measurements))
 }
 

@@ -13,7 +13,8 @@
 //! {"events":[{"revision":5,"key":"a","value":1,"prev":0,"create":false}],"progress":5}
 //! ```
 //!
-//! A deletion has `"deleted":true`. `prev` and `create` may be omitted. `progress` is a bookmark:
+//! A deletion has `"deleted":true`, or the value null if no `put` writes null.
+//! `prev` and `create` may be omitted. `progress` is a bookmark:
 //! all changes up to that revision have been delivered. Writes that return their revision (result
 //! `{"revision":5}` of `put ["a",1]` and `delete "a"`) are changes too; other operations are
 //! ignored. Changes that a watch with an unknown outcome delivered count as well.

@@ -19,7 +19,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::changes::Changes;
 use super::streams::{Change, Page, Scan, Stream, name, scan, streams, wanted};
-use crate::findings::{Findings, Spending, brief, measured};
+use crate::findings::{Basis, Findings, Spending, brief, measured};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -57,10 +57,13 @@ pub(crate) fn check(
         judge.scan(scan);
     }
     let known = changes.all.len() as u64;
-    let valid = || {
-        let (known, scans) = (counted(known, "change"), counted(scans, "scan"));
-        format!("{known} and {scans} fit one history of revisions")
-    };
+    let summary = format!(
+        "{} and {} fit one history of revisions",
+        counted(known, "change"),
+        counted(scans, "scan")
+    );
+    let compared = (known + scans).saturating_sub(1);
+    let valid = Basis::new(compared, summary, "fewer than two changes or scans have a revision");
     let measurements = vec![measured("scans", scans), measured("changes known", known)];
     Ok(judge.findings.check("revisions", spent, valid, measurements))
 }

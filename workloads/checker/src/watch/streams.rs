@@ -122,7 +122,19 @@ pub(super) fn streams(operations: &[Operation]) -> Result<Vec<Stream<'_>>, Unsui
             _ => {}
         }
     }
+    if !operations.iter().any(|operation| matches!(wanted(operation), Some((_, Some(Value::Null)))))
+    {
+        streams.iter_mut().for_each(take_null_as_deletion);
+    }
     Ok(streams)
+}
+
+/// Where nobody writes null, a change to null is a deletion.
+fn take_null_as_deletion(stream: &mut Stream<'_>) {
+    let Stream::Watch(watch) = stream else { return };
+    for change in watch.responses.iter_mut().flat_map(|response| &mut response.changes) {
+        change.value.take_if(|value| value.is_null());
+    }
 }
 
 fn range(asked: &Value) -> Option<Range<'_>> {

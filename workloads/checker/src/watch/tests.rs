@@ -168,3 +168,12 @@ fn polls_continue_the_last_watch_of_their_process() {
     valid(&[whole(), opened(), "1 poll 5 !".to_owned(), poll(2)]);
     valid(&[whole(), opened(), all(1, &[]), poll(0)]);
 }
+
+#[test]
+fn a_change_to_null_is_a_deletion_unless_null_is_written() {
+    let deletion = r#"0 delete "k" -> {"revision":4} ; 1 watch {"from":4} -> [{"events":[{"revision":4,"key":"k","value":null}]}]"#;
+    assert_eq!(judged(check, deletion).verdict, Verdict::Valid);
+    let both = judged(check, &format!(r#"0 put ["k",null] -> {{"revision":3}} ; {deletion}"#));
+    assert_eq!(kinds(&both), ["inconsistent-change"]);
+    assert!(words(&both).contains(r#""deleted":true"#), "{}", words(&both));
+}
