@@ -1,6 +1,6 @@
 //! `watch`: judges a stream of events while it is being written, and prints each violation once.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -9,18 +9,28 @@ use record::output;
 use report::exit_code;
 use serde::Serialize;
 use workloads::checker::online::{Violation, Watched, Watcher};
-use workloads::checker::{CHECKERS, CheckOptions, checker};
-use workloads::history::{Event, Value, moments};
+use workloads::checker::transitions::TransitionsError;
+use workloads::checker::{Budget, CHECKERS, CheckOptions, Verdict, checker};
+use workloads::history::{Event, EventOrder, Process, Value, moments};
 use workloads::model::Initial;
 use workloads::plural::counted;
 
 use crate::args::WatchArgs;
+use crate::budget::CheckBudget;
+use crate::checker::LINEARIZABLE;
 use crate::history::Source;
 use crate::opening::Opening;
 use crate::{initial, interrupt, own};
 
 /// Shortest pause between two looks at open operations. After a long look the pause is as long.
 const PAUSE: Duration = Duration::from_millis(250);
+/// The same for registers, where a look covers only the latest operations.
+const PAUSE_OF_REGISTERS: Duration = Duration::from_millis(25);
+/// Time and memory for the check at the end of the stream: the defaults of `check`.
+const LAST_TIME: Duration = Duration::from_secs(60);
+const LAST_BYTES: usize = 2 << 30;
+/// Number of events whose order [`Opening`] examines in any case.
+const EXAMINED: u64 = 10_000;
 /// Most events that wait to be judged; the writer of the stream waits then.
 const EVENTS_MAX: usize = 1 << 14;
 
@@ -33,19 +43,69 @@ struct Line<'a> {
     explanation: &'a [String],
 }
 
-/// Judges events until the stream ends. Returns 1 if there was a violation, 2 if a part could not be
-/// judged.
+/// The budget of the check at the end of the stream, which Ctrl-C ends too.
+struct LastBudget<'a>(CheckBudget, &'a AtomicBool);
+
+impl Budget for LastBudget<'_> {
+    fn exhausted(&self, bytes: usize) -> Option<String> {
+        let interrupted = || self.1.load(Ordering::Relaxed).then(|| "interrupted".to_owned());
+        self.0.exhausted(bytes).or_else(interrupted)
+    }
+}
+
+/// Finds the first event that is older than the one before it, by time and by index.
+#[derive(Default)]
+struct StepsBack {
+    latest: [u64; 2],
+    first: [Option<u64>; 2],
+}
+
+impl StepsBack {
+    fn push(&mut self, number: u64, event: &Event) {
+        if event.process == Process::Nemesis {
+            return;
+        }
+        let own = [event.time, event.index];
+        for ((first, latest), own) in self.first.iter_mut().zip(self.latest).zip(own) {
+            if own < latest {
+                first.get_or_insert(number);
+            }
+        }
+        self.latest = own;
+    }
+
+    /// The reason why `check` may put the events in another order, if the opening cannot show it.
+    fn doubt(&self, order: EventOrder) -> Option<String> {
+        let [time, index] = self.first;
+        let number = match order {
+            EventOrder::Lines => None,
+            EventOrder::Times => time,
+            EventOrder::Detect => [time, index].into_iter().flatten().find(|&at| at >= EXAMINED),
+        }?;
+        Some(format!(
+            "event {number} is older than the one before it, but a stream is judged in the order of \
+            its lines; --order lines says that they are right"
+        ))
+    }
+}
+
+/// Judges events until the stream ends. Returns the exit code of `check` for the same history, or 2
+/// if a part could not be judged.
 pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
     let mut watcher = watcher(args)?;
     if watcher.watched() == Watched::Windows {
-        output::note("the latest 20,000 operations are judged together");
+        output::note(
+            "the latest 20,000 operations are judged together, and up to 100,000 at the end",
+        );
     }
+    let pause = if watcher.watched() == Watched::Registers { PAUSE_OF_REGISTERS } else { PAUSE };
     let interrupted = interrupt::listen()?;
     let source = Source::new(&args.file, &args.reading)?;
     let (sender, events) = sync_channel::<anyhow::Result<Event>>(EVENTS_MAX);
     let name = source.name();
+    let order = source.order;
     let property = checker(&args.model, args.property.as_deref()).map(|info| info.property);
-    let mut opening = Opening::new(name.clone(), property.unwrap_or("linearizable"), source.order);
+    let mut opening = Opening::new(name.clone(), property.unwrap_or(LINEARIZABLE), order);
     let examine_and_tell = |opening: &mut Opening, found: &[Violation]| {
         if !found.is_empty() {
             opening.examine().with_context(|| name.clone())?;
@@ -69,34 +129,50 @@ pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
         })
         .context("start a thread")?;
     let (mut number, mut violations) = (0, 0);
-    let mut due = Instant::now() + PAUSE;
-    while !interrupted.load(Ordering::Relaxed) {
+    let mut steps_back = StepsBack::default();
+    let mut is_at_end = false;
+    let mut due = Instant::now() + pause;
+    while !is_at_end && !interrupted.load(Ordering::Relaxed) {
         let found = match events.recv_timeout(due.saturating_duration_since(Instant::now())) {
             Ok(event) => {
-                // Only the order of the lines counts.
-                let event = Event { index: number, ..event? };
-                number += 1;
+                let event = event?;
                 opening.push(&event).with_context(|| name.clone())?;
+                steps_back.push(number, &event);
+                // Only the order of the lines counts.
+                let event = Event { index: number, ..event };
+                number += 1;
                 watcher.push(&event)
             }
             Err(RecvTimeoutError::Timeout) => Vec::new(),
-            Err(RecvTimeoutError::Disconnected) => break,
+            Err(RecvTimeoutError::Disconnected) => {
+                is_at_end = true;
+                Vec::new()
+            }
         };
         violations += examine_and_tell(&mut opening, &found)?;
         // The clock is only read now and then, because events may come fast.
         if (number % 256 == 0 || found.is_empty()) && Instant::now() >= due {
             let began = Instant::now();
             violations += examine_and_tell(&mut opening, &watcher.probe())?;
-            due = Instant::now() + began.elapsed().max(PAUSE);
+            due = Instant::now() + began.elapsed().max(pause);
         }
     }
     opening.examine().with_context(|| name.clone())?;
-    violations += examine_and_tell(&mut opening, &watcher.probe())?;
-    let doubt = opening.doubt().filter(|_| violations == 0);
-    if let Some(doubt) = &doubt {
+    let (mut verdict, obstacles) = if is_at_end {
+        let budget = LastBudget(CheckBudget::start(LAST_TIME, LAST_BYTES), &interrupted);
+        let ending = watcher.finish(&budget);
+        violations += tell(args, &ending.violations)?;
+        (ending.verdict, ending.obstacles)
+    } else {
+        violations += tell(args, &watcher.probe())?;
+        let verdict = if violations > 0 { Verdict::Invalid } else { Verdict::Unknown };
+        (verdict, vec!["interrupted before the stream ended".to_owned()])
+    };
+    // In another order, the same events may have no violation.
+    if let Some(doubt) = opening.doubt().or_else(|| steps_back.doubt(order)) {
         output::note(&format!("{name}: {doubt}"));
+        verdict = Verdict::Unknown;
     }
-    let obstacles = watcher.obstacles();
     for obstacle in obstacles.iter().take(8) {
         output::note(&format!("{name}: not judged to the end: {obstacle}"));
     }
@@ -105,10 +181,10 @@ pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
         counted(number, "event"),
         counted(violations, "violation")
     ));
-    Ok(match (violations, obstacles.is_empty() && doubt.is_none()) {
-        (1.., _) => exit_code::INVALID,
-        (0, false) => exit_code::UNKNOWN,
-        (0, true) => exit_code::VALID,
+    Ok(match verdict {
+        Verdict::Invalid => exit_code::INVALID,
+        Verdict::Unknown => exit_code::UNKNOWN,
+        Verdict::Valid => exit_code::VALID,
     })
 }
 
@@ -119,8 +195,14 @@ fn watcher(args: &WatchArgs) -> anyhow::Result<Watcher> {
     if own::is_file(model) {
         let initial = match initial {
             Some(Initial::Value(value)) => value,
-            _ => Value::Null,
+            Some(Initial::Any) => return Err(TransitionsError::UnknownInitial.into()),
+            None => Value::Null,
         };
+        if let Some(property) = args.property.as_deref().filter(|&name| name != LINEARIZABLE) {
+            return Err(anyhow!(
+                "a model of one's own is judged by {LINEARIZABLE}, not {property}"
+            ));
+        }
         return Ok(Watcher::with_transitions(&own::load(model)?, initial));
     }
     let options = CheckOptions { initial, total: args.total.or(total), ..CheckOptions::default() };

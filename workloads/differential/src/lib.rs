@@ -30,4 +30,6 @@ pub use campaign::{Campaign, campaigns};
 pub use tally::Tally;
 
 #[cfg(test)]
+mod streams;
+#[cfg(test)]
 mod tests;

@@ -132,10 +132,20 @@ enum Stage {
 /// A random history of a correct object, in which some operations crash, and some return wrong
 /// results.
 pub(super) fn random(start: &Object, menu: &[Question], rng: &mut ChaCha8Rng) -> Vec<Operation> {
-    let count = rng.random_range(2..=OPERATIONS_MAX);
+    random_up_to(OPERATIONS_MAX, start, menu, rng)
+}
+
+/// The same with at most `most` operations, and about as many wrong results.
+pub(super) fn random_up_to(
+    most: usize,
+    start: &Object,
+    menu: &[Question],
+    rng: &mut ChaCha8Rng,
+) -> Vec<Operation> {
+    let count = rng.random_range(2..=most);
     let once_only = rng.random_bool(0.5);
     let crashes = [0.0, 0.15, 0.4][rng.random_range(0..3)];
-    let lies = [0.0, 0.0, 0.2, 0.5][rng.random_range(0..4)];
+    let lies = [0.0, 0.0, 0.2, 0.5][rng.random_range(0..4)] * OPERATIONS_MAX as f64 / most as f64;
     let concurrency = rng.random_range(1..=4_u64);
     let mut processes: Vec<(u64, Stage)> = (0..concurrency).map(|it| (it, Stage::Idle)).collect();
     let mut object = start.clone();

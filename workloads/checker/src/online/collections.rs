@@ -6,15 +6,18 @@
 //!                     is forgotten: without it, all other results stay as right as they were
 //! ```
 //!
-//! A violation may be missed if a removal of unknown outcome could have explained it at first.
+//! Forgetting raises no violation, but it may hide one, so that the stream is not known to be valid:
+//! where a forgotten operation told something about an element that stays, or may have been the
+//! work of a removal of unknown outcome.
 
-use history::{Event, EventKind, Operation, Outcome, Process, Value};
+use history::{Operation, Outcome, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Violation;
 use crate::linearizable::StepBudget;
 use crate::model::{is_insertion, is_peek};
-use crate::{Check, CheckOptions, CheckerInfo, Counterexample, Verdict};
+use crate::order::acknowledged;
+use crate::{Check, CheckOptions, CheckerInfo, Verdict};
 
 /// The models that are judged so.
 const MODELS: &[&str] = &[
@@ -28,6 +31,8 @@ const MODELS: &[&str] = &[
 ];
 /// Most operations that are kept. Beyond that, nothing is judged any more.
 const KEPT_MAX: usize = 1 << 18;
+/// Fewest new operations after which all are judged without being asked.
+const BATCH: usize = 1 << 15;
 /// Most questions of a check for its budget; a check of values that came once asks fewer.
 const QUESTIONS_MAX: u64 = 2_000;
 
@@ -41,6 +46,10 @@ pub(super) struct Collections {
     /// Keys with a violation, which are not judged any more.
     ended: FxHashSet<Option<Value>>,
     obstacle: Option<String>,
+    /// The reason why forgetting may have hidden a violation.
+    doubt: Option<&'static str>,
+    /// The number of kept operations at which they are judged without being asked.
+    due: usize,
     /// Whether a completion came since the last check.
     is_new: bool,
 }
@@ -59,34 +68,29 @@ impl Collections {
             open: FxHashMap::default(),
             ended: FxHashSet::default(),
             obstacle: None,
+            doubt: None,
+            due: BATCH,
             is_new: false,
         })
     }
 
-    /// Takes the next event.
-    pub(super) fn push(&mut self, event: &Event) {
-        let Process::Client(process) = event.process else { return };
-        if self.obstacle.is_some() {
-            return;
+    /// An operation begins.
+    pub(super) fn invoke(&mut self, operation: &Operation) {
+        if self.obstacle.is_none() && !self.ended.contains(&operation.key) {
+            self.open.insert(operation.process, operation.clone());
         }
-        if event.kind == EventKind::Invoke {
-            if !self.ended.contains(&event.key) {
-                self.open.insert(process, invoked(event, process));
-            }
-            return;
+    }
+
+    /// An operation ends. Returns the violations that were found meanwhile.
+    pub(super) fn complete(&mut self, operation: Operation) -> Vec<Violation> {
+        if self.open.remove(&operation.process).is_none() {
+            return Vec::new();
         }
-        let Some(mut operation) = self.open.remove(&process) else { return };
-        if event.kind == EventKind::Fail {
-            return;
-        }
-        if event.kind == EventKind::Ok {
-            operation.outcome = Outcome::Ok;
-            operation.result = event.value.clone();
-        }
-        operation.complete_index = Some(event.index);
-        operation.complete_time = Some(event.time);
-        self.kept.push(operation);
         self.is_new = true;
+        if operation.outcome != Outcome::Fail {
+            self.kept.push(operation);
+        }
+        if self.kept.len() >= self.due { self.probe() } else { Vec::new() }
     }
 
     /// Judges the operations that still matter. Returns the violations.
@@ -111,15 +115,23 @@ impl Collections {
             Ok(Check { verdict: Verdict::Valid, .. }) => Vec::new(),
             Ok(check) => check.counterexamples,
         };
-        let found: Vec<Violation> =
-            found.into_iter().map(|it| violation(it, &operations)).collect();
+        let found: Vec<Violation> = found
+            .into_iter()
+            .map(|counterexample| Violation::of_counterexample(counterexample, &operations))
+            .collect();
         for violation in &found {
             self.ended.insert(violation.key.clone());
         }
         let ended = &self.ended;
         self.kept.retain(|operation| !ended.contains(&operation.key));
         self.open.retain(|_, operation| !ended.contains(&operation.key));
-        self.forget();
+        // A check shows only some of its counterexamples; the others are left for the next one.
+        if found.is_empty() {
+            self.forget();
+        } else {
+            self.is_new = true;
+        }
+        self.due = self.kept.len() + BATCH;
         if self.kept.len() > KEPT_MAX {
             self.give_up(format!("more than {KEPT_MAX} operations may still matter"));
         }
@@ -131,9 +143,10 @@ impl Collections {
         self.kept.len() + self.open.len()
     }
 
-    /// The reason why nothing is judged any more.
-    pub(super) fn obstacle(&self) -> Option<&String> {
-        self.obstacle.as_ref()
+    /// The reasons why something is not decided.
+    pub(super) fn obstacles(&self) -> Vec<String> {
+        let doubt = self.doubt.map(|why| format!("elements that are gone were forgotten, {why}"));
+        self.obstacle.iter().cloned().chain(doubt).collect()
     }
 
     fn give_up(&mut self, why: String) {
@@ -142,14 +155,22 @@ impl Collections {
         self.open = FxHashMap::default();
     }
 
-    /// Forgets observations, and elements that are gone, if no open operation overlaps them.
+    /// Forgets observations, and elements that are gone, if all that overlaps them was judged with
+    /// its result.
     fn forget(&mut self) {
-        let oldest = self.open.values().map(|it| it.invoke_index).min().unwrap_or(u64::MAX);
-        let is_over = |it: &Operation| it.complete_index.is_some_and(|end| end < oldest);
+        let began = |operation: &Operation| operation.invoke_index;
+        let oldest = self.open.values().map(began).min().unwrap_or(u64::MAX);
+        let recent = self.kept.iter().filter(|kept| kept.complete_index >= Some(oldest));
+        let horizon = recent.map(began).fold(oldest, u64::min);
+        let is_over = |it: &Operation| it.complete_index.is_some_and(|end| end < horizon);
         // For each element: how often it was put in and taken out, and whether all that is over.
         let mut elements: FxHashMap<(&Option<Value>, &Value), (u32, u32, bool)> =
             FxHashMap::default();
         for operation in self.kept.iter().chain(self.open.values()) {
+            if is_peek(&operation.f) && !is_over(operation) {
+                elements.entry((&operation.key, &operation.result)).or_insert((0, 0, true)).2 =
+                    false;
+            }
             let Some((value, is_inserted)) = element(operation) else { continue };
             let (inserted, removed, are_over) =
                 elements.entry((&operation.key, value)).or_insert((0, 0, true));
@@ -165,8 +186,53 @@ impl Collections {
                 None => operation.outcome == Outcome::Info || !is_over(operation),
             })
             .collect();
+        let has_repeats = elements.values().any(|&(inserted, ..)| inserted > 1);
+        if self.doubt.is_none() && is_kept.contains(&false) {
+            self.doubt = self.loss(&is_kept, has_repeats);
+        }
         let mut is_kept = is_kept.into_iter();
         self.kept.retain(|_| is_kept.next().unwrap_or(true));
+    }
+
+    /// The reason why forgetting the operations that are not kept may hide a violation.
+    fn loss(&self, is_kept: &[bool], has_repeats: bool) -> Option<&'static str> {
+        let is_blind = |operation: &Operation| {
+            operation.outcome == Outcome::Info
+                && !is_insertion(&operation.f)
+                && !is_peek(&operation.f)
+        };
+        if self.kept.iter().any(is_blind) {
+            return Some("although removals of unknown outcome could have taken them");
+        }
+        if has_repeats {
+            return Some("although some elements come more than once");
+        }
+        let marked = || self.kept.iter().zip(is_kept);
+        if marked().any(|(operation, is_kept)| !is_kept && is_peek(&operation.f)) {
+            return Some("with the peeks, which show the order of the others");
+        }
+        if self.checker.models != ["stack"] {
+            return None;
+        }
+        // In a stack, an element that is gone limits the places of the operations that overlap its
+        // own.
+        let mut spans: Vec<(u64, u64, bool)> = marked()
+            .chain(self.open.values().map(|open| (open, &true)))
+            .map(|(operation, &is_kept)| {
+                let end = acknowledged(operation).unwrap_or(u64::MAX);
+                (operation.invoke_index, end, is_kept)
+            })
+            .collect();
+        spans.sort_unstable();
+        // The latest end of a forgotten operation, and of a kept one.
+        let mut ends = [0, 0];
+        for (began, end, is_kept) in spans {
+            if began < ends[usize::from(!is_kept)] {
+                return Some("although they limit the order of the others in the stack");
+            }
+            ends[usize::from(is_kept)] = end.max(ends[usize::from(is_kept)]);
+        }
+        None
     }
 }
 
@@ -178,31 +244,4 @@ fn element(operation: &Operation) -> Option<(&Value, bool)> {
     }
     let is_removal = operation.outcome == Outcome::Ok && !is_peek(&operation.f);
     (is_removal && !operation.result.is_null()).then_some((&operation.result, false))
-}
-
-fn invoked(event: &Event, process: u64) -> Operation {
-    Operation {
-        process,
-        f: event.f.clone(),
-        key: event.key.clone(),
-        invoked: event.value.clone(),
-        result: Value::Null,
-        outcome: Outcome::Info,
-        invoke_index: event.index,
-        invoke_time: event.time,
-        complete_index: None,
-        complete_time: None,
-        node: None,
-        error: None,
-    }
-}
-
-/// The violation that a counterexample shows, at the last completion of its operations.
-fn violation(counterexample: Counterexample, operations: &[Operation]) -> Violation {
-    let shown: FxHashSet<u64> =
-        counterexample.operations.iter().map(|it| it.invoke_index).collect();
-    let ends = operations.iter().filter(|it| shown.contains(&it.invoke_index));
-    let last = ends.filter_map(|it| it.complete_index.zip(it.complete_time)).max();
-    let (index, time) = last.unwrap_or_default();
-    Violation { key: counterexample.key, index, time, explanation: counterexample.explanation }
 }

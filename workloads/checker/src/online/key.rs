@@ -35,32 +35,28 @@ pub(super) struct Key {
     live: Vec<u32>,
     /// Dead blocks, with the moment after which no operation can belong to them.
     dying: VecDeque<(u64, u32)>,
-    /// Groups that were certainly replaced, with the moment from which on they are over.
-    passed: VecDeque<(u64, Value)>,
+    /// Groups that were certainly replaced, with the moment from which on they are over, their
+    /// value, and the invocation of their write.
+    passed: VecDeque<(u64, Value, u64)>,
     /// Invocations of open reads and cas operations, which may find any value since then.
     open: BTreeSet<u64>,
     /// Whether a value was written twice, so that the key cannot be decided.
     is_given_up: bool,
-    /// Number of open operations.
-    running: u32,
-    /// Number of changes whose outcome is unknown, and that may still take effect.
-    late: u32,
-    /// Number of values without a known write that may still be observed, and the moment from which
-    /// on they may have been there.
-    strangers: (u32, u64),
 }
 
 impl Key {
     /// A register that starts with `initial`.
     pub(super) fn new(initial: &Value) -> Self {
-        let mut key = Self::unknown(0, 0);
-        key.strangers.0 = 0;
-        key.begin_with(initial, What::Start, 0);
+        let mut key = Self::empty();
+        let start = Witness { process: 0, what: What::Start, value: initial.clone(), moment: 0 };
+        let group = key.add_group(initial, None, start);
+        key.group(group).first = Some(0);
+        let block = key.group(group).block;
+        key.live.push(block);
         key
     }
 
-    /// A register with an unknown value at this moment, and this number of late changes.
-    pub(super) fn unknown(late: u32, since: u64) -> Self {
+    fn empty() -> Self {
         Self {
             values: FxHashMap::default(),
             groups: Vec::new(),
@@ -72,46 +68,7 @@ impl Key {
             passed: VecDeque::new(),
             open: BTreeSet::new(),
             is_given_up: false,
-            running: 0,
-            late,
-            strangers: (late.saturating_add(1), since),
         }
-    }
-
-    /// Adds a value that was there at this moment.
-    fn begin_with(&mut self, value: &Value, what: What, moment: u64) -> u32 {
-        let start = Witness { process: 0, what, value: value.clone(), moment };
-        let group = self.add_group(value, None, start);
-        self.group(group).first = Some(moment);
-        let block = self.group(group).block;
-        self.live.push(block);
-        group
-    }
-
-    /// Adds an observed value without a known write, if there may be one.
-    fn adopt(&mut self, value: &Value) -> Option<u32> {
-        let (left, since) = self.strangers;
-        self.strangers.0 = left.checked_sub(1)?;
-        Some(if self.late == 0 {
-            self.begin_with(value, What::Start, since)
-        } else {
-            // The value may be that of a late change, which takes effect at any time from then on.
-            let writer =
-                Witness { process: 0, what: What::Wrote, value: value.clone(), moment: since };
-            self.add_group(value, None, writer)
-        })
-    }
-
-    /// Starts again after the key was given up, as soon as no operation is open.
-    pub(super) fn restart(&mut self, now: u64) {
-        if self.is_given_up && self.running == 0 {
-            *self = Self::unknown(self.late, now);
-        }
-    }
-
-    /// Whether no operation is open.
-    pub(super) fn is_idle(&self) -> bool {
-        self.running == 0
     }
 
     pub(super) fn held(&self) -> usize {
@@ -156,7 +113,9 @@ impl Key {
 
     /// An operation starts.
     pub(super) fn invoke(&mut self, step: &Step, now: u64, process: u64) {
-        self.running += 1;
+        if self.is_given_up {
+            return;
+        }
         let (value, replaces) = match step {
             Step::Read => {
                 self.open.insert(now);
@@ -168,9 +127,6 @@ impl Key {
                 (new, Some((expected.clone(), now, process)))
             }
         };
-        if self.is_given_up {
-            return;
-        }
         if self.values.contains_key(value) {
             self.give_up();
             return;
@@ -198,7 +154,6 @@ impl Key {
         process: u64,
     ) -> Result<(), Contradiction> {
         self.open.remove(&invoked);
-        self.running = self.running.saturating_sub(1);
         if self.is_given_up {
             return Ok(());
         }
@@ -207,10 +162,7 @@ impl Key {
             Step::Write(value) | Step::Cas(_, value) => (value, What::Wrote),
         };
         let group = match step {
-            Step::Read => match self.values.get(value) {
-                Some(&group) => Some(group),
-                None => self.adopt(value),
-            },
+            Step::Read => self.values.get(value).copied(),
             Step::Write(_) | Step::Cas(..) => match self.written(value, invoked) {
                 Some(group) => Some(group),
                 None => return Ok(()),
@@ -249,7 +201,6 @@ impl Key {
     /// An operation provably had no effect.
     pub(super) fn fail(&mut self, step: &Step, invoked: u64) -> Result<(), Contradiction> {
         self.open.remove(&invoked);
-        self.running = self.running.saturating_sub(1);
         let (Step::Write(value) | Step::Cas(_, value)) = step else { return Ok(()) };
         if self.is_given_up {
             return Ok(());
@@ -272,10 +223,8 @@ impl Key {
     }
 
     /// The outcome of an operation stays unknown.
-    pub(super) fn info(&mut self, step: &Step, invoked: u64) {
+    pub(super) fn info(&mut self, invoked: u64) {
         self.open.remove(&invoked);
-        self.running = self.running.saturating_sub(1);
-        self.late = self.late.saturating_add(u32::from(*step != Step::Read));
     }
 
     /// An operation on the value was invoked at `witness.moment`.
@@ -303,12 +252,8 @@ impl Key {
             return Err(vec!["cas operations replace each other's values in a circle.".to_owned()]);
         }
         if let Some((expected, invoked, process)) = self.group(group).replaces.clone() {
-            let before = match self.values.get(&expected) {
-                Some(&before) => before,
-                None => match self.adopt(&expected) {
-                    Some(before) => before,
-                    None => return Err(unseen(process, What::Replaced, &expected)),
-                },
+            let Some(&before) = self.values.get(&expected) else {
+                return Err(unseen(process, What::Replaced, &expected));
             };
             if self.group(before).is_replaced {
                 let expected = show(&expected);
@@ -330,7 +275,8 @@ impl Key {
             self.join(before, group);
             self.check_chain(before)?;
             let value = self.group(before).value.clone();
-            self.passed.push_back((witness.moment, value));
+            let written = self.group(before).written;
+            self.passed.push_back((witness.moment, value, written));
         } else {
             self.group(group).first = Some(witness.moment);
             let block = self.group(group).block;
@@ -437,10 +383,10 @@ impl Key {
             self.live.retain(|&it| it != number);
             self.drop_block(number);
         }
-        while let Some((moment, value)) = self.passed.front()
+        while let Some((moment, value, written)) = self.passed.front()
             && *moment < oldest
         {
-            let group = self.values.get(value).copied();
+            let group = self.written(value, *written);
             self.passed.pop_front();
             if let Some(group) = group
                 && self.group(group).is_replaced
@@ -466,10 +412,8 @@ impl Key {
     }
 
     /// Stops judging, and frees the memory.
-    pub(super) fn give_up(&mut self) {
-        let open = std::mem::take(&mut self.open);
-        let (running, late) = (self.running, self.late);
-        *self = Self { open, running, is_given_up: true, ..Self::unknown(late, 0) };
+    fn give_up(&mut self) {
+        *self = Self { is_given_up: true, ..Self::empty() };
     }
 }
 

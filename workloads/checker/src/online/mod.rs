@@ -1,4 +1,5 @@
-//! Judges registers while the history is being recorded.
+//! Judges a history while it is being recorded: [`Watcher`] for all models that allow it, and
+//! [`Online`] for registers, at the very event that proves a violation.
 //!
 //! ```text
 //! Event ── push ──> key ──> Option<Violation>        the first, at the event that proves it
@@ -6,7 +7,7 @@
 //!                    └── finish ──> Check
 //! ```
 //!
-//! This is the decision of Gibbons and Korach (1997) for values that are written once, in
+//! `Online` is the decision of Gibbons and Korach (1997) for values that are written once, in
 //! incremental form. All operations on a value form a *block* (cas operations link blocks), and two
 //! blocks contradict each other if each has an operation that completed before one of the other was
 //! invoked. A block is *dead* once another one has such an operation and a completion; any later
@@ -21,18 +22,26 @@ mod block;
 mod collections;
 mod key;
 mod objects;
+mod open;
+mod register;
+mod registers;
 mod watcher;
 mod windows;
 
 #[cfg(test)]
 mod tests;
 
-use history::{Event, EventKind, Process, SmolStr, Value};
-use rustc_hash::FxHashMap;
+use history::{Event, EventKind, Operation, Process, SmolStr, Value};
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use self::key::{Key, Step};
-pub use self::watcher::{Watched, Watcher};
-use super::{Anomaly, Check, PartitionCounts, Verdict};
+use self::open::{OpenOperations, Paired};
+use self::registers::Registers;
+use self::watcher::CAPACITY;
+pub use self::watcher::{Ending, Watched, Watcher};
+use super::linearizable::StepBudget;
+use super::model::Initial;
+use super::{Anomaly, Check, Counterexample, CounterexampleOperation, PartitionCounts, Verdict};
 
 /// The first event after which no order explains a history.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +54,45 @@ pub struct Violation {
     pub time: u64,
     /// In words: short sentences.
     pub explanation: Vec<String>,
+}
+
+impl Violation {
+    /// The violation that these operations show, at their last event.
+    fn shown_by<'o>(
+        key: Option<Value>,
+        operations: impl Iterator<Item = &'o Operation>,
+        explanation: Vec<String>,
+    ) -> Violation {
+        let last = |operation: &Operation| {
+            let end = operation.complete_index.zip(operation.complete_time);
+            end.unwrap_or((operation.invoke_index, operation.invoke_time))
+        };
+        let (index, time) = operations.map(last).max().unwrap_or_default();
+        Violation { key, index, time, explanation }
+    }
+
+    /// The violation that a counterexample in these operations shows.
+    fn of_counterexample(counterexample: Counterexample, operations: &[Operation]) -> Violation {
+        let Counterexample { key, operations: shown, explanation, .. } = counterexample;
+        Violation::shown_by(key, among(&shown, operations), explanation)
+    }
+
+    /// The violation that an anomaly in these operations shows.
+    fn of_anomaly(anomaly: Anomaly, operations: &[Operation]) -> Violation {
+        let Anomaly { key, operations: shown, mut explanation, .. } = anomaly;
+        let told = shown.iter().map(|operation| format!("{}: {}", operation.label, operation.text));
+        explanation.insert(0, told.collect::<Vec<_>>().join("; "));
+        Violation::shown_by(key, among(&shown, operations), explanation)
+    }
+}
+
+/// The operations that are shown.
+fn among<'o>(
+    shown: &[CounterexampleOperation],
+    operations: &'o [Operation],
+) -> impl Iterator<Item = &'o Operation> + use<'o> {
+    let shown: FxHashSet<u64> = shown.iter().map(|operation| operation.invoke_index).collect();
+    operations.iter().filter(move |operation| shown.contains(&operation.invoke_index))
 }
 
 /// An open operation.
@@ -68,14 +116,12 @@ pub struct Online {
     violation: Option<Violation>,
     /// The reason why the history cannot be judged, if there is one.
     obstacle: Option<String>,
-    /// Whether the judge goes on after a violation, for a history without an end.
-    is_endless: bool,
-    /// Whether keys were forgotten, so that new ones may have any value.
-    has_forgotten: bool,
+    /// The judge that takes over, for a history without an end.
+    endless: Option<Box<(OpenOperations, Registers)>>,
 }
 
-/// Most keys of a history without an end. Beyond that, idle ones are forgotten.
-const KEYS_MAX: usize = 1 << 20;
+/// Most questions to the budget of the last search in a history without an end.
+const QUESTIONS_MAX: u64 = 100_000;
 
 impl Online {
     /// A judge before the first event. Each register starts with `initial`.
@@ -88,15 +134,16 @@ impl Online {
             invocations: 0,
             violation: None,
             obstacle: None,
-            is_endless: false,
-            has_forgotten: false,
+            endless: None,
         }
     }
 
-    /// A judge that goes on after a violation. A key is then judged again from the next moment at
-    /// which no operation on it is open.
+    /// A judge that goes on after a violation, and that searches if values come again. It is slower
+    /// than the one of [`new`](Self::new).
     pub fn endless(initial: Value) -> Self {
-        Self { is_endless: true, ..Self::new(initial) }
+        let registers = Registers::new(Initial::Value(initial.clone()), CAPACITY);
+        let endless = Some(Box::new((OpenOperations::default(), registers)));
+        Self { endless, ..Self::new(initial) }
     }
 
     /// A judge for this property of this model, if it can be judged event by event.
@@ -106,10 +153,14 @@ impl Online {
     }
 
     /// Adds the next event. Returns a violation if the event proves one; all later events are
-    /// ignored.
+    /// ignored, unless the judge is [`endless`](Self::endless).
     pub fn push(&mut self, event: &Event) -> Option<Violation> {
         let Process::Client(process) = event.process else { return None };
-        if self.violation.is_some() {
+        if self.endless.is_some() {
+            return self.push_endless(event);
+        }
+        // An event that was not understood may explain all later ones.
+        if self.violation.is_some() || self.obstacle.is_some() {
             return None;
         }
         let result = match event.kind {
@@ -117,25 +168,37 @@ impl Online {
             EventKind::Ok | EventKind::Fail | EventKind::Info => self.complete(event, process),
         };
         let (key, explanation) = result.err()?;
-        if self.is_endless {
-            self.keys[key].give_up();
-            self.keys[key].restart(event.index + 1);
-        }
         let key = self.numbers.iter().find(|(_, number)| **number == key)?.0.clone();
         let violation = Violation { key, index: event.index, time: event.time, explanation };
-        if !self.is_endless {
-            self.violation = Some(violation.clone());
-        }
+        self.violation = Some(violation.clone());
+        Some(violation)
+    }
+
+    fn push_endless(&mut self, event: &Event) -> Option<Violation> {
+        let (open, registers) = self.endless.as_deref_mut()?;
+        let mut found = match open.push(event) {
+            Paired::Invoked(operation) => {
+                self.invocations += 1;
+                registers.invoke(operation)
+            }
+            Paired::Completed(operation) => registers.complete_at_once(operation),
+            Paired::Nothing | Paired::Alone(_) => Vec::new(),
+        };
+        let violation = found.pop()?;
+        self.violation.get_or_insert_with(|| violation.clone());
         Some(violation)
     }
 
     /// Number of stored operations and values, which depends on the number of open operations.
     pub fn held(&self) -> usize {
-        self.open.len() + self.keys.iter().map(Key::held).sum::<usize>()
+        match self.endless.as_deref() {
+            Some((_, registers)) => registers.held(),
+            None => self.open.len() + self.keys.iter().map(Key::held).sum::<usize>(),
+        }
     }
 
     /// The result at the end of the history.
-    pub fn finish(self) -> Check {
+    pub fn finish(mut self) -> Check {
         let name = "linearizable";
         let count = |verdict| self.keys.iter().filter(|it| it.verdict() == verdict).count();
         let mut partitions = PartitionCounts {
@@ -143,6 +206,13 @@ impl Online {
             unknown: count(Verdict::Unknown),
             invalid: 0,
         };
+        if let Some((open, mut registers)) = self.endless.map(|endless| *endless) {
+            let late = registers.probe(Some(&StepBudget::new(QUESTIONS_MAX)));
+            self.violation = self.violation.or(late.into_iter().next());
+            self.obstacle = open.obstacle.or(registers.obstacles().into_iter().next());
+            partitions.unknown = usize::from(self.obstacle.is_some());
+            partitions.valid = registers.keys().saturating_sub(partitions.unknown);
+        }
         if let Some(violation) = self.violation {
             partitions.valid = partitions.valid.saturating_sub(1);
             partitions.invalid = 1;
@@ -176,8 +246,8 @@ impl Online {
             None => format!(
                 "{} operations on {} {} fit in a legal order",
                 self.invocations,
-                self.keys.len(),
-                if self.keys.len() == 1 { "key" } else { "keys" }
+                partitions.valid,
+                if partitions.valid == 1 { "key" } else { "keys" }
             ),
         };
         let verdict = if unknown.is_some() { Verdict::Unknown } else { Verdict::Valid };
@@ -206,16 +276,9 @@ impl Online {
         let key = match self.numbers.get(&event.key) {
             Some(&key) => key,
             None => {
-                if self.is_endless && self.keys.len() >= KEYS_MAX {
-                    self.forget_idle_keys();
-                }
                 let key = self.keys.len();
                 self.numbers.insert(event.key.clone(), key);
-                self.keys.push(if self.has_forgotten {
-                    Key::unknown(0, event.index + 1)
-                } else {
-                    Key::new(&self.initial)
-                });
+                self.keys.push(Key::new(&self.initial));
                 key
             }
         };
@@ -240,35 +303,11 @@ impl Online {
             }
             EventKind::Fail => key.fail(&open.step, open.invoked),
             EventKind::Info | EventKind::Invoke => {
-                key.info(&open.step, open.invoked);
+                key.info(open.invoked);
                 Ok(())
             }
         };
-        if self.is_endless && result.is_ok() {
-            key.restart(event.index + 1);
-        }
         result.map_err(|explanation| (open.key, explanation))
-    }
-
-    /// Forgets all keys without an open operation.
-    fn forget_idle_keys(&mut self) {
-        let mut moved = vec![usize::MAX; self.keys.len()];
-        let mut kept = Vec::new();
-        for (number, key) in std::mem::take(&mut self.keys).into_iter().enumerate() {
-            if !key.is_idle() {
-                moved[number] = kept.len();
-                kept.push(key);
-            }
-        }
-        self.keys = kept;
-        self.numbers.retain(|_, number| {
-            *number = moved[*number];
-            *number != usize::MAX
-        });
-        for open in self.open.values_mut() {
-            open.key = moved[open.key];
-        }
-        self.has_forgotten = true;
     }
 
     fn give_up(&mut self, event: &Event, why: &str) -> Result<(), (usize, Vec<String>)> {

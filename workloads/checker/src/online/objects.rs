@@ -8,26 +8,42 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use history::{Event, EventKind, Process, Value};
+use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
 use super::Violation;
 use crate::Budget;
 use crate::linearizable::Meter;
-use crate::transitions::{Call, Frontier, Own, Table, Transitions};
+use crate::model::Initial;
+use crate::transitions::{Call, Frontier, Known, Own, Table, Transitions};
 
 /// Most steps for one event. Beyond that, the object is not judged any more.
 const STEPS_MAX: u64 = 100_000;
+/// The work on a known model that each operation pays for, and the most that is saved for later.
+/// An object that needs more is not judged any more: the checker is much faster on it.
+const WORK_PER_OPERATION: u64 = 500;
+const WORK_MAX: u64 = 2_000_000;
 /// Most known transitions; then those that are no longer needed are forgotten.
 const TABLE_MAX: usize = 1 << 20;
+/// Most events of an object that wait for an open operation.
+const WAITING_MAX: usize = 1 << 18;
+/// Most objects. Further ones are not judged.
+const KEYS_MAX: usize = 1 << 18;
+
+const IMPOSSIBLE: &str = "an operation was impossible";
 
 /// Judges objects, by key.
 pub(super) struct Objects {
     table: Arc<Table>,
+    /// The size of the table at which it is made anew.
+    table_max: usize,
     initial: Value,
     keys: FxHashMap<Option<Value>, Object>,
-    /// The key and the id of the open operation of each process.
-    open: FxHashMap<u64, (Option<Value>, u64)>,
+    /// Whether the specification is a known one, whose queries change nothing.
+    is_known: bool,
+    has_too_many_keys: bool,
+    /// The work that is paid for and not yet done.
+    credit: u64,
 }
 
 /// One object.
@@ -48,16 +64,19 @@ struct Waiting {
 
 enum What {
     /// The call, and whether its outcome is known.
-    Begin(Call, Option<EventKind>),
+    Begin(Call, Option<Outcome>),
     End,
 }
 
-/// No limit besides the number of steps.
-struct Steps;
+/// A limit for the work of a table.
+struct Work<'t> {
+    table: &'t Table,
+    limit: u64,
+}
 
-impl Budget for Steps {
+impl Budget for Work<'_> {
     fn exhausted(&self, _bytes: usize) -> Option<String> {
-        None
+        (self.table.work() > self.limit).then(|| "limit of work".to_owned())
     }
 }
 
@@ -66,38 +85,62 @@ impl Objects {
     pub(super) fn new(transitions: &Arc<dyn Transitions>, initial: Value) -> Self {
         Self {
             table: Arc::new(Table::new(transitions)),
+            table_max: TABLE_MAX,
             initial,
             keys: FxHashMap::default(),
-            open: FxHashMap::default(),
+            is_known: false,
+            has_too_many_keys: false,
+            credit: WORK_MAX,
         }
     }
 
-    /// Takes the next event. Returns a violation if it is proved now.
-    pub(super) fn push(&mut self, event: &Event) -> Option<Violation> {
-        let Process::Client(process) = event.process else { return None };
-        if event.kind == EventKind::Invoke {
-            let object = self.keys.entry(event.key.clone()).or_insert_with(|| Object {
-                frontier: Frontier::new(&Own::new(Arc::clone(&self.table), &self.initial)),
-                waiting: VecDeque::new(),
-                end: None,
-                is_new: false,
-            });
-            let call = Call { f: event.f.clone(), value: event.value.clone(), result: None };
-            let waiting =
-                Waiting { operation: event.index, time: event.time, what: What::Begin(call, None) };
-            if object.end.is_none() {
-                object.waiting.push_back(waiting);
-            }
-            self.open.insert(process, (event.key.clone(), event.index));
-            return None;
+    /// Objects of a known model.
+    pub(super) fn known(known: Known, initial: Option<&Initial>) -> Self {
+        let transitions: Arc<dyn Transitions> = Arc::new(known);
+        Self { is_known: true, ..Self::new(&transitions, known.start(initial)) }
+    }
+
+    /// An operation begins.
+    pub(super) fn invoke(&mut self, operation: &Operation) {
+        if self.keys.len() >= KEYS_MAX && !self.keys.contains_key(&operation.key) {
+            self.has_too_many_keys = true;
+            return;
         }
-        let (key, operation) = self.open.remove(&process)?;
+        let object = self.keys.entry(operation.key.clone()).or_insert_with(|| Object {
+            frontier: Frontier::new(&Own::new(Arc::clone(&self.table), &self.initial)),
+            waiting: VecDeque::new(),
+            end: None,
+            is_new: false,
+        });
+        if object.waiting.len() >= WAITING_MAX {
+            object.stop(format!("an operation was open for more than {WAITING_MAX} events"));
+        }
+        if object.end.is_none() {
+            object.waiting.push_back(Waiting {
+                operation: operation.invoke_index,
+                time: operation.invoke_time,
+                what: What::Begin(Call::of(operation), None),
+            });
+        }
+    }
+
+    /// An operation ends. Returns a violation if it is proved now.
+    pub(super) fn complete(&mut self, operation: &Operation) -> Option<Violation> {
+        let key = operation.key.clone();
         let object = self.keys.get_mut(&key).filter(|object| object.end.is_none())?;
-        object.complete(operation, event);
-        let violation = object.advance(&self.table);
+        // Each operation of unknown outcome doubles the possible states, unless it is left out.
+        let is_moot =
+            self.is_known && operation.outcome == Outcome::Info && Known::is_query(&operation.f);
+        object.complete(operation, if is_moot { Outcome::Fail } else { operation.outcome });
+        self.credit = WORK_MAX.min(self.credit + WORK_PER_OPERATION);
+        let before = self.table.work();
+        let limit = if self.is_known { before + self.credit } else { u64::MAX };
+        let violation = object.advance(&self.table, limit);
+        self.credit = self.credit.saturating_sub(self.table.work() - before);
         let violation = violation.map(|violation| Violation { key, ..violation });
-        if self.table.len() > TABLE_MAX {
+        if self.table.len() > self.table_max {
             self.forget_transitions();
+            self.table_max = TABLE_MAX.max(2 * self.table.len());
         }
         violation
     }
@@ -115,6 +158,26 @@ impl Objects {
         found
     }
 
+    /// Whether an object is not judged any more, although it has no violation.
+    pub(super) fn has_given_up(&self) -> bool {
+        self.keys.values().any(|object| object.end.as_ref().is_some_and(|why| why != IMPOSSIBLE))
+    }
+
+    /// Judges all events, with an unknown outcome for the open operations. Returns the violations.
+    pub(super) fn finish(&mut self) -> Vec<Violation> {
+        let mut found = Vec::new();
+        for (key, object) in &mut self.keys {
+            for waiting in &mut object.waiting {
+                if let What::Begin(_, outcome) = &mut waiting.what {
+                    outcome.get_or_insert(Outcome::Info);
+                }
+            }
+            let violation = object.advance(&self.table, self.table.work() + WORK_MAX);
+            found.extend(violation.map(|violation| Violation { key: key.clone(), ..violation }));
+        }
+        found
+    }
+
     /// Number of stored events, states and transitions.
     pub(super) fn held(&self) -> usize {
         self.table.len() + self.keys.values().map(|it| it.waiting.len()).sum::<usize>()
@@ -123,7 +186,8 @@ impl Objects {
     /// The reasons why objects are not judged to the end, other than violations.
     pub(super) fn obstacles(&self) -> Vec<String> {
         let failure = self.table.failure();
-        self.keys.values().filter_map(|it| it.end.clone()).chain(failure).collect()
+        let keys = self.has_too_many_keys.then(|| format!("there are more than {KEYS_MAX} keys"));
+        self.keys.values().filter_map(|it| it.end.clone()).chain(failure).chain(keys).collect()
     }
 
     /// Keeps only the states that are possible now.
@@ -142,30 +206,32 @@ impl Objects {
 
 impl Object {
     /// An operation ends. Its result is now known.
-    fn complete(&mut self, operation: u64, event: &Event) {
-        let begin = self.waiting.iter_mut().find(|it| it.operation == operation);
-        if let Some(Waiting { what: What::Begin(call, outcome), .. }) = begin {
-            *outcome = Some(event.kind);
-            call.result = (event.kind == EventKind::Ok).then(|| event.value.clone());
+    fn complete(&mut self, completed: &Operation, ended: Outcome) {
+        let operation = completed.invoke_index;
+        let begin = self.waiting.iter_mut().rfind(|waiting| waiting.operation == operation);
+        if let Some(begin) = begin {
+            begin.what = What::Begin(Call::of(completed), Some(ended));
         }
-        if event.kind == EventKind::Ok {
-            self.waiting.push_back(Waiting { operation, time: event.time, what: What::End });
-            self.is_new = true;
+        if ended == Outcome::Ok {
+            let time = completed.complete_time.unwrap_or(completed.invoke_time);
+            self.waiting.push_back(Waiting { operation, time, what: What::End });
         }
+        self.is_new |= ended != Outcome::Info;
     }
 
-    /// Judges all events before the first one whose outcome is unknown.
-    fn advance(&mut self, table: &Table) -> Option<Violation> {
+    /// Judges all events before the first one whose outcome is unknown, unless the work of the
+    /// table exceeds `limit`.
+    fn advance(&mut self, table: &Table, limit: u64) -> Option<Violation> {
         while let Some(first) =
             self.waiting.pop_front_if(|first| !matches!(first.what, What::Begin(_, None)))
         {
-            match judge(&mut self.frontier, table, &first) {
+            match judge(&mut self.frontier, table, &first, limit) {
                 Ok(None) => {}
                 Ok(violation) => {
-                    self.stop("an operation was impossible".to_owned());
+                    self.stop(IMPOSSIBLE.to_owned());
                     return violation;
                 }
-                Err(spent) => self.stop(spent),
+                Err(spent) => self.stop(format!("too many states are possible ({spent})")),
             }
         }
         None
@@ -176,11 +242,12 @@ impl Object {
             return None;
         }
         let mut frontier = self.frontier.clone();
+        let limit = table.work() + WORK_MAX;
         for waiting in &self.waiting {
-            match judge(&mut frontier, table, waiting) {
+            match judge(&mut frontier, table, waiting, limit) {
                 Ok(None) => {}
                 Ok(violation) => {
-                    self.stop("an operation was impossible".to_owned());
+                    self.stop(IMPOSSIBLE.to_owned());
                     return violation;
                 }
                 Err(_) => return None,
@@ -201,12 +268,15 @@ fn judge(
     frontier: &mut Frontier<Own>,
     table: &Table,
     event: &Waiting,
+    limit: u64,
 ) -> Result<Option<Violation>, String> {
     match &event.what {
-        What::Begin(_, Some(EventKind::Fail)) => {}
+        What::Begin(_, Some(Outcome::Fail)) => {}
         What::Begin(call, _) => frontier.invoke(event.operation, table.call(call.clone())),
         What::End => {
-            let mut meter = Meter::new(&Steps).attempt(STEPS_MAX);
+            let budget = Work { table, limit };
+            let mut meter = Meter::new(&budget).attempt(STEPS_MAX);
+            meter.ask(0)?;
             if !frontier.complete(event.operation, &mut meter)? && table.failure().is_none() {
                 let explanation = vec![
                     format!("{} was acknowledged.", frontier.describe_op(event.operation)),

@@ -3,7 +3,7 @@
 use history::{Event, EventKind, Process, Value, notation, operations};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use synthetic::{BANK_TOTAL, SYNTHETIC, SyntheticOptions, generate, script, to_events};
+use synthetic::{BANK_TOTAL, SYNTHETIC, SyntheticOptions, generate, script, synthetic, to_events};
 
 use super::{Online, Watcher};
 use crate::linearizable::{LinearizableOptions, Unlimited, check};
@@ -227,23 +227,19 @@ fn streams_have_the_violations_of_the_whole_history() {
                     found += watcher.push(event).len();
                     found += if number % 37 == 0 { watcher.probe().len() } else { 0 };
                 }
-                Some(found + watcher.probe().len())
+                let early = found + watcher.probe().len();
+                Some((early, early + watcher.finish(&Unlimited).violations.len()))
             };
             let (valid, _) = generate(model, None, &shape).unwrap();
             let Some(found) = watch(&valid) else { break };
-            assert_eq!(found, 0, "{} {seed}", model.model);
+            assert_eq!(found, (0, 0), "{} {seed}", model.model);
             for violation in model.violations {
                 if let Some((history, _)) = generate(model, Some(violation), &shape) {
-                    let found = watch(&history).unwrap_or(0);
+                    let (early, all) = watch(&history).unwrap();
                     // A later poll or an earlier subscription could explain these.
-                    let is_left_out = model.model == "kafka" && violation.name != "duplicate";
-                    assert_eq!(
-                        found == 0,
-                        is_left_out,
-                        "{} {} {seed}",
-                        model.model,
-                        violation.name
-                    );
+                    let is_late = model.model == "kafka" && violation.name != "duplicate";
+                    let what = format!("{} {} {seed}", model.model, violation.name);
+                    assert_eq!((early == 0, all == 0), (is_late, false), "{what}");
                     judged.insert(model.model);
                 }
             }
@@ -267,7 +263,8 @@ fn a_queue_needs_memory_for_its_elements_only() {
         );
     }
     let watch = |text: &str| {
-        let mut watcher = Watcher::new("queue", None, &CheckOptions::default()).unwrap();
+        let watcher = Watcher::new("queue", None, &CheckOptions::default()).unwrap();
+        let mut watcher = watcher.with_capacity(4);
         let (mut held, mut found): (usize, Vec<u64>) = (0, Vec::new());
         for event in &to_events(&script(text)) {
             found.extend(watcher.push(event).iter().map(|violation| violation.index));
@@ -319,6 +316,99 @@ fn operations_from_before_the_window_neither_raise_nor_hide_a_violation() {
     assert_eq!([&again, &other].map(|text| found("kafka", "kafka", text)), [0, 1]);
     assert_eq!(found("monotonic", "monotonic", "0 read -> [[4,40]] ; 0 add -> [5,50]"), 0);
     assert_eq!(found("monotonic", "monotonic", "0 add -> [5,50] ; 1 add -> [6,40]"), 1);
+}
+
+/// The most stored operations, and the result, of a stream with a capacity of 1,000 operations.
+fn watch_long(model: &str, history: &[history::Operation]) -> (usize, Verdict, Vec<String>) {
+    let options = CheckOptions { total: Some(BANK_TOTAL), ..CheckOptions::default() };
+    let mut watcher = Watcher::new(model, None, &options).unwrap().with_capacity(1_000);
+    let mut held = 0;
+    for (number, event) in to_events(history).iter().enumerate() {
+        watcher.push(event);
+        if number % 100 == 0 {
+            watcher.probe();
+            held = held.max(watcher.held());
+        }
+    }
+    let ending = watcher.finish(&Unlimited);
+    (held, ending.verdict, ending.obstacles)
+}
+
+#[test]
+fn a_long_stream_of_few_values_is_decided_in_bounded_memory() {
+    fn fold(value: &mut Value) {
+        match value {
+            Value::Int(number) => *number %= 5,
+            Value::List(list) => {
+                let mut folded = list.to_vec();
+                folded.iter_mut().for_each(fold);
+                *value = folded.into();
+            }
+            _ => {}
+        }
+    }
+    for (crash_rate, keys) in [(0.0, 1), (0.01, 1), (0.01, 3), (0.0, 2_000)] {
+        let shape = SyntheticOptions {
+            operations: 20_000,
+            concurrency: 5,
+            crash_rate,
+            keys,
+            at: 0.0,
+            seed: 1,
+        };
+        let (mut history, _) = generate(synthetic("cas-register").unwrap(), None, &shape).unwrap();
+        for operation in &mut history {
+            fold(&mut operation.invoked);
+            fold(&mut operation.result);
+        }
+        let (held, verdict, obstacles) = watch_long("cas-register", &history);
+        assert_eq!(verdict, Verdict::Valid, "{crash_rate} {keys}: {obstacles:?}");
+        assert!(held <= 1_250, "{held} operations kept");
+        let is_read = |read: &&mut history::Operation| read.f == "read" && !read.result.is_null();
+        history.iter_mut().rfind(is_read).unwrap().result = 7.into();
+        assert_eq!(watch_long("cas-register", &history).1, Verdict::Invalid, "{crash_rate} {keys}");
+    }
+}
+
+#[test]
+fn an_operation_that_never_ends_does_not_make_memory_grow() {
+    let text = "8 write 9 ... | 9 read ... ; 0 read -> 9 ; ".to_owned()
+        + &"0 write 1 ; 1 read -> 1 ; ".repeat(3_000);
+    let (held, verdict, _) = watch_long("register", &script(&text));
+    assert!(held <= 1_250 && verdict == Verdict::Valid, "{held} {verdict:?}");
+    assert_ne!(watch_long("register", &script(&(text + "8 fail"))).1, Verdict::Valid);
+}
+
+#[test]
+fn an_object_with_too_many_states_is_left_to_the_checker() {
+    let late: String = (1..40).map(|element| format!("{element} add {element} ? ; ")).collect();
+    let mut watcher = Watcher::new("set", None, &CheckOptions::default()).unwrap();
+    for event in to_events(&script(&(late + "0 add 0 ; 0 contains 0 -> false"))) {
+        assert_eq!(watcher.push(&event), []);
+    }
+    assert!(watcher.obstacles()[0].contains("too many states"));
+    assert_eq!(watcher.probe().len(), 1);
+    let ending = watcher.finish(&Unlimited);
+    assert_eq!((ending.verdict, ending.violations), (Verdict::Invalid, Vec::new()));
+}
+
+#[test]
+fn windows_prove_only_properties_of_single_operations() {
+    let watch = |model| {
+        let shape = SyntheticOptions { operations: 1_500, ..SyntheticOptions::varied(3) };
+        watch_long(model, &generate(synthetic(model).unwrap(), None, &shape).unwrap().0)
+    };
+    assert_eq!(watch("bank").1, Verdict::Valid);
+    assert_eq!(watch("queue").1, Verdict::Valid);
+    let (_, verdict, obstacles) = watch("unique-ids");
+    assert_eq!(verdict, Verdict::Unknown);
+    assert!(obstacles[0].contains("more than 100 apart"), "{obstacles:?}");
+}
+
+#[test]
+fn an_operation_that_is_not_understood_ends_the_judging() {
+    let events = to_events(&script("0 write 1 ; 0 increment ; 0 read -> 2"));
+    assert_eq!(online(&events, &Value::Null), (None, Verdict::Unknown));
 }
 
 #[test]

@@ -6,12 +6,15 @@
 //! ```
 //!
 //! Windows overlap by half, so that all operations of an anomaly are in one of them if they are near
-//! to each other.
+//! to each other. Where an anomaly can have operations that are far apart, windows do not prove that
+//! there is none.
 
 use std::collections::BTreeSet;
+use std::hash::BuildHasher;
 
-use history::{Event, Operation, Outcome, Pairing, ProcessReuse, Value};
-use rustc_hash::FxHashSet;
+use history::plural::count;
+use history::{Event, EventKind, Operation, Outcome, Pairing, ProcessReuse, Value};
+use rustc_hash::{FxBuildHasher, FxHashSet};
 
 use super::Violation;
 use crate::linearizable::Unlimited;
@@ -21,20 +24,32 @@ use crate::{
     Anomaly, AnomalyFilter, CheckOptions, CheckerInfo, Verdict, check_filtered, final_anomalies,
 };
 
-/// Number of operations in a window.
-const WINDOW: usize = 20_000;
+/// The capacity of a watcher, in windows.
+const WINDOWS: usize = 5;
 /// Most violations that are remembered, so that each is reported once.
 const REPORTED_MAX: usize = 100_000;
+/// Most written values that are remembered.
+const WRITTEN_MAX: usize = 1 << 20;
 
 /// Judges the latest operations.
 pub(super) struct Windows {
     checker: &'static CheckerInfo,
     options: CheckOptions,
     filter: AnomalyFilter,
+    /// Number of operations in a window.
+    size: usize,
     /// The older window comes first.
     windows: [Pairing; 2],
     /// Whether a completion came since the last check.
     is_new: bool,
+    /// Whether a window was valid.
+    has_evidence: bool,
+    /// Whether an operation was complete in no window.
+    has_missed: bool,
+    /// Hashes of the latest keys with their written values, for the guarantees of sessions.
+    written: FxHashSet<u64>,
+    /// Whether a value was written again. A window may then take a read for that of another write.
+    pub(super) has_repeats: bool,
     reported: BTreeSet<(String, Vec<u64>)>,
     /// The first operation that the checker could not use.
     pub(super) obstacle: Option<String>,
@@ -45,6 +60,7 @@ pub(super) struct Windows {
 const EXPLAINED_EARLIER: &[&str] = &[
     "thin-air-read",
     "unexpected-message",
+    "polled-before-sent",
     "poll-skip",
     "int-poll-skip",
     "nonmonotonic-poll",
@@ -88,7 +104,7 @@ fn without_earlier_values(operations: &[Operation]) -> Vec<Operation> {
     let is_read = |operation: &Operation| operation.f == "read";
     let written: FxHashSet<_> = operations
         .iter()
-        .filter(|it| !is_read(it))
+        .filter(|it| !is_read(it) && it.outcome != Outcome::Fail)
         .filter_map(|it| {
             let value = if it.f == "cas" { of_cas(it, 1)? } else { it.invoked.clone() };
             Some((&it.key, value))
@@ -111,13 +127,22 @@ fn without_earlier_values(operations: &[Operation]) -> Vec<Operation> {
 
 impl Windows {
     /// None if the property cannot be judged in windows.
-    pub(super) fn new(checker: &'static CheckerInfo, options: CheckOptions) -> Option<Self> {
+    pub(super) fn new(
+        checker: &'static CheckerInfo,
+        options: CheckOptions,
+        capacity: usize,
+    ) -> Option<Self> {
         let mut filter = final_anomalies(checker).unwrap_or_default();
         filter.ignored.extend(EXPLAINED_EARLIER.iter().map(|&kind| kind.to_owned()));
         is_local(checker, &options).then(|| Self {
             checker,
             options,
             filter,
+            size: window_size(capacity),
+            has_evidence: false,
+            has_missed: false,
+            written: FxHashSet::default(),
+            has_repeats: false,
             windows: [(); 2].map(|()| Pairing::new(ProcessReuse::Rename)),
             is_new: false,
             reported: BTreeSet::new(),
@@ -125,15 +150,43 @@ impl Windows {
         })
     }
 
+    /// Fits the windows to the capacity of the watcher.
+    pub(super) fn resize(&mut self, capacity: usize) {
+        self.size = window_size(capacity);
+    }
+
+    /// The reason why windows without a violation do not prove that a stream is valid, if it has
+    /// more than `capacity` operations.
+    pub(super) fn left_out(&self, capacity: usize) -> Option<String> {
+        let is_of_single_operations = match self.checker.models {
+            ["bank"] => self.options.total.is_some(),
+            models => models == ["sequential"],
+        };
+        if is_of_single_operations && !self.has_missed {
+            return (!self.has_evidence).then(|| "no read showed anything to compare".to_owned());
+        }
+        Some(format!(
+            "the stream is not judged as a whole beyond {} operations; left out are anomalies whose \
+            operations are more than {} apart, and those that only the whole history shows, such as \
+            lost values and values that nobody wrote",
+            count(capacity as u64),
+            count(self.size as u64 / 2)
+        ))
+    }
+
     /// Takes the next event. Returns the violations of a window that is complete.
     pub(super) fn push(&mut self, event: &Event) -> Vec<Violation> {
-        let is_halfway = self.windows[0].operations().len() >= WINDOW / 2;
-        for window in &mut self.windows[..=usize::from(is_halfway)] {
-            // The invocation of a completion may have been before the window.
-            let _ = window.push(event);
+        if event.kind == EventKind::Invoke && event.f != "read" && is_of_sessions(self.checker) {
+            self.note_write(event);
         }
-        self.is_new |= event.kind != history::EventKind::Invoke;
-        if self.windows[0].operations().len() < WINDOW {
+        let is_halfway = self.windows[0].operations().len() >= self.size / 2;
+        // The invocation of a completion may have been before the window.
+        self.has_missed |= self.windows[0].push(event).is_err();
+        if is_halfway {
+            let _ = self.windows[1].push(event);
+        }
+        self.is_new |= event.kind != EventKind::Invoke;
+        if self.windows[0].operations().len() < self.size {
             return Vec::new();
         }
         let found = self.probe();
@@ -142,9 +195,30 @@ impl Windows {
         found
     }
 
+    fn note_write(&mut self, event: &Event) {
+        let value = match (event.f.as_str(), event.value.as_list()) {
+            ("cas", Some([_, new])) => new,
+            ("delete", _) => &Value::Null,
+            _ => &event.value,
+        };
+        if self.written.len() >= WRITTEN_MAX {
+            self.written.clear();
+        }
+        let is_initial = match &self.options.initial {
+            Some(Initial::Value(initial)) => initial == value,
+            Some(Initial::Any) | None => value.is_null(),
+        };
+        if is_initial || !self.written.insert(FxBuildHasher.hash_one((&event.key, value))) {
+            self.has_repeats = true;
+            self.obstacle.get_or_insert_with(|| {
+                format!("event {} writes a value again, which windows cannot judge", event.index)
+            });
+        }
+    }
+
     /// Judges the operations so far. Returns the new violations.
     pub(super) fn probe(&mut self) -> Vec<Violation> {
-        if !std::mem::take(&mut self.is_new) {
+        if !std::mem::take(&mut self.is_new) || self.has_repeats {
             return Vec::new();
         }
         let operations = self.windows[0].operations();
@@ -153,25 +227,25 @@ impl Windows {
         let check =
             match check_filtered(self.checker, &self.filter, judged, &self.options, &Unlimited) {
                 Ok(check) if check.verdict == Verdict::Invalid => check,
-                Ok(_) => return Vec::new(),
+                Ok(check) => {
+                    self.has_evidence |= check.verdict == Verdict::Valid;
+                    return Vec::new();
+                }
                 Err(unsuitable) => {
                     self.obstacle.get_or_insert_with(|| unsuitable.to_string());
                     return Vec::new();
                 }
             };
-        let mut found = Vec::new();
-        for anomaly in check.anomalies {
-            let mut members: Vec<u64> =
-                anomaly.operations.iter().map(|operation| operation.invoke_index).collect();
-            members.sort_unstable();
-            if self.reported.len() >= REPORTED_MAX {
-                self.reported.pop_first();
-            }
-            if self.reported.insert((anomaly.kind.clone(), members)) {
-                found.push(violation(anomaly, operations));
-            }
-        }
-        found
+        unreported(&mut self.reported, check.anomalies, operations)
+    }
+
+    /// The violations of those anomalies in these operations that are new.
+    pub(super) fn unreported(
+        &mut self,
+        anomalies: Vec<Anomaly>,
+        operations: &[Operation],
+    ) -> Vec<Violation> {
+        unreported(&mut self.reported, anomalies, operations)
     }
 
     /// Number of stored operations.
@@ -180,16 +254,26 @@ impl Windows {
     }
 }
 
-fn violation(anomaly: Anomaly, operations: &[Operation]) -> Violation {
-    let last = anomaly.operations.iter().map(|it| it.invoke_index).max().unwrap_or(0);
-    let last = operations.iter().find(|operation| operation.invoke_index == last);
-    let mut explanation = anomaly.explanation;
-    let told = anomaly.operations.iter().map(|it| format!("{}: {}", it.label, it.text));
-    explanation.insert(0, told.collect::<Vec<_>>().join("; "));
-    Violation {
-        key: anomaly.key,
-        index: last.and_then(|it| it.complete_index).unwrap_or(0),
-        time: last.and_then(|it| it.complete_time).unwrap_or(0),
-        explanation,
+fn window_size(capacity: usize) -> usize {
+    (capacity / WINDOWS).max(2)
+}
+
+fn unreported(
+    reported: &mut BTreeSet<(String, Vec<u64>)>,
+    anomalies: Vec<Anomaly>,
+    operations: &[Operation],
+) -> Vec<Violation> {
+    let mut found = Vec::new();
+    for anomaly in anomalies {
+        let mut members: Vec<u64> =
+            anomaly.operations.iter().map(|operation| operation.invoke_index).collect();
+        members.sort_unstable();
+        if reported.len() >= REPORTED_MAX {
+            reported.pop_first();
+        }
+        if reported.insert((anomaly.kind.clone(), members)) {
+            found.push(Violation::of_anomaly(anomaly, operations));
+        }
     }
+    found
 }

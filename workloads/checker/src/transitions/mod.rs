@@ -21,7 +21,7 @@ use super::linearizable::check_encoded;
 use super::model::{Entry, Initial, UnsuitableOperation, completion};
 use super::{Budget, Check, CheckOptions};
 pub(crate) use frontier::Frontier;
-pub(crate) use known::known;
+pub(crate) use known::{Known, known};
 pub(crate) use own::Own;
 pub(crate) use table::Table;
 

@@ -23,6 +23,9 @@ struct Known {
     state_numbers: FxHashMap<Vec<Value>, u32>,
     next: FxHashMap<(u32, u32), u32>,
     failure: Option<String>,
+    /// Sum of the sizes of all states.
+    size: usize,
+    work: u64,
 }
 
 impl Table {
@@ -36,10 +39,15 @@ impl Table {
         Self::new(&self.transitions)
     }
 
-    /// Number of known states and transitions.
+    /// Number of known calls and transitions, and the size of the known states.
     pub(crate) fn len(&self) -> usize {
         let known = self.known();
-        known.calls.len() + known.states.len() + known.next.len()
+        known.calls.len() + known.size + known.next.len()
+    }
+
+    /// The effort so far: one for each question, and the size of the state if it was a new one.
+    pub(crate) fn work(&self) -> u64 {
+        self.known().work
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -91,9 +99,11 @@ impl Table {
         if known.failure.is_some() {
             return None;
         }
+        known.work += 1;
         let next = match known.next.get(&(state, call)) {
             Some(&next) => next,
             None => {
+                known.work += known.states[state as usize].iter().map(size).sum::<usize>() as u64;
                 let mut values = Vec::new();
                 for value in &known.states[state as usize] {
                     match self.transitions.next(value, &known.calls[call as usize]) {
@@ -120,9 +130,20 @@ impl Known {
         values.dedup();
         let next = self.states.len() as u32;
         *self.state_numbers.entry(values).or_insert_with_key(|values| {
+            self.size += values.iter().map(size).sum::<usize>();
             self.states.push(values.clone());
             next
         })
+    }
+}
+
+/// The size of a value, roughly in values without parts.
+fn size(value: &Value) -> usize {
+    1 + match value {
+        Value::List(list) => list.len(),
+        Value::Map(map) => map.len(),
+        Value::Text(text) => text.len() / size_of::<Value>(),
+        _ => 0,
     }
 }
 

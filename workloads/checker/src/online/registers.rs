@@ -1,0 +1,194 @@
+//! Judges the registers of a stream, by key, and keeps their memory within a limit.
+//!
+//! At the limit it forgets, until half of the room is free: first the beginnings of all records,
+//! then the keys that were not used for longest, and last the changes of unknown outcome.
+
+use history::{Operation, Value};
+use rustc_hash::FxHashMap;
+
+use super::Violation;
+use super::register::{Effort, Record, Rest, Results};
+use crate::Budget;
+use crate::linearizable::StepBudget;
+use crate::model::{Initial, ObjectModel, Register};
+
+/// Most operations at the end of an order that later ones may still rearrange cheaply.
+const LAG_MAX: usize = 32;
+/// Number of keys without operations whose value is remembered, for each operation of the capacity.
+const RESTING_PER_OPERATION: usize = 10;
+/// Most questions to the budget of a search before the stream ends.
+const QUESTIONS_MAX: u64 = 4_000;
+
+/// Judges registers.
+#[derive(Debug)]
+pub(super) struct Registers {
+    initial: Initial,
+    /// Most stored operations and keys.
+    pub(super) capacity: usize,
+    records: FxHashMap<Option<Value>, Record>,
+    resting: FxHashMap<Option<Value>, Rest>,
+    /// Whether keys were forgotten, so that a new one may be an old one.
+    has_forgotten: bool,
+    /// Number of invocations that fit in before the stored operations are counted again.
+    room: usize,
+    results: Results,
+    /// The operation that is none of a register. Nothing is judged from there on.
+    obstacle: Option<String>,
+}
+
+impl Registers {
+    pub(super) fn new(initial: Initial, capacity: usize) -> Self {
+        Self {
+            initial,
+            capacity,
+            records: FxHashMap::default(),
+            resting: FxHashMap::default(),
+            has_forgotten: false,
+            room: 0,
+            results: Results::default(),
+            obstacle: None,
+        }
+    }
+
+    /// An operation begins. Returns the violations that were found meanwhile.
+    pub(super) fn invoke(&mut self, operation: &Operation) -> Vec<Violation> {
+        let is_plain = matches!(operation.f.as_str(), "read" | "write");
+        if !is_plain && let Err(error) = Register::encode(&[operation], &Initial::Any) {
+            self.obstacle.get_or_insert_with(|| error.to_string());
+        }
+        if self.obstacle.is_some() {
+            return Vec::new();
+        }
+        if self.room == 0 {
+            self.make_room(operation.invoke_index);
+        }
+        self.room -= 1;
+        let key = &operation.key;
+        let record = self.records.entry(key.clone()).or_insert_with(|| {
+            let rest = self.resting.remove(key).unwrap_or_else(|| {
+                if !self.has_forgotten {
+                    return Rest::initial(self.initial.clone());
+                }
+                self.results.doubt(None, "there are too many keys to remember their values");
+                Rest::unknown()
+            });
+            Record::new(key.clone(), rest)
+        });
+        record.invoke(operation.clone());
+        std::mem::take(&mut self.results.violations)
+    }
+
+    /// An operation ends. Returns the violations that were found meanwhile.
+    pub(super) fn complete(&mut self, operation: Operation) -> Vec<Violation> {
+        self.end(operation, false)
+    }
+
+    /// An operation ends, and its register is judged at once.
+    pub(super) fn complete_at_once(&mut self, operation: Operation) -> Vec<Violation> {
+        self.end(operation, true)
+    }
+
+    fn end(&mut self, operation: Operation, at_once: bool) -> Vec<Violation> {
+        if self.obstacle.is_some() {
+            return Vec::new();
+        }
+        let lag = self.lag();
+        // The record of an operation that was open for very long may be gone.
+        let Some(record) = self.records.get_mut(&operation.key) else {
+            self.results.doubt(operation.key.as_ref(), "an operation was open for too long");
+            return Vec::new();
+        };
+        let effort = Effort { budget: &StepBudget::new(QUESTIONS_MAX), is_last: false, lag };
+        if record.complete(operation, &mut self.results) {
+            record.judge(effort, &mut self.results);
+        } else if at_once {
+            record.probe(effort, &mut self.results);
+        }
+        std::mem::take(&mut self.results.violations)
+    }
+
+    /// Judges the registers with news. `last` is the budget at the end of the stream.
+    pub(super) fn probe(&mut self, last: Option<&dyn Budget>) -> Vec<Violation> {
+        let lag = self.lag();
+        for record in self.records.values_mut() {
+            let steps = StepBudget::new(QUESTIONS_MAX);
+            let effort = Effort { budget: last.unwrap_or(&steps), is_last: last.is_some(), lag };
+            record.probe(effort, &mut self.results);
+        }
+        let mut violations = std::mem::take(&mut self.results.violations);
+        violations.sort_by_key(|violation| violation.index);
+        violations
+    }
+
+    /// Number of stored operations.
+    pub(super) fn held(&self) -> usize {
+        self.records.values().map(Record::held).sum()
+    }
+
+    /// Number of remembered keys.
+    pub(super) fn keys(&self) -> usize {
+        self.records.len() + self.resting.len()
+    }
+
+    /// The reasons why something is not decided.
+    pub(super) fn obstacles(&self) -> Vec<String> {
+        self.obstacle.iter().chain(&self.results.doubt).cloned().collect()
+    }
+
+    fn lag(&self) -> usize {
+        LAG_MAX.min(self.capacity / 4)
+    }
+
+    fn make_room(&mut self, now: u64) {
+        if self.used() >= self.capacity {
+            self.forget(now);
+        }
+        self.room = self.capacity.saturating_sub(self.used()).max(self.capacity / 4).max(1);
+    }
+
+    /// A key without operations takes the room of one.
+    fn used(&self) -> usize {
+        self.records.values().map(|record| record.held().max(1)).sum()
+    }
+
+    fn forget(&mut self, now: u64) {
+        let (goal, lag) = (self.capacity / 2, self.lag());
+        let mut records: Vec<(Option<Value>, Record)> = self.records.drain().collect();
+        records.sort_unstable_by_key(|(_, record)| record.latest);
+        let settle = |record: &mut Record, lag, results: &mut Results| {
+            let budget = &StepBudget::new(QUESTIONS_MAX);
+            record.settle(Effort { budget, is_last: false, lag }, now, results);
+        };
+        let mut used = 0;
+        for (_, record) in &mut records {
+            settle(record, lag, &mut self.results);
+            record.shorten();
+            used += record.held().max(1);
+        }
+        let spare = goal / 2 / records.len().max(1);
+        for may_lose_changes in [false, true] {
+            records.retain_mut(|(key, record)| {
+                if used <= goal || record.has_late_changes() && !may_lose_changes {
+                    return true;
+                }
+                used -= record.held().max(1);
+                record.forget_late_changes(spare);
+                if !record.has_late_changes() {
+                    settle(record, 0, &mut self.results);
+                    record.shorten();
+                }
+                if let Some(rest) = record.rest() {
+                    self.resting.insert(key.clone(), rest);
+                    return false;
+                }
+                used += record.held().max(1);
+                true
+            });
+        }
+        self.records.extend(records);
+        if self.resting.len() > RESTING_PER_OPERATION * self.capacity {
+            self.resting.clear();
+            self.has_forgotten = true;
+        }
+    }
+}
