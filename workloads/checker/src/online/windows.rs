@@ -46,7 +46,7 @@ pub(super) struct Windows {
     has_evidence: bool,
     /// Whether an operation was complete in no window.
     has_missed: bool,
-    /// Hashes of the latest keys with their written values, for the guarantees of sessions.
+    /// Hashes of the latest keys with their written values.
     written: FxHashSet<u64>,
     /// Whether a value was written again. A window may then take a read for that of another write.
     pub(super) has_repeats: bool,
@@ -176,8 +176,11 @@ impl Windows {
 
     /// Takes the next event. Returns the violations of a window that is complete.
     pub(super) fn push(&mut self, event: &Event) -> Vec<Violation> {
-        if event.kind == EventKind::Invoke && event.f != "read" && is_of_sessions(self.checker) {
-            self.note_write(event);
+        if event.kind == EventKind::Invoke && self.writes_again(event) {
+            self.has_repeats = true;
+            self.obstacle.get_or_insert_with(|| {
+                format!("event {} writes a value again, which windows cannot judge", event.index)
+            });
         }
         let is_halfway = self.windows[0].operations().len() >= self.size / 2;
         // The invocation of a completion may have been before the window.
@@ -195,25 +198,35 @@ impl Windows {
         found
     }
 
-    fn note_write(&mut self, event: &Event) {
+    /// Whether an invocation repeats a value, where the checker tells writes by their values.
+    fn writes_again(&mut self, event: &Event) -> bool {
+        if self.written.len() >= WRITTEN_MAX {
+            self.written.clear();
+        }
+        let mut is_old = |key, value| !self.written.insert(FxBuildHasher.hash_one((key, value)));
+        if matches!(self.checker.models, ["list-append" | "rw-register" | "kafka"]) {
+            let mut steps = event.value.as_list().unwrap_or_default().iter();
+            return steps.any(|step| match step.as_list() {
+                Some([f, key, value, ..]) => {
+                    matches!(f.as_str(), Some("w" | "write" | "append" | "send"))
+                        && is_old(Some(key), value)
+                }
+                _ => false,
+            });
+        }
+        if event.f == "read" || !is_of_sessions(self.checker) {
+            return false;
+        }
         let value = match (event.f.as_str(), event.value.as_list()) {
             ("cas", Some([_, new])) => new,
             ("delete", _) => &Value::Null,
             _ => &event.value,
         };
-        if self.written.len() >= WRITTEN_MAX {
-            self.written.clear();
-        }
         let is_initial = match &self.options.initial {
             Some(Initial::Value(initial)) => initial == value,
             Some(Initial::Any) | None => value.is_null(),
         };
-        if is_initial || !self.written.insert(FxBuildHasher.hash_one((&event.key, value))) {
-            self.has_repeats = true;
-            self.obstacle.get_or_insert_with(|| {
-                format!("event {} writes a value again, which windows cannot judge", event.index)
-            });
-        }
+        is_initial || is_old(event.key.as_ref(), value)
     }
 
     /// Judges the operations so far. Returns the new violations.
