@@ -162,7 +162,7 @@ impl Collections {
         let oldest = self.open.values().map(began).min().unwrap_or(u64::MAX);
         let recent = self.kept.iter().filter(|kept| kept.complete_index >= Some(oldest));
         let horizon = recent.map(began).fold(oldest, u64::min);
-        let is_over = |it: &Operation| it.complete_index.is_some_and(|end| end < horizon);
+        let is_over = |kept: &Operation| kept.complete_index.is_some_and(|end| end < horizon);
         // For each element: how often it was put in and taken out, and whether all that is over.
         let mut elements: FxHashMap<(&Option<Value>, &Value), (u32, u32, bool)> =
             FxHashMap::default();

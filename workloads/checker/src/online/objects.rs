@@ -187,7 +187,12 @@ impl Objects {
     pub(super) fn obstacles(&self) -> Vec<String> {
         let failure = self.table.failure();
         let keys = self.has_too_many_keys.then(|| format!("there are more than {KEYS_MAX} keys"));
-        self.keys.values().filter_map(|it| it.end.clone()).chain(failure).chain(keys).collect()
+        self.keys
+            .values()
+            .filter_map(|object| object.end.clone())
+            .chain(failure)
+            .chain(keys)
+            .collect()
     }
 
     /// Keeps only the states that are possible now.

@@ -104,7 +104,7 @@ fn without_earlier_values(operations: &[Operation]) -> Vec<Operation> {
     let is_read = |operation: &Operation| operation.f == "read";
     let written: FxHashSet<_> = operations
         .iter()
-        .filter(|it| !is_read(it) && it.outcome != Outcome::Fail)
+        .filter(|operation| !is_read(operation) && operation.outcome != Outcome::Fail)
         .filter_map(|it| {
             let value = if it.f == "cas" { of_cas(it, 1)? } else { it.invoked.clone() };
             Some((&it.key, value))
