@@ -255,4 +255,8 @@ impl Clocks for Sealed {
         let never_set = SetClock { setting: ClockSetting::TRUE, since: 0 };
         Some(clocks.get(&node).copied().unwrap_or(never_set))
     }
+
+    fn confirm(&self, _: i32) -> Result<String, String> {
+        Ok("the tracer, which gives all its processes their time, has set its clock".to_owned())
+    }
 }

@@ -16,15 +16,33 @@ pub(crate) fn trace_me() -> Result<(), i32> {
 }
 
 /// Gives the clock behind `descriptor` (a descriptor of the child) to a child that stops at its
-/// exec, and continues the child.
+/// exec, and continues the child. A launcher stays traced instead, until [`follow`] sees its exec.
 ///
 /// # Errors
 /// Returns the errno. The child may then be stopped, and must be killed.
 pub(crate) fn give_clock(child: i32, descriptor: i32) -> Result<(), i32> {
     await_stop(child)?;
-    arch::map_clock(child, descriptor).and_then(|image| arch::replace_vdso(child, image))?;
-    // SAFETY: this request takes no pointers that are used.
-    check(unsafe { libc::ptrace(libc::PTRACE_DETACH, child, 0, 0) }).map(drop)
+    follow(child, descriptor, libc::SIGTRAP)
+}
+
+/// Continues a traced child that has stopped with this signal. SIGTRAP follows an exec.
+///
+/// # Errors
+/// Returns the errno. The child may then be stopped, and must be killed.
+pub(crate) fn follow(child: i32, descriptor: i32, signal: i32) -> Result<(), i32> {
+    let (request, passed_on) = match signal {
+        libc::SIGTRAP if super::launcher::is_launcher(child) => (libc::PTRACE_CONT, 0),
+        libc::SIGTRAP => {
+            let image = arch::map_clock(child, descriptor)?;
+            arch::replace_vdso(child, image)?;
+            (libc::PTRACE_DETACH, 0)
+        }
+        // A traced process cannot be paused in the ordinary way.
+        libc::SIGSTOP => (libc::PTRACE_DETACH, signal),
+        _ => (libc::PTRACE_CONT, signal),
+    };
+    // SAFETY: these requests take no pointers that are used.
+    check(unsafe { libc::ptrace(request, child, 0, libc::c_long::from(passed_on)) }).map(drop)
 }
 
 /// Maps the clock behind `descriptor` into a stopped child, and checks that the image is there.

@@ -8,12 +8,14 @@
 //!
 //! Only the wall clock moves (CLOCK_REALTIME and the clocks derived from it), as when NTP or an
 //! administrator steps it. CLOCK_MONOTONIC, timers and timeouts do not move. Not affected: programs
-//! that make the system call themselves, programs that the node executes later, timestamps of
+//! that make the system call themselves, programs that the node executes later (unless a shell or
+//! another launcher replaces itself with one), timestamps of
 //! files, and waits until a wall-clock time. The page belongs to the node and not to its process,
 //! so a restarted node gets it again. x86-64 only.
 
 mod image;
 pub(crate) mod inject;
+mod launcher;
 mod node_clocks;
 mod page;
 mod setting;
@@ -34,6 +36,15 @@ pub trait Clocks: Send + Sync {
 
     /// The latest setting; a true clock if none was made. None if there is no such node.
     fn current(&self, node: NodeId) -> Option<SetClock>;
+
+    /// Checks, without the node's help, that the node with this main process runs on the clock that
+    /// is set here. Returns the evidence in words.
+    ///
+    /// # Errors
+    /// Fails with the reason if it does not, or if the platform cannot tell.
+    fn confirm(&self, _pid: i32) -> Result<String, String> {
+        Err("the platform cannot tell which clock it reads".to_owned())
+    }
 }
 
 /// A setting, with the time since which it is in force.

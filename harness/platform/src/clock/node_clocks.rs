@@ -8,10 +8,11 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, fork};
 
 use super::inject;
-use super::page::ClockPage;
+use super::page::{ClockPage, FILE_NAME};
 use super::{ClockSetting, Clocks, SetClock};
 use crate::NodeId;
 use crate::PlatformError;
+use crate::process::tree::descendants;
 
 /// The clocks of all nodes of a platform.
 #[derive(Debug)]
@@ -45,6 +46,24 @@ impl Clocks for NodeClocks {
 
     fn current(&self, node: NodeId) -> Option<SetClock> {
         self.pages.get(&node).map(ClockPage::current)
+    }
+
+    fn confirm(&self, pid: i32) -> Result<String, String> {
+        let has_clock = |process: &i32| {
+            let maps = std::fs::read(format!("/proc/{process}/maps")).unwrap_or_default();
+            String::from_utf8_lossy(&maps).contains(FILE_NAME)
+        };
+        let children = descendants(pid).map_err(|error| format!("list its processes: {error}"))?;
+        let processes: Vec<i32> = children.into_keys().chain([pid]).collect();
+        match processes.iter().copied().filter(has_clock).count() {
+            0 => Err("it runs on the machine's clock\n\
+                      hint: a script must start the server with `exec`"
+                .to_owned()),
+            count => Ok(format!(
+                "the clock that was set is mapped into {count} of its {} processes",
+                processes.len()
+            )),
+        }
     }
 }
 

@@ -13,6 +13,8 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use super::{ClockSetting, SetClock, image, real_time};
 use crate::PlatformError;
 
+/// The name of the memory file, which `/proc/PID/maps` shows.
+pub(super) const FILE_NAME: &str = "breakwater-clock";
 /// Size of a page, and the limit for the image.
 pub(super) const PAGE: usize = 4096;
 
@@ -50,7 +52,7 @@ impl ClockPage {
     pub(crate) fn new() -> Result<ClockPage, PlatformError> {
         let os = |what: &'static str| move |source| PlatformError::os(what, source);
         let image = image::bytes()?;
-        let file: File = memfd_create(c"breakwater-clock", MFdFlags::MFD_CLOEXEC)
+        let file: File = memfd_create(FILE_NAME, MFdFlags::MFD_CLOEXEC)
             .map_err(|errno| PlatformError::os("make a file in memory", errno.into()))?
             .into();
         file.set_len(2 * PAGE as u64).map_err(os("make room for a clock"))?;

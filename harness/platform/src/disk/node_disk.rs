@@ -74,6 +74,12 @@ impl Disk {
         self.device.set_conditions(conditions, seed);
     }
 
+    /// The name of [`Self::set_conditions`] in release 734c631.
+    #[doc(hidden)]
+    pub fn set_trouble(&self, conditions: DiskConditions, seed: u64) {
+        self.set_conditions(conditions, seed);
+    }
+
     /// Counters since the disk was created.
     pub fn counters(&self) -> DiskCounters {
         self.device.counters()

@@ -50,8 +50,9 @@ const LOG: i32 = 5;
 const SIGNAL_FD: i32 = 6;
 const EXEC_READ: i32 = 7;
 const EXEC_WRITE: i32 = 8;
-/// Inherited by the main process, which closes it before the program's first instruction.
-const CLOCK: i32 = 9;
+/// Inherited by the main process, which closes it before the server's first instruction. Shell
+/// scripts use the numbers up to 9.
+const CLOCK: i32 = 50;
 /// Descriptors are first copied above this number, so that no original is overwritten.
 const HIGH: i32 = 64;
 
@@ -313,7 +314,13 @@ fn reap(main: i32) -> Option<i32> {
         if pid <= 0 {
             return ended;
         }
-        if pid == main {
+        if pid == main && libc::WIFSTOPPED(status) {
+            // Only a traced launcher reports its stops.
+            if inject::follow(main, CLOCK, libc::WSTOPSIG(status)).is_err() {
+                // SAFETY: no pointers. The child is not reaped yet, so the pid is still its own.
+                unsafe { libc::kill(main, libc::SIGKILL) };
+            }
+        } else if pid == main {
             ended = Some(if libc::WIFSIGNALED(status) {
                 128 + libc::WTERMSIG(status)
             } else {

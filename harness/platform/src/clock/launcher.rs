@@ -1,0 +1,25 @@
+//! Recognises programs that only prepare the start of a server, and then replace themselves with it.
+//!
+//! Runs in the stub: async-signal-safe calls only, no allocation.
+
+use std::io::Write;
+
+const LAUNCHERS: &[&str] = &[
+    "sh", "dash", "bash", "zsh", "busybox", "env", "nice", "ionice", "nohup", "stdbuf", "taskset",
+    "prlimit", "setpriv", "erlexec",
+];
+
+/// Whether this process runs a launcher.
+pub(super) fn is_launcher(pid: i32) -> bool {
+    let mut link = [0_u8; 32];
+    let mut target = [0_u8; 4096];
+    if write!(&mut link[..], "/proc/{pid}/exe\0").is_err() {
+        return false;
+    }
+    // SAFETY: `link` ends with a zero; pointer and length describe `target`.
+    let length =
+        unsafe { libc::readlink(link.as_ptr().cast(), target.as_mut_ptr().cast(), target.len()) };
+    let path = &target[..length.max(0).unsigned_abs()];
+    let name = path.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
+    LAUNCHERS.iter().any(|launcher| launcher.as_bytes() == name)
+}
