@@ -10,6 +10,7 @@ use platform::{NodeId, Platform, PlatformError, ProcessState};
 use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members};
 
 use super::fault::ActiveFault;
+use super::holds::Holds;
 use super::network::Network;
 use crate::pausable::PausableClients;
 
@@ -173,13 +174,19 @@ pub struct FaultContext<'a> {
     pub(super) network: &'a Arc<Network>,
     pub(super) control: &'a Arc<dyn NodeControl>,
     pub(super) nodes: &'a [NodeId],
-    /// Nodes that other faults hold.
-    pub(super) held: BTreeSet<NodeId>,
+    pub(super) holds: &'a Holds,
+    /// The index of this fault in the plan.
+    pub(super) index: usize,
     /// The start of the run.
     pub(super) began: Instant,
 }
 
 impl FaultContext<'_> {
+    /// The nodes that other faults hold now.
+    pub(super) fn held(&self) -> BTreeSet<NodeId> {
+        self.holds.by_others(self.index)
+    }
+
     /// Fails if the system has no operator commands.
     pub(super) fn check_admin(&self) -> Result<(), String> {
         if self.control.groups() == 0 { Err(NO_ADMIN.to_owned()) } else { Ok(()) }
@@ -192,7 +199,7 @@ impl FaultContext<'_> {
 
     /// Number of nodes that no fault holds if a fault takes `taken` more nodes.
     pub(super) fn nodes_left(&self, taken: usize) -> usize {
-        self.nodes.len().saturating_sub(self.held.len() + taken)
+        self.nodes.len().saturating_sub(self.held().len() + taken)
     }
 
     /// Whether a majority of the nodes is left if a fault takes `taken` more nodes.

@@ -19,6 +19,7 @@ use super::faults::{
     MEMBERSHIP, PARTIAL, PARTITION, PAUSE, PAUSE_KILL, POWER_LOSS, REORDER, RESET, RESTART,
     ROLLING_RESTART, SLOW, SLOW_DISK, SNAPSHOT, STUCK_DISK, SWIZZLE, TRANSFER, WIPE,
 };
+use super::footprint::Footprint;
 use super::record::FaultRecord;
 
 /// All kinds of fault.
@@ -105,6 +106,11 @@ pub trait Fault: fmt::Debug + Send + Sync {
     /// Name of the variant, unique in its kind, as written in scenarios: `leader, incoming`.
     fn variant(&self) -> String;
 
+    /// The parts of a cluster of this size that it takes and needs; by default none.
+    fn footprint(&self, _nodes: usize) -> Footprint {
+        Footprint::default()
+    }
+
     /// Injects the fault and probes whether it acts. All random choices come from `rng`, so that
     /// the seed of the fault repeats them.
     fn install(
@@ -130,6 +136,12 @@ impl FaultKind {
     /// Whether the fault needs commands from an adapter file.
     pub fn needs_adapter(&self) -> bool {
         self.requirements.contains(&Requirement::Commands)
+    }
+
+    /// The name of [`Self::needs_adapter`] in release 734c631.
+    #[doc(hidden)]
+    pub fn needs_an_author(&self) -> bool {
+        self.needs_adapter()
     }
 
     /// Whether the fault leaves nodes and network alone, so that it also works on clusters that the

@@ -1,7 +1,7 @@
 //! Injects and heals planned faults, and records the evidence.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use platform::{NodeId, Platform};
@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::context::{FaultContext, Installed, NodeControl, Observation, Skipped};
 use super::fault::ActiveFault;
+use super::holds::Holds;
 use super::network::Network;
 use super::plan::PlannedFault;
 use super::record::{FaultOutcome, FaultRecord, replace_or_push};
@@ -26,17 +27,24 @@ pub enum Action {
     HealAll,
 }
 
-/// Performs the actions of the nemesis. Runs on its own thread, because every call blocks.
+/// Performs the actions of the nemesis. Every call blocks.
 pub struct Injector {
     platform: Arc<dyn Platform>,
     network: Arc<Network>,
     control: Arc<dyn NodeControl>,
-    nodes: Vec<NodeId>,
-    plan: Vec<PlannedFault>,
-    began: Instant,
-    active: BTreeMap<usize, (Box<dyn ActiveFault>, FaultRecord)>,
-    /// Active faults that could not be healed yet.
-    postponed: BTreeSet<usize>,
+    pub(super) nodes: Vec<NodeId>,
+    pub(super) plan: Vec<PlannedFault>,
+    pub(super) began: Instant,
+    holds: Holds,
+    /// The faults in force, by their index in the plan. One that is being healed is not among them.
+    active: Mutex<BTreeMap<usize, Active>>,
+}
+
+struct Active {
+    fault: Box<dyn ActiveFault>,
+    record: FaultRecord,
+    /// Whether an attempt to heal it has failed.
+    is_deferred: bool,
 }
 
 /// Rounds of healing at the end of a run: a fault may have to wait for others to heal.
@@ -59,62 +67,82 @@ impl Injector {
             nodes,
             plan,
             began,
-            active: BTreeMap::new(),
-            postponed: BTreeSet::new(),
+            holds: Holds::default(),
+            active: Mutex::default(),
         }
     }
 
-    /// Performs one action. Returns the records of the faults that it installed or healed. An
-    /// active fault has no `healed_time` yet; a later record replaces the earlier one.
+    /// Performs one action to its end. Returns the records of the faults that it installed or
+    /// healed. An active fault has no `healed_time` yet; a later record replaces the earlier one.
     pub fn perform(&mut self, action: Action) -> Vec<FaultRecord> {
-        let held = self.context().held;
-        for &node in self.nodes.iter().filter(|node| !held.contains(node)) {
-            self.control.restart_if_given_up(node);
-        }
         match action {
-            Action::Install(index) => self.install(index).into_iter().collect(),
+            Action::Install(index) if index < self.plan.len() => vec![self.install(index)],
+            Action::Install(_) => Vec::new(),
             Action::Heal(index) => {
-                let mut records: Vec<FaultRecord> = self.heal(index).into_iter().collect();
-                // Postponed faults may have waited for this one.
-                let postponed: Vec<usize> = self.postponed.iter().copied().collect();
-                for earlier in postponed.into_iter().filter(|earlier| *earlier != index) {
-                    records.extend(self.heal(earlier));
-                }
-                records
+                // Deferred heals may have waited for this one.
+                let is_due = |other: &usize| *other != index && self.is_deferred(*other);
+                let due = [index].into_iter().chain((0..self.plan.len()).filter(is_due));
+                due.filter_map(|fault| self.heal(fault)).collect()
             }
             Action::HealAll => self.heal_all(),
         }
     }
 
-    fn heal_all(&mut self) -> Vec<FaultRecord> {
+    pub(super) fn heal_all(&self) -> Vec<FaultRecord> {
+        self.restart_nodes_that_gave_up();
         let mut records = Vec::new();
         for _ in 0..FINAL_ROUNDS_MAX {
-            let active: Vec<usize> = self.active.keys().copied().collect();
-            for index in active {
-                if let Some(record) = self.heal(index) {
-                    replace_or_push(&mut records, record);
-                }
+            let active: Vec<usize> = self.active().keys().copied().collect();
+            for record in active.into_iter().filter_map(|index| self.heal(index)) {
+                replace_or_push(&mut records, record);
             }
         }
         // Give up on faults that cannot be healed; the recovery check reports a cluster that stays
         // down.
-        self.active.clear();
-        self.postponed.clear();
+        std::mem::take(&mut *self.active()).into_keys().for_each(|index| self.holds.release(index));
         records
     }
 
     /// Short descriptions of the active faults.
     pub fn in_force(&self) -> Vec<String> {
-        self.active.values().map(|(_, record)| record.description.clone()).collect()
+        self.active().values().map(|active| active.record.description.clone()).collect()
     }
 
-    fn install(&mut self, index: usize) -> Option<FaultRecord> {
-        let planned = self.plan.get(index)?.clone();
-        let context = self.context();
-        let mut record = FaultRecord {
+    pub(super) fn is_deferred(&self, index: usize) -> bool {
+        self.active().get(&index).is_some_and(|active| active.is_deferred)
+    }
+
+    pub(super) fn install(&self, index: usize) -> FaultRecord {
+        self.restart_nodes_that_gave_up();
+        let planned = &self.plan[index];
+        let mut record = self.new_record(index);
+        let mut rng = ChaCha8Rng::seed_from_u64(planned.seed);
+        match planned.fault.install(&self.context(index), &mut rng, &mut record) {
+            Ok(Installed { fault, observation, quorum_left }) => {
+                record.parameters["quorum_left"] = json!(quorum_left);
+                note(&mut record, "install", observation);
+                tracing::info!(fault = %record.description, outcome = ?record.outcome, "fault on");
+                self.keep(index, Active { fault, record: record.clone(), is_deferred: false });
+                record
+            }
+            Err(Skipped { reason }) => {
+                self.holds.release(index);
+                skipped(record, reason)
+            }
+        }
+    }
+
+    /// The record of a fault that is not attempted.
+    pub(super) fn skip(&self, index: usize, reason: &str) -> FaultRecord {
+        skipped(self.new_record(index), reason.to_owned())
+    }
+
+    fn new_record(&self, index: usize) -> FaultRecord {
+        let planned = &self.plan[index];
+        FaultRecord {
             index: index as u64,
             kind: planned.kind.name.to_owned(),
-            description: String::new(),
+            description: format!("{}: {}", planned.kind.name, planned.fault.variant()),
             targets: Vec::new(),
             parameters: json!({}),
             planned_time: planned.start.as_nanos() as u64,
@@ -124,62 +152,63 @@ impl Injector {
             reason: None,
             heal_failure: None,
             evidence: json!({}),
-        };
-        let mut rng = ChaCha8Rng::seed_from_u64(planned.seed);
-        match planned.fault.install(&context, &mut rng, &mut record) {
-            Ok(Installed { fault, observation, quorum_left }) => {
-                record.parameters["quorum_left"] = json!(quorum_left);
-                note(&mut record, "install", observation);
-                tracing::info!(fault = %record.description, outcome = ?record.outcome, "fault on");
-                self.active.insert(index, (fault, record.clone()));
-            }
-            Err(Skipped { reason }) => {
-                tracing::info!(fault = %record.description, reason, "fault skipped");
-                record.outcome = FaultOutcome::Skipped;
-                record.evidence = json!({ "install": {}, "summary": reason });
-                record.reason = Some(reason);
-            }
         }
-        Some(record)
     }
 
-    fn heal(&mut self, index: usize) -> Option<FaultRecord> {
-        let (fault, mut record) = self.active.remove(&index)?;
-        let context = self.context();
-        let observation = fault.heal(&context, &mut record);
+    pub(super) fn heal(&self, index: usize) -> Option<FaultRecord> {
+        self.restart_nodes_that_gave_up();
+        let Active { fault, mut record, .. } = self.active().remove(&index)?;
+        let observation = fault.heal(&self.context(index), &mut record);
         if let Observation::Deferred { reason, fault } = observation {
             tracing::info!(fault = %record.description, reason, "fault cannot be healed yet");
-            let unclear = Observation::Unconfirmed { reason: reason.clone(), evidence: json!({}) };
-            let before = record.clone();
-            note(&mut record, "heal", unclear);
             // The record of the final heal does not mention the failed attempts.
-            self.active.insert(index, (fault, before));
-            self.postponed.insert(index);
+            self.keep(index, Active { fault, record: record.clone(), is_deferred: true });
+            note(&mut record, "heal", Observation::Unconfirmed { reason, evidence: json!({}) });
             return Some(record);
         }
-        self.postponed.remove(&index);
+        self.holds.release(index);
         note(&mut record, "heal", observation);
         tracing::info!(fault = %record.description, outcome = ?record.outcome, "fault off");
         Some(record)
     }
 
-    fn context(&self) -> FaultContext<'_> {
-        let held: BTreeSet<NodeId> =
-            self.active.values().flat_map(|(fault, _)| fault.holds()).copied().collect();
+    fn keep(&self, index: usize, active: Active) {
+        self.holds.set(index, active.fault.holds());
+        self.active().insert(index, active);
+    }
+
+    fn restart_nodes_that_gave_up(&self) {
+        self.holds.for_each_free(&self.nodes, |node| self.control.restart_if_given_up(node));
+    }
+
+    fn active(&self) -> MutexGuard<'_, BTreeMap<usize, Active>> {
+        self.active.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn context(&self, index: usize) -> FaultContext<'_> {
         FaultContext {
             platform: &self.platform,
             network: &self.network,
             control: &self.control,
             nodes: &self.nodes,
-            held,
+            holds: &self.holds,
+            index,
             began: self.began,
         }
     }
 }
 
+fn skipped(mut record: FaultRecord, reason: String) -> FaultRecord {
+    tracing::info!(fault = %record.description, reason, "fault skipped");
+    record.outcome = FaultOutcome::Skipped;
+    record.evidence = json!({ "install": {}, "summary": reason });
+    record.reason = Some(reason);
+    record
+}
+
 impl Drop for Injector {
     fn drop(&mut self) {
-        self.perform(Action::HealAll);
+        self.heal_all();
     }
 }
 

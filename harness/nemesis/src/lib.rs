@@ -1,7 +1,7 @@
 //! The nemesis: injects faults on a schedule, and proves that they acted.
 //!
 //! ```text
-//! plan (pure, seeded) ──> scheduler ──Action──> Nemesis (its own thread) ──> schedule.jsonl
+//! plan (pure, seeded) ──> scheduler ──Action──> Injector (a thread for each fault) ──> schedule.jsonl
 //!                                                  install, probe, heal
 //! ```
 //!
@@ -14,11 +14,15 @@ mod context;
 mod fake;
 pub mod fault;
 pub mod faults;
+mod footprint;
+mod holds;
 mod injector;
 mod network;
 pub mod pausable;
 pub mod plan;
+mod side_by_side;
 
 pub use context::NodeControl;
 pub use injector::{Action, Injector};
 pub use record;
+pub use side_by_side::Report;

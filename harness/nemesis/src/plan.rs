@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::fault::{ClusterShape, Fault, FaultKind};
+use super::footprint::separate;
 
 /// Options of a plan.
 #[derive(Debug, Clone)]
@@ -67,7 +68,7 @@ pub enum Program {
     Swarm,
 }
 
-/// Draws the faults of a run, sorted by start time.
+/// Draws the faults of a run, sorted by start time. None starts under faults that would prevent it.
 pub fn plan(options: &PlanOptions) -> Vec<PlannedFault> {
     if options.kinds.is_empty() {
         return Vec::new();
@@ -78,8 +79,7 @@ pub fn plan(options: &PlanOptions) -> Vec<PlannedFault> {
         Program::Mix => drawing.windows(ANOTHER_FAULT_PROBABILITY),
         Program::Swarm => drawing.swarm(),
     }
-    drawing.faults.sort_by_key(|fault| fault.start);
-    drawing.faults
+    separate(drawing.faults, usize::from(options.nodes))
 }
 
 /// The requested kinds that do not occur in the plan.

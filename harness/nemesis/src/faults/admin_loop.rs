@@ -17,6 +17,7 @@ use super::background::Background;
 use super::roster::Roster;
 use crate::context::{FaultContext, Installed, NodeControl, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault};
+use crate::footprint::Footprint;
 use crate::record::{FaultOutcome, FaultRecord};
 
 /// Most commands of one fault.
@@ -48,6 +49,10 @@ impl Fault for AdminLoop {
         self.variant.to_owned()
     }
 
+    fn footprint(&self, _: usize) -> Footprint {
+        Footprint::of_operator(0)
+    }
+
     fn install(
         &self,
         context: &FaultContext<'_>,
@@ -65,8 +70,8 @@ impl Fault for AdminLoop {
             random: ChaCha8Rng::from_rng(rng),
             done: Tally::default(),
         };
-        commands.give();
         record.installed_time = Some(context.now());
+        commands.give();
         let evidence = json!(commands.done);
         let seen = match commands.done.succeeded {
             0 => Observation::Unconfirmed { reason: commands.done.failures(), evidence },

@@ -100,7 +100,7 @@ impl Fault for AtMoment {
         record.description = format!("{} of {}", self.kind, self.moment);
         record.targets.clone_from(&nodes);
         record.parameters = json!({ "moment": self.moment.to_string() });
-        if let Some(held) = nodes.iter().find(|node| context.held.contains(node)) {
+        if let Some(held) = nodes.iter().find(|node| context.held().contains(node)) {
             return Err(Skipped::new(format!("another fault holds {held}")));
         }
         let crash = match self.kind {

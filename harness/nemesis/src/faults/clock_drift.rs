@@ -17,9 +17,8 @@ pub const CLOCK_DRIFT: FaultKind = FaultKind {
 How: as clock-jump, but the clock gets a rate, drawn for each affected node: between 1.05 and 2 \
 times (fast), or between 0.5 and 0.95 times (slow) the rate of real time. When the fault heals, \
 the clock is right at once, so it jumps by the accumulated deviation.
-Evidence: the node's reported wall clock deviates by more than the uncertainty of the answer, \
-during the fault and again right before the heal, when minutes may have accumulated. After the \
-heal it is right.
+Evidence: the clock that was set is in the node's processes. If the node reports its wall clock, that \
+deviates by more than the uncertainty of the answer, and is right after the heal.
 Finds: leases that last longer for their holder than for the node that granted them, rate limits, \
 and timestamps that order events of several nodes.
 With --keep-quorum: no difference, because no node stops.",

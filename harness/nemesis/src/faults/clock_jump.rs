@@ -19,7 +19,8 @@ only). The page with the clock's setting is shared with the harness, which can c
 while the node runs. Each affected node gets an offset of its own: 100 ms to 1 s, 1 s to 1 min, \
 or 1 min to 4 h. CLOCK_MONOTONIC and timers do not change, as when NTP or an administrator steps \
 the clock. With this vDSO, each reading of the clock costs the node a system call.
-Evidence: the wall clock that the node reports, compared with the harness's clock, within the \
+Evidence: the clock that was set is in the node's processes. If it can be had, also the wall clock \
+that the node reports, compared with the harness's clock, within the \
 duration of the request. The evidence has the requested and the measured offsets. The clock is \
 compared again after the heal.
 Finds: leases of leaders and locks that depend on the wall clock, last-write-wins, timeouts that \

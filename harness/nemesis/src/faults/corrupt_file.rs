@@ -13,6 +13,7 @@ use super::on_disks::choose;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault, FaultKind, Requirement};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// A flipped bit or a missing end in a file.
@@ -67,6 +68,10 @@ impl Fault for CorruptFile {
             DamageKind::Cut => "cut",
         };
         format!("{}, {kind}", self.selector.variant())
+    }
+
+    fn footprint(&self, nodes: usize) -> Footprint {
+        Footprint::holding(self.selector.count(nodes))
     }
 
     fn install(

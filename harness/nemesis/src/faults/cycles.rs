@@ -14,6 +14,7 @@ use super::background::{Background, StopFlag};
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, NodeControl, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// Status of a process that ended by SIGTERM. Some programs, such as etcd, send it to themselves when
@@ -62,6 +63,10 @@ pub(super) struct Cycles {
 impl Fault for Cycles {
     fn variant(&self) -> String {
         self.selector.variant().to_owned()
+    }
+
+    fn footprint(&self, nodes: usize) -> Footprint {
+        Footprint::holding(self.selector.count(nodes))
     }
 
     fn install(

@@ -14,6 +14,7 @@ use super::moving_cut::{Step, install_moving_cut};
 use super::partition::leaves_quorum;
 use crate::context::{FaultContext, Installed, Skipped};
 use crate::fault::{ClusterShape, Fault, FaultKind};
+use crate::footprint::{Footprint, Needs};
 use crate::record::FaultRecord;
 
 /// Length of a cut, and of the pause after it: around the time of an election.
@@ -65,6 +66,10 @@ fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
 impl Fault for Flapping {
     fn variant(&self) -> String {
         format!("{}, {}", self.shape, self.direction)
+    }
+
+    fn footprint(&self, _: usize) -> Footprint {
+        Footprint::on_links(Needs::Nothing)
     }
 
     fn install(

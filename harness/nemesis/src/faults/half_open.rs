@@ -6,6 +6,7 @@ use workloads::plural::counted;
 
 use super::on_links::{LinkFault, LinkProbes, on_links};
 use crate::fault::FaultKind;
+use crate::footprint::Needs;
 
 /// Half-open connections.
 pub const HALF_OPEN: FaultKind = FaultKind {
@@ -36,6 +37,7 @@ struct HalfOpen;
 
 impl LinkFault for HalfOpen {
     const NAME: &'static str = "half-open";
+    const NEEDS: Needs = Needs::Traffic;
 
     fn draw(self, _: &mut ChaCha8Rng) -> LinkConditions {
         LinkConditions { connections: Connections::New, ..LinkConditions::NONE }

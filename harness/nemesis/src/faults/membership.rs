@@ -12,6 +12,7 @@ use super::selector::Selector;
 use super::wipe::{Wiped, empty};
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// Membership changes by operator commands.
@@ -92,6 +93,10 @@ impl ChangeKind {
 impl Fault for Membership {
     fn variant(&self) -> String {
         format!("{}, {}", self.what.name(), self.selector.variant())
+    }
+
+    fn footprint(&self, nodes: usize) -> Footprint {
+        Footprint::of_operator(self.selector.count(nodes))
     }
 
     fn install(

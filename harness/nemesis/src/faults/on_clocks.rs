@@ -1,10 +1,7 @@
-//! Faults of wall clocks: set the clocks of some nodes, confirm the change by asking the nodes, and
-//! correct them.
+//! Faults of wall clocks: set the clocks of some nodes, confirm the change, and correct them.
 //!
-//! ```text
-//! draw a setting for each node ── set ── ask the node until what it says can come from the new
-//!                                        setting only, and every offset of it was seen
-//! ```
+//! The platform confirms that a node runs on the clock that was set. A node that reports its time
+//! is asked too, until its answers can come from the new setting only.
 //!
 //! The nodes are not held: other faults may hit them meanwhile. A node that is down is not asked;
 //! its clock keeps its setting until it starts. A node whose clock is already set by another fault
@@ -22,13 +19,14 @@ use systems::ClockReading;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 pub(super) const MILLISECOND: i64 = 1_000_000;
 pub(super) const SECOND: i64 = 1000 * MILLISECOND;
 
-/// Time for a node to show the clock that was set.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Time for all nodes together to show the clocks that were set.
+const ASK_TIMEOUT: Duration = Duration::from_millis(800);
 /// Pause between two questions to a node, so that it can answer clients too.
 const ASK_AGAIN: Duration = Duration::from_millis(5);
 /// Least number of readings in a row that rule out a strobing clock.
@@ -73,6 +71,10 @@ impl<M: ClockMotion> Fault for OnClocks<M> {
             "" => self.selector.variant().to_owned(),
             motion => format!("{}, {motion}", self.selector.variant()),
         }
+    }
+
+    fn footprint(&self, _: usize) -> Footprint {
+        Footprint::holding(0)
     }
 
     fn install(
@@ -213,18 +215,13 @@ enum Fit {
     Contradicts,
 }
 
-/// Asks the nodes until each has shown its new setting.
+/// Confirms the new setting of each node.
 fn watch(changes: &[Change], mut problems: Vec<String>, context: &FaultContext<'_>) -> Observation {
     let mut evidence = Map::new();
     let mut sentences = Vec::new();
+    let deadline = Instant::now() + ASK_TIMEOUT;
     for change in changes {
-        if !is_running(context, change.node) {
-            // A node that another fault has stopped finds its clock set when it continues.
-            evidence.insert(change.node.to_string(), json!({ "not_asked": "not running" }));
-            sentences.push(format!("{} set while it is down", change.node));
-            continue;
-        }
-        match watch_one(*change, context) {
+        match confirm(*change, context, deadline) {
             Ok((seen, sentence)) => {
                 evidence.insert(change.node.to_string(), seen);
                 sentences.push(sentence);
@@ -240,25 +237,48 @@ fn watch(changes: &[Change], mut problems: Vec<String>, context: &FaultContext<'
     }
 }
 
-fn watch_one(change: Change, context: &FaultContext<'_>) -> Result<(Value, String), String> {
+/// The evidence of one node, and a sentence about it.
+fn confirm(
+    change: Change,
+    context: &FaultContext<'_>,
+    deadline: Instant,
+) -> Result<(Value, String), String> {
     let node = change.node;
-    let deadline = Instant::now() + PATIENCE;
+    if is_running(context, node)
+        && let Some(shown) = ask(change, context, deadline)?
+    {
+        return Ok(shown);
+    }
+    let state = context.platform.process().state(node);
+    let (ProcessState::Running { pid }, Some(clocks)) = (state, context.platform.clocks()) else {
+        // A node that another fault has stopped finds its clock set when it continues.
+        return Ok((json!({ "not_asked": "not running" }), format!("{node} set while it is down")));
+    };
+    let seen = clocks.confirm(pid).map_err(|reason| format!("{node}: {reason}"))?;
+    Ok((json!({ "platform": seen }), format!("{node}: {seen}")))
+}
+
+/// Asks a node until it has shown its new setting. None if it does not report its time, or if its
+/// answers decide nothing by the deadline.
+fn ask(
+    change: Change,
+    context: &FaultContext<'_>,
+    deadline: Instant,
+) -> Result<Option<(Value, String)>, String> {
+    let node = change.node;
     let mut seen = vec![Vec::new(); change.expected(change.after.since).len()];
-    let mut last = None;
-    let mut asked = false;
+    let mut last: Option<ClockReading> = None;
     while !seen.iter().all(|readings| change.is_confirmed_by(readings)) {
         if Instant::now() >= deadline {
-            return Err(match last {
-                Some(last) => {
-                    format!("{node} shows {}, which does not confirm the setting", in_words(last))
-                }
-                None => format!("{node} does not report its wall clock"),
-            });
+            return match last.filter(|&last| change.fit(last) == Fit::Contradicts) {
+                Some(last) => Err(format!("{node} shows {}, against the setting", in_words(last))),
+                None => Ok(None),
+            };
         }
-        if std::mem::replace(&mut asked, true) {
+        if last.is_some() {
             std::thread::sleep(ASK_AGAIN);
         }
-        let Some(reading) = context.control.wall_clock(node) else { continue };
+        let Some(reading) = context.control.wall_clock(node) else { return Ok(None) };
         last = Some(reading);
         change.note(reading, &mut seen);
     }
@@ -274,7 +294,7 @@ fn watch_one(change: Change, context: &FaultContext<'_>) -> Result<(Value, Strin
             "uncertainty_ns": reading.uncertainty,
         }));
     }
-    Ok((Value::Array(readings), format!("{node} seen at {}", words.join(" and "))))
+    Ok(Some((Value::Array(readings), format!("{node} seen at {}", words.join(" and ")))))
 }
 
 /// Formats a reading: `+1.500 s (give or take 0.002 s)`.

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// Exit code of a node that gives up on its disk: EX_IOERR of `sysexits.h`.
@@ -96,6 +97,10 @@ impl Fault for OnDisks {
             "" => self.selector.variant().to_owned(),
             name => format!("{}, {name}", self.selector.variant()),
         }
+    }
+
+    fn footprint(&self, nodes: usize) -> Footprint {
+        Footprint::holding(self.selector.count(nodes))
     }
 
     fn install(

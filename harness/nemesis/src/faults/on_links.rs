@@ -18,6 +18,7 @@ use super::cut::link_names;
 use super::link_selector::LinkSelector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault};
+use crate::footprint::{Footprint, Needs};
 use crate::network::NetworkClaim;
 use crate::record::FaultRecord;
 
@@ -37,6 +38,8 @@ const AFTERWARDS: PacketTrain = PacketTrain {
 pub(super) trait LinkFault: fmt::Debug + Clone + Copy + Send + Sync + 'static {
     /// The name of the kind.
     const NAME: &'static str;
+    /// The condition for its probe.
+    const NEEDS: Needs = Needs::FreeLinks;
 
     /// Draws the conditions.
     fn draw(self, rng: &mut ChaCha8Rng) -> LinkConditions;
@@ -69,6 +72,10 @@ pub(super) fn on_links<F: LinkFault>(fault: F, cluster: ClusterShape) -> Vec<Arc
 impl<F: LinkFault> Fault for OnLinks<F> {
     fn variant(&self) -> String {
         self.selector.variant().to_owned()
+    }
+
+    fn footprint(&self, _: usize) -> Footprint {
+        Footprint::on_links(F::NEEDS)
     }
 
     fn install(

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// An action on a node.
@@ -56,6 +57,10 @@ impl<A: NodeAction> Fault for OnNodes<A> {
         self.selector.variant().to_owned()
     }
 
+    fn footprint(&self, nodes: usize) -> Footprint {
+        Footprint::holding(self.selector.count(nodes))
+    }
+
     fn install(
         &self,
         context: &FaultContext<'_>,
@@ -64,7 +69,7 @@ impl<A: NodeAction> Fault for OnNodes<A> {
     ) -> Result<Installed, Skipped> {
         let chosen = self.selector.choose(A::VERB, context, rng, record)?;
         let quorum_left = context.leaves_quorum(chosen.len());
-        let left = context.nodes.len() - context.held.len() - chosen.len();
+        let left = context.nodes_left(chosen.len());
         record.parameters = json!({ "selector": self.selector, "nodes_left": left });
         let mut before = BTreeMap::new();
         let mut states = BTreeMap::new();

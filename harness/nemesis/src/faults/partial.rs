@@ -23,6 +23,7 @@ use serde_json::json;
 use super::cut::{all_links, install_cut, link_names, links_of};
 use crate::context::{FaultContext, Installed, Skipped};
 use crate::fault::{ClusterShape, Fault, FaultKind};
+use crate::footprint::{Footprint, Needs};
 use crate::network::NetworkClaim;
 use crate::record::FaultRecord;
 
@@ -140,6 +141,10 @@ fn draw(shape: Shape, leader: NodeId, nodes: &[NodeId], rng: &mut ChaCha8Rng) ->
 impl Fault for Partial {
     fn variant(&self) -> String {
         self.0.to_string()
+    }
+
+    fn footprint(&self, _: usize) -> Footprint {
+        Footprint::on_links(Needs::Leader)
     }
 
     fn install(

@@ -9,6 +9,7 @@ use super::cut::{choose_grudge, install_cut, link_names};
 use super::grudge::{Direction, PartitionShape};
 use crate::context::{FaultContext, Installed, Skipped};
 use crate::fault::{ClusterShape, Fault, FaultKind};
+use crate::footprint::{Footprint, Needs};
 use crate::record::FaultRecord;
 
 /// Packets dropped between nodes.
@@ -73,6 +74,10 @@ pub(super) fn leaves_quorum(shape: PartitionShape, nodes: usize) -> bool {
 impl Fault for Partition {
     fn variant(&self) -> String {
         format!("{}, {}", self.shape, self.direction)
+    }
+
+    fn footprint(&self, _: usize) -> Footprint {
+        Footprint::on_links(Needs::Nothing)
     }
 
     fn install(

@@ -13,6 +13,7 @@ use super::on_disks::choose;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault, FaultKind, Requirement};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// A power loss of whole nodes.
@@ -61,6 +62,10 @@ impl Fault for PlannedPowerLoss {
     fn variant(&self) -> String {
         let torn = if self.is_torn { ", torn" } else { "" };
         format!("{}{torn}", self.selector.variant())
+    }
+
+    fn footprint(&self, nodes: usize) -> Footprint {
+        Footprint::holding(self.selector.count(nodes))
     }
 
     fn install(

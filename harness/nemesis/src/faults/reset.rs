@@ -6,6 +6,7 @@ use workloads::plural::counted;
 
 use super::on_links::{LinkFault, LinkProbes, on_links, one_of, percent};
 use crate::fault::FaultKind;
+use crate::footprint::Needs;
 
 /// TCP resets.
 pub const RESET: FaultKind = FaultKind {
@@ -36,6 +37,7 @@ struct Reset;
 
 impl LinkFault for Reset {
     const NAME: &'static str = "reset";
+    const NEEDS: Needs = Needs::Traffic;
 
     fn draw(self, rng: &mut ChaCha8Rng) -> LinkConditions {
         LinkConditions { resets: one_of(&[0.01, 0.05, 0.2], rng), ..LinkConditions::NONE }

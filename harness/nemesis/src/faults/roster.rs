@@ -11,8 +11,7 @@ use crate::context::{FaultContext, NodeControl};
 
 /// Pause between two attempts at a change, since another change may have to complete first.
 const PAUSE: Duration = Duration::from_millis(150);
-/// Time limit of a repair while other faults are in force, which may prevent it. They cannot be healed
-/// before the attempt has ended.
+/// Time limit of a repair while other faults are in force, which may prevent it.
 const DISTURBED_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The members of every group, by the group's number.
@@ -42,7 +41,8 @@ impl Roster {
         taken: &[NodeId],
     ) -> Result<Roster, String> {
         let roster = Roster::read(context.control.as_ref())?;
-        let stays = |node: &&NodeId| !taken.contains(node) && !context.held.contains(node);
+        let held = context.held();
+        let stays = |node: &&NodeId| !taken.contains(node) && !held.contains(node);
         for (group, members) in &roster.0 {
             if !members.values().all(|role| role.votes()) {
                 return Err("not every member votes: a change of members is under way".to_owned());
@@ -83,9 +83,9 @@ impl<'a> Changes<'a> {
         Changes { context, deadline: Instant::now() + patience, reason: None }
     }
 
-    /// The same for changes that heal a fault, and are attempted again after each other fault.
+    /// The same for changes that heal a fault, and are attempted again if they fail.
     pub(super) fn repair(context: &'a FaultContext<'a>, patience: Duration) -> Changes<'a> {
-        let is_disturbed = !context.held.is_empty() || context.network.has_cuts();
+        let is_disturbed = !context.held().is_empty() || context.network.has_cuts();
         Changes::new(context, if is_disturbed { DISTURBED_PATIENCE } else { patience })
     }
 
@@ -185,7 +185,7 @@ enum NextStep {
 /// Fails if the system has no such commands, or if nodes know each other by different addresses.
 pub(super) fn check_members_can_change(context: &FaultContext<'_>) -> Result<(), String> {
     context.check_admin()?;
-    if context.control.only_replaces_members() && !context.held.is_empty() {
+    if context.control.only_replaces_members() && !context.held().is_empty() {
         return Err("this system can only replace one member, while all others run".to_owned());
     }
     let nodes = context.nodes;

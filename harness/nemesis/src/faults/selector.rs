@@ -1,5 +1,6 @@
 //! Selects the nodes that a fault affects.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use platform::NodeId;
@@ -45,7 +46,18 @@ impl Selector {
         if self == Selector::Leader { self } else { Selector::One }
     }
 
-    /// Draws nodes that no other fault holds, in ascending order.
+    /// Number of nodes that it selects in a cluster of this size without other faults.
+    pub(super) fn count(self, nodes: usize) -> usize {
+        let minority = (nodes - 1) / 2;
+        match self {
+            Selector::One | Selector::Leader => 1,
+            Selector::Minority => minority.max(1),
+            Selector::Majority => minority + 1,
+            Selector::All => nodes,
+        }
+    }
+
+    /// Draws nodes that no other fault holds, in ascending order. Other faults may still take them.
     ///
     /// # Errors
     /// Fails if another fault holds every node.
@@ -54,33 +66,11 @@ impl Selector {
         context: &FaultContext<'_>,
         rng: &mut ChaCha8Rng,
     ) -> Result<Vec<NodeId>, String> {
-        let nodes = context.nodes;
-        let mut free: Vec<NodeId> =
-            nodes.iter().copied().filter(|node| !context.held.contains(node)).collect();
-        if free.is_empty() {
-            return Err("another fault holds every node".to_owned());
-        }
-        let minority = (nodes.len() - 1) / 2;
-        let count = match self {
-            Selector::One => 1,
-            Selector::Leader => {
-                // Without a leader a random node will do: the fault is about the moment, not the
-                // role.
-                let leader = context.control.leader().filter(|leader| free.contains(leader));
-                let node = leader.or_else(|| free.choose(rng).copied());
-                return Ok(node.into_iter().collect());
-            }
-            Selector::Minority => minority.max(1),
-            Selector::Majority => minority + 1,
-            Selector::All => free.len(),
-        };
-        free.shuffle(rng);
-        free.truncate(count);
-        free.sort_unstable();
-        Ok(free)
+        let leader = self.leader(context);
+        self.draw(context.nodes, &context.held(), leader, rng)
     }
 
-    /// Draws nodes and writes the description and the targets into the record.
+    /// Draws nodes and holds them, and writes the description and the targets into the record.
     ///
     /// # Errors
     /// Fails if another fault holds every node. The record has the description all the same.
@@ -92,10 +82,41 @@ impl Selector {
         record: &mut FaultRecord,
     ) -> Result<Vec<NodeId>, String> {
         record.description = format!("{what} {self}");
-        let chosen = self.select(context, rng)?;
+        let leader = self.leader(context);
+        let chosen = context
+            .holds
+            .take(context.index, |held| self.draw(context.nodes, held, leader, rng))?;
         record.description = self.describe(what, &chosen);
         record.targets.clone_from(&chosen);
         Ok(chosen)
+    }
+
+    /// Asks for the leader, if this selector needs it.
+    fn leader(self, context: &FaultContext<'_>) -> Option<NodeId> {
+        if self == Selector::Leader { context.control.leader() } else { None }
+    }
+
+    fn draw(
+        self,
+        nodes: &[NodeId],
+        held: &BTreeSet<NodeId>,
+        leader: Option<NodeId>,
+        rng: &mut ChaCha8Rng,
+    ) -> Result<Vec<NodeId>, String> {
+        let mut free: Vec<NodeId> =
+            nodes.iter().copied().filter(|node| !held.contains(node)).collect();
+        if free.is_empty() {
+            return Err("another fault holds every node".to_owned());
+        }
+        if self == Selector::Leader {
+            // Without a leader a random node will do: the fault is about the moment, not the role.
+            let leader = leader.filter(|leader| free.contains(leader));
+            return Ok(Vec::from_iter(leader.or_else(|| free.choose(rng).copied())));
+        }
+        free.shuffle(rng);
+        free.truncate(self.count(nodes.len()));
+        free.sort_unstable();
+        Ok(free)
     }
 
     /// Describes an action on nodes: `kill n3`, or `kill a minority: n1, n4`.

@@ -13,6 +13,7 @@ use super::background::{Background, StopFlag};
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// SIGSTOP and SIGCONT in quick alternation.
@@ -57,6 +58,10 @@ struct Slow {
 impl Fault for Slow {
     fn variant(&self) -> String {
         format!("{}, stopped {} of 200 ms", self.selector.variant(), self.stopped_ms)
+    }
+
+    fn footprint(&self, nodes: usize) -> Footprint {
+        Footprint::holding(self.selector.count(nodes))
     }
 
     fn install(

@@ -14,6 +14,7 @@ use super::cut::links_of;
 use super::moving_cut::{Step, install_moving_cut};
 use crate::context::{FaultContext, Installed, Skipped};
 use crate::fault::{ClusterShape, Fault, FaultKind};
+use crate::footprint::{Footprint, Needs};
 use crate::record::FaultRecord;
 
 /// Time between two steps.
@@ -67,6 +68,10 @@ impl Fault for Swizzle {
             SetSize::Minority => "minority".to_owned(),
             SetSize::Any => "any".to_owned(),
         }
+    }
+
+    fn footprint(&self, _: usize) -> Footprint {
+        Footprint::on_links(Needs::Nothing)
     }
 
     fn install(

@@ -53,9 +53,17 @@ fn every_variant_is_seen_to_act_and_leaves_the_cluster_as_it_was() {
         &TRANSFER,
         &SNAPSHOT,
     ];
-    let plan = planned(&kinds);
+    // Side by side, because some variants wait for seconds.
+    std::thread::scope(|scope| {
+        for plan in planned(&kinds).chunks(2).map(<[PlannedFault]>::to_vec) {
+            scope.spawn(move || acts_and_is_undone(&plan));
+        }
+    });
+}
+
+fn acts_and_is_undone(plan: &[PlannedFault]) {
     let cluster = Arc::new(FakeCluster::new(5));
-    let mut injector = cluster.injector(plan.clone());
+    let mut injector = cluster.injector(plan.to_vec());
     for (index, planned) in plan.iter().enumerate() {
         let (mut quorum_left, began) = (json!(null), Instant::now());
         for action in [Action::Install(index), Action::Heal(index)] {

@@ -12,6 +12,7 @@ use super::roster::{Changes, Roster, check_members_can_change};
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind};
+use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// SIGKILL, and the data directory deleted.
@@ -62,6 +63,10 @@ impl Fault for Wipe {
     fn variant(&self) -> String {
         let then = if self.as_before { "comes-as-before" } else { "stays-away" };
         format!("{}, {then}", self.selector.variant())
+    }
+
+    fn footprint(&self, nodes: usize) -> Footprint {
+        Footprint::of_operator(self.selector.count(nodes))
     }
 
     fn install(

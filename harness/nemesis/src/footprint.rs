@@ -1,0 +1,199 @@
+//! Keeps faults apart that would prevent each other. Pure.
+//!
+//! ```text
+//! drawn:    kill all   ████████      delay      ████████
+//!           pause all  ████████      partition  ████████
+//! planned:  kill all   ████          delay      ████████
+//!           pause all      ████      partition    ██████
+//! ```
+//!
+//! Faults only become shorter, so the limits of the drawn plan still hold.
+
+use std::time::Duration;
+
+use crate::plan::PlannedFault;
+
+/// Time for a fault and its probe, before another one may disturb them.
+const HEAD_START: Duration = Duration::from_millis(500);
+/// Time between the heal of a fault and the start of one that it would prevent.
+const GAP: Duration = Duration::from_millis(50);
+/// A fault that would become shorter is left out.
+pub(crate) const LENGTH_MIN: Duration = Duration::from_millis(200);
+
+/// The parts of the cluster that a fault takes, and those that it needs at its start.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Footprint {
+    /// Number of nodes that it holds.
+    pub(crate) nodes: usize,
+    /// Whether it cuts or shapes links.
+    pub(crate) changes_links: bool,
+    pub(crate) needs: Needs,
+}
+
+/// The condition under which a fault can be installed and confirmed. Of faults that start together,
+/// those with an earlier variant go first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Needs {
+    /// A leader with a majority, also without the fault's own nodes.
+    Leader,
+    /// Links without other faults, on which all nodes talk.
+    Traffic,
+    /// Links without other faults.
+    FreeLinks,
+    /// A node that no other fault holds.
+    FreeNode,
+    #[default]
+    Nothing,
+}
+
+impl Footprint {
+    /// A fault that holds so many nodes.
+    pub(crate) fn holding(nodes: usize) -> Footprint {
+        Footprint { nodes, changes_links: false, needs: Needs::FreeNode }
+    }
+
+    pub(crate) fn on_links(needs: Needs) -> Footprint {
+        Footprint { nodes: 0, changes_links: true, needs }
+    }
+
+    /// A fault that gives operator commands, and removes so many members.
+    pub(crate) fn of_operator(nodes: usize) -> Footprint {
+        Footprint { nodes, changes_links: false, needs: Needs::Leader }
+    }
+
+    /// Whether the fault must find the leader, for which it connects to the nodes.
+    pub fn needs_leader(self) -> bool {
+        self.needs == Needs::Leader
+    }
+
+    pub(crate) fn changes_members(self) -> bool {
+        self.needs == Needs::Leader && self.nodes > 0
+    }
+
+    fn disturbs(self) -> bool {
+        self.nodes > 0 || self.changes_links
+    }
+
+    fn is_prevented_by(self, others: &[Footprint], cluster: usize) -> bool {
+        let held: usize = others.iter().map(|other| other.nodes).sum();
+        let links = others.iter().any(|other| other.changes_links);
+        match self.needs {
+            Needs::Leader => {
+                let members = others.iter().any(|other| other.changes_members());
+                let majority = cluster.saturating_sub(held + self.nodes) > cluster / 2;
+                links || (held > 0 && !majority) || (members && self.changes_members())
+            }
+            Needs::Traffic => links || held > 0,
+            Needs::FreeLinks => links,
+            Needs::FreeNode => held >= cluster,
+            Needs::Nothing => false,
+        }
+    }
+
+    /// Whether `later` could spoil the start of this fault.
+    fn needs_head_start(self, later: Footprint, cluster: usize) -> bool {
+        self.is_prevented_by(&[later], cluster) || (self.needs == Needs::Leader && later.disturbs())
+    }
+}
+
+/// Moves starts and heals until no fault prevents another. Returns the plan sorted by start.
+pub(crate) fn separate(mut waiting: Vec<PlannedFault>, cluster: usize) -> Vec<PlannedFault> {
+    let footprint = |planned: &PlannedFault| planned.fault.footprint(cluster);
+    let rank = |planned: &PlannedFault| {
+        let Footprint { nodes, changes_links, needs } = footprint(planned);
+        (planned.start, needs, changes_links, nodes)
+    };
+    let mut placed: Vec<PlannedFault> = Vec::new();
+    while let Some(next) = (0..waiting.len()).min_by_key(|&position| rank(&waiting[position])) {
+        let mut fault = waiting.remove(next);
+        let own = footprint(&fault);
+        let start = fault.start;
+        let mut in_force: Vec<&mut PlannedFault> =
+            placed.iter_mut().filter(|other| other.stop > start).collect();
+        let footprints: Vec<Footprint> = in_force.iter().map(|other| footprint(other)).collect();
+        if own.is_prevented_by(&footprints, cluster) {
+            let middle = start + (fault.stop - start) / 2;
+            in_force.retain(|other| footprint(other).disturbs());
+            for other in in_force {
+                other.stop = other.stop.min(middle.max(other.start + LENGTH_MIN));
+                fault.start = fault.start.max(other.stop + GAP);
+            }
+        } else {
+            in_force.retain(|other| footprint(other).needs_head_start(own, cluster));
+            let ready = |other: &&mut PlannedFault| {
+                other.start + HEAD_START.min((other.stop - other.start) / 2)
+            };
+            fault.start = in_force.iter().map(ready).fold(start, Duration::max);
+        }
+        if fault.start == start {
+            placed.push(fault);
+        } else if fault.start + LENGTH_MIN <= fault.stop {
+            waiting.push(fault);
+        }
+    }
+    placed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::{ClusterShape, FAULTS, fault_kind};
+    use crate::plan::{PlanOptions, Program, plan};
+
+    /// The times in milliseconds of faults that were all drawn for 1 s to 3 s, on three nodes.
+    fn separated(faults: &[(&str, &str)]) -> Vec<(&'static str, u128, u128)> {
+        let planned = |&(name, variant): &(&str, &str)| {
+            let kind = fault_kind(name).unwrap();
+            let variants = (kind.variants)(ClusterShape { nodes: 3, keep_quorum: false });
+            let fault = variants.into_iter().find(|fault| fault.variant().starts_with(variant));
+            let start = Duration::from_secs(1);
+            PlannedFault { start, stop: 3 * start, kind, fault: fault.unwrap(), seed: 0 }
+        };
+        let plan = separate(faults.iter().map(planned).collect(), 3);
+        let times = |fault: &PlannedFault| {
+            (fault.kind.name, fault.start.as_millis(), fault.stop.as_millis())
+        };
+        plan.iter().map(times).collect()
+    }
+
+    #[test]
+    fn faults_overlap_as_far_as_each_can_act() {
+        assert_eq!(
+            separated(&[("partition", ""), ("kill", "one")]),
+            [("kill", 1000, 3000), ("partition", 1000, 3000)]
+        );
+        assert_eq!(
+            separated(&[("kill", "all"), ("membership", "")]),
+            [("membership", 1000, 3000), ("kill", 1500, 3000)]
+        );
+        assert_eq!(
+            separated(&[("partition", ""), ("delay", "")]),
+            [("delay", 1000, 3000), ("partition", 1500, 3000)]
+        );
+        assert_eq!(
+            separated(&[("kill", "all"), ("pause", "all")]),
+            [("kill", 1000, 2000), ("pause", 2050, 3000)]
+        );
+    }
+
+    #[test]
+    fn no_planned_fault_starts_under_faults_that_prevent_it() {
+        for seed in 0..100 {
+            let faults = plan(&PlanOptions {
+                kinds: FAULTS.to_vec(),
+                interval: Duration::from_secs(2),
+                time_limit: Duration::from_secs(60),
+                nodes: 3,
+                keep_quorum: false,
+                program: [Program::Mix, Program::Swarm][seed as usize % 2],
+                at_once_max: 3,
+                seed,
+            });
+            for (position, fault) in faults.iter().enumerate() {
+                let in_force = faults[..position].iter().filter(|other| other.stop > fault.start);
+                let others: Vec<_> = in_force.map(|other| other.fault.footprint(3)).collect();
+                assert!(!fault.fault.footprint(3).is_prevented_by(&others, 3), "{seed}: {fault:?}");
+            }
+        }
+    }
+}
