@@ -210,7 +210,7 @@ pub struct RunArgs {
     #[arg(long, hide = true, num_args = 2, value_names = ["NANOSECONDS", "SEED"])]
     #[serde(skip)]
     pub branch: Vec<u64>,
-    /// Number of nodes
+    /// Number of nodes, 1 to 50
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=50))]
     pub nodes: u16,
     /// Network and processes of the nodes; see `doctor`
@@ -236,20 +236,20 @@ pub struct RunArgs {
     /// Never leave fewer than a majority of the nodes connected and running
     #[arg(long)]
     pub keep_quorum: bool,
-    /// Operations per second over all clients; 0 for as many as the system answers
+    /// Operations per second over all clients, 0.001 to 1000000; 0 for as many as the system answers
     #[arg(long, default_value_t = 250.0, allow_negative_numbers = true)]
     pub rate: f64,
-    /// Number of clients; 0 for as many as the workload needs, and at least one for each node
+    /// Number of clients, up to 10000; 0 for as many as the workload needs, and at least one for each node
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=10_000))]
     pub concurrency: u16,
-    /// Number of keys in use at the same time
+    /// Number of keys in use at the same time, 1 to 1000
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pub keys: u16,
     /// Time after which the outcome of an unanswered operation counts as unknown
     #[arg(long, default_value = "2s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub operation_timeout: Duration,
-    /// Time within which every node must serve again after the last fault
+    /// Time within which the system must serve again and its replicas catch up, after the last fault
     #[arg(long, default_value = "30s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub recovery_limit: Duration,

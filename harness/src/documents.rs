@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use clap::{CommandFactory, Parser};
+use clap::Parser;
 use nemesis::fault::{FAULTS, parse_faults};
 use planted_bugs::BUGS;
 use report::{analysis, exit_code, fixtures};
@@ -121,7 +121,7 @@ fn every_model_has_a_row_with_its_values() {
 
 #[test]
 fn options_have_the_defaults_of_the_page() {
-    let command = Cli::command();
+    let command = crate::invocation::command();
     for row in table(RUNS, "## Options") {
         let name = codes(row[0])[0];
         let is_it = |it: &&clap::Arg| it.get_long() == name.strip_prefix("--");

@@ -6,15 +6,17 @@ use std::ffi::OsString;
 
 use clap::{Args, CommandFactory, FromArgMatches, Subcommand};
 
-use crate::cli::Cli;
+use crate::cli::{Cli, RunArgs};
 use crate::commands::archive::{self, PruneArgs, SiteArgs};
 use crate::commands::hunt::{HuntArgs, HuntExtras};
 use crate::commands::suite::{SuiteArgs, SuiteExtras};
+use crate::run::extras::RunExtras;
 
 /// A parsed command line.
 pub(crate) enum Invocation {
     /// The public types describe it completely.
     Public(Box<Cli>),
+    Run(Box<RunArgs>, RunExtras),
     Suite(SuiteArgs, SuiteExtras),
     Hunt(HuntArgs, HuntExtras),
     Private(PrivateCommand),
@@ -52,14 +54,18 @@ impl Invocation {
             Some((name, _)) if PrivateCommand::has_subcommand(name) => {
                 Invocation::Private(PrivateCommand::from_arg_matches(&matches)?)
             }
-            _ => Invocation::Public(Box::new(Cli::from_arg_matches(&matches)?)),
+            Some(_) => Invocation::Public(Box::new(Cli::from_arg_matches(&matches)?)),
+            None => Invocation::Run(
+                Box::new(RunArgs::from_arg_matches(&matches)?),
+                RunExtras::from_arg_matches(&matches)?,
+            ),
         })
     }
 }
 
 /// The added types have no doc comments, which clap would take as the help of the whole command.
-fn command() -> clap::Command {
-    PrivateCommand::augment_subcommands(Cli::command())
+pub(crate) fn command() -> clap::Command {
+    PrivateCommand::augment_subcommands(RunExtras::augment_args(Cli::command()))
         .mut_subcommand("suite", SuiteExtras::augment_args)
         .mut_subcommand("hunt", HuntExtras::augment_args)
 }

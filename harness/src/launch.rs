@@ -16,6 +16,7 @@ use crate::cli::{Cli, Command, RunArgs, World};
 use crate::commands;
 use crate::commands::bench::BenchArgs;
 use crate::invocation::Invocation;
+use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
 use crate::run::run_series;
 use crate::run::{self, ChosenPlatform};
@@ -52,6 +53,7 @@ pub fn main() -> i32 {
     };
     let cli = match invocation {
         Invocation::Public(cli) => *cli,
+        Invocation::Run(args, extras) => return guarded(|| Ok(run_command(*args, &extras))),
         Invocation::Suite(args, extras) => {
             return guarded(|| commands::suite::run_with(&args, &extras));
         }
@@ -89,7 +91,7 @@ fn code_or_report(result: anyhow::Result<i32>, code_of_errors: i32) -> i32 {
 
 fn perform(cli: Cli) -> i32 {
     let (result, code_of_errors) = match cli.command {
-        None => return run_command(cli.run),
+        None => return run_command(cli.run, &RunExtras::default()),
         Some(Command::Bench(args)) => return bench(*args),
         #[cfg(feature = "store")]
         Some(Command::Node(_) | Command::OmnipaxosNode(_)) => {
@@ -190,7 +192,7 @@ fn bench(args: BenchArgs) -> i32 {
 }
 
 /// Makes one run, or several in sequence.
-fn run_command(args: RunArgs) -> i32 {
+fn run_command(args: RunArgs, extras: &RunExtras) -> i32 {
     let options = match RunOptions::resolve(args) {
         Ok(options) => options,
         Err(BadUsage(message)) => {
@@ -198,23 +200,28 @@ fn run_command(args: RunArgs) -> i32 {
             return exit_code::BAD_USAGE;
         }
     };
+    if options.args.world == World::Real || !sealed_world::is_inside() {
+        for warning in run::warnings::without_effect(&options) {
+            output::note(&format!("warning: {warning}"));
+        }
+    }
     let result = match options.args.runs {
-        1 => one_run(options),
+        1 => one_run(options, extras),
         _ => run_series::run(&options).map_err(Into::into),
     };
     code_or_report(result, exit_code::HARNESS_FAILURE)
 }
 
-fn one_run(options: RunOptions) -> anyhow::Result<i32> {
+fn one_run(options: RunOptions, extras: &RunExtras) -> anyhow::Result<i32> {
     if options.args.world == World::Sealed {
-        return sealed_run(options);
+        return sealed_run(options, extras);
     }
     if let Some(external) = options.adapter.as_ref().and_then(|it| it.external.as_ref()) {
         let platform = Arc::new(External::new(external.addresses.clone()));
         let why = "external: the nodes are not run by the harness".to_owned();
         let chosen = ChosenPlatform { platform, why, namespaces: None };
         log_to_stderr();
-        return Ok(runtime()?.block_on(run::run(options, chosen))?);
+        return Ok(runtime()?.block_on(run::run_with(options, extras, chosen))?);
     }
     let capabilities = platform::probe()?;
     let chosen = platform::choose(options.args.platform, options.args.fabric, &capabilities)?;
@@ -245,18 +252,18 @@ fn one_run(options: RunOptions) -> anyhow::Result<i32> {
         }
     };
     log_to_stderr();
-    Ok(runtime()?.block_on(run::run(options, chosen))?)
+    Ok(runtime()?.block_on(run::run_with(options, extras, chosen))?)
 }
 
 /// Makes a run in a sealed world, or the part of it that happens inside.
-fn sealed_run(options: RunOptions) -> anyhow::Result<i32> {
+fn sealed_run(options: RunOptions, extras: &RunExtras) -> anyhow::Result<i32> {
     log_to_stderr();
     if sealed_world::is_inside() {
         // One thread runs at a time there, so more of them would only wake each other.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        Ok(runtime.block_on(sealed_world::run_inside(options))?)
+        Ok(runtime.block_on(sealed_world::run_inside(options, extras))?)
     } else {
-        sealed_world::run(&options)
+        sealed_world::run(&options, extras)
     }
 }
 

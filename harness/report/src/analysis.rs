@@ -9,6 +9,7 @@ use workloads::history::Event;
 
 use crate::exit_code;
 use crate::numbers::{LatencyScope, RecoveryOutcome};
+use crate::operations::TimedOperation;
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
 use crate::{
     background, coverage, foreign_answer, measure, node_log, operations, run_checks, words,
@@ -45,7 +46,14 @@ pub fn analyze_with_logs(
     }
     checks.push(run_checks::faults(run, &fault_counts, faults));
     checks.extend(run_checks::exercised_under_fault(run, faults, &windows, &operations));
-    checks.push(run_checks::crash(facts));
+    checks.extend(run_checks::crash(run, facts, folder.map(node_log::counts)));
+
+    // No operation is sent while the system settles, which says nothing about its availability.
+    let settles = facts.final_heal.filter(|_| !run.options["settle"].is_null());
+    let is_before = |operation: &TimedOperation<'_>| {
+        settles.is_none_or(|time| operation.invocation.time < time)
+    };
+    let under_load = &operations[..operations.partition_point(is_before)];
 
     let verdict = checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
     let mut results = Results {
@@ -54,11 +62,11 @@ pub fn analyze_with_logs(
         exit_code: exit_code::VALID,
         summary: String::new(),
         checks,
-        recovery: run_checks::recovery(facts),
+        recovery: run_checks::recovery(facts, &operations),
         operations: counts,
         faults: fault_counts,
         latency: measure::latency_rows(&operations, &windows),
-        availability: measure::availability(&operations, &windows, facts.workload_start),
+        availability: measure::availability(under_load, &windows, facts.workload_start),
         coverage: coverage::coverage(&operations, faults, &facts.roles, facts.end),
         fault_recoveries: measure::fault_recoveries(&operations, &windows),
         series: measure::series(&operations, facts.workload_start, facts.end),
@@ -110,6 +118,9 @@ fn summary(
         sentences.extend(background::of(explained, faults, &facts.roles, &installed));
     }
     sentences.push(setting(run, facts, results));
+    if run.system == "external" {
+        sentences.push("The processes and logs of the nodes were not checked".to_owned());
+    }
     match results.recovery.outcome {
         RecoveryOutcome::Recovered | RecoveryOutcome::NotRecovered => {
             sentences.push(words::sentence(&results.recovery.summary));
@@ -270,8 +281,8 @@ mod tests {
         assert_eq!(
             results.summary,
             "All checks passed: the register is linearizable. 5 nodes ran 100 operations (96.0 % \
-            ok) in 10 s with 1 partition fault. After the last heal every node answered reads and \
-            writes within 300 ms (limit 10 s)."
+            ok) in 10 s with 1 partition fault. Recovered 300 ms after the last heal (limit 10 s); \
+            since then 40 read succeeded, on n1."
         );
         let counts =
             FunctionCounts { f: "read".to_owned(), invoked: 100, ok: 96, fail: 0, info: 4 };
@@ -406,7 +417,7 @@ mod tests {
         let unrecovered = vec!["n2 (no room)".to_owned(), "n3".to_owned()];
         let facts = RunFacts { recovery: None, unrecovered, ..fixtures::facts() };
         let summary = steady(&fixtures::run(&["partition"]), &facts, &installed()).recovery.summary;
-        assert!(summary.ends_with("within 10 s: n2 (no room), n3"), "{summary}");
+        assert!(summary.ends_with("10 s after the last heal: n2 (no room); n3"), "{summary}");
     }
 
     #[test]

@@ -165,7 +165,7 @@ mod tests {
                     <testcase name="exercised-under-fault" classname="check"/>
                     <testcase name="crash" classname="check"/>
                     <testcase name="recovery" classname="recovery">
-                        <failure message="after the last heal not every node answered reads and writes within 10 s" type="not-recovered"/>
+                        <failure message="not recovered 10 s after the last heal" type="not-recovered"/>
                     </testcase>
                     <testcase name="0 partition: n1" classname="fault" time="2.000"/>
                     <testcase name="0 kill: n1" classname="fault">

@@ -24,6 +24,7 @@ pub mod html;
 pub mod junit;
 pub mod latency;
 pub mod live;
+pub mod log_level;
 pub mod measure;
 pub mod node_log;
 pub mod numbers;

@@ -1,11 +1,16 @@
 //! Lines of node logs, placed on the time axis of the run.
+//!
+//! A line has the time at which the harness saw it arrive. Its own time only refines that, because
+//! it may be missing, in another zone, or from a clock that a fault has moved.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 use jiff::Timestamp;
 use record::NodeId;
+use serde::{Deserialize, Serialize};
 
+use crate::log_level::{LogLevel, log_level};
 use crate::results::RunFacts;
 
 /// Most lines of each node that are kept: warnings and errors first, then a selection of the
@@ -18,6 +23,34 @@ const TEXT_MAX: usize = 240;
 
 /// Words with which the store and etcd log that they have installed a snapshot of another node.
 const INSTALLED: [&str; 2] = ["installed a snapshot", "applied snapshot"];
+
+/// The file of a run that has an [`Arrival`] on each line.
+pub const ARRIVALS: &str = "log-arrivals.jsonl";
+/// A line's own time is used if it is at most so many nanoseconds before its arrival.
+const ARRIVAL_DELAY_MAX: u64 = 50_000_000;
+
+/// The length that the log of a node had at some time.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Arrival {
+    node: NodeId,
+    time: u64,
+    length: u64,
+}
+
+impl Arrival {
+    /// `time` is in ns since the run began, `length` in bytes.
+    pub fn new(node: NodeId, time: u64, length: u64) -> Arrival {
+        Arrival { node, time, length }
+    }
+}
+
+/// The numbers of lines in all logs of a run.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct LogCounts {
+    pub(crate) lines: u64,
+    /// Lines with the level of an error, or a higher one.
+    pub(crate) errors: u64,
+}
 
 /// Severity of a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,14 +86,13 @@ pub fn of_run(folder: &Path, facts: &RunFacts) -> Vec<LogLine> {
 }
 
 /// Reads the logs `nodes/<node>/log` below `folder`, and sorts the lines by time. `began_at` is the
-/// start of the run in ns since 1970; earlier lines and lines without a time are left out.
+/// start of the run in ns since 1970; earlier lines are left out.
 fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec<LogLine> {
     let Some(began_at) = began_at else { return Vec::new() };
+    let arrivals = arrivals(folder);
     let mut all = Vec::new();
-    for log in logs.iter().filter(|log| log.ends_with("/log")) {
-        let Some(node) = log.split('/').nth(1) else { continue };
-        let lines = lines(&folder.join(log)).filter_map(|line| parse(&line, node, began_at));
-        all.extend(thin(lines.collect()));
+    for (node, log) in with_nodes(logs) {
+        all.extend(thin(timed(&folder.join(log), node, &arrivals, began_at, |_| true)));
     }
     all.sort_by_key(|line| line.time);
     all
@@ -68,21 +100,73 @@ fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec<LogLine> {
 
 /// The times in a run at which nodes logged that they had installed a snapshot of another node.
 pub fn snapshots_installed(folder: &Path, facts: &RunFacts) -> Vec<(u64, NodeId)> {
-    let of_log = |log: &String| {
-        let node = log.strip_prefix("nodes/")?.strip_suffix("/log")?;
-        let (node, began_at) = (NodeId::try_from(node.to_owned()).ok()?, facts.began_at?);
-        let told =
-            lines(&folder.join(log)).filter(|it| INSTALLED.iter().any(|words| it.contains(words)));
-        Some(told.filter_map(move |line| Some((parse(&line, "", began_at)?.time, node))))
-    };
-    crate::files::node_logs(folder).iter().filter_map(of_log).flatten().collect()
+    let Some(began_at) = facts.began_at else { return Vec::new() };
+    let arrivals = arrivals(folder);
+    let is_wanted = |line: &str| INSTALLED.iter().any(|words| line.contains(words));
+    let mut times = Vec::new();
+    for (node, log) in with_nodes(&crate::files::node_logs(folder)) {
+        let lines = timed(&folder.join(log), node, &arrivals, began_at, is_wanted);
+        times.extend(lines.iter().map(|line| (line.time, node)));
+    }
+    times
 }
 
-/// The lines of a file; none if it cannot be opened.
-fn lines(log: &Path) -> impl Iterator<Item = String> + use<> {
+/// Counts the lines in the logs of a run.
+pub(crate) fn counts(folder: &Path) -> LogCounts {
+    let mut counts = LogCounts::default();
+    for (_, log) in with_nodes(&crate::files::node_logs(folder)) {
+        for (_, line) in lines(&folder.join(log)) {
+            counts.lines += 1;
+            counts.errors += u64::from(log_level(&line) >= Some(LogLevel::Error));
+        }
+    }
+    counts
+}
+
+/// Those of the files that are the log of a node, each with its node.
+fn with_nodes(files: &[String]) -> impl Iterator<Item = (NodeId, &String)> {
+    files.iter().filter_map(|file| {
+        let node = file.strip_prefix("nodes/")?.strip_suffix("/log")?;
+        Some((NodeId::try_from(node.to_owned()).ok()?, file))
+    })
+}
+
+/// None for runs of earlier releases, whose lines have only their own times.
+fn arrivals(folder: &Path) -> Vec<Arrival> {
+    crate::recorded_run::lines(&folder.join(ARRIVALS)).unwrap_or_default()
+}
+
+/// The wanted lines of a log that were written since the run began.
+fn timed(
+    log: &Path,
+    node: NodeId,
+    arrivals: &[Arrival],
+    began_at: u64,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Vec<LogLine> {
+    let arrivals: Vec<&Arrival> = arrivals.iter().filter(|arrival| arrival.node == node).collect();
+    let name = node.to_string();
+    let wanted = lines(log).take(READ_MAX).filter(|(_, line)| is_wanted(line) && !line.is_empty());
+    wanted
+        .filter_map(|(offset, line)| {
+            // The first arrival has the lines from before the run.
+            let position = arrivals.partition_point(|arrival| arrival.length <= offset);
+            match arrivals.get(position) {
+                Some(_) if position == 0 => None,
+                arrival => parse(&line, &name, began_at, arrival.map(|arrival| arrival.time)),
+            }
+        })
+        .collect()
+}
+
+/// The lines of a file, each with its offset; none if the file cannot be opened.
+fn lines(log: &Path) -> impl Iterator<Item = (u64, String)> + use<> {
     let file = std::fs::File::open(log).map(BufReader::new).into_iter();
-    let lines = file.flat_map(|file| file.split(b'\n')).take(READ_MAX).map_while(Result::ok);
-    lines.map(|line| String::from_utf8_lossy(&line).into_owned())
+    let lines = file.flat_map(|file| file.split(b'\n')).map_while(Result::ok);
+    lines.scan(0, |end, line| {
+        let offset = std::mem::replace(end, *end + line.len() as u64 + 1);
+        Some((offset, String::from_utf8_lossy(&line).into_owned()))
+    })
 }
 
 /// Times without a zone, which are read as UTC: the number of words before each, and its format.
@@ -105,23 +189,30 @@ fn split_time(line: &str) -> Option<(Timestamp, String)> {
     }
     LOCAL_TIMES.iter().find_map(|&(before, format)| {
         let text = line.splitn(before + 1, ' ').nth(before)?;
-        let (time, end) = jiff::fmt::strtime::BrokenDownTime::parse_prefix(format, text).ok()?;
+        // Python and log4j write a comma before the milliseconds.
+        let dotted = text.replacen(',', ".", 1);
+        let (time, end) = jiff::fmt::strtime::BrokenDownTime::parse_prefix(format, dotted).ok()?;
         let time = jiff::tz::Offset::UTC.to_timestamp(time.to_datetime().ok()?).ok()?;
         Some((time, text.get(end..)?.to_owned()))
     })
 }
 
-/// Parses a line such as `2026-11-22T13:05:01.123456Z  INFO server::driver: leads in term 4`
-fn parse(line: &str, node: &str, began_at: u64) -> Option<LogLine> {
-    let (time, rest) = split_time(line)?;
-    let time = u64::try_from(time.as_nanosecond()).ok()?.checked_sub(began_at)?;
-    let rest = rest.trim_start();
-    let level = match rest.split(' ').next() {
-        Some("ERROR") => Level::Error,
-        Some("WARN") => Level::Warn,
-        Some(_) | None => Level::Info,
+/// Parses a line such as `2026-11-22T13:05:01.123456Z  INFO server::driver: leads in term 4`. None
+/// if it has neither a time of its own nor one of arrival.
+fn parse(line: &str, node: &str, began_at: u64, arrived: Option<u64>) -> Option<LogLine> {
+    let (own, text) = split_time(line).unzip();
+    let own = own.and_then(|time| u64::try_from(time.as_nanosecond()).ok()?.checked_sub(began_at));
+    let fits = |own: &u64| {
+        arrived
+            .is_none_or(|arrived| (*own..=own.saturating_add(ARRIVAL_DELAY_MAX)).contains(&arrived))
     };
-    let text = super::words::shorten(rest.trim_end(), TEXT_MAX);
+    let time = own.filter(fits).or(arrived)?;
+    let level = match log_level(line) {
+        Some(LogLevel::Error | LogLevel::Fatal) => Level::Error,
+        Some(LogLevel::Warn) => Level::Warn,
+        Some(LogLevel::Info) | None => Level::Info,
+    };
+    let text = super::words::shorten(text.as_deref().unwrap_or(line).trim(), TEXT_MAX);
     Some(LogLine { node: node.to_owned(), time, level, text })
 }
 
@@ -164,8 +255,9 @@ mod tests {
             ("12:X 14 Nov 2023 22:13:21.500 # +sdown", "# +sdown"),
             ("[7] 2023/11/14 22:13:21.500000 [INF] ready", "[INF] ready"),
             ("2023-11-14 22:13:21.500 UTC LOG: ready", "UTC LOG: ready"),
+            ("2023-11-14 22:13:21,500 INFO ready", "INFO ready"),
         ] {
-            let parsed = parse(line, "n1", BEGAN).expect(line);
+            let parsed = parse(line, "n1", BEGAN, None).expect(line);
             assert_eq!((parsed.time, parsed.text.as_str()), (1_500_000_000, text));
         }
     }
@@ -192,6 +284,34 @@ mod tests {
             ]
         );
         assert_eq!(read[0].node, "n2");
+    }
+
+    #[test]
+    fn lines_of_any_format_and_any_clock_have_the_time_of_their_arrival() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(folder.path().join("nodes/n1")).unwrap();
+        let written = [
+            (0, "starting".to_owned()),
+            (1_000_000_000, "no time here".to_owned()),
+            (2_000_000_000, "2001-01-01T00:00:00Z WARN the clock jumped".to_owned()),
+            (3_000_000_000, line(2_990_000_000, "INFO exact")),
+        ];
+        let mut log = String::new();
+        let mut arrivals = String::new();
+        for (time, line) in written {
+            log += &format!("{line}\n");
+            let arrival = Arrival::new(NodeId(1), time, log.len() as u64);
+            arrivals += &format!("{}\n", serde_json::to_string(&arrival).unwrap());
+        }
+        std::fs::write(folder.path().join("nodes/n1/log"), log).unwrap();
+        std::fs::write(folder.path().join(ARRIVALS), arrivals).unwrap();
+        let read = read(folder.path(), &["nodes/n1/log".to_owned()], Some(BEGAN));
+        let times: Vec<(u64, &str)> =
+            read.iter().map(|line| (line.time / 1_000_000, line.text.as_str())).collect();
+        assert_eq!(
+            times,
+            [(1000, "no time here"), (2000, "WARN the clock jumped"), (2990, "INFO exact")]
+        );
     }
 
     #[test]

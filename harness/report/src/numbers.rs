@@ -135,7 +135,7 @@ pub struct AvailableShare {
 pub struct Recovery {
     /// The outcome.
     pub outcome: RecoveryOutcome,
-    /// Time from the last heal until every node answered reads and writes.
+    /// Time from the last heal until the system had recovered.
     pub time: Option<u64>,
     /// The limit for this time.
     pub limit: u64,

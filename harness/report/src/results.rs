@@ -76,6 +76,8 @@ pub fn ignores_option(system: &str, option: &str) -> bool {
     match system {
         "store" => false,
         "etcd" if matches!(option, "setup" | "snapshot_entries") => false,
+        "omnipaxos" if option == "snapshot_entries" => false,
+        "external" if matches!(option, "platform" | "fabric") => true,
         "postgres" => STORE_OPTIONS.contains(&option),
         _ => option == "fsync" || STORE_OPTIONS.contains(&option),
     }
@@ -101,10 +103,9 @@ pub struct RunFacts {
     pub workload_start: u64,
     /// Time at which all faults were finally healed, in ns.
     pub final_heal: Option<u64>,
-    /// Time from the final heal until every node answered reads and writes again, in ns. None if
-    /// that did not happen.
+    /// Time from the final heal until the system had recovered, in ns. None if that did not happen.
     pub recovery: Option<u64>,
-    /// The nodes that did not serve within the limit, each with its error if that is known.
+    /// The reasons why it did not: nodes that do not serve or catch up, operations that do not succeed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrecovered: Vec<String>,
     /// The limit for this time, in ns.

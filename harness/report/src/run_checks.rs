@@ -1,12 +1,13 @@
 //! Checks of the run itself: whether the requested faults and operations happened, so that the
 //! verdict has a meaning.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
+use crate::node_log::LogCounts;
 use crate::numbers::{FaultCounts, FaultWindow, Recovery, RecoveryOutcome};
 use crate::operations::TimedOperation;
 use crate::results::{RunFacts, RunInfo};
@@ -190,15 +191,27 @@ fn union_length(windows: &[&FaultWindow]) -> u64 {
     total
 }
 
-/// The check `crash`: invalid if a node exited by itself, panicked, or logged an unexpected error.
-pub(crate) fn crash(facts: &RunFacts) -> Check {
-    match facts.node_findings.as_slice() {
-        [] => check(
-            "crash",
-            Verdict::Valid,
-            "no node ended by itself, panicked or logged an error".to_owned(),
-            None,
-        ),
+/// The check `crash`: invalid if a node exited by itself, or logged a panic or a fatal line. None
+/// for nodes that the harness does not run, unless it has seen a failure.
+pub(crate) fn crash(run: &RunInfo, facts: &RunFacts, logs: Option<LogCounts>) -> Option<Check> {
+    Some(match facts.node_findings.as_slice() {
+        [] if run.system == "external" => return None,
+        [] if facts.final_heal.is_none() && facts.interrupted => {
+            let reason = "the run ended before the nodes were examined".to_owned();
+            check("crash", Verdict::Unknown, "not checked".to_owned(), Some(reason))
+        }
+        [] => {
+            let mut summary =
+                "no node ended by itself, or logged an unexpected panic or fatal line".to_owned();
+            if let Some(LogCounts { lines, errors }) = logs {
+                summary += &format!(" ({} read)", words::counted(lines, "line"));
+                if errors > 0 {
+                    let count = words::counted(errors, "logged error");
+                    summary += &format!("; not counted as violations: {count}");
+                }
+            }
+            check("crash", Verdict::Valid, summary, None)
+        }
         [only] => check("crash", Verdict::Invalid, only.clone(), None),
         [first, rest @ ..] => check(
             "crash",
@@ -206,11 +219,11 @@ pub(crate) fn crash(facts: &RunFacts) -> Check {
             format!("{first} (and {})", words::counted(rest.len() as u64, "more finding")),
             Some(facts.node_findings.join("; ")),
         ),
-    }
+    })
 }
 
 /// Recovery after the last heal. It is not a check, because it must not affect the verdict.
-pub(crate) fn recovery(facts: &RunFacts) -> Recovery {
+pub(crate) fn recovery(facts: &RunFacts, operations: &[TimedOperation<'_>]) -> Recovery {
     let limit = words::duration(facts.recovery_limit);
     let (outcome, summary) = match (facts.final_heal, facts.recovery) {
         (None, _) => (
@@ -221,31 +234,49 @@ pub(crate) fn recovery(facts: &RunFacts) -> Recovery {
                 "not measured: nothing had to be healed".to_owned()
             },
         ),
-        (Some(_), Some(time)) if time <= facts.recovery_limit => (
+        (Some(healed), Some(time)) if time <= facts.recovery_limit => (
             RecoveryOutcome::Recovered,
             format!(
-                "after the last heal every node answered reads and writes within {} (limit {limit})",
-                words::duration(time)
+                "recovered {} after the last heal (limit {limit}); {}",
+                words::duration(time),
+                served_since(healed, operations)
             ),
         ),
         (Some(_), Some(time)) => (
             RecoveryOutcome::NotRecovered,
-            format!(
-                "after the last heal every node answered only after {} (limit {limit})",
-                words::duration(time)
-            ),
+            format!("recovered only {} after the last heal (limit {limit})", words::duration(time)),
         ),
         (Some(_), None) => {
-            let mut summary = format!(
-                "after the last heal not every node answered reads and writes within {limit}"
-            );
+            let mut summary = format!("not recovered {limit} after the last heal");
             if !facts.unrecovered.is_empty() {
-                summary += &format!(": {}", facts.unrecovered.join(", "));
+                summary += &format!(": {}", facts.unrecovered.join("; "));
             }
             (RecoveryOutcome::NotRecovered, summary)
         }
     };
     Recovery { outcome, time: facts.recovery, limit: facts.recovery_limit, summary }
+}
+
+/// Counts the operations that began after this time and succeeded, and names their nodes.
+fn served_since(time: u64, operations: &[TimedOperation<'_>]) -> String {
+    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut nodes = BTreeSet::new();
+    for operation in operations {
+        if operation.invocation.time >= time && operation.outcome() == EventKind::Ok {
+            *counts.entry(&operation.invocation.f).or_default() += 1;
+            nodes.extend(operation.node().map(|node| (node.len(), node)));
+        }
+    }
+    let counts: Vec<String> =
+        counts.iter().map(|(f, count)| format!("{} {f}", words::count(*count))).collect();
+    let nodes: Vec<&str> = nodes.into_iter().map(|(_, node)| node).collect();
+    match (counts.is_empty(), nodes.is_empty()) {
+        (true, _) => "only a probe shows that, and no operation of the workload".to_owned(),
+        (false, true) => format!("since then {} succeeded", words::list(&counts)),
+        (false, false) => {
+            format!("since then {} succeeded, on {}", words::list(&counts), words::list(&nodes))
+        }
+    }
 }
 
 /// Replaces the checks of a workload if there are none.

@@ -253,11 +253,11 @@ mod tests {
             checks      Valid    linearizable: the register is linearizable
                         Valid    faults: partition: 1 installed
                         Valid    exercised-under-fault: 20 operations ran while a fault was in force, 16 of them succeeded before it was healed (1 fault in force for 2 s)
-                        Valid    crash: no node ended by itself, panicked or logged an error
+                        Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
             operations  100 (96 ok, 0 fail, 4 info)
             faults      1 installed, 0 skipped, 0 indeterminate
             latency     quiet p50 10 ms, p99 10 ms; under fault p50 50 ms, p99 50 ms
-            recovery    after the last heal every node answered reads and writes within 300 ms (limit 10 s)
+            recovery    recovered 300 ms after the last heal (limit 10 s); since then 40 read succeeded, on n1
             seed        42
             repeat      harness --workload register --faults partition --seed 42
             report      results/latest/report.html
@@ -285,11 +285,11 @@ mod tests {
             checks      Invalid  linearizable: a read was stale
                         Valid    faults: partition: 1 installed
                         Valid    exercised-under-fault: 20 operations ran while a fault was in force, 16 of them succeeded before it was healed (1 fault in force for 2 s)
-                        Valid    crash: no node ended by itself, panicked or logged an error
+                        Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
             operations  100 (96 ok, 0 fail, 4 info)
             faults      1 installed, 0 skipped, 0 indeterminate
             latency     quiet p50 10 ms, p99 10 ms; under fault p50 50 ms, p99 50 ms
-            recovery    after the last heal not every node answered reads and writes within 10 s
+            recovery    not recovered 10 s after the last heal
             seed        42
             repeat      harness --workload register --faults partition --seed 42
             report      results/latest/report.html

@@ -19,6 +19,8 @@ use nix::unistd::Pid;
 use platform::own_process::hangup_is_ignored;
 use report::exit_code;
 
+use super::command_line;
+
 /// Signals that stop a run. They are blocked, and received by [`ChildRuns::wait`] together with
 /// SIGCHLD.
 const PASSED_ON: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
@@ -58,7 +60,10 @@ impl ChildRuns {
     ) -> io::Result<Child> {
         let before = self.before;
         let mut command = Command::new(&self.own);
-        command.args(arguments).process_group(0);
+        command
+            .args(arguments)
+            .env(command_line::PROGRAM, command_line::program())
+            .process_group(0);
         if let Some((stdout, stderr)) = output {
             command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
         }

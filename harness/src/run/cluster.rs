@@ -20,6 +20,7 @@ use tokio::runtime::Handle;
 
 use super::excuses::Excuses;
 use super::first_change::demote_and_promote;
+use super::log_watch::QuietParts;
 use super::node_logs::{cause_of_end, findings_in_log, tail};
 
 /// Time for a node to exit by itself at the end of a run.
@@ -306,6 +307,14 @@ impl Cluster {
         self.start_node(node)
     }
 
+    /// Lets the nodes log errors outside of these parts of their logs.
+    pub(super) fn allow_errors_outside(&self, quiet: &QuietParts) {
+        for &node in &self.nodes {
+            let part = quiet.get(&node).cloned().unwrap_or_default();
+            self.with_excuses(node, |excuses| excuses.quiet = Some(part));
+        }
+    }
+
     /// Stops all nodes. Describes each node that had ended by itself, or logged something that a
     /// healthy node never logs.
     pub fn stop(&self) -> Vec<String> {
@@ -321,6 +330,10 @@ impl Cluster {
             }
         }
         self.killed().extend(&self.nodes);
+        for &node in &self.nodes {
+            let offset = self.log_length(node);
+            self.with_excuses(node, |excuses| excuses.may_end(offset));
+        }
         std::thread::scope(|scope| {
             for &node in &self.nodes {
                 // The platform reports nodes that it could not stop; they end with the harness.
@@ -328,8 +341,8 @@ impl Cluster {
             }
         });
         for &node in &self.nodes {
-            let excused = self.with_excuses(node, |it| it.parts());
-            findings.extend(findings_in_log(node, &self.log(node), &excused));
+            let expected = self.with_excuses(node, |excuses| excuses.expected());
+            findings.extend(findings_in_log(node, &self.log(node), &expected));
         }
         findings.extend(self.disks.remove());
         findings
@@ -402,7 +415,7 @@ impl Cluster {
         self.root.join(node.to_string())
     }
 
-    fn log(&self, node: NodeId) -> PathBuf {
+    pub(super) fn log(&self, node: NodeId) -> PathBuf {
         self.folder(node).join("log")
     }
 
@@ -439,6 +452,7 @@ impl NodeControl for ClusterControl {
 
     fn excuse_end(&self, node: NodeId) {
         self.cluster.killed().insert(node);
+        self.cluster.with_excuses(node, Excuses::may_have_ended);
     }
 
     fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
@@ -450,7 +464,7 @@ impl NodeControl for ClusterControl {
         if !matches!(self.cluster.platform.process().state(node), ProcessState::Gone { .. }) {
             return Err(PlatformError::Unsupported(format!("{node} is running and uses its data")));
         }
-        self.cluster.killed().insert(node);
+        self.excuse_end(node);
         let disk = self.cluster.disks.get(node).ok();
         let data = disk.map_or_else(|| self.cluster.data(node), |disk| disk.data());
         let removed = empty_folder(&data).map_err(|source| PlatformError::Os {

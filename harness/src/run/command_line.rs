@@ -2,7 +2,8 @@
 
 use std::ffi::{OsStr, OsString};
 
-use platform::own_process::own_binary;
+/// A variable that replaces the name of this program in printed commands. Child runs get it.
+pub(crate) const PROGRAM: &str = "BREAKWATER_COMMAND";
 
 /// The arguments of this process without `--seed` and `--runs`.
 pub fn arguments() -> Vec<OsString> {
@@ -18,8 +19,17 @@ pub fn command(seed: u64) -> String {
 
 /// The shell command that runs this build with these arguments.
 pub(crate) fn with_arguments(arguments: &[String]) -> String {
-    if let Some(installed) = installed_name() {
-        return format!("{installed} {}", arguments.join(" "));
+    format!("{} {}", program(), arguments.join(" "))
+}
+
+/// The shell command with which this program was called.
+pub(crate) fn program() -> String {
+    if let Ok(given) = std::env::var(PROGRAM) {
+        return given;
+    }
+    // Cargo sets this variable for the programs that it runs.
+    if std::env::var_os("CARGO_PKG_NAME").is_none_or(|package| package != env!("CARGO_PKG_NAME")) {
+        return quoted(&std::env::args_os().next().unwrap_or_else(|| "harness".into()));
     }
     let mut words = vec!["cargo run -p harness"];
     let features = match (cfg!(feature = "planted-bugs"), cfg!(feature = "postgres")) {
@@ -30,13 +40,7 @@ pub(crate) fn with_arguments(arguments: &[String]) -> String {
     };
     words.extend(features);
     words.push("--");
-    words.extend(arguments.iter().map(String::as_str));
     words.join(" ")
-}
-
-/// The name of this program if it was installed, instead of started by Cargo.
-fn installed_name() -> Option<&'static str> {
-    own_binary().ends_with("breakwater").then_some("breakwater")
 }
 
 fn without_seed_and_runs(mut given: impl Iterator<Item = OsString>) -> Vec<OsString> {

@@ -1,6 +1,8 @@
-//! Errors and exits of a node that are expected after a fault of its disk, and so are no findings.
+//! Errors and exits of a node that are expected after a fault, and so are no findings.
 
 use std::ops::Range;
+
+use super::node_logs::Expected;
 
 /// The excuses of one node. Offsets are bytes of the node's log.
 #[derive(Debug, Default)]
@@ -11,6 +13,12 @@ pub(super) struct Excuses {
     after_faults: Vec<Range<u64>>,
     /// The offset since which the current process has outlived such errors.
     outlived_since: Option<u64>,
+    /// The offset at which the current process started.
+    started_at: u64,
+    /// The offset since which the node may end with a fatal line.
+    may_end_since: Option<u64>,
+    /// The part before the first fault, for a system that may log errors under faults.
+    pub(super) quiet: Option<Range<u64>>,
 }
 
 impl Excuses {
@@ -32,7 +40,26 @@ impl Excuses {
 
     /// Notes the start of a new process, which has met no errors.
     pub(super) fn started(&mut self, offset: u64) {
+        self.started_at = offset;
         self.after_faults.extend(self.outlived_since.take().map(|since| since..offset));
+    }
+
+    /// Notes that the node may end with a fatal line from this offset on.
+    pub(super) fn may_end(&mut self, offset: u64) {
+        self.may_end_since.get_or_insert(offset);
+    }
+
+    /// The same from the start of the current process on.
+    pub(super) fn may_have_ended(&mut self) {
+        self.may_end(self.started_at);
+    }
+
+    pub(super) fn expected(&self) -> Expected {
+        Expected {
+            after_disk_faults: self.parts(),
+            end_from: self.may_end_since,
+            errors_outside: self.quiet.clone(),
+        }
     }
 
     pub(super) fn may_give_up(&self) -> bool {
@@ -40,7 +67,7 @@ impl Excuses {
     }
 
     /// The parts of the log in which errors are expected.
-    pub(super) fn parts(&self) -> Vec<Range<u64>> {
+    fn parts(&self) -> Vec<Range<u64>> {
         let closed = self.during_faults.iter().chain(&self.after_faults).cloned();
         closed.chain(self.outlived_since.map(|since| since..u64::MAX)).collect()
     }

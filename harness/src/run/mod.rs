@@ -2,7 +2,7 @@
 //!
 //! 1. create the run's folder and `run.json`, and start the nodes;
 //! 2. main phase: operations and faults, recorded as they happen;
-//! 3. heal all faults, and wait until every node serves again;
+//! 3. heal all faults, and wait until the system has recovered;
 //! 4. run the last operations, and stop the nodes;
 //! 5. judge the history, and write the report.
 //!
@@ -18,13 +18,17 @@ pub(crate) mod child_runs;
 pub mod cluster;
 pub mod command_line;
 mod excuses;
+pub(crate) mod extras;
+mod fatal_lines;
 pub mod find_runs;
 mod first_change;
 pub mod live_run;
+mod log_watch;
 pub mod memory_watch;
 pub(crate) mod node_logs;
 pub mod options;
 pub mod progress;
+mod proof_of_service;
 pub mod recorder;
 mod recovery;
 mod replicas;
@@ -35,7 +39,9 @@ pub mod runner;
 pub(crate) mod scenario_run;
 pub mod scheduler;
 pub mod stop;
+mod untested_faults;
 mod upgrade;
+pub(crate) mod warnings;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -53,12 +59,14 @@ use report::files::{self, WriteError};
 use report::results::{FORMAT, Results, RunFacts, RunInfo};
 use report::{analysis, exit_code, recorded_run, terminal};
 use systems::{System, SystemOptions};
-use workloads::checker::Check;
+use workloads::checker::{Check, Verdict};
 use workloads::generator::GeneratorOptions;
 use workloads::history::Event;
 
 use self::cluster::{Cluster, ClusterControl, ClusterError};
+use self::extras::RunExtras;
 use self::live_run::LiveRun;
+use self::log_watch::LogWatch;
 use self::memory_watch::watch_memory;
 use self::options::RunOptions;
 use self::progress::ProgressPrinter;
@@ -106,16 +114,27 @@ pub enum RunError {
     Prepare(#[from] std::io::Error),
 }
 
+/// Systems that keep the level of errors for defects and failed disks.
+const NEVER_LOG_ERRORS: [&str; 2] = ["store", "omnipaxos"];
 /// Time for removing the data of a run from a cluster that the harness does not run.
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Makes one run. Returns the exit code.
 pub async fn run(options: RunOptions, chosen: ChosenPlatform) -> Result<i32, RunError> {
+    run_with(options, &RunExtras::default(), chosen).await
+}
+
+pub(crate) async fn run_with(
+    options: RunOptions,
+    extras: &RunExtras,
+    chosen: ChosenPlatform,
+) -> Result<i32, RunError> {
     let stop = Stop::listen()?;
-    let (run_folder, info) = begin(&options, &chosen.why, chosen.platform.notes())?;
+    let (run_folder, info) = begin(&options, extras, &chosen.why, chosen.platform.notes())?;
     let progress = ProgressPrinter::new(options.is_silent(), options.args.time_limit);
     progress.header(&info);
-    let Some((recorded, cluster)) = operate(&options, &chosen, &run_folder, progress, stop).await?
+    let Some((recorded, cluster)) =
+        operate(&options, extras, &chosen, &run_folder, progress, stop).await?
     else {
         return Ok(exit_code::UNKNOWN);
     };
@@ -129,6 +148,7 @@ pub async fn run(options: RunOptions, chosen: ChosenPlatform) -> Result<i32, Run
 /// Phase 1 without the nodes: creates the folder of the run, and describes the run in it.
 pub(crate) fn begin(
     options: &RunOptions,
+    extras: &RunExtras,
     platform: &str,
     platform_notes: Vec<String>,
 ) -> Result<(RunFolder, RunInfo), RunError> {
@@ -141,7 +161,8 @@ pub(crate) fn begin(
         // Only `exec` and `check` on the current run need the record.
         tracing::warn!("{}", output::chain(&error));
     }
-    let info = run_info(options, platform, platform_notes, &run_folder, started);
+    let mut info = run_info(options, platform, platform_notes, &run_folder, started);
+    extras.add_to(&mut info.options);
     files::write_run(&run_folder.path(), &info)?;
     let kept = scenario::of_run(&info.options, options.seed);
     let about = match args.world {
@@ -158,6 +179,7 @@ pub(crate) fn begin(
 /// folder of the run; none if the run was stopped before the nodes served.
 pub(crate) async fn operate(
     options: &RunOptions,
+    extras: &RunExtras,
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
     progress: ProgressPrinter,
@@ -205,8 +227,8 @@ pub(crate) async fn operate(
         return Err(error.into());
     }
     let live_run = announce(chosen, run_folder, &cluster)?;
-    let recorded =
-        record(options, chosen, run_folder, &system, &cluster, progress, stop.clone()).await;
+    let setting = Setting { options, extras, chosen, run_folder };
+    let recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
     if args.hold && recorded.is_ok() && !stop.requested() {
         output::note(&format!(
             "the nodes are kept until Ctrl-C; such as: harness exec {} -- server ctl status",
@@ -313,15 +335,21 @@ pub(crate) struct Recorded {
     pub(crate) node_checks: Vec<Check>,
 }
 
+/// The inputs of a run, and its folder.
+struct Setting<'a> {
+    options: &'a RunOptions,
+    extras: &'a RunExtras,
+    chosen: &'a ChosenPlatform,
+    run_folder: &'a RunFolder,
+}
+
 /// Phases 2 to 4.
 async fn record(
-    options: &RunOptions,
-    chosen: &ChosenPlatform,
-    run_folder: &RunFolder,
+    Setting { options, extras, chosen, run_folder }: Setting<'_>,
     system: &Arc<dyn System>,
     cluster: &Arc<Cluster>,
     mut progress: ProgressPrinter,
-    stop: Stop,
+    mut stop: Stop,
 ) -> Result<Recorded, RunError> {
     let args = &options.args;
     let history = HistoryRecorder::create(&run_folder.file("history.jsonl"))?;
@@ -363,7 +391,12 @@ async fn record(
         })
     };
     let clients = PausableClients::new(options.concurrency);
-    let workers = Workers::start(&clients, &factory, options.limits());
+    let mut workers = Workers::start(&clients, &factory, options.limits());
+    tokio::select! {
+        biased;
+        () = workers.opened() => {}
+        () = stop.wait() => {}
+    }
     let addresses = cluster.addresses();
     let versions = || upgrade::versions(system.as_ref(), &addresses);
     let old_versions = if args.upgrade_to.is_some() { Some(versions().await) } else { None };
@@ -377,6 +410,7 @@ async fn record(
     )?;
     let began_at = jiff::Timestamp::now().as_nanosecond();
     let roles = RoleWatch::start(cluster.clone(), &run_folder.file("roles.jsonl"), began)?;
+    let logs = LogWatch::start(cluster.clone(), &run_folder.path(), began, options.first_fault())?;
     progress.began(began);
     let mut background = system.background_clients(&addresses);
     let memory = options.setup.as_ref().map_or(0, |setup| setup.get(&processes::MEMORY));
@@ -411,9 +445,18 @@ async fn record(
     if let Err(error) = dispatcher.run_main(&mut nemesis, &mut dispatched).await {
         facts.harness_failures.push(output::chain(&error));
     }
+    let untested = untested_faults::untested(
+        &dispatched.faults,
+        &options.plan,
+        dispatcher.events(),
+        args.time_limit,
+    );
+    if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
+        facts.harness_failures.push(output::chain(&error));
+    }
     facts.interrupted = dispatched.interrupted;
     if let Some(proved) = &dispatched.proved {
-        output::note(&format!("--fail-fast ends the run: {proved}"));
+        output::note(&format!("--fail-fast ends the run: {}", report::shown::line(proved)));
     }
     facts.proved = dispatched.proved.take();
     let not_undone = dispatched.faults.iter().filter_map(|fault| fault.heal_failure.clone());
@@ -422,7 +465,15 @@ async fn record(
     let healed = began.elapsed();
     facts.final_heal = Some(healed.as_nanos() as u64);
     background.limit_load();
-    recovery::measure(system.as_ref(), cluster, options, &mut facts).await;
+    let measured =
+        recovery::measure(system.as_ref(), cluster, &mut dispatcher, options, &mut facts);
+    if let Err(error) = measured.await {
+        facts.harness_failures.push(output::chain(&error));
+    }
+    if let Some(settle) = extras.settle {
+        // Also after Ctrl-C, because early final reads would look like lost writes.
+        tokio::time::sleep(settle).await;
+    }
     if facts.harness_failures.is_empty()
         && let Err(error) = dispatcher.run_final().await
     {
@@ -434,9 +485,17 @@ async fn record(
         Ok(roles) => facts.roles = roles,
         Err(error) => facts.harness_failures.push(format!("record roles: {error}")),
     }
+    match logs.stop().await {
+        Ok(_) if NEVER_LOG_ERRORS.contains(&options.system.name) => {}
+        Ok(quiet) => cluster.allow_errors_outside(&quiet),
+        Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
+    }
     let (events, shed) = dispatcher.finish();
     facts.shed_starts = shed;
-    let mut node_checks = Vec::from_iter(replicas::check(system.as_ref(), &addresses).await);
+    let replicas = replicas::check(system.as_ref(), &addresses).await;
+    // Replicas that have not caught up cannot be compared, and the recovery names them.
+    let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
+    let mut node_checks = Vec::from_iter(replicas.filter(is_news));
     if let Some(old) = old_versions {
         node_checks.push(upgrade::check(&old, &versions().await));
     }

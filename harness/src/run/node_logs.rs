@@ -4,42 +4,55 @@ use std::ops::Range;
 use std::path::Path;
 
 use platform::NodeId;
+use report::words::shorten;
+
+use super::fatal_lines::{Alarm, FatalLines};
 
 /// Lines at the end of a log in which the cause of an end is looked for. A stack trace follows it.
 const LAST_LINES: usize = 200;
 /// Longest cause in characters.
 const CAUSE_MAX: usize = 240;
+/// Longest line of a finding in characters.
+const FINDING_MAX: usize = 1_000;
 /// Most findings that are reported for one node.
 const FINDINGS_MAX: usize = 3;
 
-/// Log lines that a healthy node never writes, panics first. Errors in the excused ranges are left
-/// out.
-pub(super) fn findings_in_log(node: NodeId, log: &Path, excused: &[Range<u64>]) -> Vec<String> {
+/// The parts of a log in which a healthy node may write alarming lines. Offsets are in bytes.
+#[derive(Debug, Default)]
+pub(super) struct Expected {
+    /// Errors and fatal lines are expected here, because the node's disk has failed.
+    pub(super) after_disk_faults: Vec<Range<u64>>,
+    /// Fatal lines are expected from here on, because the node was removed or is shut down.
+    pub(super) end_from: Option<u64>,
+    /// Errors are expected outside of this part; none if the system must never log one.
+    pub(super) errors_outside: Option<Range<u64>>,
+}
+
+/// Log lines that a healthy node never writes, the most severe first.
+pub(super) fn findings_in_log(node: NodeId, log: &Path, expected: &Expected) -> Vec<String> {
     let Ok(bytes) = std::fs::read(log) else { return Vec::new() };
     let mut end = 0;
-    let mut panics = Vec::new();
+    let mut reader = FatalLines::default();
+    let mut alarms = Vec::new();
     let mut errors = Vec::new();
     for line in bytes.split_inclusive(|&byte| byte == b'\n') {
         let begin = end;
         end += line.len() as u64;
         let line = String::from_utf8_lossy(line);
-        if is_panic(&line) {
-            panics.push(line);
-        } else if is_error(&line) && !excused.iter().any(|part| part.contains(&begin)) {
-            errors.push(line);
+        let has_disk_fault = expected.after_disk_faults.iter().any(|part| part.contains(&begin));
+        let may_end = has_disk_fault || expected.end_from.is_some_and(|from| begin >= from);
+        let may_fail = has_disk_fault
+            || expected.errors_outside.as_ref().is_some_and(|part| !part.contains(&begin));
+        match reader.read(&line) {
+            Some(Alarm::Fatal) if may_end => {}
+            Some(alarm) => alarms.push((alarm, line)),
+            None if !may_fail && is_error(&line) => errors.push(line),
+            None => {}
         }
     }
-    panics
-        .into_iter()
-        .chain(errors)
-        .take(FINDINGS_MAX)
-        .map(|line| format!("{node} logged: {}", line.trim()))
-        .collect()
-}
-
-/// Matches `thread 'raft' (17) panicked at src/core.rs:7:9:`
-fn is_panic(line: &str) -> bool {
-    line.starts_with("thread '") && line.contains(" panicked at ")
+    alarms.sort_by_key(|(alarm, _)| *alarm);
+    let lines = alarms.into_iter().map(|(_, line)| line).chain(errors).take(FINDINGS_MAX);
+    lines.map(|line| format!("{node} logged: {}", shorten(line.trim(), FINDING_MAX))).collect()
 }
 
 /// Matches `2026-11-22T13:05:01.123456Z ERROR server::driver: ...`. The word ERROR elsewhere in a
@@ -50,12 +63,12 @@ fn is_error(line: &str) -> bool {
     time.starts_with(|first: char| first.is_ascii_digit()) && words.next() == Some("ERROR")
 }
 
-/// The line with which a server has probably said why it ends: a panic of Go, or a fatal error.
+/// The line with which a server has probably said why it ends.
 pub(super) fn cause_of_end(log: &Path) -> Option<String> {
-    const MARKS: [&str; 6] =
-        ["panic: ", "fatal error: ", r#""level":"fatal""#, "FATAL", "PANIC", "[FTL]"];
     let tail = tail(log, LAST_LINES);
-    let fatal = tail.lines().rev().find(|line| MARKS.iter().any(|mark| line.contains(mark)));
+    let mut reader = FatalLines::default();
+    let is_cause = |line: &&str| reader.read(line) == Some(Alarm::Fatal) || line.contains("FATAL");
+    let fatal = tail.lines().filter(is_cause).fold(None, |_, line| Some(line));
     // Consul ends with an ordinary error. An earlier one may be unrelated.
     let line = fatal.or(tail.lines().rev().take(2).find(|line| line.contains("[ERROR]")))?;
     Some(line.trim().chars().take(CAUSE_MAX).collect())
@@ -99,12 +112,27 @@ mod tests {
         ];
         std::fs::write(&log, lines.join("\n")).unwrap();
         assert_eq!(
-            findings_in_log(NodeId(2), &log, &[]),
+            findings_in_log(NodeId(2), &log, &Expected::default()),
             [format!("n2 logged: {}", lines[3]), format!("n2 logged: {}", lines[2])]
         );
         // A node may log errors while its disk fails, but must not panic.
         let panic = [format!("n2 logged: {}", lines[3])];
-        let excused = std::slice::from_ref(&(10..u64::MAX));
-        assert_eq!(findings_in_log(NodeId(2), &log, excused), panic);
+        let after_disk_faults = Vec::from_iter(Some(10..u64::MAX));
+        let expected = Expected { after_disk_faults, ..Expected::default() };
+        assert_eq!(findings_in_log(NodeId(2), &log, &expected), panic);
+        // Other systems may log errors once faults have begun.
+        let expected = Expected { errors_outside: Some(0..10), ..Expected::default() };
+        assert_eq!(findings_in_log(NodeId(2), &log, &expected), panic);
+    }
+
+    #[test]
+    fn a_node_that_is_removed_may_end_with_a_fatal_line() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, "started\npanic: the member was removed\n").unwrap();
+        let count = |end_from| {
+            let expected = Expected { end_from, ..Expected::default() };
+            findings_in_log(NodeId(1), log.path(), &expected).len()
+        };
+        assert_eq!([None, Some(20), Some(8)].map(count), [1, 1, 0]);
     }
 }

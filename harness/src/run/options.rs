@@ -129,6 +129,11 @@ impl RunOptions {
         self.faults.iter().any(|kind| kind.requirements.contains(&requirement))
     }
 
+    /// The planned start of the first fault; the greatest duration if there is none.
+    pub(super) fn first_fault(&self) -> Duration {
+        self.plan.iter().map(|planned| planned.start).min().unwrap_or(Duration::MAX)
+    }
+
     /// Longest time for which a node may refuse clients after the last fault.
     pub fn recovery_limit(&self) -> Duration {
         self.args.recovery_limit + self.refusal_time()

@@ -1,8 +1,15 @@
-//! Waits until every node serves clients again, after the last fault was healed.
+//! Measures the recovery after the last heal. Within one time limit:
+//!
+//! 1. every node answers the probe of its system;
+//! 2. a write and a read of the workload succeed;
+//! 3. every replica reaches the position of the most advanced one, where the system tells it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use nemesis::plan::LEAD_IN;
+use platform::NodeId;
 use report::results::RunFacts;
 use systems::System;
 use systems::setup::processes::is_refusal_of_sessions;
@@ -10,9 +17,16 @@ use tokio::time::timeout;
 
 use super::cluster::Cluster;
 use super::options::RunOptions;
+use super::proof_of_service::ProofOfService;
+use super::runner::{Dispatcher, RunnerError};
 
 /// Pause between recovery probes of one node.
 const POLL: Duration = Duration::from_millis(50);
+/// Time limit for reading the positions of a node.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// For each node the positions of its replicas, by the names of their counters.
+type Positions = BTreeMap<NodeId, BTreeMap<String, u64>>;
 
 /// The end of the wait for one node.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,14 +38,48 @@ enum Outcome {
     Refused(Option<String>),
 }
 
-/// Measures the time until every node has answered a write and a read again, and notes the result.
+/// Measures the time until the system has recovered, and notes the result.
 pub(super) async fn measure(
     system: &dyn System,
     cluster: &Cluster,
+    dispatcher: &mut Dispatcher,
     options: &RunOptions,
     facts: &mut RunFacts,
+) -> Result<(), RunnerError> {
+    let began = Instant::now();
+    probe(system, cluster, options, options.args.recovery_limit, facts).await;
+    let mut time = began.elapsed();
+    if facts.unrecovered.is_empty() && facts.harness_failures.is_empty() {
+        // The probes may have taken the last free sessions, so the workload gets the longer limit.
+        let limit = options.recovery_limit().saturating_sub(time);
+        let proof = proof_of_service(options, cluster, dispatcher);
+        let (proof, took) = dispatcher.run_recovery(proof, limit).await?;
+        facts.unrecovered = proof.gaps();
+        time += took;
+        if time > options.args.recovery_limit {
+            facts.recovery_limit = options.recovery_limit().as_nanos() as u64;
+        }
+    }
+    if facts.unrecovered.is_empty() {
+        let served = Instant::now();
+        let limit = Duration::from_nanos(facts.recovery_limit).saturating_sub(time);
+        // Where positions are not known, a probe brings each node up to date for the final reads.
+        probe(system, cluster, options, limit, facts).await;
+        facts.unrecovered.extend(catch_up(system, cluster, served + limit).await);
+        time += served.elapsed();
+    }
+    facts.recovery = facts.unrecovered.is_empty().then_some(time.as_nanos() as u64);
+    Ok(())
+}
+
+/// Waits until every node answers the probe of its system.
+async fn probe(
+    system: &dyn System,
+    cluster: &Cluster,
+    options: &RunOptions,
+    limit: Duration,
+    facts: &mut RunFacts,
 ) {
-    let (began, limit) = (Instant::now(), options.args.recovery_limit);
     let more = options.refusal_time();
     let outcomes = join_all(cluster.nodes().iter().map(|&node| {
         let serving = move || async move {
@@ -45,12 +93,64 @@ pub(super) async fn measure(
     for (node, outcome) in cluster.nodes().iter().zip(outcomes.await) {
         match outcome {
             Outcome::Served => {}
-            Outcome::ServedLate => facts.recovery_limit = (limit + more).as_nanos() as u64,
-            Outcome::Refused(Some(error)) => facts.unrecovered.push(format!("{node} ({error})")),
-            Outcome::Refused(None) => facts.unrecovered.push(node.to_string()),
+            Outcome::ServedLate => {
+                facts.recovery_limit = options.recovery_limit().as_nanos() as u64
+            }
+            Outcome::Refused(error) => {
+                let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
+                facts.unrecovered.push(format!("{node} does not serve{reason}"));
+            }
         }
     }
-    facts.recovery = facts.unrecovered.is_empty().then(|| began.elapsed().as_nanos() as u64);
+}
+
+/// The operations that must succeed. The probe of a client program asks only for the status, so
+/// there each node must also serve what all nodes served at the start of the run.
+fn proof_of_service(options: &RunOptions, cluster: &Cluster, run: &Dispatcher) -> ProofOfService {
+    let proof = ProofOfService::new(options.workload.required);
+    if options.adapter.as_ref().is_none_or(|adapter| adapter.protocol().is_some()) {
+        return proof;
+    }
+    let with_clients = cluster.nodes().iter().take(options.concurrency);
+    let nodes: BTreeSet<String> = with_clients.map(NodeId::to_string).collect();
+    let end = options.first_fault().min(LEAD_IN);
+    let healthy = run.events().partition_point(|event| Duration::from_nanos(event.time) < end);
+    proof.of_each_node(&nodes, &run.events()[..healthy])
+}
+
+/// Waits until all replicas have come as far as the most advanced ones were at first. Describes those
+/// that have not by the deadline.
+async fn catch_up(system: &dyn System, cluster: &Cluster, deadline: Instant) -> Vec<String> {
+    let nodes = cluster.addresses();
+    let read = || systems::ask_all(&nodes, PROGRESS_TIMEOUT, |address| system.progress(address));
+    let mut positions = read().await;
+    let mut goals: BTreeMap<String, u64> = BTreeMap::new();
+    for (counter, &position) in positions.values().flatten() {
+        let goal = goals.entry(counter.clone()).or_default();
+        *goal = position.max(*goal);
+    }
+    loop {
+        let behind = behind(cluster.nodes(), &positions, &goals);
+        if behind.is_empty() || Instant::now() >= deadline {
+            return behind;
+        }
+        tokio::time::sleep(POLL).await;
+        positions.extend(read().await);
+    }
+}
+
+/// A sentence for each node that has not reached a goal.
+fn behind(nodes: &[NodeId], positions: &Positions, goals: &BTreeMap<String, u64>) -> Vec<String> {
+    let of_node = |node: &NodeId| {
+        let Some(own) = positions.get(node) else {
+            return (!goals.is_empty()).then(|| format!("{node} does not tell its position"));
+        };
+        own.iter().find_map(|(counter, position)| {
+            let goal = goals.get(counter).filter(|&goal| position < goal)?;
+            Some(format!("{node} has not caught up: {counter} {position} of {goal}"))
+        })
+    };
+    nodes.iter().filter_map(of_node).collect()
 }
 
 /// Waits for one node. It gets `more` time only if it has no free session at the end of `limit`.

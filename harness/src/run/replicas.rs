@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 type States = Vec<(NodeId, ReplicaState)>;
 
-/// Compares the nodes; none if no two of them can be compared.
+/// Compares the nodes; none if the system does not tell their states, or has one node.
 pub(super) async fn check(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
@@ -37,7 +37,30 @@ pub(super) async fn check(
             return Some(Check::new(NAME, Verdict::Invalid, summary));
         }
     }
-    compare(&states)
+    if states.is_empty() || nodes.len() == 1 {
+        return None;
+    }
+    let left_out = left_out(nodes.keys().copied(), &states);
+    let mut check = compare(&states).unwrap_or_else(|| Check {
+        reason: Some("no two nodes told a state of the same revision".to_owned()),
+        ..Check::new(NAME, Verdict::Unknown, "no states were compared".to_owned())
+    });
+    if !left_out.is_empty() {
+        check.summary += &format!("; not compared: {}", left_out.join(", "));
+    }
+    Some(check)
+}
+
+/// Describes the nodes whose state cannot be compared with any other.
+fn left_out(nodes: impl Iterator<Item = NodeId>, states: &States) -> Vec<String> {
+    let of_node = |node: NodeId| match states.iter().find(|(other, _)| *other == node) {
+        None => Some(format!("{node} (no answer)")),
+        Some((_, own)) => {
+            let same = states.iter().filter(|(_, state)| state.revision == own.revision);
+            (same.count() == 1).then(|| format!("{node} (at revision {})", own.revision))
+        }
+    };
+    nodes.filter_map(of_node).collect()
 }
 
 async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> States {
@@ -109,6 +132,12 @@ mod tests {
         assert_eq!(verdict(&[(4, "old"), (5, "a")]), None);
         let missing = compare(&states(&[(5, "a"), (5, "")])).unwrap().summary;
         assert!(missing.ends_with("on n1, and is missing on n2"), "{missing}");
+    }
+
+    #[test]
+    fn nodes_that_were_not_compared_are_named() {
+        let named = left_out((1..=4).map(NodeId), &states(&[(4, "old"), (5, "a"), (5, "a")]));
+        assert_eq!(named, ["n1 (at revision 4)", "n4 (no answer)"]);
     }
 
     #[test]

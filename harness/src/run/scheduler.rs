@@ -20,6 +20,9 @@ use workloads::history::{Event, EventKind};
 /// burst that measures only itself would follow each long fault.
 const BACKLOG_MAX: Duration = Duration::from_secs(1);
 
+/// Least number of operations per second for each worker after [`Scheduler::resume`].
+const RESUMED_RATE_MIN: f64 = 10.0;
+
 /// Options of a schedule.
 pub struct SchedulerOptions {
     /// Number of workers; each has one open operation at a time.
@@ -156,6 +159,15 @@ impl Scheduler {
         if !self.actions.is_empty() {
             self.actions = [(Duration::ZERO, Action::HealAll)].into();
         }
+    }
+
+    /// Starts operations again after the main phase, until `time_limit` or [`Scheduler::stop`]. A low
+    /// rate is raised, so that it alone cannot prevent a recovery.
+    pub(crate) fn resume(&mut self, now: Duration, time_limit: Duration) {
+        let least = RESUMED_RATE_MIN * self.workers.len() as f64;
+        self.options.rate = self.options.rate.map(|rate| rate.max(least));
+        self.options.time_limit = time_limit;
+        self.workers.iter_mut().for_each(|worker| worker.start = now);
     }
 
     /// Starts the final phase: the generator's last operations, in sequence on each worker.

@@ -6,6 +6,7 @@ use report::exit_code;
 use sealed::orders::{self, Counters, Order};
 
 use super::platform::Sealed;
+use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
 use crate::run::progress::ProgressPrinter;
 use crate::run::run_folder::RunFolder;
@@ -18,7 +19,7 @@ pub(crate) fn is_inside() -> bool {
 }
 
 /// Makes the run, and leaves what was recorded in its folder.
-pub(crate) async fn run(options: RunOptions) -> Result<i32, RunError> {
+pub(crate) async fn run(options: RunOptions, extras: &RunExtras) -> Result<i32, RunError> {
     let stop = Stop::listen()?.with_branches()?;
     let chosen = ChosenPlatform {
         platform: Arc::new(Sealed::default()),
@@ -28,6 +29,6 @@ pub(crate) async fn run(options: RunOptions) -> Result<i32, RunError> {
     let progress = ProgressPrinter::new(options.is_silent(), options.args.time_limit);
     // Every run has the same name here, so that the name changes nothing.
     let run_folder = RunFolder::existing(sealed::RUN.as_ref());
-    let recorded = run::operate(&options, &chosen, &run_folder, progress, stop).await?;
+    let recorded = run::operate(&options, extras, &chosen, &run_folder, progress, stop).await?;
     Ok(if recorded.is_some() { exit_code::VALID } else { exit_code::UNKNOWN })
 }

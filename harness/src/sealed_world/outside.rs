@@ -12,6 +12,7 @@ use report::files;
 use sealed::{Branch, Ended, WorldOptions};
 
 use super::platform::NOTES;
+use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
 use crate::run::progress::ProgressPrinter;
 use crate::run::{self, Recorded, node_logs};
@@ -25,9 +26,9 @@ const MORE_TIME: Duration = Duration::from_secs(600);
 const LAST_WORDS: usize = 12;
 
 /// Makes one run in a sealed world. Must be called while the process has one thread.
-pub(crate) fn run(options: &RunOptions) -> anyhow::Result<i32> {
+pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<i32> {
     let notes = NOTES.map(str::to_owned).to_vec();
-    let (run_folder, info) = run::begin(options, "platform sealed: --world sealed", notes)?;
+    let (run_folder, info) = run::begin(options, extras, "platform sealed: --world sealed", notes)?;
     ProgressPrinter::new(options.is_silent(), options.args.time_limit).header(&info);
     let folder = run_folder.path();
     let world = WorldOptions {
@@ -36,7 +37,10 @@ pub(crate) fn run(options: &RunOptions) -> anyhow::Result<i32> {
         arguments: arguments(options)?,
         environment: environment(),
         seed: options.seed,
-        limit: options.args.time_limit + options.recovery_limit() + MORE_TIME,
+        limit: options.args.time_limit
+            + options.recovery_limit()
+            + extras.settle.unwrap_or_default()
+            + MORE_TIME,
         full_log: options.args.full_log,
         // By the plan, because a replay knows only the faults that were drawn.
         has_disks: options.plan.iter().any(|it| it.kind.requirements.contains(&Requirement::Disk)),

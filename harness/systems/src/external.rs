@@ -144,6 +144,10 @@ impl System for External {
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         self.spoken.serves(node, address)
     }
+
+    fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
+        self.spoken.progress(address)
+    }
 }
 
 /// A client that prefixes keys with the name of the run, so that it never sees the data of earlier

@@ -55,6 +55,7 @@ pub use self::background_clients::{BackgroundClients, Findings};
 pub use self::command::{Adapter, AdapterError, FaultCommand};
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
+pub use self::outcome::only_reads;
 pub use self::replica::ReplicaState;
 pub use self::settings::{Setting, Settings, SettingsError};
 use crate::setup::Setup;
@@ -457,6 +458,15 @@ pub trait System: Nodes {
         Box::pin(async { None })
     }
 
+    /// How far the replicas on this node have come, each by the name of its counter, such as `commit`.
+    /// After the last heal all nodes must reach the greatest values. None if the node does not answer.
+    fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
+        Box::pin(async move {
+            let committed = self.status(address, self.status_patience()).await?.committed;
+            Some(committed.map(|index| ("commit".to_owned(), index)).into_iter().collect())
+        })
+    }
+
     /// The version that a running node reports, for the systems of [`UPGRADABLE`].
     fn running_version(&self, _address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         Box::pin(async { None })
@@ -498,6 +508,12 @@ const SERVES_PATIENCE: Duration = Duration::from_secs(1);
 
 /// A worker's connection, for one operation at a time.
 pub trait Client: Send {
+    /// Prepares the client for operations, if that takes time. Returns at once if it is prepared, and
+    /// may be cancelled and called again. The error is one sentence.
+    fn open(&mut self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Applies one operation. Ends within `timeout`; the outcome is then `info` if it is unknown.
     fn invoke<'a>(
         &'a mut self,

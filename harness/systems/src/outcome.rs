@@ -70,9 +70,14 @@ pub(crate) fn map<const ENTRIES: usize>(entries: [(&str, Value); ENTRIES]) -> Va
 
 /// Whether the operation only reads.
 pub(crate) fn is_read(invocation: &Invocation) -> bool {
-    match invocation.f {
+    only_reads(invocation.f, &invocation.value)
+}
+
+/// Whether an operation with this function and value only reads.
+pub fn only_reads(f: &str, value: &Value) -> bool {
+    match f {
         "read" | "scan" | "poll" | "watch" => true,
-        "txn" => steps(&invocation.value).all(|step| step[0].as_str() == Some("r")),
+        "txn" => steps(value).all(|step| step[0].as_str() == Some("r")),
         _ => false,
     }
 }

@@ -21,6 +21,8 @@ mod bugs;
 mod ended;
 mod held;
 mod interrupted;
+mod liar;
+mod lies;
 mod nights;
 mod run_folder;
 mod scripts;
@@ -50,11 +52,20 @@ const TABLES: &[&[(&str, TestFn)]] = &[
 ];
 
 fn main() {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["liar", switch, number, ip] => liar::node(switch, number, ip),
+        ["liar", switch] => liar::client(switch),
+        _ => test(),
+    }
+}
+
+fn test() {
     let trials = TABLES.iter().copied().flatten().map(|&(name, test)| {
         suite::trial(name, move || match test() {
             Ok(()) => Outcome::Passed,
             Err(binary::Skipped(reason)) => Outcome::Skipped(reason),
         })
     });
-    common::run_side_by_side(trials.collect())
+    common::run_side_by_side(lies::trials().chain(trials).collect())
 }

@@ -13,6 +13,7 @@ use workloads::history::{Event, EventKind, Process};
 use super::fail_fast::FailFast;
 use super::nemesis_thread::NemesisThread;
 use super::worker::{WorkerGone, Workers};
+use crate::run::proof_of_service::ProofOfService;
 use crate::run::recorder::{HistoryRecorder, Recorder};
 use crate::run::scheduler::{Decision, Scheduler};
 use crate::run::stop::Stop;
@@ -77,6 +78,8 @@ pub struct Dispatcher {
     history: HistoryRecorder,
     schedule: Recorder,
     stop: Stop,
+    /// During the recovery: the operations that must still succeed, and the time when all had.
+    proof: Option<(ProofOfService, Option<Duration>)>,
 }
 
 /// Interval of the progress callback.
@@ -93,7 +96,7 @@ impl Dispatcher {
         stop: Stop,
     ) -> Dispatcher {
         let open = options.nodes_of_workers.iter().map(|_| None).collect();
-        Dispatcher { options, scheduler, workers, open, history, schedule, stop }
+        Dispatcher { options, scheduler, workers, open, history, schedule, stop, proof: None }
     }
 
     /// Runs the main phase until its time limit, or until the user stops it. When it returns, all
@@ -113,6 +116,26 @@ impl Dispatcher {
             result = self.record_faults(records, out).and(result);
         }
         result
+    }
+
+    /// Runs the workload without faults until the proof is complete, or for `limit`. Returns the
+    /// proof, and the time that it took.
+    pub(crate) async fn run_recovery(
+        &mut self,
+        proof: ProofOfService,
+        limit: Duration,
+    ) -> Result<(ProofOfService, Duration), RunnerError> {
+        let start = self.options.began.elapsed();
+        self.proof = Some((proof, None));
+        self.scheduler.resume(start, start + limit);
+        let result = self.drive(None, &mut Dispatched::default()).await;
+        let (proof, completed) = self.proof.take().unwrap_or_default();
+        result.map(|()| (proof, completed.map_or(limit, |time| time - start)))
+    }
+
+    /// The history so far.
+    pub(crate) fn events(&self) -> &[Event] {
+        self.history.events()
     }
 
     /// Runs the last operations.
@@ -170,11 +193,11 @@ impl Dispatcher {
                 Decision::Pending => progress_due,
                 Decision::Done => return Ok(()),
             };
-            let nemesis_busy = nemesis.as_ref().is_some_and(|nemesis| nemesis.outstanding() > 0);
+            let may_be_stopped = nemesis.is_some() && !out.interrupted;
             let nemesis_done = async {
                 match nemesis.as_mut() {
-                    Some(nemesis) if nemesis_busy => nemesis.done().await,
-                    _ => std::future::pending().await,
+                    Some(nemesis) => nemesis.done().await,
+                    None => std::future::pending().await,
                 }
             };
             tokio::select! {
@@ -193,7 +216,7 @@ impl Dispatcher {
                     let records = records.ok_or(RunnerError::Nemesis)?;
                     self.record_faults(records, out)?;
                 }
-                () = self.stop.wait(), if !out.interrupted => {}
+                () = self.stop.wait(), if may_be_stopped => {}
                 () = tokio::time::sleep_until((self.options.began + wake).into()) => {}
             }
         }
@@ -249,10 +272,18 @@ impl Dispatcher {
             watch.push(event);
         }
         self.scheduler.completed(worker, event, now);
+        if let Some((proof, completed @ None)) = &mut self.proof {
+            proof.observe(event);
+            if proof.is_complete() {
+                *completed = Some(now);
+                self.scheduler.stop();
+            }
+        }
         Ok(())
     }
 
-    fn record_faults(
+    /// Adds records to the schedule; each replaces an earlier one of its fault.
+    pub(crate) fn record_faults(
         &mut self,
         records: Vec<FaultRecord>,
         out: &mut Dispatched,

@@ -6,15 +6,14 @@ use std::time::Instant;
 
 use nemesis::plan::PlannedFault;
 use nemesis::record::FaultRecord;
-use nemesis::{Action, Injector, NodeControl};
+use nemesis::{Action, Injector, NodeControl, Report};
 use platform::{NodeId, Platform};
 use tokio::sync::mpsc as async_mpsc;
 
 /// A running nemesis. Dropping it heals all faults, and waits for that.
 pub struct NemesisThread {
     actions: Option<mpsc::Sender<Action>>,
-    /// For each action the records of the faults that it installed or healed, which may be none.
-    records: async_mpsc::UnboundedReceiver<Vec<FaultRecord>>,
+    reports: async_mpsc::UnboundedReceiver<Report>,
     in_force: Arc<Mutex<Vec<String>>>,
     outstanding: usize,
     thread: Option<JoinHandle<()>>,
@@ -31,22 +30,21 @@ impl NemesisThread {
     ) -> std::io::Result<NemesisThread> {
         // Both queues are bounded by the length of the plan.
         let (actions, inbox) = mpsc::channel::<Action>();
-        let (outbox, records) = async_mpsc::unbounded_channel();
+        let (outbox, reports) = async_mpsc::unbounded_channel();
         let in_force = Arc::new(Mutex::new(Vec::new()));
         let shared = in_force.clone();
         let thread = std::thread::Builder::new().name("nemesis".to_owned()).spawn(move || {
-            let mut injector = Injector::new(platform, control, nodes, plan, began);
-            while let Ok(action) = inbox.recv() {
-                let ended = injector.perform(action);
-                *shared.lock().unwrap_or_else(PoisonError::into_inner) = injector.in_force();
-                if outbox.send(ended).is_err() {
-                    break;
-                }
-            }
+            let injector = Injector::new(platform, control, nodes, plan, began);
+            injector.serve(&inbox, &|report| {
+                let mut in_force = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                *in_force = injector.in_force();
+                // Faults are healed also if the dispatcher is gone.
+                let _ = outbox.send(report);
+            });
         })?;
         Ok(NemesisThread {
             actions: Some(actions),
-            records,
+            reports,
             in_force,
             outstanding: 0,
             thread: Some(thread),
@@ -62,14 +60,17 @@ impl NemesisThread {
         }
     }
 
-    /// Waits until one requested action is done. None if the thread ended by itself.
+    /// Waits until a fault was installed or healed, or an action was begun. Returns the new records;
+    /// none if the thread ended by itself.
     pub async fn done(&mut self) -> Option<Vec<FaultRecord>> {
-        let records = self.records.recv().await?;
+        if let Report::Record(record) = self.reports.recv().await? {
+            return Some(vec![*record]);
+        }
         self.outstanding -= 1;
-        Some(records)
+        Some(Vec::new())
     }
 
-    /// Number of requested actions that are not done yet.
+    /// Number of requested actions that have not begun. [`Action::HealAll`] counts until it is done.
     pub fn outstanding(&self) -> usize {
         self.outstanding
     }

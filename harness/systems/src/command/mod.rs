@@ -223,6 +223,10 @@ impl AdaptedClient {
 }
 
 impl Client for AdaptedClient {
+    fn open(&mut self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move { self.ready().await.map_err(|failure| failure.to_string()) })
+    }
+
     /// An operation has no effect if no program was ready in time.
     fn invoke<'a>(
         &'a mut self,

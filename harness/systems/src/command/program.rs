@@ -81,6 +81,8 @@ pub(super) struct Reply {
     /// In a status: if two nodes believe that they lead, the one with the higher term does.
     #[serde(default)]
     pub(super) term: u64,
+    /// In a status: the position that the node's own replica has reached.
+    pub(super) committed: Option<u64>,
 }
 
 fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {

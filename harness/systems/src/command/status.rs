@@ -98,7 +98,8 @@ impl StatusPrograms {
         self.slowest.fetch_max(took, Ordering::Relaxed);
         *place = Some(program);
         if reply.kind == ReplyKind::Ok {
-            return Ok(NodeStatus::leading(reply.leads, reply.term));
+            let committed = reply.committed;
+            return Ok(NodeStatus { committed, ..NodeStatus::leading(reply.leads, reply.term) });
         }
         let reason = reply.error.as_deref().unwrap_or("gave no error");
         Err(format!("the client program answered without `ok`: {reason}"))

@@ -76,7 +76,8 @@ pub(super) async fn status_over(session: &Session) -> Option<(NodeStatus, String
     let request = session.request(wire::StatusRequest {});
     let status = client.status(request).await.ok()?.into_inner();
     let leads = status.leader == status.header?.member_id;
-    Some((NodeStatus::leading(leads, status.raft_term), status.version))
+    let committed = Some(status.raft_index);
+    Some((NodeStatus { committed, ..NodeStatus::leading(leads, status.raft_term) }, status.version))
 }
 
 /// Address for etcd's peers: the next port, on an address that only this node uses.

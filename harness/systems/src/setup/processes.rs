@@ -34,6 +34,11 @@ pub fn refusal_time(setup: &Setup) -> Duration {
     if is_small { SESSION_EXPIRY } else { Duration::ZERO }
 }
 
+/// Whether idle clients take all connections that a node allows, so that no operator reaches it.
+pub fn locks_out_operators(setup: &Setup) -> bool {
+    setup.get(&IDLE) >= setup.get(&CONNECTIONS)
+}
+
 /// Whether this error of the store says that all its sessions are taken.
 pub fn is_refusal_of_sessions(error: &str) -> bool {
     error.contains(" sessions are open")

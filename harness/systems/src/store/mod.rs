@@ -171,6 +171,10 @@ impl System for Store {
         Box::pin(replica::read(address))
     }
 
+    fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
+        Box::pin(replica::applied(address))
+    }
+
     fn client(&self, _node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {
         Box::new(StoreClient::new(address, interface, self.options.read_mode))
     }

@@ -1,0 +1,117 @@
+//! Finds the level of a log line in the usual formats: words, `level=`, JSON and glog. Pure.
+
+/// The level that a line gives itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum LogLevel {
+    /// Information or less.
+    Info,
+    /// A warning.
+    Warn,
+    /// An error that the program expects to outlive.
+    Error,
+    /// Fatal, critical or panic.
+    Fatal,
+}
+
+/// The fields of a JSON line that may hold its level; `s` is that of MongoDB.
+const LEVEL_FIELDS: [&str; 6] = ["level", "@level", "levelname", "lvl", "severity", "s"];
+/// A level that begins later in a line is part of the message.
+const HEAD_MAX: usize = 120;
+
+/// The level of a line; none if it names none.
+pub fn log_level(line: &str) -> Option<LogLevel> {
+    if line.starts_with('{') {
+        let fields: serde_json::Value = serde_json::from_str(line).ok()?;
+        let name = LEVEL_FIELDS.iter().find_map(|field| fields[field].as_str())?;
+        return by_letter(name).or_else(|| by_name(&name.to_ascii_uppercase()));
+    }
+    let first = line.split(' ').next().unwrap_or_default();
+    let is_date = |date: &str| date.len() >= 4 && date.bytes().all(|byte| byte.is_ascii_digit());
+    let glog = first.split_at_checked(1).filter(|(_, date)| is_date(date));
+    glog.and_then(|(letter, _)| by_letter(letter)).or_else(|| by_word(line))
+}
+
+/// The first word in capitals, in brackets or after `level=` that names a level.
+fn by_word(line: &str) -> Option<LogLevel> {
+    let mut start = 0;
+    for piece in line.split_inclusive(|character: char| !character.is_ascii_alphanumeric()) {
+        let word = piece.trim_end_matches(|character: char| !character.is_ascii_alphanumeric());
+        let before = &line[..start];
+        let after = &line[start + word.len()..];
+        start += piece.len();
+        if before.len() > HEAD_MAX {
+            return None;
+        }
+        let is_marked = before.trim_end_matches('"').ends_with("level=")
+            || (before.ends_with('[') && after.starts_with(']'));
+        match if is_marked { by_name(&word.to_ascii_uppercase()) } else { by_name(word) } {
+            None => {}
+            Some(_) if is_prose(before) => return None,
+            // PostgreSQL ends only a session in this way.
+            Some(LogLevel::Fatal) if word == "FATAL" && after.starts_with(":  ") => {
+                return Some(LogLevel::Error);
+            }
+            level => return level,
+        }
+    }
+    None
+}
+
+/// Whether this start of a line is a sentence, and not a time with the name of a thread or logger.
+fn is_prose(head: &str) -> bool {
+    let is_word = |word: &&str| word.bytes().all(|byte| byte.is_ascii_lowercase());
+    let has_time = head.bytes().any(|byte| byte.is_ascii_digit());
+    head.split_whitespace().filter(is_word).count() > usize::from(has_time)
+}
+
+fn by_name(name: &str) -> Option<LogLevel> {
+    match name {
+        "TRACE" | "DEBUG" | "DBG" | "INFO" | "INF" | "NOTICE" | "NOTE" | "LOG" | "DETAIL"
+        | "HINT" | "STATEMENT" => Some(LogLevel::Info),
+        "WARN" | "WARNING" | "WRN" => Some(LogLevel::Warn),
+        "ERROR" | "ERR" | "SEVERE" => Some(LogLevel::Error),
+        "FATAL" | "FTL" | "CRITICAL" | "CRIT" | "PANIC" | "EMERG" => Some(LogLevel::Fatal),
+        _ => None,
+    }
+}
+
+fn by_letter(letter: &str) -> Option<LogLevel> {
+    match letter {
+        "I" => Some(LogLevel::Info),
+        "W" => Some(LogLevel::Warn),
+        "E" => Some(LogLevel::Error),
+        "F" => Some(LogLevel::Fatal),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::LogLevel::{Error, Fatal, Info, Warn};
+    use super::*;
+
+    #[test]
+    fn the_level_is_found_in_each_format_and_not_in_the_message() {
+        for (line, level) in [
+            ("2026-11-22T13:05:01.1Z  INFO server: the peer answered FATAL", Some(Info)),
+            ("CRITICAL:root:the log is corrupt", Some(Fatal)),
+            ("2026-11-22 13:05:01,660 - raft - CRITICAL - lost entry", Some(Fatal)),
+            ("13:05:01.660 [pool-1-thread-2] FATAL o.a.Server - gone", Some(Fatal)),
+            (r#"time="2026-11-22T13:05:01Z" level=panic msg="index 5""#, Some(Fatal)),
+            (r#"{"level":"fatal","msg":"no wal"}"#, Some(Fatal)),
+            (r#"{"t":{},"s":"F","msg":"Invariant failure"}"#, Some(Fatal)),
+            (r#"{"level":"warn","msg":"FATAL"}"#, Some(Warn)),
+            ("F1122 13:05:01.660 7 raft.cc:12] Check failed: a == b", Some(Fatal)),
+            ("[7] 2026/11/22 13:05:01.66 [ERR] no route", Some(Error)),
+            ("2026-11-22 13:05:01 [error] <0.7.0> closing", Some(Error)),
+            ("2026-11-22 13:05:01.660 UTC FATAL:  the database system is starting up", Some(Error)),
+            ("2026-11-22 13:05:01.660 UTC PANIC:  could not write", Some(Fatal)),
+            ("13:05:01 the peer answered FATAL", None),
+            ("wrote CRITICAL", None),
+            ("é fatal mistakes are rare", None),
+        ] {
+            assert_eq!(log_level(line), level, "{line}");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Each check of a run against the switches of a lying system (`liar`): it fails with its switch, and
+//! passes without it.
+
+use libtest_mimic::Trial;
+
+use crate::binary::{Skipped, TestFolder};
+use crate::common::suite::{self, Outcome};
+
+const QUIET: &str = "--faults=none --time-limit=2s";
+const PAUSES: &str = "--faults=client-pause --interval=2s --time-limit=7s";
+const CLOCKS: &str = "--faults=clock-jump --interval=2s --time-limit=7s";
+
+/// The name, the switch, options of the run, its exit code, and parts of its summary.
+type Case = (&'static str, &'static str, &'static [&'static str], i32, &'static [&'static str]);
+
+const CASES: &[Case] = &[
+    (
+        "an_honest_system_passes_every_check",
+        "none",
+        &[CLOCKS, "--fsync=off"],
+        0,
+        &[
+            "Valid    exercised:",
+            "Valid    faults: clock-jump: 1 installed",
+            "Valid    exercised-under-fault:",
+            "(3 lines read); not counted as violations: 3 logged errors",
+            "succeeded, on n1, n2 and n3",
+            "warning: --fsync has no effect on the system command",
+        ],
+    ),
+    ("a_lost_write_is_invalid", "loses-a-write", &[QUIET], 1, &["checks      Invalid"]),
+    ("no_write_is_unknown", "never-writes", &[QUIET], 2, &["Unknown  exercised:", "not recovered"]),
+    (
+        "a_status_is_no_recovery",
+        "stops-writing",
+        &[QUIET],
+        3,
+        &["no `add` succeeded on n1", "database is locked"],
+    ),
+    ("every_node_must_serve_again", "one-node-stops", &[QUIET], 3, &["no `read` succeeded on n2"]),
+    ("a_leader_alone_may_serve", "only-leader-serves", &[QUIET], 0, &["succeeded, on n1\n"]),
+    (
+        "a_frozen_replica_is_named",
+        "frozen-replica",
+        &[QUIET],
+        3,
+        &["n3 has not caught up: commit 0"],
+    ),
+    (
+        "a_fault_without_service_is_unknown",
+        "stops-serving",
+        &[PAUSES],
+        2,
+        &["Unknown  exercised-under-fault:"],
+    ),
+    ("the_run_waits_for_slow_clients", "slow-clients", &[PAUSES], 0, &[" ok, 0 fail, 0 info)"]),
+    ("a_fatal_line_is_invalid", "logs-fatal", &[QUIET], 1, &["crash: n2 logged: CRITICAL:raft"]),
+    ("an_exit_is_invalid", "exits", &[QUIET], 1, &["crash: n2 ended by itself with status 7"]),
+    (
+        "a_clock_that_was_not_moved_is_unknown",
+        "no-clock",
+        &[CLOCKS],
+        2,
+        &["Unknown  faults:", "runs on the machine's clock"],
+    ),
+    ("early_final_reads_miss_elements", "gossips", &[QUIET, "--property=set-full"], 1, &["lost"]),
+    (
+        "final_reads_wait_for_the_settling_time",
+        "gossips",
+        &[QUIET, "--property=set-full --settle=1s"],
+        0,
+        &["--settle=1s"],
+    ),
+];
+
+pub(crate) fn trials() -> impl Iterator<Item = Trial> {
+    CASES.iter().map(|case| {
+        suite::trial(&format!("lies::{}", case.0), move || match run(case) {
+            Ok(()) => Outcome::Passed,
+            Err(Skipped(reason)) => Outcome::Skipped(reason),
+        })
+    })
+}
+
+fn run(&(_, switch, options, code, texts): &Case) -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let program = std::env::current_exe().expect("a running program has a path");
+    // Only a server that replaces its shell gets the clock of the harness.
+    let script = if switch == "no-clock" { r#""$@"; exit"# } else { r#"exec "$@""# };
+    let adapter = format!(
+        "workloads = ['set']\n\
+         node.start = ['sh', '-c', '{script}', 'sh', {program:?}, 'liar', '{switch}', '{{number}}', '{{ip}}']\n\
+         client.run = [{program:?}, 'liar', '{switch}']\n"
+    );
+    std::fs::write(dir.path().join("liar.toml"), adapter).expect("the folder is ours");
+    let recovery_limit = if code == 0 { "30s" } else { "3s" };
+    let arguments = format!(
+        "--system=command --adapter=liar.toml --platform=namespaces --workload=set --nodes=3 --keys=1 \
+         --rate=100 --seed=1 --recovery-limit={recovery_limit} {}",
+        options.join(" ")
+    );
+    let ended = dir.expect_run(code, &arguments.split(' ').collect::<Vec<_>>())?;
+    let printed = ended.stdout + &ended.stderr;
+    for text in texts {
+        assert!(printed.contains(text), "{text:?} in {printed}");
+    }
+    if switch == "logs-fatal" {
+        let report = dir.only_run().text("report.html");
+        assert!(
+            report.contains("<code>[ERROR] no answer from a peer</code>"),
+            "a line without a time"
+        );
+    }
+    Ok(())
+}
