@@ -139,7 +139,11 @@ fn a_search_ends_although_a_run_hangs() -> Result<(), Skipped> {
     search.await_stderr("the budget is used up: sending SIGTERM to the run");
     search.await_stderr("the budget is used up: sending SIGKILL to the run");
     let ended = search.wait();
-    assert!(ended.stdout.contains("of which 1 could not be made"), "{}", ended.stdout);
+    assert!(
+        ended.stdout.contains("of which 0 unknown and 1 could not be made"),
+        "{}",
+        ended.stdout
+    );
     dir.assert_nothing_runs();
     Ok(())
 }

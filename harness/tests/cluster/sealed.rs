@@ -6,13 +6,15 @@ use crate::TestFn;
 use crate::binary::{Skipped, TestFolder};
 use crate::run_folder::RunFolder;
 
+/// The longest tests come first, so that none runs alone at the end.
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("sealed::a_violation_is_explained_and_shrunk", a_violation_is_explained_and_shrunk),
+    ("sealed::a_search_is_continued", a_search_is_continued),
+    ("sealed::a_crash_point_is_found_and_repeated", a_crash_point_is_found_and_repeated),
     ("sealed::a_run_is_repeated_byte_for_byte", a_run_is_repeated_byte_for_byte),
     ("sealed::a_leak_is_found_and_named", a_leak_is_found_and_named),
     ("sealed::what_does_not_work_there_is_refused", what_does_not_work_there_is_refused),
     ("sealed::disks_fail_as_in_the_real_world", disks_fail_as_in_the_real_world),
-    ("sealed::a_crash_point_is_found_and_repeated", a_crash_point_is_found_and_repeated),
-    ("sealed::a_violation_is_explained_and_shrunk", a_violation_is_explained_and_shrunk),
     ("sealed::drawn_runs_side_by_side_repeat", drawn_runs_side_by_side_repeat),
     ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
     ("sealed::a_killed_leader_of_etcd_needs_a_snapshot", a_killed_leader_of_etcd_needs_a_snapshot),
@@ -24,7 +26,6 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_wiped_node_returns_to_an_added_group", a_wiped_node_returns_to_an_added_group),
     ("sealed::clients_of_etcd_campaign", clients_of_etcd_campaign),
     ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
-    ("sealed::a_search_is_continued", a_search_is_continued),
 ];
 
 /// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
@@ -229,7 +230,7 @@ fn a_wiped_node_returns_to_an_added_group() -> Result<(), Skipped> {
         format = 1
         options = { world = "sealed", nodes = 3, setup = "plain,added-groups=1", time-limit = "13s", rate = 30, seed = "7" }
         step = [
-            { at = "3s", for = "3s", fault = "wipe", variant = "one, stays-away" },
+            { at = "3s", for = "300ms", fault = "wipe", variant = "one, stays-away" },
             { at = "8s", for = "2s", fault = "wipe", variant = "leader, stays-away" },
         ]
     "#;
@@ -378,7 +379,7 @@ fn a_search_is_continued() -> Result<(), Skipped> {
     assert!(before > 0 && runs() > before, "{}", second.stderr);
     let told = format!("runs        {} in ", runs());
     assert!(second.stdout.contains(&told), "{}", second.stdout);
-    assert!(second.stdout.contains("of which 0 could not be made"), "{}", second.stdout);
+    assert!(second.stdout.contains(" and 0 could not be made"), "{}", second.stdout);
     assert!(fs::read_to_string(folder.join("index.html")).is_ok_and(|it| it.contains(" in etcd")));
     dir.run(&["hunt", "--continue", "results"]).assert_code(254);
     Ok(())

@@ -115,7 +115,7 @@ impl Hunt {
     fn learn(&self, run: &RunRecord) {
         let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
         let found = Finding::of_run(&self.folder, run);
-        let trial = self.count(run);
+        let trial = self.count(run, found.is_some());
         let is_needed = match (&folder, trial) {
             (Some(folder), Some(trial)) => self.learn_from_trial(run, folder, trial, found),
             _ if run.repetition => {
@@ -131,11 +131,14 @@ impl Hunt {
     }
 
     /// Counts a run. Returns its trial, unless it is a repetition.
-    fn count(&self, run: &RunRecord) -> Option<Trial> {
+    fn count(&self, run: &RunRecord, has_finding: bool) -> Option<Trial> {
         let (state, search) = &mut *self.lock();
-        let has_failed = matches!(run.exit_code, exit_code::HARNESS_FAILURE | exit_code::BAD_USAGE);
+        let has_failed = !(exit_code::VALID..=exit_code::NOT_RECOVERED).contains(&run.exit_code);
         state.runs += 1;
         state.failed += u64::from(has_failed);
+        // A run that did not recover is no finding if a fault was never healed, and proves nothing.
+        let is_decided = run.exit_code == exit_code::VALID || has_finding;
+        state.unknown += u64::from(!has_failed && !is_decided);
         if has_failed && search.gives_up_sealed_world(run.seed) {
             output::note("the first sealed run failed; all further runs are real");
         }

@@ -18,7 +18,7 @@ use crate::simulation::{Found, Violation};
 /// The promise of the checks that are not about the history.
 const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
 /// The promise of a run that did not recover.
-const RECOVERY: &str = "After the last fault, every node serves clients again.";
+const RECOVERY: &str = "After the last fault, every node serves clients again and catches up.";
 /// Anomalies of watches, each before its possible consequences. An early progress notification, for
 /// example, makes changes seem to be missing, and a missing change makes a previous value seem wrong.
 const CAUSES: [&str; 6] = ["bookmarkable", "unique", "ordered", "filter", "reliable", "resumable"];

@@ -20,7 +20,7 @@ use super::findings::Findings;
 use super::sweep::{SweepRun, sweep};
 use super::trial::{Course, Ranges, Trial};
 use crate::cli::World;
-use crate::commands::suite::{Job, SEEDS};
+use crate::commands::suite::{Job, SEEDS, complete_seed};
 use crate::sealed_world;
 
 /// Workloads that found most of the known defects come first, and are drawn more often.
@@ -154,7 +154,7 @@ impl Search {
         let world = self.world(corpus.trials);
         let sweeps = world == World::Real && self.sweeping.len() < self.plan.sweep_places();
         let swept = self.sweep.get(corpus.swept).filter(|_| sweeps);
-        let trial = match swept {
+        let mut trial = match swept {
             Some(SweepRun { workload, faults }) => {
                 let (system, course) = (self.plan.system.name, Course::Sweep);
                 let ranges = Ranges { system, world, workload, faults, due: &[], course };
@@ -162,10 +162,21 @@ impl Search {
             }
             None => self.draw(corpus, findings, world, untried, &mut rng),
         };
+        let drawn = rng.random_range(0..SEEDS);
+        let seed = loop {
+            match complete_seed(&trial.case(&self.plan.arguments), drawn) {
+                Some(seed) => break seed,
+                // The run would end `unknown` by its own plan.
+                None if trial.options.get("setup").is_some_and(|setup| setup.contains(',')) => {
+                    trial.options.insert("setup".to_owned(), "drawn".to_owned());
+                }
+                None => drop(trial.faults.pop()),
+            }
+        };
         for kind in &trial.faults {
             *corpus.trials_with.entry(kind.clone()).or_default() += 1;
         }
-        let job = self.job(corpus, &trial, rng.random_range(0..SEEDS));
+        let job = self.job(corpus, &trial, seed);
         self.started.insert(job.seed, trial);
         if swept.is_some() {
             corpus.swept += 1;
@@ -329,7 +340,7 @@ mod tests {
         let workloads = search.workloads.clone();
         let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus, &NONE)).collect();
         assert!(first.iter().map(|job| &job.case.workload).eq(&workloads));
-        assert!(first.iter().all(|job| has(job, "--time-limit=10s")));
+        assert!(first.iter().all(|job| has(job, "--time-limit=11s")));
         assert_eq!(workloads[0], "revisions", "the one that finds most");
 
         for (job, new) in first.iter().zip([1, 0]) {

@@ -32,6 +32,9 @@ pub(super) struct State {
     /// Number of runs, and of those that could not be made.
     pub(super) runs: u64,
     pub(super) failed: u64,
+    /// Number of runs that ended `unknown`.
+    #[serde(default)]
+    pub(super) unknown: u64,
     /// Number of simulated clusters.
     pub(super) simulated: u64,
     /// For each run with new behaviours: its time in the search, and their number.
@@ -83,6 +86,7 @@ impl State {
         match self.findings.0.len() {
             0 if self.runs == 0 => exit_code::UNKNOWN,
             0 if self.failed == self.runs => exit_code::HARNESS_FAILURE,
+            0 if self.failed + self.unknown == self.runs => exit_code::UNKNOWN,
             0 => exit_code::VALID,
             _ => exit_code::INVALID,
         }
@@ -136,10 +140,13 @@ impl State {
         parts
     }
 
-    /// Such as `40 in 5 min, of which 0 could not be made; 900 simulated clusters`.
+    /// Such as `40 in 5 min, of which 1 unknown and 0 could not be made; 900 simulated clusters`.
     pub(super) fn effort(&self) -> String {
         let time = words::duration((self.seconds * 1e9) as u64);
-        let runs = format!("{} in {time}, of which {} could not be made", self.runs, self.failed);
+        let runs = format!(
+            "{} in {time}, of which {} unknown and {} could not be made",
+            self.runs, self.unknown, self.failed
+        );
         match self.simulated {
             0 => runs,
             count => format!("{runs}; {}", words::counted(count, "simulated cluster")),
@@ -160,6 +167,13 @@ mod tests {
         state.write(folder.path()).unwrap();
         let continued = State { seconds: 100.0, ..State::read(folder.path()).unwrap() };
         assert_eq!(continued.curve(), [32, 0, 0, 0, 0, 1, 0, 0, 0, 0]);
+    }
+
+    #[test]
+    fn a_search_passes_only_with_a_run_that_was_decided() {
+        let code =
+            |runs, failed, unknown| State { runs, failed, unknown, ..State::default() }.exit_code();
+        assert_eq!([code(0, 0, 0), code(3, 1, 2), code(3, 3, 0), code(3, 1, 1)], [2, 2, 255, 0]);
     }
 
     #[test]

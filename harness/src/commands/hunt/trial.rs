@@ -27,7 +27,7 @@ const OPTIONS: &[(&str, &[&str], &[&str])] = &[
 /// Intervals between faults, each with a time limit. The first 3 s and the last 2 s of a run have no
 /// faults, so only the first runs of a search take the shortest.
 const PACES: [(&str, &str); 5] =
-    [("2s", "10s"), ("2s", "17s"), ("2s", "17s"), ("3s", "20s"), ("7s", "30s")];
+    [("2s", "11s"), ("2s", "17s"), ("2s", "17s"), ("3s", "20s"), ("7s", "30s")];
 /// Options with which all faults of a run are in force together, for some seconds.
 const TOGETHER: [(&str, &str); 4] =
     [("program", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];

@@ -1,14 +1,16 @@
 //! Chooses the seeds of a suite's runs. Pure.
 
-use clap::Parser;
 use nemesis::fault::{ClusterShape, is_all, parse_faults};
 use nemesis::plan::PlannedFault;
 use report::exit_code;
 use systems::seed::stream;
+use systems::setup::processes;
+use workloads::registry::workload;
 
 use super::execute::Job;
 use super::record::{Case, Record, last_result};
-use crate::cli::Cli;
+use crate::cli::RunArgs;
+use crate::invocation::Invocation;
 use crate::run::options::drawn_plan;
 
 /// Upper limit for the seeds of runs, so that they are short enough to type.
@@ -61,20 +63,45 @@ impl Rounds {
 /// The first seed from this one on with which every kind of fault acts alone once; this one if
 /// there is none. A fault can prevent another one, or its probe, and the run would end `unknown`.
 fn conclusive_seed(case: &Case, seed: u64) -> u64 {
-    let words = ["harness".to_owned()].into_iter().chain(case.arguments.clone());
+    first_seed(case, seed, acts_alone).unwrap_or(seed)
+}
+
+/// The first seed from this one on whose plan has every kind of fault of the case, and lets it act.
+pub(crate) fn complete_seed(case: &Case, seed: u64) -> Option<u64> {
+    first_seed(case, seed, |kind, plan| plan.iter().any(|fault| fault.kind.name == kind))
+}
+
+/// The first seed from this one on whose plan is good for every kind of fault. Any seed will do for
+/// a case that draws no plan, or requests no single kind.
+fn first_seed(case: &Case, seed: u64, is_good: fn(&str, &[PlannedFault]) -> bool) -> Option<u64> {
+    let words = ["harness"].into_iter().chain(case.arguments.iter().map(String::as_str));
+    let invocation = Invocation::parse(words.map(Into::into).collect());
     // The run itself reports wrong options.
-    let Ok(cli) = Cli::try_parse_from(words) else { return seed };
-    let Ok(kinds) = parse_faults(&case.faults) else { return seed };
-    let cluster = ClusterShape { nodes: cli.run.nodes, keep_quorum: cli.run.keep_quorum };
-    let is_possible = kinds.iter().all(|kind| !(kind.variants)(cluster).is_empty());
-    if is_all(&kinds) || cli.run.scenario.is_some() || !is_possible {
-        return seed;
-    }
-    let is_conclusive = |candidate: &u64| {
-        drawn_plan(&kinds, &cli.run, *candidate)
-            .is_ok_and(|plan| kinds.iter().all(|kind| acts_alone(kind.name, &plan)))
+    let (Ok(Invocation::Run(args, _)), Ok(kinds)) = (invocation, parse_faults(&case.faults)) else {
+        return Some(seed);
     };
-    (seed..).take(CANDIDATES).find(is_conclusive).unwrap_or(seed)
+    let cluster = ClusterShape { nodes: args.nodes, keep_quorum: args.keep_quorum };
+    let is_possible = kinds.iter().all(|kind| !(kind.variants)(cluster).is_empty());
+    if is_all(&kinds) || args.scenario.is_some() || !is_possible {
+        return Some(seed);
+    }
+    (seed..).take(CANDIDATES).find(|&candidate| match drawn_plan(&kinds, &args, candidate) {
+        Ok(plan) => {
+            kinds.iter().all(|kind| is_good(kind.name, &plan))
+                && !is_prevented_by_setup(&plan, case, &args, candidate)
+        }
+        Err(_) => true,
+    })
+}
+
+/// Whether the setup that this seed draws keeps a planned fault from reaching the store.
+fn is_prevented_by_setup(plan: &[PlannedFault], case: &Case, args: &RunArgs, seed: u64) -> bool {
+    let nodes = usize::from(args.nodes);
+    args.system == "store"
+        && plan.iter().any(|planned| planned.fault.footprint(nodes).needs_leader())
+        && workload(&case.workload).is_some_and(|workload| {
+            processes::locks_out_operators(&processes::draw(seed, &args.setup, workload.interface))
+        })
 }
 
 fn acts_alone(kind: &str, plan: &[PlannedFault]) -> bool {
@@ -94,7 +121,7 @@ mod tests {
     fn every_fault_of_a_built_in_suite_acts_alone_once() {
         let is_conclusive = |job: &Job| {
             let words = ["harness".into()].into_iter().chain(job.arguments());
-            let args = Cli::try_parse_from(words).unwrap().run;
+            let args = <crate::cli::Cli as clap::Parser>::try_parse_from(words).unwrap().run;
             let run = crate::run::options::RunOptions::resolve(args).unwrap();
             run.all_faults || run.faults.iter().all(|kind| acts_alone(kind.name, &run.plan))
         };
@@ -107,6 +134,19 @@ mod tests {
             let mut arbitrary = (0..).zip(jobs).map(|(seed, job)| Job { seed, ..job });
             assert!(arbitrary.any(|job| !is_conclusive(&job)), "not every seed would do");
         }
+    }
+
+    #[test]
+    fn no_seed_is_chosen_whose_setup_locks_out_the_operator() {
+        let seed = |faults: &str, setup: &str| {
+            let arguments = vec![format!("--setup=plain,idle-connections=100,{setup}")];
+            complete_seed(&Case { arguments, ..case("set", faults) }, 5)
+        };
+        assert_eq!(seed("transfer", "connections=80"), None);
+        assert_eq!(
+            [seed("kill", "connections=80"), seed("transfer", "connections=200")],
+            [Some(5); 2]
+        );
     }
 
     #[test]
