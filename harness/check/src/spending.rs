@@ -32,6 +32,8 @@ pub(crate) struct Spending {
     memory: usize,
     /// Resident memory at the last measurement.
     resident: AtomicUsize,
+    /// Time of the checker's last own measurement, in milliseconds since `began`.
+    measured: AtomicU64,
     interrupted: Arc<AtomicBool>,
     /// Number of events read so far; the highest bit is set when all are read.
     events: AtomicU64,
@@ -46,6 +48,7 @@ impl Spending {
             time,
             memory,
             resident: AtomicUsize::new(memory::resident()),
+            measured: AtomicU64::new(0),
             interrupted,
             events: AtomicU64::new(0),
         }
@@ -98,6 +101,11 @@ impl Budget for Spending {
     fn exhausted(&self, bytes: usize) -> Option<String> {
         if self.interrupted.load(Ordering::Relaxed) {
             return Some("stopped by Ctrl-C".to_owned());
+        }
+        // On a busy machine the supervising thread may be late with its measurement.
+        let now = self.elapsed().as_millis() as u64;
+        if self.measured.fetch_max(now, Ordering::Relaxed) < now {
+            self.resident.store(memory::resident(), Ordering::Relaxed);
         }
         if bytes.max(self.resident.load(Ordering::Relaxed)) > self.memory {
             return Some(self.out_of_memory());

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 use record::output;
-use report::exit_code;
+use report::{exit_code, shown};
 use serde::Serialize;
 use workloads::checker::online::{Violation, Watched, Watcher};
 use workloads::checker::transitions::TransitionsError;
@@ -20,7 +20,7 @@ use crate::budget::CheckBudget;
 use crate::checker::LINEARIZABLE;
 use crate::history::Source;
 use crate::opening::Opening;
-use crate::{initial, interrupt, own};
+use crate::{initial, interrupt, own, text};
 
 /// Shortest pause between two looks at open operations. After a long look the pause is as long.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -92,6 +92,10 @@ impl StepsBack {
 /// Judges events until the stream ends. Returns the exit code of `check` for the same history, or 2
 /// if a part could not be judged.
 pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
+    judge_stream(args).map_err(text::error)
+}
+
+fn judge_stream(args: &WatchArgs) -> anyhow::Result<i32> {
     let mut watcher = watcher(args)?;
     if watcher.watched() == Watched::Windows {
         output::note(
@@ -100,7 +104,7 @@ pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
     }
     let pause = if watcher.watched() == Watched::Registers { PAUSE_OF_REGISTERS } else { PAUSE };
     let interrupted = interrupt::listen()?;
-    let source = Source::new(&args.file, &args.reading)?;
+    let source = Source::new(&args.file, &args.reading)?.for_model(&args.model);
     let (sender, events) = sync_channel::<anyhow::Result<Event>>(EVENTS_MAX);
     let name = source.name();
     let order = source.order;
@@ -170,17 +174,16 @@ pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
     };
     // In another order, the same events may have no violation.
     if let Some(doubt) = opening.doubt().or_else(|| steps_back.doubt(order)) {
-        output::note(&format!("{name}: {doubt}"));
+        text::note(&name, &doubt);
         verdict = Verdict::Unknown;
     }
     for obstacle in obstacles.iter().take(8) {
-        output::note(&format!("{name}: not judged to the end: {obstacle}"));
+        text::note(&name, &format!("not judged to the end: {obstacle}"));
     }
-    output::note(&format!(
-        "{name}: {}, {}",
-        counted(number, "event"),
-        counted(violations, "violation")
-    ));
+    text::note(
+        &name,
+        &format!("{}, {}", counted(number, "event"), counted(violations, "violation")),
+    );
     Ok(match verdict {
         Verdict::Invalid => exit_code::INVALID,
         Verdict::Unknown => exit_code::UNKNOWN,
@@ -233,10 +236,12 @@ fn tell(args: &WatchArgs, violations: &[Violation]) -> anyhow::Result<u64> {
         }
         let at =
             if *time == 0 { String::new() } else { format!(" at {}", moments::text(*time, 3)) };
-        let key = key.as_ref().map_or(String::new(), |key| format!(", key {key}"));
+        let key = key
+            .as_ref()
+            .map_or(String::new(), |key| format!(", key {}", shown::line(&key.to_string())));
         let mut text = format!("violation, proved by event {index}{at}{key}:\n");
         for (number, step) in (1..).zip(explanation) {
-            text += &format!("  {number}. {step}\n");
+            text += &format!("  {number}. {}\n", shown::line(step));
         }
         output::result(&text);
     }

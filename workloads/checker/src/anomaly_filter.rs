@@ -22,7 +22,7 @@ impl AnomalyFilter {
 
     /// Whether this kind counts.
     pub fn counts(&self, kind: &str) -> bool {
-        let is_in = |names: &[String]| names.iter().any(|name| name == kind);
+        let is_in = |names: &[String]| names.iter().any(|name| name.eq_ignore_ascii_case(kind));
         !is_in(&self.ignored) && (self.only.is_empty() || is_in(&self.only))
     }
 }
