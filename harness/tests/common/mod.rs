@@ -17,11 +17,11 @@ use libtest_mimic::{Arguments, Trial};
 /// Most tests at a time; their nodes share one disk.
 const THREADS_MAX: usize = 8;
 
-/// Runs tests that mostly wait: two on each core, unless `--test-threads` is given.
+/// Runs tests that mostly wait: three on each core, unless `--test-threads` is given.
 pub(crate) fn run_side_by_side(trials: Vec<Trial>) -> ! {
     let mut arguments = Arguments::from_args();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    arguments.test_threads.get_or_insert((2 * cores).min(THREADS_MAX));
+    arguments.test_threads.get_or_insert((3 * cores).min(THREADS_MAX));
     libtest_mimic::run(&arguments, trials).exit()
 }
 

@@ -99,6 +99,7 @@ fn compare_each(ops: &[CollectionOp], count: usize, expected: [[usize; 3]; 4]) {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn two_elements_and_emptiness_agree() {
     let ops = [insert(1), remove(1), insert(2), remove(2), CollectionOp::Empty];
     compare_each(
