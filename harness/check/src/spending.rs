@@ -105,7 +105,7 @@ impl Budget for Spending {
         // On a busy machine the supervising thread may be late with its measurement.
         let now = self.elapsed().as_millis() as u64;
         if self.measured.fetch_max(now, Ordering::Relaxed) < now {
-            self.resident.store(memory::resident(), Ordering::Relaxed);
+            self.resident.fetch_max(memory::resident(), Ordering::Relaxed);
         }
         if bytes.max(self.resident.load(Ordering::Relaxed)) > self.memory {
             return Some(self.out_of_memory());
