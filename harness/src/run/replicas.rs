@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use platform::NodeId;
 use report::words::{counted, shorten};
@@ -14,7 +14,9 @@ use workloads::checker::{Check, Verdict};
 
 const NAME: &str = "replicas";
 /// Time limit for reading one state.
-const PATIENCE: Duration = Duration::from_secs(3);
+const PATIENCE: Duration = Duration::from_secs(10);
+/// Time after which nodes that have told no state are not asked again.
+const RETRY_TIME: Duration = Duration::from_secs(10);
 /// Attempts to find all nodes at one revision, and the pause between two.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(100);
@@ -26,9 +28,12 @@ pub(super) async fn check(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
 ) -> Option<Check> {
+    let began = Instant::now();
     let mut states = read(system, nodes).await;
     for _ in 1..ATTEMPTS {
-        if states.windows(2).all(|pair| pair[0].1.revision == pair[1].1.revision) {
+        // A state that changes while it is read, as when a lease ends, is not told.
+        let asks_again = (1..nodes.len()).contains(&states.len()) && began.elapsed() < RETRY_TIME;
+        if !asks_again && states.windows(2).all(|pair| pair[0].1.revision == pair[1].1.revision) {
             break;
         }
         sleep(PAUSE).await;

@@ -19,8 +19,10 @@ use crate::run::options::drawn_plan;
 pub(crate) const SEEDS: u64 = 1_000_000_000;
 /// Most seeds that are tried for one run.
 const CANDIDATES: usize = 50;
-/// Time for a slow heal, or for an election.
-const ROOM: Duration = Duration::from_millis(700);
+/// Time after the end of a fault that its heal and an election may take.
+const AFTERMATH: Duration = Duration::from_secs(2);
+/// Shortest fault that is likely to act.
+const TURN_MIN: Duration = Duration::from_millis(400);
 
 fn job(case: &Case, seed: u64) -> Job {
     let name = case.id.replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
@@ -70,30 +72,22 @@ fn conclusive_seed(case: &Case, seed: u64) -> u64 {
     first_seed(case, seed, acts_alone).unwrap_or(seed)
 }
 
-/// A seed from this one on whose plan has every kind of fault of the case, if possible with room to
-/// act.
+/// The first seed from this one on whose plan gives every kind of fault of the case room to act.
 pub(crate) fn complete_seed(case: &Case, seed: u64) -> Option<u64> {
-    let is_planned = |kind: &str, plan: &[PlannedFault]| of_kind(kind, plan).next().is_some();
-    first_seed(case, seed, has_room).or_else(|| first_seed(case, seed, is_planned))
+    first_seed(case, seed, has_room)
 }
 
-/// Whether a fault of this kind outlasts a slow heal of the one before it. One that needs a leader
-/// must also leave the cluster time to elect one.
+/// Whether this kind has two turns, or one that no slow heal or election after another fault spoils.
 fn has_room(kind: &str, plan: &[PlannedFault]) -> bool {
-    of_kind(kind, plan).any(|fault| {
-        let mut earlier = plan.iter().filter(|other| other.start < fault.start);
-        fault.start + ROOM <= fault.stop
-            && (!needs_leader(fault) || earlier.all(|other| other.stop + ROOM <= fault.start))
-    })
+    let follows_a_heal = |fault: &PlannedFault| {
+        plan.iter().any(|other| (other.stop..other.stop + AFTERMATH).contains(&fault.start))
+    };
+    let turns = || of_kind(kind, plan).filter(|fault| fault.start + TURN_MIN <= fault.stop);
+    turns().count() > 1 || turns().any(|fault| !follows_a_heal(fault))
 }
 
 fn of_kind<'a>(kind: &'a str, plan: &'a [PlannedFault]) -> impl Iterator<Item = &'a PlannedFault> {
     plan.iter().filter(move |fault| fault.kind.name == kind)
-}
-
-/// The size of the cluster makes no difference here.
-fn needs_leader(planned: &PlannedFault) -> bool {
-    planned.fault.footprint(1).needs_leader()
 }
 
 /// The first seed from this one on whose plan is good for every kind of fault. Any seed will do for
@@ -122,7 +116,7 @@ fn first_seed(case: &Case, seed: u64, is_good: fn(&str, &[PlannedFault]) -> bool
 /// Whether the setup that this seed draws keeps a planned fault from reaching the store.
 fn is_prevented_by_setup(plan: &[PlannedFault], case: &Case, args: &RunArgs, seed: u64) -> bool {
     args.system == "store"
-        && plan.iter().any(needs_leader)
+        && plan.iter().any(|planned| planned.fault.footprint(args.nodes.into()).needs_leader())
         && workload(&case.workload).is_some_and(|workload| {
             processes::locks_out_operators(&processes::draw(seed, &args.setup, workload.interface))
         })
