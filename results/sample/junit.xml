@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="harness" tests="7" skipped="0" failures="0" errors="0" time="14.025">
-    <testsuite name="register-partition/20261224T155730Z-7" tests="7" skipped="0" errors="0" failures="0" time="14.025">
+<testsuites name="harness" tests="8" skipped="0" failures="0" errors="0" time="14.282">
+    <testsuite name="register-partition/20261229T013400Z-7" tests="8" skipped="0" errors="0" failures="0" time="14.282">
         <properties>
             <property name="workload" value="register"/>
             <property name="faults" value="partition"/>
@@ -10,6 +10,7 @@
         </properties>
         <testcase name="linearizable" classname="check"/>
         <testcase name="exercised" classname="check"/>
+        <testcase name="replicas" classname="check"/>
         <testcase name="faults" classname="check"/>
         <testcase name="exercised-under-fault" classname="check"/>
         <testcase name="crash" classname="check"/>
