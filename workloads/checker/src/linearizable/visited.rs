@@ -107,15 +107,14 @@ impl Visited {
         &self.records[start..start + self.place]
     }
 
+    /// Builds the index anew from the records. Keeping the old one meanwhile could break the memory
+    /// budget in one step.
     fn grow(&mut self) {
         let size = self.index.len() * 2;
-        let old = std::mem::replace(&mut self.index, vec![EMPTY; size]);
-        for record in old.into_iter().filter(|&record| record != EMPTY) {
-            let mask = size - 1;
-            let mut slot = hash(self.place_of(record)) as usize & mask;
-            while self.index[slot] != EMPTY {
-                slot = (slot + 1) & mask;
-            }
+        self.index = Vec::new();
+        self.index = vec![EMPTY; size];
+        for record in (0..).take(self.records.len() / self.stride()) {
+            let slot = self.slot(self.place_of(record));
             self.index[slot] = record;
         }
     }
