@@ -68,7 +68,8 @@ impl Basis {
 /// as `; of 20 operations 3 failed and 1 has an unknown outcome`. Empty if there are none.
 pub(super) fn unanswered(operations: &[Operation]) -> String {
     let with = |outcome| operations.iter().filter(|other| other.outcome == outcome).count() as u64;
-    let (failed, unknown) = (with(Outcome::Fail), with(Outcome::Info));
+    let failed = with(Outcome::Fail);
+    let unknown = with(Outcome::Info);
     let has = if unknown == 1 { "has" } else { "have" };
     let parts = [
         (failed > 0).then(|| format!("{} failed", count(failed))),

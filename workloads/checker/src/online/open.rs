@@ -90,6 +90,7 @@ fn completed(operation: Operation, event: &Event, kind: EventKind) -> Operation 
         EventKind::Fail => (Outcome::Fail, Value::Null),
         EventKind::Info | EventKind::Invoke => (Outcome::Info, Value::Null),
     };
-    let (complete_index, complete_time) = (Some(event.index), Some(event.time));
+    let complete_index = Some(event.index);
+    let complete_time = Some(event.time);
     Operation { outcome, result, complete_index, complete_time, ..operation }
 }

@@ -152,7 +152,8 @@ impl Registers {
     }
 
     fn forget(&mut self, now: u64) {
-        let (goal, lag) = (self.capacity / 2, self.lag());
+        let goal = self.capacity / 2;
+        let lag = self.lag();
         let mut records: Vec<(Option<Value>, Record)> = self.records.drain().collect();
         records.sort_unstable_by_key(|(_, record)| record.latest);
         let settle = |record: &mut Record, lag, results: &mut Results| {
