@@ -217,6 +217,42 @@ impl Founders {
         Ok(())
     }
 
+    /// The incarnations of the founders that this node knows; none during the bootstrap.
+    pub(crate) fn incarnations(&self) -> BTreeMap<u64, u64> {
+        let FoundersRecord { standing, mut incarnations } = self.lock().record.clone();
+        match standing {
+            Standing::Bootstrapping => incarnations.clear(),
+            Standing::Founder => drop(incarnations.insert(self.node.0, self.incarnation)),
+            Standing::Joined => {}
+        }
+        incarnations
+    }
+
+    /// Is one of these incarnations that of a founder of this cluster?
+    pub(crate) fn has_any_of(&self, incarnations: &BTreeMap<u64, u64>) -> bool {
+        self.incarnations().iter().any(|(node, own)| incarnations.get(node) == Some(own))
+    }
+
+    /// Stores the founders that an admitted peer knows, so that a node that joined knows them even
+    /// if all have left the cluster. Waits for the disk.
+    pub(crate) fn inherit(&self, incarnations: &BTreeMap<u64, u64>) -> Result<(), MeetError> {
+        let is_same_cluster = self.has_any_of(incarnations);
+        let mut state = self.lock();
+        let mut record = state.record.clone();
+        if record.standing == Standing::Joined
+            && (is_same_cluster || record.incarnations.is_empty())
+        {
+            for (&node, &incarnation) in incarnations {
+                record.incarnations.entry(node).or_insert(incarnation);
+            }
+        }
+        if record != state.record {
+            (self.keep)(&record).map_err(|source| MeetError::Keep { node: self.node, source })?;
+            state.record = record;
+        }
+        Ok(())
+    }
+
     /// The incarnation of this node, or the last one that a peer sent since this process started.
     pub fn incarnation_of(&self, node: NodeId) -> Option<u64> {
         if node == self.node {

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use proto::client::{Pipeline, PipelineCut, PipelineSink};
 use proto::kv::pipelined_request::Request;
+use tonic::metadata::MetadataMap;
 
 use crate::log_store::LogStore;
 use crate::replica::{CommittedEntry, Effects, Input, Replica};
@@ -43,6 +44,9 @@ pub trait Layers: Debug + Send + Sync {
 
     /// Gets each request of a client before it is routed.
     fn request(&self, _request: &mut Request) {}
+
+    /// Gets the headers of each request by which a peer introduces itself.
+    fn meet(&self, _headers: &mut MetadataMap) {}
 
     /// Sends a request to the leader of its group, on the pipeline to that node.
     fn forward(&self, pipeline: &Pipeline, forwarded: Forwarded) -> Result<(), PipelineCut> {

@@ -128,7 +128,7 @@ impl Server {
         let readiness = Readiness::new(node.handle(), view.clone());
         let api_config = api_config(&config, &directory, view, &metrics);
         let api = Api::new(api_config, node.handle(), connections.clone(), resharding)
-            .with_layers(layers);
+            .with_layers(Arc::clone(&layers));
         let (stop_peers, peers_stop) = watch::channel(false);
         let peers = PeerServiceConfig {
             introduction,
@@ -154,6 +154,7 @@ impl Server {
             Served {
                 api: api.clone(),
                 peers: PeerService::new(peers, node.handle(), peers_stop)
+                    .with_layers(layers)
                     .with_snapshots(Arc::new(node.handle()), transfers),
                 groups,
                 readiness: readiness.clone(),

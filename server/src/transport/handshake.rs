@@ -15,7 +15,11 @@ use crate::types::NodeId;
 
 use super::PEER_FORMAT;
 use super::directory::{Advertised, Directory};
+use super::meet_header::MeetHeader;
 use super::peer_links::PeerConnections;
+
+/// Unknown nodes are refused once so many peers were admitted since the start.
+const ADMITTED_MAX: usize = 1_024;
 
 /// The values that this node sends in its handshakes. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -104,14 +108,29 @@ impl HandshakeVerifier {
         let Some(handshake) = first else {
             return Err(self.refuse("the stream does not begin with a handshake".to_owned()));
         };
-        self.check(&handshake).map_err(|reason| self.refuse(reason))?;
+        self.meet(handshake, MeetHeader::default(), connection).await
+    }
+
+    /// Like [`Self::admit`], for a handshake with a header. The header can introduce a node, or an
+    /// address of it, that this node has not found in its log yet.
+    pub(super) async fn meet(
+        &self,
+        handshake: Handshake,
+        header: MeetHeader,
+        connection: Option<&ConnectionHandle>,
+    ) -> Result<Greeting, Status> {
+        self.check(&handshake, &header).map_err(|reason| self.refuse(reason))?;
         let Some(peer) = greeting(&handshake) else {
             let from = handshake.from;
             return Err(self.refuse(format!("the handshake of node {from} has no incarnation")));
         };
         let founders = Arc::clone(&self.config.introduction.founders);
-        let heard = tokio::task::spawn_blocking(move || founders.hear(peer)).await;
-        match heard {
+        let incarnations = header.founders.clone();
+        let heard = tokio::task::spawn_blocking(move || {
+            founders.hear(peer)?;
+            founders.inherit(&incarnations)
+        });
+        match heard.await {
             Ok(Ok(())) => {}
             Ok(Err(error @ MeetError::Keep { .. })) => {
                 tracing::error!("{error}");
@@ -119,6 +138,9 @@ impl HandshakeVerifier {
             }
             Ok(Err(error)) => return Err(self.refuse(error.to_string())),
             Err(error) => return Err(Status::internal(error.to_string())),
+        }
+        if !self.config.peers.suggest_address(peer.node, header) {
+            return Err(Status::unavailable("too many addresses of peers wait to be tried"));
         }
         let Handshake { client_address, http_address, .. } = handshake;
         let advertised = Advertised { client: client_address, http: http_address };
@@ -131,7 +153,7 @@ impl HandshakeVerifier {
         Ok(peer)
     }
 
-    fn check(&self, handshake: &Handshake) -> Result<(), String> {
+    fn check(&self, handshake: &Handshake, header: &MeetHeader) -> Result<(), String> {
         let Handshake { format, cluster, from, to, storage, shards, .. } = handshake;
         let Introduction { node, cluster: own_cluster, storage: own_storage, .. } =
             self.introduction();
@@ -151,8 +173,12 @@ impl HandshakeVerifier {
         if self.introduction().mode == Mode::Single {
             return Err(format!("node {from} looks for a peer, and node {to} is in mode single"));
         }
-        if !self.config.peers.knows(NodeId(*from)) || from == to {
-            return Err(format!("node {from} is not a peer of node {to}"));
+        if from == to || !self.is_peer(handshake, header) {
+            return Err(format!(
+                "node {from} is not a peer of node {to}\n\
+                 hint: this is expected until `server ctl member add` has added it; if it is a \
+                 member already, add it to the --peers of node {to}"
+            ));
         }
         let own_shards = self.introduction().shards;
         // Older versions send no number of shards. They have one group, so no key can reach a wrong
@@ -171,6 +197,20 @@ impl HandshakeVerifier {
             ));
         }
         Ok(())
+    }
+
+    /// Is the sender a known node, or a member of this cluster whose addition this node missed?
+    fn is_peer(&self, handshake: &Handshake, header: &MeetHeader) -> bool {
+        let from = NodeId(handshake.from);
+        if self.config.peers.knows(from) {
+            return true;
+        }
+        let is_member = !header.sender_address.is_empty()
+            && self.introduction().founders.has_any_of(&header.founders);
+        let admitted = self.admitted.read().unwrap_or_else(PoisonError::into_inner);
+        // Streams have no header, and may follow before the core thread has made the peer known.
+        admitted.get(&from) == Some(&handshake.incarnation)
+            || (is_member && admitted.len() < ADMITTED_MAX)
     }
 
     /// Is this the incarnation with which the peer was admitted last? Messages that a node sent

@@ -21,6 +21,8 @@
 //! Invariants:
 //! - messages may be lost, but are never corrupted or accepted from another cluster: the handshake
 //!   names protocol, cluster, sender and receiver, and each message must match it;
+//! - a node that is neither in `--peers` nor in a known configuration is admitted only if it knows
+//!   one of this cluster's founders (`meet_header.rs`);
 //! - a node whose data is not that of the member it claims to be gets no messages, and none are
 //!   accepted from it. Messages that it sent before it lost its data are dropped after it has come
 //!   back;
@@ -36,6 +38,7 @@ mod directory;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod handshake;
+mod meet_header;
 mod message;
 mod peer_link;
 mod peer_links;

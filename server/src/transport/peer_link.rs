@@ -1,5 +1,6 @@
 //! The connection to one peer: a queue, and a task that keeps a stream open and sends the queue.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -19,6 +20,7 @@ use crate::types::{GroupId, NodeId};
 
 use super::credentials::PeerCredentials;
 use super::handshake::{Introduction, greeting};
+use super::meet_header::MeetHeader;
 use super::{FRAME_BYTES_MAX, STREAM_WINDOW_BYTES};
 
 /// Messages that may wait for the stream.
@@ -54,6 +56,8 @@ pub(super) struct LinkConfig {
     pub(super) addresses: Vec<String>,
     /// The index of the address that is in use or being tried.
     pub(super) at: Arc<AtomicUsize>,
+    /// The address of each node in the last configuration of a group.
+    pub(super) configured: watch::Receiver<BTreeMap<NodeId, String>>,
     pub(super) credentials: PeerCredentials,
     pub(super) metrics: Arc<PeerMetrics>,
 }
@@ -62,6 +66,17 @@ impl LinkConfig {
     fn address(&self) -> &str {
         // There is at least one address.
         &self.addresses[self.at.load(Ordering::Relaxed)]
+    }
+
+    fn meet_header(&self) -> MeetHeader {
+        let founders = self.introduction.founders.incarnations();
+        let configured = self.configured.borrow();
+        let address = |node| configured.get(&node).cloned().unwrap_or_default();
+        MeetHeader {
+            founders,
+            sender_address: address(self.introduction.node),
+            receiver_address: address(self.to),
+        }
     }
 
     fn try_next_address(&self) {
@@ -203,6 +218,7 @@ impl LinkTask {
             Ok(channel) => channel,
             Err(error) => return End::Lost(error.to_string()),
         };
+        self.config.configured.mark_unchanged();
         if let Err(end) = self.prepare(&channel).await {
             return end;
         }
@@ -215,7 +231,7 @@ impl LinkTask {
         self.config.credentials.authorize(&mut request);
         let response = client.stream(request);
         tokio::pin!(response);
-        self.publish.send_replace(Some(channel));
+        self.publish.send_replace(Some(channel.clone()));
         self.config.metrics.connected.set(1);
 
         let mut batch = Vec::new();
@@ -231,6 +247,10 @@ impl LinkTask {
             let received = tokio::select! {
                 end = &mut response => return stream_end(end.map(drop)),
                 received = self.queue.recv() => received,
+                Ok(()) = self.config.configured.changed() => {
+                    self.meet_again(channel.clone());
+                    continue;
+                }
             };
             let Some(message) = received else { return End::Stopped };
             self.fill(&mut batch, message);
@@ -257,6 +277,13 @@ impl LinkTask {
                 }
             }
         }
+    }
+
+    /// Sends the addresses of a new configuration, which the peer may have missed. If that fails,
+    /// the stream fails too, and the next one sends them.
+    fn meet_again(&self, channel: Channel) {
+        let config = self.config.clone();
+        tokio::spawn(async move { meet(&config, channel).await.is_ok() });
     }
 
     /// Adds queued messages to the batch, up to the size of a frame.
@@ -303,6 +330,7 @@ async fn connect(config: &LinkConfig) -> Result<Channel, tonic::transport::Error
 async fn meet(config: &LinkConfig, channel: Channel) -> Result<(), End> {
     let LinkConfig { introduction, to, .. } = config;
     let mut request = Request::new(introduction.to(*to));
+    config.meet_header().write(request.metadata_mut());
     config.credentials.authorize(&mut request);
     let mut client = PeerClient::new(channel);
     let answer = match tokio::time::timeout(MEET_TIMEOUT, client.meet(request)).await {

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use raft::eraftpb;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 
@@ -17,6 +17,7 @@ use crate::types::{GroupId, NodeId};
 
 use super::credentials::PeerCredentials;
 use super::handshake::Introduction;
+use super::meet_header::MeetHeader;
 use super::peer_link::{self, LinkConfig, LinkQueue};
 use super::snapshot_sender::{PeerEndpoints, SnapshotSender};
 use super::transfer::{Transfer, TransferOptions};
@@ -24,6 +25,8 @@ use super::transfer_counts::TransferCounts;
 
 /// Addresses that are kept for one peer. A new one replaces the oldest.
 const ADDRESSES_MAX: usize = 4;
+/// Addresses from handshakes that may wait for the core thread.
+const SUGGESTIONS_MAX: usize = 256;
 
 /// The peers, and the credentials for them.
 #[derive(Debug, Clone)]
@@ -65,7 +68,9 @@ pub struct PeerLinks {
     config: PeersConfig,
     queues: BTreeMap<NodeId, Link>,
     /// The address of each node in the last configuration of a group.
-    told: BTreeMap<NodeId, String>,
+    configured: watch::Sender<BTreeMap<NodeId, String>>,
+    /// Addresses that peers sent in their handshakes.
+    suggestions: mpsc::Receiver<(NodeId, String)>,
     connections: PeerConnections,
     snapshots: SnapshotSender,
     runtime: Handle,
@@ -85,6 +90,11 @@ pub struct PeerConnections {
     peers: Arc<RwLock<BTreeMap<NodeId, Peer>>>,
     credentials: PeerCredentials,
     founders: Arc<Founders>,
+    node: NodeId,
+    /// The address of this node in `--peers`.
+    own_address: Option<String>,
+    configured: watch::Receiver<BTreeMap<NodeId, String>>,
+    suggestions: mpsc::Sender<(NodeId, String)>,
 }
 
 #[derive(Debug)]
@@ -101,10 +111,16 @@ impl PeerLinks {
         config: PeersConfig,
         counts: Arc<TransferCounts>,
     ) -> Result<(PeerLinks, PeerConnections), TransportError> {
+        let configured = watch::Sender::new(BTreeMap::new());
+        let (suggest, suggestions) = mpsc::channel(SUGGESTIONS_MAX);
         let connections = PeerConnections {
             peers: Arc::default(),
             credentials: config.credentials.clone(),
             founders: Arc::clone(&config.introduction.founders),
+            node: config.introduction.node,
+            own_address: config.peers.get(&config.introduction.node).cloned(),
+            configured: configured.subscribe(),
+            suggestions: suggest,
         };
         let endpoints = Arc::new(connections.clone());
         let options = TransferOptions::STANDARD;
@@ -112,7 +128,8 @@ impl PeerLinks {
             snapshots: SnapshotSender::new(config.introduction.clone(), endpoints, options, counts),
             connections: connections.clone(),
             queues: BTreeMap::new(),
-            told: BTreeMap::new(),
+            configured,
+            suggestions,
             runtime: Handle::current(),
             config,
         };
@@ -133,6 +150,7 @@ impl PeerLinks {
             to: peer,
             addresses: addresses.clone(),
             at: Arc::clone(&at),
+            configured: self.configured.subscribe(),
             credentials: self.config.credentials.clone(),
             metrics: self.config.metrics.peer(peer),
         };
@@ -152,8 +170,12 @@ impl PeerLinks {
     /// tried before it. A later one is a change, or an old change that is applied again after a
     /// crash; so no address is forgotten.
     fn learn(&mut self, node: NodeId, address: &str) -> Option<Vec<String>> {
-        let before = self.told.insert(node, address.to_owned());
-        if before.as_deref() == Some(address) {
+        let mut before = None;
+        let is_new = self.configured.send_if_modified(|configured| {
+            before = configured.insert(node, address.to_owned());
+            before.as_deref() != Some(address)
+        });
+        if !is_new || node == self.config.introduction.node {
             return None;
         }
         let known = self.queues.get(&node).map_or(&[][..], |link| &link.addresses);
@@ -169,10 +191,32 @@ impl PeerLinks {
         addresses.insert(if goes_first { 0 } else { addresses.len() }, address.to_owned());
         Some(addresses)
     }
+
+    /// Tries the addresses from handshakes too, after the known ones.
+    fn take_suggestions(&mut self) {
+        while let Ok((node, address)) = self.suggestions.try_recv() {
+            let known = self.queues.get(&node).map_or(&[][..], |link| &link.addresses);
+            if known.contains(&address) {
+                continue;
+            }
+            tracing::info!(
+                peer = node.0,
+                address,
+                "a peer has an address that is new to this node"
+            );
+            let mut addresses = known.to_vec();
+            addresses.truncate(ADDRESSES_MAX - 1);
+            addresses.push(address);
+            if let Err(error) = self.connect(node, addresses) {
+                tracing::warn!("{error}");
+            }
+        }
+    }
 }
 
 impl PeerSender for PeerLinks {
     fn send(&mut self, group: GroupId, message: eraftpb::Message) -> bool {
+        self.take_suggestions();
         match self.queues.get_mut(&NodeId(message.to)) {
             Some(link) => link.queue.send(group, message),
             None => false,
@@ -194,7 +238,7 @@ impl PeerSender for PeerLinks {
     fn members(&mut self, addresses: &BTreeMap<u64, String>) {
         for (&node, address) in addresses {
             let node = NodeId(node);
-            if address.is_empty() || node == self.config.introduction.node {
+            if address.is_empty() {
                 continue;
             }
             if let Some(addresses) = self.learn(node, address)
@@ -232,6 +276,23 @@ impl PeerConnections {
     /// The token that requests to peers carry, if the cluster has one.
     pub fn authorization(&self) -> Option<MetadataValue<Ascii>> {
         self.credentials.authorization()
+    }
+
+    /// Passes the address in the header of an admitted peer on to the core thread, unless it is
+    /// known. Returns false if there is no room for it.
+    pub(super) fn suggest_address(&self, peer: NodeId, header: MeetHeader) -> bool {
+        let MeetHeader { sender_address, receiver_address, .. } = header;
+        // A peer that knows this node by another address, such as that of a proxy, may not be meant
+        // to be reached at its own address either.
+        let is_same_network = self.own_address.as_ref() == Some(&receiver_address)
+            || self.configured.borrow().get(&self.node) == Some(&receiver_address);
+        let is_wanted = match self.read().get(&peer) {
+            Some(known) => is_same_network && !known.addresses.contains(&sender_address),
+            None => true,
+        };
+        !is_wanted
+            || sender_address.is_empty()
+            || self.suggestions.try_send((peer, sender_address)).is_ok()
     }
 
     fn insert(&self, node: NodeId, peer: Peer) {

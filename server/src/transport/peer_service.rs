@@ -10,11 +10,13 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::bootstrap::{Greeting, Standing};
 use crate::driver::NodeHandle;
+use crate::layers::{Layers, NoLayers};
 use crate::security::ConnectionHandle;
 use crate::types::GroupId;
 
 use super::FRAME_BYTES_MAX;
 use super::handshake::{HandshakeVerifier, PeerServiceConfig};
+use super::meet_header::MeetHeader;
 use super::message::read_message;
 use super::snapshot_receiver::{SnapshotAnswers, SnapshotInbox, SnapshotReceiver};
 use super::transfer_counts::TransferCounts;
@@ -27,6 +29,7 @@ pub struct PeerService {
     stopping: watch::Receiver<bool>,
     dropped: AtomicU64,
     snapshots: Option<Arc<SnapshotReceiver>>,
+    layers: Arc<dyn Layers>,
 }
 
 impl PeerService {
@@ -38,7 +41,13 @@ impl PeerService {
     ) -> PeerService {
         let dropped = AtomicU64::new(0);
         let verifier = Arc::new(HandshakeVerifier::new(config));
-        PeerService { verifier, handle, stopping, dropped, snapshots: None }
+        let layers = Arc::new(NoLayers);
+        PeerService { verifier, handle, stopping, dropped, snapshots: None, layers }
+    }
+
+    /// Puts layers in front of the handshakes.
+    pub(crate) fn with_layers(self, layers: Arc<dyn Layers>) -> PeerService {
+        PeerService { layers, ..self }
     }
 
     /// Accepts snapshots too, for the groups in `inbox`.
@@ -82,9 +91,11 @@ impl PeerService {
 
 #[tonic::async_trait]
 impl Peer for PeerService {
-    async fn meet(&self, request: Request<Handshake>) -> Result<Response<Handshake>, Status> {
+    async fn meet(&self, mut request: Request<Handshake>) -> Result<Response<Handshake>, Status> {
         let connection = request.extensions().get::<ConnectionHandle>().cloned();
-        let peer = self.verifier.admit(Some(request.into_inner()), connection.as_ref()).await?;
+        self.layers.meet(request.metadata_mut());
+        let header = MeetHeader::read(request.metadata());
+        let peer = self.verifier.meet(request.into_inner(), header, connection.as_ref()).await?;
         Ok(Response::new(self.verifier.introduction().to(peer.node)))
     }
 

@@ -25,6 +25,8 @@ mod http;
 mod load;
 mod lost_data;
 mod members;
+#[cfg(feature = "rocksdb")]
+mod missed_changes;
 mod observability;
 mod operations;
 mod overload;
