@@ -76,12 +76,16 @@ fn beside_etcd() -> Result<(), Skipped> {
     let ended = dir.expect_run(0, &arguments)?;
     let report: Value = serde_json::from_str(&ended.stdout).expect("stdout is JSON");
     assert_eq!(report, dir.only_run().json("bench.json"));
-    assert_measured(&report, &["store", "etcd"]);
+    assert_measured(&report, &["store", "etcd", "store-unary"]);
+    let version = report["systems"][1]["version"].as_str().expect("etcd has a version");
+    assert!(version.starts_with("3."), "{version}");
     for ratio in ["throughput", "p99", "server_cpu_per_1000"] {
         for operation in ["put", "get"] {
             for clients in ["1", "4"] {
-                let ratio = report["ratio"][ratio][operation][clients].as_f64();
-                assert!(ratio.is_some_and(|it| it > 0.0), "{:#}", report["ratio"]);
+                for ratios in [&report["ratio"], &report["unary_ratio"]] {
+                    let ratio = ratios[ratio][operation][clients].as_f64();
+                    assert!(ratio.is_some_and(|ratio| ratio > 0.0), "{ratios:#}");
+                }
             }
         }
     }

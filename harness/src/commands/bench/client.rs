@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::client::{Client as StoreKv, ClientOptions};
+use proto::client::{Client as StoreKv, ClientOptions, Travel};
 use systems::etcd::wire;
 use tonic::transport::{Channel, Endpoint};
 
@@ -49,12 +49,18 @@ pub(super) trait LoadClient: Sized + 'static {
     fn get(&mut self, key: Bytes) -> impl Future<Output = Result<Option<usize>, LoadError>>;
 }
 
-/// The store's own client, with one call for each operation.
-pub(super) struct StoreClient(StoreKv);
+/// The store's own client.
+pub(super) struct StoreClient<const IS_UNARY: bool>(StoreKv);
 
-impl LoadClient for StoreClient {
-    async fn connect(address: SocketAddr, clients: usize) -> Result<Vec<StoreClient>, LoadError> {
+/// Sends all requests that wait on a connection in one frame of a stream, as it does by default.
+pub(super) type PipelinedClient = StoreClient<false>;
+/// Makes one gRPC call for each request, as a client of etcd must.
+pub(super) type UnaryClient = StoreClient<true>;
+
+impl<const IS_UNARY: bool> LoadClient for StoreClient<IS_UNARY> {
+    async fn connect(address: SocketAddr, clients: usize) -> Result<Vec<Self>, LoadError> {
         let options = ClientOptions {
+            travel: if IS_UNARY { Travel::Unary } else { Travel::Pipelined },
             connect_timeout: CONNECT_TIMEOUT,
             ..ClientOptions::single_attempt(OPERATION_TIMEOUT)
         };

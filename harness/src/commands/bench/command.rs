@@ -12,7 +12,7 @@ use super::disk::{DiskProbe, FileSystem};
 use super::load::{Data, LoadPlan, Window};
 use super::options::{BenchArgs, Operation};
 use super::report::{self, FORMAT, Measurement, Report, ServerUsage, SystemInfo, rounded};
-use super::subject::{Kind, Subject, SubjectError};
+use super::subject::{Kind, Row, Subject, SubjectError};
 use super::table;
 use crate::run::run_folder::{RunFolder, RunFolderError};
 use crate::run::stop::Stop;
@@ -59,6 +59,7 @@ struct Cell {
 struct Bench<'a> {
     args: &'a BenchArgs,
     subjects: Vec<Subject>,
+    rows: Vec<Row>,
     data: Arc<Data>,
     disk: Arc<DiskProbe>,
     stop: Stop,
@@ -87,16 +88,21 @@ pub async fn run(args: BenchArgs) -> Result<i32, BenchError> {
             Subject::new(kind, version, &args, store.name(), nodes.join(kind.name()))
         })
         .collect::<Result<Vec<_>, _>>()?;
-    say_what_comes(&args, &subjects, file_system.as_ref(), &nodes);
+    let rows = Row::all(&subjects);
+    say_what_comes(&args, &rows, file_system.as_ref(), &nodes);
     let host = crate::host::facts(&nodes);
-    let systems: Vec<SystemInfo> = subjects
+    let systems: Vec<SystemInfo> = rows
         .iter()
-        .map(|it| SystemInfo { name: it.name(), version: it.version().to_owned() })
+        .map(|row| SystemInfo {
+            name: row.name,
+            version: subjects[row.subject].version().to_owned(),
+        })
         .collect();
 
     let mut bench = Bench {
         args: &args,
         subjects,
+        rows,
         data: Arc::new(Data::new(args.keys, args.value_bytes, args.seed)),
         disk: Arc::new(disk),
         stop,
@@ -119,8 +125,12 @@ pub async fn run(args: BenchArgs) -> Result<i32, BenchError> {
     let names: Vec<&'static str> = systems.iter().map(|it| it.name).collect();
     let loads = loads(&args);
     let ratio = match names[..] {
-        [ours, other] => report::ratios(&bench.rounds, &loads, [ours, other]),
+        [ours, other, ..] => report::ratios(&bench.rounds, &loads, [ours, other]),
         _ => report::Ratios::default(),
+    };
+    let unary_ratio = match names[..] {
+        [_, other, unary] => Some(report::ratios(&bench.rounds, &loads, [unary, other])),
+        _ => None,
     };
     let mut report = Report {
         format: FORMAT,
@@ -133,6 +143,7 @@ pub async fn run(args: BenchArgs) -> Result<i32, BenchError> {
         file_system,
         systems,
         ratio,
+        unary_ratio,
         medians: report::medians(&bench.rounds, &loads, &names),
         interrupted: bench.stop.requested(),
         rounds: bench.rounds,
@@ -161,16 +172,16 @@ impl Bench<'_> {
                 let cell = Cell { round, operation, clients };
                 let disk = self.probe_disk().await?;
                 // The systems take turns to go first, because the second one may find a warmer
-                // machine.
-                let mut order: Vec<usize> = (0..self.subjects.len()).collect();
+                // machine. Of three rows the compared one stays in the middle, next to both others.
+                let mut order = self.rows.clone();
                 if (round as usize + position).is_multiple_of(2) {
                     order.reverse();
                 }
-                for subject in order {
+                for row in order {
                     if self.stop.requested() {
                         return Ok(());
                     }
-                    let Some(mut measured) = self.measure(cell, subject).await? else {
+                    let Some(mut measured) = self.measure(cell, row).await? else {
                         return Ok(());
                     };
                     measured.disk = disk;
@@ -189,13 +200,9 @@ impl Bench<'_> {
     }
 
     /// Makes one measurement. None if it was interrupted.
-    async fn measure(
-        &mut self,
-        cell: Cell,
-        subject: usize,
-    ) -> Result<Option<Measurement>, BenchError> {
+    async fn measure(&mut self, cell: Cell, row: Row) -> Result<Option<Measurement>, BenchError> {
         let (measured, others): (Vec<_>, Vec<_>) =
-            self.subjects.iter().enumerate().partition(|(position, _)| *position == subject);
+            self.subjects.iter().enumerate().partition(|(position, _)| *position == row.subject);
         let [(_, subject)] = measured[..] else { return Ok(None) };
         let (leader, address) = subject.leader().await?;
         let plan = LoadPlan {
@@ -207,7 +214,7 @@ impl Bench<'_> {
             seed: self.args.seed.wrapping_add(u64::from(cell.round)),
             drain_limit: DRAIN_LIMIT,
         };
-        let load = subject.load(&plan, &self.data).await?;
+        let load = subject.load(row.travel, &plan, &self.data).await?;
         let begin = Instant::now() + self.args.warm_up;
         let window = Window { begin, end: begin + self.args.duration };
         let usage = || -> Result<_, SubjectError> {
@@ -246,7 +253,7 @@ impl Bench<'_> {
             round: cell.round,
             operation: cell.operation,
             clients: cell.clients,
-            system: subject.name(),
+            system: row.name,
             completed: tally.completed,
             throughput: rounded(tally.completed as f64 / self.args.duration.as_secs_f64()),
             latency: tally.latencies.percentiles(),
@@ -281,16 +288,11 @@ fn loads(args: &BenchArgs) -> Vec<(Operation, usize)> {
     args.operations.iter().flat_map(of_operation).collect()
 }
 
-fn say_what_comes(
-    args: &BenchArgs,
-    subjects: &[Subject],
-    file_system: Option<&FileSystem>,
-    nodes: &Path,
-) {
+fn say_what_comes(args: &BenchArgs, rows: &[Row], file_system: Option<&FileSystem>, nodes: &Path) {
     if args.quiet || args.json {
         return;
     }
-    let names: Vec<&str> = subjects.iter().map(|it| it.kind().name()).collect();
+    let names: Vec<&str> = rows.iter().map(|row| row.name).collect();
     let disk = file_system.map_or("an unknown file system".to_owned(), |it| {
         let warning = if it.is_memory() { ", where a sync costs nothing" } else { "" };
         format!("{} ({}){warning}", it.kind, it.device)

@@ -14,6 +14,9 @@
 //! and seed. All clients talk to the leader. Both systems acknowledge a write when a majority has
 //! synced it, and reads of both are linearizable.
 //!
+//! The store's client batches requests, which etcd's API does not allow. So beside etcd the store
+//! is measured twice on one cluster: with that client, and with one gRPC call for each request.
+//!
 //! Both clusters run all the time, so that the two measurements of a pair are only seconds apart,
 //! which matters on a shared machine. The CPU use of the idle cluster is measured and reported.
 //! Pausing it would be worse, because it would hold an election afterwards.

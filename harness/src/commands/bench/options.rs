@@ -99,7 +99,7 @@ pub struct BenchArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Compared {
-    /// The `etcd` on the PATH
+    /// The `etcd` in BREAKWATER_PROGRAMS or on the PATH; adds rows with unary calls to the store
     Etcd,
     /// The built-in store, beside that of --server
     Store,

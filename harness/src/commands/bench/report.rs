@@ -28,6 +28,8 @@ pub(super) struct Report {
     pub(super) file_system: Option<FileSystem>,
     pub(super) systems: Vec<SystemInfo>,
     pub(super) ratio: Ratios,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) unary_ratio: Option<Ratios>,
     pub(super) medians: Vec<Medians>,
     pub(super) rounds: Vec<Measurement>,
     pub(super) interrupted: bool,

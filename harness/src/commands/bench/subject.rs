@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use platform::cpu::{self, ProcessUsage};
 use platform::loopback::Direct;
 use platform::{NodeId, PlatformError, ProcessState};
+use proto::client::Travel;
 use systems::etcd::{self, EtcdNodes};
 use systems::{Nodes, NotInstalled, OtherServer, ReadMode, Settings, StorageMode, SystemOptions};
 
-use super::client::{EtcdClient, StoreClient};
+use super::client::{EtcdClient, PipelinedClient, UnaryClient};
 use super::load::{self, Data, Load, LoadFailure, LoadPlan};
 use super::options::{BenchArgs, Compared};
 use crate::run::cluster::{Cluster, ClusterError};
@@ -29,6 +30,16 @@ pub(super) enum Kind {
     /// The store in the program of `--server`.
     Server,
     Etcd,
+}
+
+/// A system with one kind of client: a row of the table for each load.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Row {
+    /// The name in results.
+    pub(super) name: &'static str,
+    /// The position of its system among the subjects.
+    pub(super) subject: usize,
+    pub(super) travel: Travel,
 }
 
 /// A system that cannot be measured.
@@ -117,6 +128,24 @@ impl Kind {
     }
 }
 
+impl Row {
+    /// Each system with its usual client. Beside etcd the store follows once more, with unary
+    /// calls.
+    pub(super) fn all(subjects: &[Subject]) -> Vec<Row> {
+        let usual = subjects.iter().enumerate().map(|(position, subject)| {
+            let travel = if subject.kind == Kind::Etcd { Travel::Unary } else { Travel::Pipelined };
+            Row { name: subject.name(), subject: position, travel }
+        });
+        let kinds: Vec<Kind> = subjects.iter().map(|subject| subject.kind).collect();
+        let unary = match kinds[..] {
+            [Kind::Store, Kind::Etcd] => Some("store-unary"),
+            [Kind::Server, Kind::Etcd] => Some("server-unary"),
+            _ => None,
+        };
+        usual.chain(unary.map(|name| Row { name, subject: 0, travel: Travel::Unary })).collect()
+    }
+}
+
 impl Subject {
     /// A cluster that is not started. The logs and data of its nodes are in folders of `root`.
     pub(super) fn new(
@@ -137,10 +166,6 @@ impl Subject {
         let runtime = tokio::runtime::Handle::current();
         let cluster = Cluster::new(place, system, args.nodes, root.clone(), runtime);
         Ok(Subject { kind, version, cluster: Arc::new(cluster), root })
-    }
-
-    pub(super) fn kind(&self) -> Kind {
-        self.kind
     }
 
     pub(super) fn name(&self) -> &'static str {
@@ -176,21 +201,27 @@ impl Subject {
     pub(super) async fn preload(&self, data: &Arc<Data>) -> Result<(), SubjectError> {
         let (_, address) = self.leader().await?;
         let written = match self.kind {
-            Kind::Store | Kind::Server => load::preload::<StoreClient>(address, data).await,
+            Kind::Store | Kind::Server => load::preload::<PipelinedClient>(address, data).await,
             Kind::Etcd => load::preload::<EtcdClient>(address, data).await,
         };
         written.map_err(|source| self.load_failed(source))
     }
 
-    /// Connects clients.
+    /// Connects clients. Those of etcd are always unary.
     pub(super) async fn load(
         &self,
+        travel: Travel,
         plan: &LoadPlan,
         data: &Arc<Data>,
     ) -> Result<Load, SubjectError> {
-        let load = match self.kind {
-            Kind::Store | Kind::Server => Load::start::<StoreClient>(plan, data).await,
-            Kind::Etcd => Load::start::<EtcdClient>(plan, data).await,
+        let load = match (self.kind, travel) {
+            (Kind::Store | Kind::Server, Travel::Pipelined) => {
+                Load::start::<PipelinedClient>(plan, data).await
+            }
+            (Kind::Store | Kind::Server, Travel::Unary) => {
+                Load::start::<UnaryClient>(plan, data).await
+            }
+            (Kind::Etcd, _) => Load::start::<EtcdClient>(plan, data).await,
         };
         load.map_err(|source| self.load_failed(source))
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use report::latency::LatencyPercentiles;
 use workloads::plural::{count, counted};
 
-use super::report::{Measurement, Medians, Report};
+use super::report::{Measurement, Medians, Ratios, Report};
 
 /// Load of a client thread above which the clients measure themselves instead of the system.
 const BUSY_THREAD: f64 = 0.85;
@@ -16,7 +16,7 @@ const IDLE_CORES_MAX: f64 = 0.1;
 /// One line for each measurement, printed while the bench runs.
 pub(super) fn line(it: &Measurement) -> String {
     format!(
-        "round {}  {} x {:<3}  {:5}  {:>7}/s  p99 {:>8}  {} CPU s/1,000  disk {}",
+        "round {}  {} x {:<3}  {:12}  {:>7}/s  p99 {:>8}  {} CPU s/1,000  disk {}",
         it.round,
         it.operation.name(),
         it.clients,
@@ -38,8 +38,12 @@ pub(super) fn table(report: &Report, path: &str) -> String {
 
 fn write_table(text: &mut String, report: &Report, path: &str) -> std::fmt::Result {
     let options = &report.options;
-    let systems: Vec<String> =
-        report.systems.iter().map(|it| format!("{} {}", it.name, it.version)).collect();
+    let systems: Vec<String> = report
+        .systems
+        .iter()
+        .take(2)
+        .map(|system| format!("{} {}", system.name, system.version))
+        .collect();
     writeln!(
         text,
         "{}; {} each, values of {} bytes, {}, medians of {}",
@@ -58,18 +62,28 @@ fn write_table(text: &mut String, report: &Report, path: &str) -> std::fmt::Resu
             disk_of_all(&report.rounds)
         )?;
     }
+    if let [pipelined, other, unary] = &report.systems[..] {
+        writeln!(
+            text,
+            "{}: batches of requests on a stream; {} and {}: one gRPC call for each request",
+            pipelined.name, unary.name, other.name
+        )?;
+    }
     writeln!(
         text,
-        "\n{:<4} {:>7}  {:6} {:>9} {:>9} {:>9} {:>9} {:>12} {:>12} {:>7}",
+        "\n{:<4} {:>7}  {:12} {:>9} {:>9} {:>9} {:>9} {:>12} {:>12} {:>7}",
         "", "clients", "", "per s", "p50 ms", "p99 ms", "p99.9 ms", "servers", "client", "errors"
     )?;
-    writeln!(text, "{:>60} {:>12} {:>12}", "", "CPU s/1,000", "CPU s/1,000")?;
-    for pair in report.medians.chunks(report.systems.len().max(1)) {
-        for medians in pair {
+    writeln!(text, "{:>66} {:>12} {:>12}", "", "CPU s/1,000", "CPU s/1,000")?;
+    for of_load in report.medians.chunks(report.systems.len().max(1)) {
+        for medians in of_load {
             write_row(text, medians)?;
         }
-        if pair.len() == 2 {
-            write_ratio(text, report, &pair[0])?;
+        if of_load.len() >= 2 {
+            write_ratio(text, "ratio", &report.ratio, &of_load[0])?;
+        }
+        if let Some(ratios) = &report.unary_ratio {
+            write_ratio(text, "unary ratio", ratios, &of_load[0])?;
         }
     }
     for note in notes(report) {
@@ -89,7 +103,7 @@ fn write_row(text: &mut String, it: &Medians) -> std::fmt::Result {
     let cpu = |value: f64| format!("{value:.4}");
     writeln!(
         text,
-        "{:<4} {:>7}  {:6} {:>9} {:>9} {:>9} {:>9} {:>12} {:>12} {:>7}",
+        "{:<4} {:>7}  {:12} {:>9} {:>9} {:>9} {:>9} {:>12} {:>12} {:>7}",
         it.operation.name(),
         it.clients,
         it.system,
@@ -103,22 +117,22 @@ fn write_row(text: &mut String, it: &Medians) -> std::fmt::Result {
     )
 }
 
-fn write_ratio(text: &mut String, report: &Report, of: &Medians) -> std::fmt::Result {
+fn write_ratio(text: &mut String, label: &str, ratios: &Ratios, of: &Medians) -> std::fmt::Result {
     let ratio = |map: &serde_json::Map<String, serde_json::Value>| {
         let value = map.get(of.operation.name()).and_then(|it| it.get(of.clients.to_string()));
         value.and_then(serde_json::Value::as_f64).map_or("-".to_owned(), |it| format!("{it:.2}x"))
     };
     writeln!(
         text,
-        "{:<4} {:>7}  {:6} {:>9} {:>9} {:>9} {:>9} {:>12}",
+        "{:<4} {:>7}  {:12} {:>9} {:>9} {:>9} {:>9} {:>12}",
         "",
         "",
-        "ratio",
-        ratio(&report.ratio.throughput),
-        ratio(&report.ratio.p50),
-        ratio(&report.ratio.p99),
+        label,
+        ratio(&ratios.throughput),
+        ratio(&ratios.p50),
+        ratio(&ratios.p99),
         "",
-        ratio(&report.ratio.server_cpu_per_1000),
+        ratio(&ratios.server_cpu_per_1000),
     )
 }
 
