@@ -181,11 +181,12 @@ pub struct RunArgs {
     /// Settings of the system, NAME=VALUE separated by commas; see `list systems NAME`
     #[arg(long, value_name = "SETTINGS")]
     pub settings: Option<String>,
-    /// Folder with the programs of another version of the system [default: the installed ones, or
-    /// BREAKWATER_PROGRAMS]
+    /// Folder with the programs of another version of the system; for the store also a program
+    /// [default: the installed ones, or BREAKWATER_PROGRAMS]
     #[arg(long, value_name = "FOLDER")]
     pub programs: Option<PathBuf>,
-    /// Folder with the version in which nodes come back when a fault restarts them; for etcd and nats
+    /// Folder with the version in which nodes come back when a fault restarts them; for etcd, nats
+    /// and the store, which also takes a program or `built-in`
     #[arg(long, value_name = "FOLDER")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_to: Option<PathBuf>,

@@ -70,6 +70,22 @@ pub enum ClusterError {
     },
 }
 
+/// A program that replaces the one in the command of a node.
+pub(super) struct NodeProgram {
+    pub(super) path: PathBuf,
+    /// Replaces the first argument too.
+    pub(super) subcommand: Option<&'static str>,
+}
+
+/// The programs of the nodes, where they are not the usual one of the system.
+#[derive(Default)]
+pub(super) struct NodePrograms {
+    /// The program with which nodes start.
+    pub(super) first: Option<NodeProgram>,
+    /// The program with which nodes are restarted, if it is another than the first one.
+    pub(super) upgrade: Option<NodeProgram>,
+}
+
 /// All nodes of a run.
 pub struct Cluster {
     platform: Arc<dyn Platform>,
@@ -81,8 +97,9 @@ pub struct Cluster {
     /// Nodes that lost their data, and must join the cluster as new members.
     joining: Mutex<BTreeSet<NodeId>>,
     disks: Disks,
-    /// The program with which nodes are restarted, if it is another than the first one.
-    upgrade: Option<PathBuf>,
+    programs: NodePrograms,
+    /// Nodes that were started with the program of the upgrade.
+    upgraded: Mutex<BTreeSet<NodeId>>,
     /// Whether all nodes first start at other addresses than those at which they serve.
     moves: bool,
     /// Whether they are still at those addresses.
@@ -109,7 +126,8 @@ impl Cluster {
             killed: Mutex::default(),
             joining: Mutex::default(),
             disks: Disks::none("this cluster has no disks that can fail"),
-            upgrade: None,
+            programs: NodePrograms::default(),
+            upgraded: Mutex::default(),
             moves: false,
             is_elsewhere: AtomicBool::new(false),
             excuses: Mutex::default(),
@@ -122,9 +140,14 @@ impl Cluster {
         Cluster { disks, ..self }
     }
 
-    /// Restarts nodes with this program, if one is given.
-    pub(crate) fn upgrading_to(self, upgrade: Option<PathBuf>) -> Cluster {
-        Cluster { upgrade, ..self }
+    /// Starts and restarts nodes with these programs.
+    pub(super) fn with_programs(self, programs: NodePrograms) -> Cluster {
+        Cluster { programs, ..self }
+    }
+
+    /// The nodes that were started with the program of the upgrade.
+    pub(super) fn upgraded(&self) -> Vec<NodeId> {
+        locked(&self.upgraded).iter().copied().collect()
     }
 
     /// Gives the cluster a history before the run: its nodes start at other addresses, and its
@@ -388,8 +411,15 @@ impl Cluster {
             source,
         })?;
         let mut command = self.system.node_command(&context);
-        if let Some(program) = self.upgrade.as_ref().filter(|_| self.killed().contains(&node)) {
-            command.argv[0] = program.into();
+        let upgrade = self.programs.upgrade.as_ref().filter(|_| self.killed().contains(&node));
+        if upgrade.is_some() {
+            locked(&self.upgraded).insert(node);
+        }
+        if let Some(program) = upgrade.or(self.programs.first.as_ref()) {
+            command.argv[0] = program.path.clone().into();
+            if let Some(subcommand) = program.subcommand {
+                command.argv[1] = subcommand.into();
+            }
         }
         let offset = self.log_length(node);
         self.with_excuses(node, |it| it.started(offset));

@@ -39,6 +39,7 @@ pub mod runner;
 pub(crate) mod scenario_run;
 pub mod scheduler;
 pub mod stop;
+mod store_program;
 mod untested_faults;
 mod upgrade;
 pub(crate) mod warnings;
@@ -210,8 +211,8 @@ pub(crate) async fn operate(
     );
     let disks = disks(options, chosen, cluster.nodes(), &run_folder.file("nodes"));
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
-    let upgrade = upgrade::program(args).map_err(std::io::Error::other)?;
-    let cluster = Arc::new(cluster.on_disks(disks).moved(moved).upgrading_to(upgrade));
+    let programs = upgrade::programs(args).map_err(std::io::Error::other)?;
+    let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.wait() => {
@@ -398,7 +399,7 @@ async fn record(
         () = stop.wait() => {}
     }
     let addresses = cluster.addresses();
-    let versions = || upgrade::versions(system.as_ref(), &addresses);
+    let versions = || upgrade::versions(system.as_ref(), cluster);
     let old_versions = if args.upgrade_to.is_some() { Some(versions().await) } else { None };
     let began = Instant::now();
     let mut nemesis = NemesisThread::start(
@@ -497,7 +498,7 @@ async fn record(
     let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
     let mut node_checks = Vec::from_iter(replicas.filter(is_news));
     if let Some(old) = old_versions {
-        node_checks.push(upgrade::check(&old, &versions().await));
+        node_checks.push(upgrade::check(&old, &versions().await, &cluster.upgraded()));
     }
     Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
 }

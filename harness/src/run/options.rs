@@ -86,9 +86,10 @@ impl RunOptions {
         }
         let settings = settings(&args, system, protocol)?;
         check_nodes(system, &settings, &args)?;
-        args.programs = programs(args.programs.take(), system)?;
-        // Absolute, so that the scenario of the run works from any folder.
-        args.upgrade_to = super::upgrade::program(&args)?.and_then(|it| Some(it.parent()?.into()));
+        if system.name != super::store_program::STORE {
+            args.programs = programs(args.programs.take(), system)?;
+        }
+        super::upgrade::resolve(&mut args)?;
         check_bug(args.bug.as_deref())?;
         check_fail_fast(&args, promise, workload)?;
         let concurrency = concurrency(&args, workload)?;

@@ -1,54 +1,135 @@
 //! `--upgrade-to`: nodes that a fault restarts come back in another version.
+//!
+//! The evidence comes from the running nodes, before and after the run. Other systems report their
+//! version. Builds of the store report the same one, so a node's version is the checksum of the
+//! file that its process executes.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::collections::btree_map::Entry;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::time::Duration;
 
-use platform::NodeId;
+use platform::{NodeId, ProcessState};
+use ring::digest::{Context, SHA256};
 use systems::{System, UPGRADABLE};
 use workloads::checker::{Check, Verdict};
 
+use super::cluster::{Cluster, NodeProgram, NodePrograms};
+use super::store_program::{self, STORE};
 use crate::cli::RunArgs;
 use crate::usage::BadUsage;
 
 /// Time limit for a node to tell its version.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// Bytes of a checksum that are shown.
+const CHECKSUM_BYTES: usize = 6;
 
 /// The versions of the nodes that answered.
 pub(super) type Versions = BTreeMap<NodeId, String>;
 
-/// The program of the other version; none without the option.
-pub(super) fn program(args: &RunArgs) -> Result<Option<PathBuf>, BadUsage> {
-    let Some(folder) = &args.upgrade_to else { return Ok(None) };
-    let Some((_, name)) = UPGRADABLE.iter().find(|(system, _)| *system == args.system) else {
+/// The programs that replace the system's usual one.
+pub(super) fn programs(args: &RunArgs) -> Result<NodePrograms, BadUsage> {
+    if args.system != STORE {
+        let upgrade = args.upgrade_to.as_deref().map(|folder| in_folder(&args.system, folder));
+        return Ok(NodePrograms { first: None, upgrade: upgrade.transpose()? });
+    }
+    let find = |option, given: Option<&Path>| {
+        given.map(|given| store_program::find(args, option, given)).transpose()
+    };
+    Ok(NodePrograms {
+        first: find("--programs", args.programs.as_deref())?,
+        upgrade: find("--upgrade-to", args.upgrade_to.as_deref())?,
+    })
+}
+
+/// Checks these programs, and makes their paths absolute, so that the scenario of the run works
+/// from any folder.
+pub(super) fn resolve(args: &mut RunArgs) -> Result<(), BadUsage> {
+    let NodePrograms { upgrade, .. } = programs(args)?;
+    if args.system == STORE {
+        args.programs = args.programs.as_deref().map(store_program::absolute);
+        args.upgrade_to = args.upgrade_to.as_deref().map(store_program::absolute);
+    } else {
+        args.upgrade_to = upgrade.and_then(|program| Some(program.path.parent()?.into()));
+    }
+    Ok(())
+}
+
+/// The program of another system than the store.
+fn in_folder(system: &str, folder: &Path) -> Result<NodeProgram, BadUsage> {
+    let Some((_, name)) = UPGRADABLE.iter().find(|(upgradable, _)| *upgradable == system) else {
         let known: Vec<&str> = UPGRADABLE.iter().map(|(system, _)| *system).collect();
         return Err(BadUsage(format!(
-            "--upgrade-to does not work for the system {}\nhint: --system {}",
-            args.system,
-            known.join(" or ")
+            "--upgrade-to does not work for the system {system}\nhint: --system {} or {STORE}",
+            known.join(", ")
         )));
     };
-    let found = systems::program_in(folder, name).ok_or_else(|| {
+    let path = systems::program_in(folder, name).ok_or_else(|| {
         BadUsage(format!(
             "--upgrade-to {}: there is no program {name}\n\
              hint: the folder of an unpacked package or archive",
             folder.display()
         ))
     })?;
-    Ok(Some(found))
+    Ok(NodeProgram { path, subcommand: None })
 }
 
-/// Asks every node for its version.
-pub(super) async fn versions(
-    system: &dyn System,
-    nodes: &BTreeMap<NodeId, SocketAddr>,
-) -> Versions {
-    systems::ask_all(nodes, PATIENCE, |address| system.running_version(address)).await
+/// The version of every node that answers.
+pub(super) async fn versions(system: &dyn System, cluster: &Cluster) -> Versions {
+    let nodes = cluster.addresses();
+    if system.name() != STORE {
+        return systems::ask_all(&nodes, PATIENCE, |address| system.running_version(address)).await;
+    }
+    let answers = systems::ask_all(&nodes, PATIENCE, |address| system.status(address, PATIENCE));
+    let answers = answers.await;
+    let mut states = cluster.states();
+    states.retain(|(node, _)| answers.contains_key(node));
+    tokio::task::spawn_blocking(move || executables(&states)).await.unwrap_or_default()
 }
 
-/// The check `upgrade`: unknown if no node changed its version.
-pub(super) fn check(before: &Versions, after: &Versions) -> Check {
+/// The checksums of the files that the nodes execute. Each file is read once.
+fn executables(states: &[(NodeId, ProcessState)]) -> Versions {
+    let mut by_inode = BTreeMap::new();
+    let mut of_process = |pid: i32| -> io::Result<String> {
+        let path = format!("/proc/{pid}/exe");
+        let metadata = fs::metadata(&path)?;
+        Ok(match by_inode.entry((metadata.dev(), metadata.ino())) {
+            Entry::Occupied(known) => String::clone(known.get()),
+            Entry::Vacant(new) => new.insert(checksum(File::open(&path)?)?).clone(),
+        })
+    };
+    let mut versions = Versions::new();
+    for (node, state) in states {
+        let ProcessState::Running { pid } = state else { continue };
+        match of_process(*pid) {
+            Ok(version) => drop(versions.insert(*node, version)),
+            Err(error) => tracing::warn!("read the program of {node}: {error}"),
+        }
+    }
+    versions
+}
+
+/// The first digits that `sha256sum` prints.
+fn checksum(mut file: impl Read) -> io::Result<String> {
+    let mut context = Context::new(&SHA256);
+    let mut buffer = vec![0; 1 << 20];
+    loop {
+        match file.read(&mut buffer)? {
+            0 => break,
+            count => context.update(&buffer[..count]),
+        }
+    }
+    let digest = context.finish();
+    let digits = digest.as_ref()[..CHECKSUM_BYTES].iter().map(|byte| format!("{byte:02x}"));
+    Ok(format!("sha256:{}", digits.collect::<String>()))
+}
+
+/// The check `upgrade`: unknown if no node changed its version. `restarted` are the nodes that
+/// were started with the program of `--upgrade-to`.
+pub(super) fn check(before: &Versions, after: &Versions, restarted: &[NodeId]) -> Check {
     let told = before.iter().map(|(node, old)| match after.get(node) {
         Some(new) if new != old => format!("{node} went from {old} to {new}"),
         Some(_) => format!("{node} stayed at {old}"),
@@ -56,8 +137,16 @@ pub(super) fn check(before: &Versions, after: &Versions) -> Check {
     });
     let mut check = Check::new("upgrade", Verdict::Valid, told.collect::<Vec<_>>().join(", "));
     if before.iter().all(|(node, old)| after.get(node).is_none_or(|new| new == old)) {
+        let came_back = |node| before.contains_key(node) && after.contains_key(node);
+        let reason = if restarted.is_empty() {
+            "no node changed its version; try --faults rolling-restart"
+        } else if restarted.iter().any(came_back) {
+            "no node changed its version: --upgrade-to names the one that they started with"
+        } else {
+            "no node changed its version: the restarted ones do not answer; see their logs"
+        };
         check.verdict = Verdict::Unknown;
-        check.reason = Some("no node changed its version; try --faults rolling-restart".to_owned());
+        check.reason = Some(reason.to_owned());
     }
     check
 }
@@ -66,14 +155,28 @@ pub(super) fn check(before: &Versions, after: &Versions) -> Check {
 mod tests {
     use super::*;
 
+    fn versions(of: &[&str]) -> Versions {
+        (1..).map(NodeId).zip(of.iter().map(ToString::to_string)).collect()
+    }
+
     #[test]
     fn a_run_without_a_change_of_versions_proves_nothing() {
-        let versions = |of: [&str; 2]| (1..).map(NodeId).zip(of.map(str::to_owned)).collect();
-        let old: Versions = versions(["3.4", "3.4"]);
-        assert_eq!(check(&old, &old).verdict, Verdict::Unknown);
-        assert_eq!(check(&old, &Versions::new()).verdict, Verdict::Unknown);
-        let mixed = check(&old, &versions(["3.5", "3.4"]));
+        let old = versions(&["3.4", "3.4"]);
+        let reason = |after: &[&str], restarted: &[NodeId]| {
+            let check = check(&old, &versions(after), restarted);
+            assert_eq!(check.verdict, Verdict::Unknown);
+            check.reason.unwrap()
+        };
+        assert!(reason(&["3.4", "3.4"], &[]).ends_with("try --faults rolling-restart"));
+        assert!(reason(&["3.4", "3.4"], &[NodeId(2)]).ends_with("that they started with"));
+        assert!(reason(&["3.4"], &[NodeId(2)]).ends_with("see their logs"));
+        let mixed = check(&old, &versions(&["3.5", "3.4"]), &[NodeId(1)]);
         assert_eq!(mixed.verdict, Verdict::Valid);
         assert_eq!(mixed.summary, "n1 went from 3.4 to 3.5, n2 stayed at 3.4");
+    }
+
+    #[test]
+    fn a_checksum_is_the_start_of_sha256() {
+        assert_eq!(checksum(&b"abc"[..]).unwrap(), "sha256:ba7816bf8f01");
     }
 }

@@ -27,6 +27,7 @@ mod nights;
 mod run_folder;
 mod scripts;
 mod sealed;
+mod upgrades;
 mod valid_runs;
 
 use common::suite::{self, Outcome};
@@ -39,6 +40,7 @@ pub(crate) type TestFn = fn() -> Result<(), binary::Skipped>;
 const TABLES: &[&[(&str, TestFn)]] = &[
     again::TESTS,
     valid_runs::TESTS,
+    upgrades::TESTS,
     bugs::TESTS,
     nights::TESTS,
     interrupted::TESTS,
