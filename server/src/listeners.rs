@@ -195,9 +195,11 @@ impl Ports {
         served: Served,
     ) -> Vec<JoinHandle<()>> {
         let Served { api, peers, groups, readiness, directory, stops } = served;
+        let large_requests = api.large_requests.clone();
         let front = |routes: Routes, port: Port| {
             let (guard, metrics) = (Arc::clone(&access.guard), Arc::clone(&access.metrics));
             GrpcMiddleware::new(routes, port, guard, metrics, config.limits.message_bytes_max)
+                .admitting(large_requests.clone())
         };
         let shared = |api: &Api| {
             let mut routes = Routes::builder();
@@ -246,7 +248,7 @@ impl Ports {
                 directory,
             };
             let (kv, admin) = (KvService::new(api.clone()), AdminService::new(api));
-            let gateway = Gateway::new(kv, admin, gateway);
+            let gateway = Gateway::new(kv, admin, gateway).admitting(large_requests);
             let router = gateway.on_loopback(http.listen.ip().is_loopback()).into_router();
             serving.push(tokio::spawn(serve_http(incoming, router, stops)));
         }

@@ -17,6 +17,7 @@ use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 use tonic::{Code, Status};
 
+use super::grpc::LargeRequests;
 use crate::metrics::{Metrics, Operation};
 use crate::security::{ConnectionHandle, Denial, Guard, Port};
 use crate::types::GroupId;
@@ -26,6 +27,7 @@ use crate::types::GroupId;
 pub struct GrpcMiddleware {
     routes: Routes,
     shared: Arc<Shared>,
+    large_requests: Option<LargeRequests>,
 }
 
 #[derive(Debug)]
@@ -46,7 +48,12 @@ impl GrpcMiddleware {
         message_bytes_max: usize,
     ) -> GrpcMiddleware {
         let shared = Shared { port, guard, metrics, message_bytes_max };
-        GrpcMiddleware { routes: routes.prepare(), shared: Arc::new(shared) }
+        GrpcMiddleware { routes: routes.prepare(), shared: Arc::new(shared), large_requests: None }
+    }
+
+    /// Refuses large calls before their messages are read, if there is no room for them.
+    pub(crate) fn admitting(self, large_requests: LargeRequests) -> GrpcMiddleware {
+        GrpcMiddleware { large_requests: Some(large_requests), ..self }
     }
 }
 
@@ -95,6 +102,9 @@ impl Service<http::Request<Body>> for GrpcMiddleware {
         request.extensions_mut().insert(caller);
         let shared = Arc::clone(shared);
         let started = Instant::now();
+        if let Some(large_requests) = &self.large_requests {
+            request = large_requests.guard(request);
+        }
         let answer = self.routes.call(request);
         Box::pin(async move {
             let answer = answer.await?;

@@ -78,6 +78,8 @@ pub const LIMITS: &[&str] = &[
     "txn-bytes",
     "scan-keys",
     "requests-in-flight",
+    "waiting-bytes",
+    "waiting-ms",
     "proposals",
     "reads",
     "leases",

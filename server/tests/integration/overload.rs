@@ -1,18 +1,21 @@
 //! Four times as many requests as a node takes at once: the others are refused, and those that it
 //! takes are served as fast as ever, in as much memory as ever.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use prost::Message as _;
-use proto::client::ErrorKind;
+use proto::client::{Client, ClientOptions, ErrorKind, Travel};
 use proto::kv::kv_client::KvClient;
 use proto::kv::pipelined_request::Request;
 use proto::kv::pipelined_response::Response;
 use proto::kv::{
-    ErrorDetail, PipelineRequest, PipelinedRequest, PutRequest, RequestContext, WatchRequest,
+    ErrorDetail, GetRequest, PipelineRequest, PipelinedRequest, PutRequest, ReadMode,
+    RequestContext, WatchRequest,
 };
 use server::Limits;
 use tokio::sync::mpsc;
@@ -142,7 +145,7 @@ async fn admitted_requests_are_served_in_time_and_memory_is_limited() {
     // So that what the log keeps is the same in both measurements.
     let log = ["--snapshot-entries=1000", "--set=limits.pipeline-requests=1024"];
     let (process, address) = Process::start(&[&["--storage=memory", &fit], &log[..]].concat());
-    let mut admin = proto::client::Client::new(vec![address.clone()], Default::default());
+    let mut admin = Client::new(vec![address.clone()], Default::default());
     eventually("the node leads", async || admin.put("k", "v").await.ok()).await;
 
     let fits = measure(&address, 1).await;
@@ -158,6 +161,60 @@ async fn admitted_requests_are_served_in_time_and_memory_is_limited() {
     // After the overload no request is refused.
     let again = measure(&address, 1).await;
     assert_eq!(again.refused, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_writes_are_refused_by_their_bytes_and_small_requests_are_not() {
+    const PUTS: usize = 100;
+    let limits = Limits { request_timeout: Duration::from_secs(6), ..Limits::STANDARD };
+    let mut cluster = Cluster::start_with_limits(2, Kind::Memory, limits).await;
+    let leader = cluster.leader().await;
+    // Without a majority, the writes stay in the node for seconds.
+    cluster.stop(cluster.follower().await).await;
+    let value = Bytes::from(vec![7; 1 << 20]);
+    let mut puts = JoinSet::new();
+    for number in 0..PUTS {
+        let travel = [Travel::Unary, Travel::Pipelined][number % 2];
+        let options =
+            ClientOptions { travel, ..ClientOptions::single_attempt(Duration::from_secs(20)) };
+        let mut client = Client::new(vec![cluster.address(leader)], options);
+        let value = value.clone();
+        puts.spawn(async move { client.put(number.to_string(), value).await.unwrap_err() });
+    }
+    let first = puts.join_next().await.unwrap().unwrap();
+    assert_eq!((first.failure().kind, first.is_indefinite()), (Some(ErrorKind::Busy), false));
+    let small = GetRequest {
+        context: Some(RequestContext::default()),
+        key: "k".into(),
+        mode: ReadMode::Local.into(),
+    };
+    KvClient::new(cluster.channel(leader).await).get(small).await.unwrap();
+    assert!(cluster.server(leader).metrics().limit_hits("waiting-bytes") > 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_writes_that_wait_for_their_turn_keep_their_order_on_a_pipeline() {
+    const PUTS: u64 = 40;
+    let limits = Limits { request_timeout: Duration::from_secs(60), ..Limits::STANDARD };
+    let cluster = Cluster::start_with_limits(1, Kind::Memory, limits).await;
+    let frames = (0..PUTS).map(|id| {
+        let mut request = put(id);
+        if let Some(Request::Put(put)) = &mut request.request {
+            put.value = vec![7; if id % 4 == 0 { 1 } else { 1 << 20 }].into();
+        }
+        PipelineRequest { requests: vec![request] }
+    });
+    let mut client = KvClient::new(cluster.channel(1).await);
+    let mut replies = client.pipeline(tokio_stream::iter(frames)).await.unwrap().into_inner();
+    let mut revisions = BTreeMap::new();
+    while let Some(frame) = replies.message().await.unwrap() {
+        for reply in frame.responses {
+            let Some(Response::Put(put)) = reply.response else { panic!("{reply:?}") };
+            revisions.insert(reply.id, put.header.unwrap().revision);
+        }
+    }
+    assert_eq!(revisions.len(), PUTS as usize);
+    assert!(revisions.values().is_sorted(), "{revisions:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

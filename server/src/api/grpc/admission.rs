@@ -1,4 +1,4 @@
-//! Limits the number of requests that are processed at once.
+//! Limits the number of requests that are processed at once. `large_requests` limits their bytes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

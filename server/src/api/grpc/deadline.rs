@@ -4,12 +4,23 @@ use std::time::{Duration, Instant};
 
 use tonic::Request;
 
-/// The deadline of a request: the server's limit, or less if the client's timeout is shorter. A
-/// tenth of the client's timeout is reserved for the answer's way back.
+/// The time at which the headers of a call arrived. Its message may have taken much longer.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Arrival(pub(super) Instant);
+
+/// The deadline of a request: the server's limit, or less if the client's timeout ends earlier.
 pub(super) fn deadline<T>(request: &Request<T>, allowed: Duration) -> Instant {
     let wanted = request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok());
-    let wanted = wanted.and_then(parse).map(|timeout| timeout.mul_f32(0.9));
-    Instant::now() + wanted.map_or(allowed, |wanted| wanted.min(allowed))
+    let now = Instant::now();
+    let arrived = request.extensions().get::<Arrival>().map_or(now, |arrival| arrival.0);
+    deadline_of(wanted, arrived, now + allowed)
+}
+
+/// The deadline for a header `grpc-timeout`, at the latest `limit`. A tenth of the client's timeout
+/// is reserved for the answer's way back.
+pub(super) fn deadline_of(timeout: Option<&str>, arrived: Instant, limit: Instant) -> Instant {
+    let wanted = timeout.and_then(parse).map(|timeout| timeout.mul_f32(0.9));
+    wanted.and_then(|wanted| arrived.checked_add(wanted)).map_or(limit, |end| end.min(limit))
 }
 
 /// Parses gRPC's format: up to eight digits and a unit, such as `1500m` for 1.5 s.

@@ -27,6 +27,7 @@ mod frozen_keys;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod kv;
+mod large_requests;
 mod operation;
 mod operations;
 mod pipeline;
@@ -38,5 +39,6 @@ mod watch;
 
 pub use admin::AdminService;
 pub use kv::KvService;
+pub(crate) use large_requests::LargeRequests;
 pub use operations::Operations;
 pub use router::{Api, ApiConfig};

@@ -26,6 +26,7 @@ use super::admission::Admission;
 use super::deadline::deadline;
 use super::forward::Forwarding;
 use super::frozen_keys::FrozenKeys;
+use super::large_requests::{LargeRequests, Ticket};
 use super::operation::{self, ReplyContext, ServedBy};
 use super::pipeline::Unread;
 use super::refusal::Refusal;
@@ -74,6 +75,7 @@ pub struct Api {
     /// The metrics of each group in the first shard map.
     group_metrics: Arc<BTreeMap<GroupId, Arc<GroupMetrics>>>,
     pub(super) admission: Admission,
+    pub(crate) large_requests: LargeRequests,
     /// Counts the replies that clients have not read yet.
     pub(super) unread: Unread,
     pub(super) forwarding: Forwarding,
@@ -137,6 +139,7 @@ impl Api {
             leaders: resharding.leaders().clone(),
             resharding,
             admission: Admission::new(config.limits.concurrent_requests_max),
+            large_requests: LargeRequests::new(&config.limits),
             unread: Unread::default(),
             watches: Arc::new(Semaphore::new(config.limits.watches_max)),
             config: Arc::new(config),
@@ -185,16 +188,26 @@ impl Api {
         request: Request<K>,
     ) -> Result<Response<K::Reply>, Status> {
         let deadline = deadline(&request, self.config.limits.request_timeout);
-        let result = match self.admission.enter() {
-            Ok(_admitted) => {
-                let mut request = request.into_inner().into();
-                self.layers.request(&mut request);
-                self.attempt_until(request, deadline).await
-            }
-            Err(refusal) => Err(refusal),
-        };
+        let result = self.admit_and_attempt(request.into_inner().into(), deadline).await;
         let reply = result.and_then(|response| K::reply(response).ok_or_else(wrong_reply));
         reply.map(Response::new).map_err(|refusal| self.status_of(refusal))
+    }
+
+    async fn admit_and_attempt(
+        &self,
+        mut request: AnyRequest,
+        deadline: Instant,
+    ) -> Result<AnyResponse, Refusal> {
+        let ticket = match self.large_requests.admit(request.encoded_len(), deadline).await {
+            Ok(ticket) => ticket,
+            Err(overload) => {
+                drop(request);
+                return Err(overload.into_refusal().await);
+            }
+        };
+        let _admitted = self.admission.enter()?;
+        self.layers.request(&mut request);
+        self.attempt_with(request, deadline, ticket).await
     }
 
     /// A refusal as a gRPC status.
@@ -309,6 +322,16 @@ impl Api {
         request: AnyRequest,
         deadline: Instant,
     ) -> Result<AnyResponse, Refusal> {
+        self.attempt_with(request, deadline, None).await
+    }
+
+    /// Like [`Self::attempt_until`]. A large request has a ticket.
+    async fn attempt_with(
+        &self,
+        request: AnyRequest,
+        deadline: Instant,
+        mut ticket: Option<Ticket>,
+    ) -> Result<AnyResponse, Refusal> {
         operation::check(&request, &self.config.limits)?;
         let budget = RetryBudget::until(Instant::now(), deadline);
         loop {
@@ -326,6 +349,9 @@ impl Api {
             let served_by = operation::served_by(&request);
             if is_stale || !budget.allows_retry(Instant::now(), served_by, &refusal) {
                 return Err(refusal);
+            }
+            if let Some(ticket) = &mut ticket {
+                ticket.step_aside();
             }
             tokio::time::sleep(PAUSE).await;
         }

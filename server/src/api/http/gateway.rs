@@ -4,18 +4,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use proto::admin::admin_server::Admin;
 use proto::admin::{StatusRequest, StatusResponse};
 use proto::kv::kv_server::Kv;
 use proto::kv::{ErrorKind, RequestContext};
 use serde_json::{Value, json};
 
+use crate::api::grpc::LargeRequests;
 use crate::api::readiness::Readiness;
 use crate::metrics::{Metrics, Operation, Refused, exposition};
 use crate::security::{Caller, Guard, Port, Right};
@@ -60,18 +62,24 @@ pub struct Gateway<K, A> {
     admin: A,
     pub(super) config: GatewayConfig,
     is_local: bool,
+    large_requests: Option<LargeRequests>,
 }
 
 impl<K: Kv, A: Admin> Gateway<K, A> {
     /// A gateway to these services.
     pub fn new(kv: K, admin: A, config: GatewayConfig) -> Gateway<K, A> {
-        Gateway { kv, admin, config, is_local: false }
+        Gateway { kv, admin, config, is_local: false, large_requests: None }
     }
 
     /// Sets whether the gateway listens on loopback. If it does, and has neither tokens nor TLS, it
     /// refuses requests for the names of web sites.
     pub fn on_loopback(self, is_local: bool) -> Gateway<K, A> {
         Gateway { is_local, ..self }
+    }
+
+    /// Discards large bodies if there is no room for them.
+    pub(crate) fn admitting(self, large_requests: LargeRequests) -> Gateway<K, A> {
+        Gateway { large_requests: Some(large_requests), ..self }
     }
 
     /// The routes.
@@ -195,6 +203,18 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
     /// Reads the body, up to the limit.
     pub(super) async fn body(&self, body: Body) -> Result<Bytes, Failure> {
         let limit = self.config.body_bytes_max;
+        let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+        let deadline = Instant::now() + self.config.request_timeout;
+        let reserved = self.large_requests.as_ref().map(|large| large.reserve(announced, deadline));
+        let _reservation = match reserved.transpose() {
+            Ok(reservation) => reservation,
+            Err(overload) => {
+                // A client that is still sending would see a broken connection, not the answer.
+                let mut chunks = body.into_data_stream();
+                while let Some(Ok(_)) = chunks.next().await {}
+                return Err(Failure::from_status(&overload.into_status().await));
+            }
+        };
         axum::body::to_bytes(body, limit).await.map_err(|_| Failure::body_too_large(limit))
     }
 }

@@ -7,6 +7,7 @@ use proto::kv::pipelined_request::Request;
 
 use crate::types::{GroupId, NodeId};
 
+use super::super::large_requests::Ticket;
 use super::super::router::RetryBudget;
 
 /// A pending request.
@@ -20,6 +21,8 @@ pub(super) struct Flight {
     /// The time at which it was read.
     pub(super) began: Instant,
     pub(super) state: FlightState,
+    /// The place of a large request in the node's window.
+    pub(super) ticket: Option<Ticket>,
 }
 
 /// The state of a pending request.

@@ -14,6 +14,8 @@
 //! Invariants:
 //! - a stream has at most `pipeline-requests` requests that are pending or answered but not sent.
 //!   Further requests of a frame wait, and no other frame is read meanwhile;
+//! - frames are still read while a large request waits for its turn (`large_requests`), because
+//!   the time that a request spends in the buffers of the connection cannot be seen;
 //! - the size of replies that clients have not read is limited, per stream and in total
 //!   (`replies`);
 //! - a request frees its slot when it is answered or times out, even if the client reads nothing;

@@ -91,7 +91,7 @@ impl PipelineStream {
                     *requests = None;
                     return Ok(());
                 }
-                Poll::Ready(Some(frame)) => work.take_frame(frame?),
+                Poll::Ready(Some(frame)) => work.take_frame(frame?, cx.waker()),
             }
         }
         // There may be more frames, but other tasks come first.
@@ -115,7 +115,7 @@ impl Stream for PipelineStream {
             this.is_closing = true;
         }
         work.take_answers(Some(cx));
-        work.begin();
+        work.begin(cx.waker());
         if !this.is_closing
             && let Err(status) = Self::read(&mut this.requests, work, cx)
         {
@@ -126,6 +126,7 @@ impl Stream for PipelineStream {
             let now = Instant::now();
             work.expire_late(now);
             work.try_again(now);
+            work.begin(cx.waker());
         }
         let frame = work.next_frame();
         let is_under_way = work.is_under_way();

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::task::Context;
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use prost::Message as _;
@@ -21,6 +21,7 @@ use crate::shard::Shards;
 use crate::types::GroupId;
 
 use super::super::admission::Admitted;
+use super::super::large_requests::{Overload, Ticket};
 use super::super::operation;
 use super::super::refusal::{Access, Refusal};
 use super::super::router::{Api, RetryBudget, Route};
@@ -37,8 +38,10 @@ const OUTGOING_BYTES_MAX: usize = 32 << 20;
 pub(super) struct Work {
     pub(super) api: Api,
     caller: Caller,
-    /// Requests that were read, and wait because too many are pending.
+    /// Requests that were read, and wait because too many are pending, or behind a large one.
     waiting: VecDeque<Waiting>,
+    /// Large requests whose refusals are not due yet, by the client's id.
+    overloads: Vec<(u64, Overload)>,
     flights: Flights,
     admitted: Admitted,
     replies: Arc<Replies>,
@@ -50,6 +53,14 @@ struct Waiting {
     request: PipelinedRequest,
     began: Instant,
     deadline: Instant,
+    ticket: Option<Ticket>,
+}
+
+impl Waiting {
+    /// A small request needs no turn.
+    fn poll_turn(&self, now: Instant, waker: &Waker) -> Poll<Result<(), Overload>> {
+        self.ticket.as_ref().map_or(Poll::Ready(Ok(())), |ticket| ticket.poll(now, Some(waker)))
+    }
 }
 
 struct Outgoing {
@@ -63,6 +74,7 @@ impl Work {
         Work {
             caller,
             waiting: VecDeque::new(),
+            overloads: Vec::new(),
             flights: Flights::default(),
             admitted: api.admission.counter(),
             replies: Arc::new(Replies::new(api.unread.clone())),
@@ -74,7 +86,7 @@ impl Work {
 
     /// Are any requests pending?
     pub(super) fn is_under_way(&self) -> bool {
-        !self.flights.is_empty() || !self.waiting.is_empty()
+        !self.flights.is_empty() || !self.waiting.is_empty() || !self.overloads.is_empty()
     }
 
     /// Are there unsent replies?
@@ -84,9 +96,9 @@ impl Work {
 
     /// May more requests be read?
     pub(super) fn has_room(&self) -> bool {
-        let inside = self.flights.len() + self.outgoing.len();
-        self.waiting.is_empty()
-            && inside < self.api.config.limits.pipeline_requests_max
+        let unstarted = self.waiting.len() + self.overloads.len();
+        unstarted + self.flights.len() + self.outgoing.len()
+            < self.api.config.limits.pipeline_requests_max
             && self.outgoing_bytes < OUTGOING_BYTES_MAX
     }
 
@@ -154,6 +166,9 @@ impl Work {
             let served_by = operation::served_by(&flight.request);
             if flight.budget.allows_retry(now, served_by, refusal) {
                 flight.state = FlightState::Parked;
+                if let Some(ticket) = &mut flight.ticket {
+                    ticket.step_aside();
+                }
                 self.replies.release(bytes);
                 return;
             }
@@ -194,18 +209,24 @@ impl Work {
     }
 
     /// Adds the requests of a frame, and starts as many as there is room for.
-    pub(super) fn take_frame(&mut self, frame: PipelineRequest) {
+    pub(super) fn take_frame(&mut self, frame: PipelineRequest, waker: &Waker) {
         let now = Instant::now();
         let allowed = self.api.config.limits.request_timeout;
-        self.waiting.extend(frame.requests.into_iter().map(|request| {
+        for request in frame.requests {
             let deadline = now + time_for(request.timeout_ms, allowed);
-            Waiting { request, began: now, deadline }
-        }));
-        self.begin();
+            match self.api.large_requests.enqueue(request.encoded_len(), deadline) {
+                Ok(ticket) => {
+                    self.waiting.push_back(Waiting { request, began: now, deadline, ticket });
+                }
+                Err(overload) => self.overloads.push((request.id, overload)),
+            }
+        }
+        self.begin(waker);
     }
 
-    /// Starts waiting requests in their order, as long as there is room.
-    pub(super) fn begin(&mut self) {
+    /// Starts waiting requests in their order, as long as there is room. `waker` is woken when it is
+    /// the turn of a large request that has to wait.
+    pub(super) fn begin(&mut self, waker: &Waker) {
         if self.waiting.is_empty() {
             return;
         }
@@ -215,9 +236,15 @@ impl Work {
         let mut tags = Vec::with_capacity(self.waiting.len().min(in_flight_max));
         while self.flights.len() + self.outgoing.len() < in_flight_max
             && self.outgoing_bytes < OUTGOING_BYTES_MAX
-            && let Some(Waiting { request, began, deadline }) = self.waiting.pop_front()
+            && let Some(first) = self.waiting.front()
+            && let Poll::Ready(turn) = first.poll_turn(now, waker)
+            && let Some(Waiting { request, began, deadline, ticket }) = self.waiting.pop_front()
         {
             let id = request.id;
+            if let Err(overload) = turn {
+                self.overloads.push((id, overload));
+                continue;
+            }
             match self.check(request.request, &shards) {
                 Ok((request, group)) => {
                     let budget = RetryBudget::until(began, deadline);
@@ -229,6 +256,7 @@ impl Work {
                         budget,
                         began,
                         state,
+                        ticket,
                     }));
                 }
                 Err(refusal) => self.respond(id, Err(refusal), 0),
@@ -326,8 +354,12 @@ impl Work {
         }
     }
 
-    /// Times out late requests.
+    /// Times out late requests, and sends the refusals that are due.
     pub(super) fn expire_late(&mut self, now: Instant) {
+        let due = self.overloads.extract_if(.., |(_, overload)| overload.answer_at <= now);
+        for (id, overload) in due.collect::<Vec<_>>() {
+            self.respond(id, Err(overload.refusal), 0);
+        }
         for tag in self.flights.late(now) {
             let Some(flight) = self.flights.remove(tag) else { continue };
             let refusal = match flight.state {
