@@ -2,6 +2,8 @@
 # With tokens, add under the job: authorization: { credentials_file: /etc/prometheus/reader-token }
 global:
   scrape_interval: 5s
+  evaluation_interval: 5s
+rule_files: [alerts.yml]
 scrape_configs:
   - job_name: breakwater
     static_configs:

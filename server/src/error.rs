@@ -1,5 +1,6 @@
 //! The reasons why a server cannot start.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use tokio::task::JoinError;
@@ -8,6 +9,7 @@ use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
 use crate::driver::StartError;
 use crate::log_store::LogStoreError;
+use crate::replica::ReplicaError;
 use crate::security::{TlsError, TokenError};
 use crate::shard::NoGroups;
 use crate::state_machine::StateStoreError;
@@ -77,4 +79,33 @@ pub enum ServerError {
     /// The start was interrupted.
     #[error("start the server: {0}")]
     Interrupted(#[from] JoinError),
+}
+
+impl ServerError {
+    /// Did the storage fail: is the disk full or broken, or are files damaged or missing? A wrong path
+    /// or a directory of another node is a mistake of the operator instead.
+    pub(crate) fn is_of_storage(&self) -> bool {
+        match self {
+            ServerError::Log(_)
+            | ServerError::State(_)
+            | ServerError::Start(StartError::Log(_) | StartError::State(_))
+            | ServerError::Start(StartError::Replica(
+                ReplicaError::LogBehindState { .. }
+                | ReplicaError::StateBehindLog { .. }
+                | ReplicaError::LogContradictsState { .. },
+            ))
+            | ServerError::DataDir(DataDirError::Damaged { .. } | DataDirError::Shards { .. }) => {
+                true
+            }
+            ServerError::DataDir(DataDirError::Io { source, .. }) => !matches!(
+                source.kind(),
+                ErrorKind::NotFound
+                    | ErrorKind::PermissionDenied
+                    | ErrorKind::AlreadyExists
+                    | ErrorKind::NotADirectory
+                    | ErrorKind::InvalidFilename
+            ),
+            _ => false,
+        }
+    }
 }

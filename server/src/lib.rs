@@ -37,6 +37,7 @@ pub mod security;
 mod server;
 pub mod shard;
 pub mod snapshot;
+mod space;
 pub mod state_machine;
 pub mod transport;
 pub mod types;
@@ -48,6 +49,7 @@ pub use error::ServerError;
 pub use exit::exit;
 pub use listeners::Listeners;
 pub use server::Server;
+pub use space::SpaceLimits;
 
 // The old name of the module, for programs written against earlier versions.
 #[doc(hidden)]

@@ -17,6 +17,7 @@ use crate::metrics::Metrics;
 use crate::raft_log_bridge::raft_logger;
 use crate::replica::{CompactionConfig, ReplicaConfig};
 use crate::shard::{ShardGroup, ShardMap};
+use crate::space::SpaceLimits;
 use crate::state_machine::{KeepingSnapshots, MemoryStateStores};
 use crate::types::{GroupId, NodeId};
 
@@ -59,6 +60,8 @@ pub(crate) fn open_directory(
 /// the first shard map gives it, afterwards the groups in its log.
 pub(crate) fn open(
     config: &ServerConfig,
+    #[cfg_attr(not(feature = "rocksdb"), expect(unused_variables, reason = "nothing is on disk"))]
+    limits: SpaceLimits,
     data: Option<&DataDir>,
     metrics: Arc<Metrics>,
     peers: Box<dyn PeerSender>,
@@ -87,8 +90,11 @@ pub(crate) fn open(
                 None => bootstrap(config, &first),
             };
             let states = KeepingSnapshots { stores: states, count };
+            let disk = crate::space::Disk::watch(data.log(), data.state(), Arc::clone(&metrics));
+            let disk = disk.map_err(crate::driver::StartError::Thread)?;
+            let space = crate::space::SpaceConfig { limits, disk, snapshots_retained: count };
             let node_config = node_config(config, groups, metrics, layers);
-            let node = Node::start(node_config, log, states, peers)?;
+            let node = Node::start_within(Some(space), node_config, log, states, peers)?;
             let map = match known {
                 Some(map) => map,
                 None => {

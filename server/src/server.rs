@@ -18,6 +18,7 @@ use crate::listeners::{Access, Listeners, Ports, Served, first_directory};
 use crate::metrics::{GroupView, Metrics};
 use crate::open::{open, open_directory};
 use crate::resharding::{Resharding, ReshardingConfig, ShardMapCache};
+use crate::space::SpaceLimits;
 use crate::transport::{
     Directory, Introduction, PeerLinks, PeerService, PeerServiceConfig, PeersConfig, TransferCounts,
 };
@@ -79,7 +80,18 @@ impl Server {
         listeners: Listeners,
         layers: Arc<dyn Layers>,
     ) -> Result<Server, ServerError> {
+        Server::start_within(SpaceLimits::STANDARD, config, listeners, layers).await
+    }
+
+    /// Like [`Self::start_layered`], with a quota or another reserve on the disk.
+    pub async fn start_within(
+        space: SpaceLimits,
+        config: ServerConfig,
+        listeners: Listeners,
+        layers: Arc<dyn Layers>,
+    ) -> Result<Server, ServerError> {
         config.check()?;
+        space.check(&config)?;
         let access = Access::load(&config)?;
         let ports = Ports::open(listeners, &config, &access)?;
         let advertised = ports.advertised(&config);
@@ -111,7 +123,7 @@ impl Server {
         // Opening the stores may take seconds and must not block the runtime's threads.
         let opened = tokio::task::spawn_blocking(move || {
             let (node, map) =
-                open(&opening, data.as_ref(), measured, Box::new(peers), node_layers)?;
+                open(&opening, space, data.as_ref(), measured, Box::new(peers), node_layers)?;
             Ok::<_, ServerError>((node, data, map))
         });
         let (node, data, map) = opened.await??;

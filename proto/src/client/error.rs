@@ -9,6 +9,11 @@ use super::connections::was_not_sent;
 use super::pipeline::PipelineCut;
 use crate::kv::{ErrorDetail, ErrorKind};
 
+/// The name of the limit that refuses writes while the disk of a node is nearly full.
+pub const LIMIT_DISK_RESERVE: &str = "disk-reserve-bytes";
+/// The name of the limit that refuses writes while a node has reached its quota.
+pub const LIMIT_QUOTA: &str = "quota-bytes";
+
 /// The error of an operation.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ClientError {
@@ -45,6 +50,8 @@ pub struct Failure {
     pub address: String,
     /// The known address of the leader.
     pub leader: Option<String>,
+    /// See [`Failure::limit`].
+    pub(super) limit: Option<Box<str>>,
     /// May this attempt have had an effect?
     pub(super) indefinite: bool,
     /// Can another attempt succeed?
@@ -60,6 +67,17 @@ impl fmt::Display for Failure {
 }
 
 impl Failure {
+    /// The name of the limit that the server reported, such as `value-bytes`.
+    pub fn limit(&self) -> Option<&str> {
+        self.limit.as_deref()
+    }
+
+    /// Was a write refused because a node has reached its quota, or its disk is nearly full? Reads
+    /// and deletes still work, and writes resume when there is room.
+    pub fn is_out_of_space(&self) -> bool {
+        matches!(self.limit(), Some(LIMIT_DISK_RESERVE | LIMIT_QUOTA))
+    }
+
     /// There was no connection, so nothing was sent.
     pub(super) fn unreachable(address: &str, message: String) -> Failure {
         Failure {
@@ -67,6 +85,7 @@ impl Failure {
             message,
             address: address.to_owned(),
             leader: None,
+            limit: None,
             indefinite: false,
             transient: true,
             connected: false,
@@ -121,6 +140,7 @@ impl Failure {
             message,
             address: address.to_owned(),
             leader: Some(leader).filter(|address| !address.is_empty()),
+            limit: (!detail.limit.is_empty()).then(|| detail.limit.as_str().into()),
             indefinite: detail.indefinite,
             transient: is_transient(detail.kind()),
             connected: true,

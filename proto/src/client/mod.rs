@@ -34,7 +34,7 @@ mod watch;
 
 pub use cluster_file::{ClusterFile, ClusterFileError};
 pub use connections::was_not_sent;
-pub use error::{ClientError, Failure};
+pub use error::{ClientError, Failure, LIMIT_DISK_RESERVE, LIMIT_QUOTA};
 pub use kv::Client;
 pub use lease::{Lease, LeaseKeeper, Locked};
 pub use options::{ClientIdentity, ClientOptions, ClientTls, Security, Token, Travel};

@@ -45,6 +45,10 @@ pub fn run(mut args: ServeArgs) -> i32 {
         eprintln!("error: there is no bug {name:?}\nhint: one of {}", names.join(", "));
         return cli::EXIT_USAGE;
     };
+    if bug == Bug::NoRoomPassedOver {
+        // Otherwise no entries would come while the disk is full.
+        args.sets.push("limits.disk-reserve-bytes=0".to_owned());
+    }
     // The store reports options that are wrong.
     let Ok(config) = args.clone().into_config() else { return cli::run(args) };
     let mut planted = Planted::new(bug, config.node, config.tick);

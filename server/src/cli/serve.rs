@@ -10,11 +10,12 @@ use tracing_subscriber::EnvFilter;
 pub use crate::config::{Peers, ServeArgs, StorageKind, UsageError};
 
 use crate::config::{SAMPLE, ServerConfig, Settings};
-use crate::driver::{EXIT_STORAGE, StartError};
+use crate::driver::EXIT_STORAGE;
 use crate::error::ServerError;
 use crate::layers::{Layers, NoLayers};
 use crate::listeners::Listeners;
 use crate::server::Server;
+use crate::space::SpaceLimits;
 
 use super::{EXIT_FAILURE, EXIT_OK, EXIT_USAGE, fail};
 
@@ -40,17 +41,18 @@ pub fn run(args: ServeArgs) -> i32 {
 pub fn run_layered(args: ServeArgs, layers: Arc<dyn Layers>) -> i32 {
     start_logging();
     let print_config = args.print_config;
-    let config = match args.into_config() {
-        Ok(config) => config,
+    let (config, space) = match args.into_config_and_space() {
+        Ok(both) => both,
         Err(error) => return fail(&error, EXIT_USAGE),
     };
+    let settings = Settings::of(&config).with_space_limits(space).to_toml();
     if print_config {
-        return match config.check() {
-            Ok(()) => print(&Settings::of(&config).to_toml()),
+        return match config.check().and_then(|()| space.check(&config)) {
+            Ok(()) => print(&settings),
             Err(error) => fail(&error, EXIT_USAGE),
         };
     }
-    tracing::info!("settings in force:\n{}", Settings::of(&config).to_toml());
+    tracing::info!("settings in force:\n{settings}");
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(network_threads())
         .thread_name("network")
@@ -60,14 +62,10 @@ pub fn run_layered(args: ServeArgs, layers: Arc<dyn Layers>) -> i32 {
         Ok(runtime) => runtime,
         Err(error) => return fail(&format_args!("start the runtime: {error}"), EXIT_FAILURE),
     };
-    let code = match runtime.block_on(serve(config, layers)) {
+    let code = match runtime.block_on(serve(config, space, layers)) {
         Ok(()) => EXIT_OK,
         Err(ServerError::Config(error)) => fail(&error, EXIT_USAGE),
-        Err(
-            error @ (ServerError::Log(_)
-            | ServerError::State(_)
-            | ServerError::Start(StartError::Log(_) | StartError::State(_))),
-        ) => fail(&error, EXIT_STORAGE),
+        Err(error) if error.is_of_storage() => fail(&error, EXIT_STORAGE),
         Err(error) => fail(&error, EXIT_FAILURE),
     };
     runtime.shutdown_timeout(Duration::from_millis(100));
@@ -79,13 +77,17 @@ fn network_threads() -> usize {
     (cores / CORES_PER_NETWORK_THREAD).clamp(1, NETWORK_THREADS_MAX)
 }
 
-async fn serve(config: ServerConfig, layers: Arc<dyn Layers>) -> Result<(), ServerError> {
+async fn serve(
+    config: ServerConfig,
+    space: SpaceLimits,
+    layers: Arc<dyn Layers>,
+) -> Result<(), ServerError> {
     // The handlers come first, so that a signal during the start is not lost.
     let mut terminate = signal(SignalKind::terminate()).map_err(ServerError::Signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServerError::Signals)?;
     config.check()?;
     let listeners = Listeners::bind(&config)?;
-    let server = Server::start_layered(config, listeners, layers).await?;
+    let server = Server::start_within(space, config, listeners, layers).await?;
     tokio::select! {
         _ = terminate.recv() => tracing::info!("SIGTERM: stopping"),
         _ = interrupt.recv() => tracing::info!("SIGINT: stopping"),

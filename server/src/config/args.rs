@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bug::Bugs;
 use crate::driver::Fsync;
+use crate::space::SpaceLimits;
 use crate::types::NodeId;
 
 use super::duration::{self, Span};
@@ -176,10 +177,17 @@ pub enum UsageError {
 impl ServeArgs {
     /// The complete configuration.
     pub fn into_config(self) -> Result<ServerConfig, UsageError> {
+        self.into_config_and_space().map(|(config, _)| config)
+    }
+
+    /// The configuration, and the limits on space.
+    pub(crate) fn into_config_and_space(self) -> Result<(ServerConfig, SpaceLimits), UsageError> {
         if let Some(bug) = &self.bug {
             return Err(UsageError::BugsNotBuilt(bug.clone()));
         }
-        self.into_settings()?.resolve(Bugs::NONE)
+        let settings = self.into_settings()?;
+        let space = settings.space_limits();
+        Ok((settings.resolve(Bugs::NONE)?, space))
     }
 
     /// The settings of the file under those of the flags.

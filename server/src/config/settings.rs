@@ -15,6 +15,7 @@ use toml::{Table, Value};
 
 use crate::bug::Bugs;
 use crate::driver::Fsync;
+use crate::space::SpaceLimits;
 use crate::types::NodeId;
 
 use super::args::{StorageKind, UsageError};
@@ -132,6 +133,9 @@ pub struct LimitSettings {
     pub lease_ttl_min: Span,
     pub lease_ttl_max: Span,
     pub request_timeout: Span,
+    // These two are no part of a `ServerConfig`; see `Settings::space_limits`.
+    quota_bytes: u64,
+    disk_reserve_bytes: u64,
 }
 
 /// The section `[http]`.
@@ -242,6 +246,8 @@ impl LimitSettings {
             lease_ttl_min: Span(limits.lease_ttl_min),
             lease_ttl_max: Span(limits.lease_ttl_max),
             request_timeout: Span(limits.request_timeout),
+            quota_bytes: SpaceLimits::STANDARD.quota_bytes,
+            disk_reserve_bytes: SpaceLimits::STANDARD.disk_reserve_bytes,
         }
     }
 
@@ -316,7 +322,20 @@ impl Settings {
         Ok(settings)
     }
 
-    /// The complete configuration.
+    /// The limits on space, for [`crate::Server::start_within`].
+    pub fn space_limits(&self) -> SpaceLimits {
+        let LimitSettings { quota_bytes, disk_reserve_bytes, .. } = self.limits;
+        SpaceLimits { quota_bytes, disk_reserve_bytes }
+    }
+
+    /// These settings with other limits on space.
+    pub(crate) fn with_space_limits(mut self, space: SpaceLimits) -> Settings {
+        self.limits.quota_bytes = space.quota_bytes;
+        self.limits.disk_reserve_bytes = space.disk_reserve_bytes;
+        self
+    }
+
+    /// The complete configuration, except for [`Self::space_limits`].
     pub fn resolve(self, bugs: Bugs) -> Result<ServerConfig, UsageError> {
         let node = match self.node {
             Some(node) => NodeId(node),

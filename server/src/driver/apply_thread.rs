@@ -14,8 +14,8 @@ use crate::metrics::{GroupMetrics, Metrics};
 use crate::replica::{AppliedState, CommittedEntry};
 use crate::snapshot::ReceivedSnapshot;
 use crate::state_machine::{
-    Applied, Query, QueryReply, SnapshotStore, SnapshotWork, StateMachine, StateMachineConfig,
-    StateMachineError, StateStore, StateStores,
+    Applied, Compacted, Query, QueryReply, SnapshotStore, SnapshotWork, StateMachine,
+    StateMachineConfig, StateMachineError, StateSize, StateStore, StateStores,
 };
 use crate::types::{GroupId, LogIndex};
 use crate::watch::{WatchFeed, WatchHub, WatchLimits};
@@ -28,6 +28,11 @@ use super::reply_to::WakeList;
 
 /// The state machines of a node.
 pub(super) type Machines<S> = BTreeMap<GroupId, Machine<S>>;
+
+/// The size of each state.
+pub(super) fn sizes<S: StateStores>(machines: &Machines<S>) -> BTreeMap<GroupId, StateSize> {
+    machines.iter().map(|(group, hosted)| (*group, hosted.machine.store().size())).collect()
+}
 
 /// The state machine of a group, and the feed that reports its changes to watches.
 #[derive(Debug)]
@@ -168,7 +173,7 @@ impl<S: StateStores> ApplyThread<S> {
             let mut completions = Vec::new();
             let mut urgency = Urgency::CanWait;
             for task in tasks {
-                if !matches!(task, ApplyTask::Entries { urgent: false, .. }) {
+                if !matches!(task, ApplyTask::Entries { urgent: false, .. } | ApplyTask::Measure) {
                     urgency = Urgency::Now;
                 }
                 completions.extend(self.perform(task)?);
@@ -206,6 +211,23 @@ impl<S: StateStores> ApplyThread<S> {
                 let hosted = self.machines.get_mut(&group).expect("added before its entries");
                 let work = hosted.begin_snapshot(&first);
                 self.leave(Chore::TakeSnapshot { group, work });
+                Ok(None)
+            }
+            ApplyTask::Measure => Ok(Some(Completion::Measured(sizes(&self.machines)))),
+            ApplyTask::Compact { group, from, free_bytes } => {
+                let Some(hosted) = self.machines.get(&group) else {
+                    return Ok(Some(Completion::Compacted(Compacted::Nothing)));
+                };
+                self.leave(Chore::Compact(
+                    hosted.machine.store().begin_compaction(from, free_bytes),
+                ));
+                Ok(None)
+            }
+            ApplyTask::DropOldSnapshots { group, retained } => {
+                if let Some(hosted) = self.machines.get_mut(&group) {
+                    hosted.machine.keep_snapshots(1);
+                    hosted.machine.keep_snapshots(retained);
+                }
                 Ok(None)
             }
             ApplyTask::Add { group } => {

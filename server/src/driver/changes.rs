@@ -142,6 +142,8 @@ impl Changes {
             | Completion::SnapshotTaken { .. }
             | Completion::SnapshotFailed { .. }
             | Completion::SnapshotSent { .. }
+            | Completion::Measured(_)
+            | Completion::Compacted(_)
             | Completion::LogRead { .. } => {
                 unreachable!("they are completions of replicas, not of changes")
             }

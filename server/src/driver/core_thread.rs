@@ -27,8 +27,10 @@ use super::idle::IdleTimers;
 use super::inbox::{Inbox, Intake, Lane, PendingRead, Request, Taken, Urgency, refuse_all};
 use super::log_budget::LogBudget;
 use super::messages::NodeError;
+use super::reclaimer::Parts;
 use super::reply_to::WakeList;
 use super::snapshot_io::{OutgoingSnapshot, SentSnapshot};
+use super::space_keeper::SpaceKeeper;
 use super::ticker::Ticker;
 
 /// Bytes that may wait for the log thread before the core thread takes only completions and ticks.
@@ -70,6 +72,8 @@ pub(super) struct CoreThread {
     pub(super) ticker: Ticker,
     pub(super) idle_timers: IdleTimers,
     pub(super) log_budget: LogBudget,
+    /// None if the node has no disk.
+    pub(super) space: Option<SpaceKeeper>,
     pub(super) request_ids: RequestIds,
     pub(super) metrics: Arc<Metrics>,
 }
@@ -83,6 +87,8 @@ pub(super) struct Outbox {
     log: Sender<LogTask>,
     apply: Sender<Vec<ApplyTask>>,
     writes: Vec<(GroupId, Persist)>,
+    /// Must the next write be synced in any case?
+    forces_sync: bool,
     tasks: Vec<ApplyTask>,
     log_bytes: usize,
     apply_bytes: usize,
@@ -162,6 +168,9 @@ impl CoreThread {
         }
         if ticks > 0 {
             self.log_budget.enforce(self.groups.replicas());
+            if let Some(space) = &mut self.space {
+                space.tick(now, &mut self.groups, &mut self.outbox, &mut self.request_ids);
+            }
             self.measure();
         }
     }
@@ -224,6 +233,21 @@ impl CoreThread {
                     hosted.step(Input::SnapshotSent { to, position, ok });
                 }
             }
+            Completion::Measured(sizes) => {
+                if let Some(space) = &mut self.space {
+                    space.measured(Instant::now(), sizes);
+                }
+            }
+            Completion::Compacted(compacted) => {
+                if let Some(space) = &mut self.space {
+                    let parts = Parts {
+                        groups: &mut self.groups,
+                        outbox: &mut self.outbox,
+                        request_ids: &mut self.request_ids,
+                    };
+                    space.reclaimer.compacted(Instant::now(), compacted, parts);
+                }
+            }
             Completion::LogRead { group, first, entries } => {
                 if let Some(hosted) = self.groups.touch(group) {
                     hosted.replica().end_log_read(first, entries);
@@ -247,14 +271,25 @@ impl CoreThread {
             return;
         };
         for message in lane.messages {
+            if let Some(space) = &mut self.space {
+                space.hear(group, &message);
+            }
             hosted.step(Input::Message(message));
         }
         let mut local_reads = Vec::new();
+        let mut wake_list = WakeList::default();
         for request in lane.requests {
             match request {
                 Request::Write { command, reply } => {
                     // Skips the write if its client is gone.
-                    if !reply.is_closed() {
+                    if reply.is_closed() {
+                        continue;
+                    }
+                    if let Some(space) = &mut self.space
+                        && let Err(rejection) = space.admit(hosted, &command)
+                    {
+                        reply.send(Err(rejection.into()), &mut wake_list);
+                    } else {
                         let request = self.request_ids.next();
                         hosted.pending.write(request, reply);
                         hosted.step(Input::Write { request, command });
@@ -287,7 +322,10 @@ impl CoreThread {
         if let Some(addresses) = hosted.new_addresses() {
             self.peers.members(addresses);
         }
-        for message in effects.messages {
+        for mut message in effects.messages {
+            if let Some(space) = &self.space {
+                space.report(group, &mut message);
+            }
             let to = NodeId(message.to);
             if !self.peers.send(group, message) {
                 self.unreachable.insert((group, to));
@@ -333,7 +371,7 @@ impl CoreThread {
 }
 
 impl RequestIds {
-    fn next(&mut self) -> RequestId {
+    pub(super) fn next(&mut self) -> RequestId {
         self.0 += 1;
         RequestId(self.0)
     }
@@ -348,7 +386,16 @@ impl Outbox {
         reads_waiting: Arc<AtomicUsize>,
     ) -> Outbox {
         let (writes, tasks) = (Vec::new(), Vec::new());
-        Outbox { log, apply, writes, tasks, log_bytes: 0, apply_bytes: 0, reads_waiting }
+        Outbox {
+            log,
+            apply,
+            writes,
+            forces_sync: false,
+            tasks,
+            log_bytes: 0,
+            apply_bytes: 0,
+            reads_waiting,
+        }
     }
 
     fn is_backlogged(&self) -> bool {
@@ -384,6 +431,11 @@ impl Outbox {
         }
     }
 
+    /// Makes the next write to the log durable, whatever its batches and the settings say.
+    pub(super) fn sync_next_write(&mut self) {
+        self.forces_sync = true;
+    }
+
     /// Sends the log thread a task other than a write.
     pub(super) fn change_log(&mut self, task: LogTask) {
         let _ = self.log.send(task);
@@ -397,7 +449,12 @@ impl Outbox {
     /// Sends the tasks of this turn: one list to each thread.
     fn flush(&mut self) {
         if !self.writes.is_empty() {
-            let _ = self.log.send(LogTask::Write(mem::take(&mut self.writes)));
+            let task = if mem::take(&mut self.forces_sync) {
+                LogTask::WriteDurably
+            } else {
+                LogTask::Write
+            };
+            let _ = self.log.send(task(mem::take(&mut self.writes)));
         }
         if !self.tasks.is_empty() {
             let _ = self.apply.send(mem::take(&mut self.tasks));

@@ -1,8 +1,10 @@
 //! Tasks and completions that the threads send each other, and the errors of adding and removing
 //! groups.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raft::eraftpb::Entry;
 use tokio::sync::oneshot;
 
@@ -10,7 +12,7 @@ use crate::log_store::{LogPosition, LogStoreError, RecoveredLog};
 use crate::membership::Configuration;
 use crate::replica::{AppliedEntry, AppliedState, CommittedEntry, Persist};
 use crate::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
-use crate::state_machine::{LeaseChange, StateMachineError};
+use crate::state_machine::{Compacted, LeaseChange, StateMachineError, StateSize};
 use crate::types::{GroupId, LogIndex, NodeId, PersistNumber};
 use crate::watch::WatchHub;
 
@@ -68,6 +70,8 @@ pub(super) enum GroupChange {
 pub(super) enum LogTask {
     /// Writes the batches of one turn, of all groups.
     Write(Vec<(GroupId, Persist)>),
+    /// The same, with a sync even if the batches or the settings ask for none.
+    WriteDurably(Vec<(GroupId, Persist)>),
     /// Creates the log of a new group.
     Add { group: GroupId, configuration: Configuration },
     /// Deletes the log of a group.
@@ -88,6 +92,12 @@ pub(super) enum ApplyTask {
     Install { group: GroupId, received: ReceivedSnapshot },
     /// Takes a snapshot of the state at that point. `first` is the group's first configuration.
     TakeSnapshot { group: GroupId, first: Configuration },
+    /// Reports the sizes of all states.
+    Measure,
+    /// Compacts a part of the state, on a disk with so much free space.
+    Compact { group: GroupId, from: Option<Bytes>, free_bytes: u64 },
+    /// Removes all snapshots but the newest. Afterwards `retained` are kept again.
+    DropOldSnapshots { group: GroupId, retained: usize },
     /// Opens an empty state.
     Add { group: GroupId },
     /// Closes and deletes a state.
@@ -129,6 +139,8 @@ pub(super) enum Completion {
         position: LogPosition,
         ok: bool,
     },
+    Measured(BTreeMap<GroupId, StateSize>),
+    Compacted(Compacted),
     /// A page of the log was read. It is empty if the entries were compacted meanwhile.
     LogRead {
         group: GroupId,

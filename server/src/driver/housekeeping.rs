@@ -4,7 +4,7 @@ use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::metrics::Metrics;
-use crate::state_machine::{SnapshotWork, StateMachineError, StateStores};
+use crate::state_machine::{CompactionWork, SnapshotWork, StateMachineError, StateStores};
 use crate::types::GroupId;
 
 use super::apply_thread::Machine;
@@ -15,6 +15,8 @@ use super::inbox::{Inbox, Urgency};
 pub(super) enum Chore<S: StateStores> {
     /// Finish a snapshot that a state machine has begun.
     TakeSnapshot { group: GroupId, work: SnapshotWork },
+    /// Compact a part of a state.
+    Compact(CompactionWork),
     /// Close and delete a state.
     Remove { group: GroupId, machine: Option<Box<Machine<S>>> },
 }
@@ -33,6 +35,7 @@ impl<S: StateStores> Housekeeping<S> {
         while let Ok(chore) = self.chores.recv() {
             let completion = match chore {
                 Chore::TakeSnapshot { group, work } => self.take_snapshot(group, work),
+                Chore::Compact(work) => Completion::Compacted(work()),
                 Chore::Remove { group, machine } => {
                     drop(machine);
                     self.states.lock().unwrap_or_else(PoisonError::into_inner).remove(group)?;

@@ -48,6 +48,8 @@ struct GroupCommit {
     numbers: BTreeMap<GroupId, PersistNumber>,
     bytes: usize,
     must_sync: bool,
+    /// Must it be synced even with [`Fsync::Off`]?
+    forces_sync: bool,
 }
 
 impl GroupCommit {
@@ -81,6 +83,10 @@ impl LogThread {
                             next = self.tasks.try_recv().ok();
                         }
                     }
+                    LogTask::WriteDurably(writes) => {
+                        commit.add(writes);
+                        commit.forces_sync = true;
+                    }
                     LogTask::Add { .. } | LogTask::Remove { .. } | LogTask::Read { .. } => {
                         self.write(mem::take(&mut commit))?;
                         self.perform(task)?;
@@ -97,7 +103,7 @@ impl LogThread {
         if commit.batches.is_empty() {
             return Ok(());
         }
-        let sync = commit.must_sync && self.fsync == Fsync::Always;
+        let sync = commit.forces_sync || (commit.must_sync && self.fsync == Fsync::Always);
         let started = Instant::now();
         self.store.write(&commit.batches, sync)?;
         if sync {
@@ -128,7 +134,9 @@ impl LogThread {
                 let entries = self.store.read(group, first, PAGE_BYTES_MAX)?;
                 Completion::LogRead { group, first, entries }
             }
-            LogTask::Write(_) => unreachable!("writes are committed, not performed one by one"),
+            LogTask::Write(_) | LogTask::WriteDurably(_) => {
+                unreachable!("writes are committed, not performed one by one")
+            }
         };
         self.inbox.complete([completion], Urgency::Now);
         Ok(())

@@ -40,8 +40,10 @@ mod log_budget;
 mod log_thread;
 mod messages;
 mod node;
+mod reclaimer;
 mod reply_to;
 mod snapshot_io;
+mod space_keeper;
 mod ticker;
 
 pub use administration::{Administer, Administered};

@@ -17,12 +17,13 @@ use crate::membership::Configuration;
 use crate::metrics::Metrics;
 use crate::replica::{Replica, ReplicaConfig, ReplicaError, ReplicaStatus};
 use crate::snapshot::{ReceivedSnapshot, SnapshotStaging};
+use crate::space::{FittingStaging, SpaceConfig};
 use crate::state_machine::{KeyRange, Query, StateMachineError, StateStores};
 use crate::types::GroupId;
 use crate::watch::{Watch, WatchError, WatchLimits};
 
 use super::administration::{Administer, Administered};
-use super::apply_thread::{ApplyThread, Machine, Machines, MachinesConfig};
+use super::apply_thread::{ApplyThread, Machine, Machines, MachinesConfig, sizes};
 use super::changes::{Changes, complete_configuration, replica_config};
 use super::core_thread::{CoreThread, Outbox, PeerSender, RequestIds};
 use super::critical_thread;
@@ -37,6 +38,7 @@ use super::log_thread::{Fsync, LogThread};
 use super::messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
 use super::reply_to::{AnswerSink, ReplyTo};
 use super::snapshot_io::IncomingSnapshot;
+use super::space_keeper::SpaceKeeper;
 use super::ticker::Ticker;
 
 /// The configuration of a node.
@@ -100,6 +102,7 @@ pub struct Node {
 pub struct NodeHandle {
     inbox: Arc<Inbox>,
     directory: Arc<Directory>,
+    space: Option<SpaceConfig>,
 }
 
 /// The replicas and state machines that were recovered from the stores.
@@ -112,6 +115,17 @@ struct Recovered<S: StateStores> {
 impl Node {
     /// Recovers the replicas from their stores, bootstraps new groups, and starts the threads.
     pub fn start<S: StateStores>(
+        config: NodeConfig,
+        log: Box<dyn LogStore>,
+        states: S,
+        peers: Box<dyn PeerSender>,
+    ) -> Result<Node, StartError> {
+        Node::start_within(None, config, log, states, peers)
+    }
+
+    /// Like [`Self::start`]. With `space` the node keeps within its disk and its quota.
+    pub(crate) fn start_within<S: StateStores>(
+        space: Option<SpaceConfig>,
         config: NodeConfig,
         log: Box<dyn LogStore>,
         mut states: S,
@@ -128,6 +142,9 @@ impl Node {
         let recovered =
             recover(&config, &machines_config, log_budget, groups, &mut *log, &mut states)?;
         let Recovered { groups, machines, directory } = recovered;
+        let space_keeper = space.clone().map(|space| {
+            SpaceKeeper::new(space, &config.replica, Arc::clone(&config.metrics), sizes(&machines))
+        });
         let directory = Arc::new(directory);
         let inbox = Arc::new(Inbox::default());
         let reads_waiting = Arc::new(AtomicUsize::new(0));
@@ -176,10 +193,11 @@ impl Node {
             ticker: Ticker::new(config.tick, Instant::now()),
             idle_timers: IdleTimers::default(),
             log_budget,
+            space: space_keeper,
             request_ids: RequestIds::default(),
             metrics: config.metrics,
         };
-        let mut node = Node { handle: NodeHandle { inbox, directory }, threads: Vec::new() };
+        let mut node = Node { handle: NodeHandle { inbox, directory, space }, threads: Vec::new() };
         node.threads.push(critical_thread::spawn("log", || log_thread.run())?);
         node.threads.push(critical_thread::spawn("housekeeping", || housekeeping.run())?);
         node.threads.push(critical_thread::spawn("apply", || apply_thread.run())?);
@@ -348,7 +366,11 @@ impl NodeHandle {
 
     /// The staging area for snapshots of a group; none if this node has no replica of it.
     pub fn staging(&self, group: GroupId) -> Option<Arc<dyn SnapshotStaging>> {
-        self.directory.staging(group)
+        let staging = self.directory.staging(group)?;
+        Some(match self.space.clone() {
+            Some(space) => Arc::new(FittingStaging { staging, space }),
+            None => staging,
+        })
     }
 
     /// Takes a snapshot from a peer, with the message that announced it. Returns false if too many

@@ -11,6 +11,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
 use crate::replica::ReplicaStatus;
+use crate::space::SpaceLimit;
 use crate::types::{NodeId, Role};
 
 use super::instruments::Histogram;
@@ -58,6 +59,7 @@ impl Collector for Scrape {
         self.groups(&mut encoder)?;
         self.operations(&mut encoder)?;
         self.node(&mut encoder)?;
+        self.space(&mut encoder)?;
         self.peers(&mut encoder)
     }
 }
@@ -182,6 +184,38 @@ impl Scrape {
             .iter()
             .map(|name| (vec![("limit", (*name).to_owned())], metrics.limit_hits(name)));
         counters(encoder, "breakwater_limits_hit", "Requests that went over a limit", limits)
+    }
+
+    fn space(&self, encoder: &mut DescriptorEncoder) -> fmt::Result {
+        let space = &self.metrics.space;
+        for (name, help, gauge) in [
+            (
+                "breakwater_state_bytes",
+                "Size of the state that counts for the quota",
+                &space.state_bytes,
+            ),
+            ("breakwater_quota_bytes", "Quota for the state; 0: none", &space.quota_bytes),
+            ("breakwater_disk_size_bytes", "Size of the disk; 0: unknown", &space.disk_size_bytes),
+            ("breakwater_disk_free_bytes", "Free space on the disk", &space.disk_free_bytes),
+            (
+                "breakwater_disk_reserve_bytes",
+                "Free space below which writes are refused",
+                &space.disk_reserve_bytes,
+            ),
+        ] {
+            gauges(encoder, name, help, [(Labels::new(), gauge.get())])?;
+        }
+        let sizes = [("log", &space.log_directory_bytes), ("state", &space.state_directory_bytes)];
+        let sizes = sizes.map(|(name, gauge)| (vec![("directory", name.to_owned())], gauge.get()));
+        let help = "Size of the files of the log, and of the state with its snapshots";
+        gauges(encoder, "breakwater_directory_bytes", help, sizes)?;
+        let limits = [
+            (SpaceLimit::Disk.name(), &space.disk_is_used_up),
+            (SpaceLimit::Quota.name(), &space.quota_is_used_up),
+        ];
+        let limits = limits.map(|(name, gauge)| (vec![("limit", name.to_owned())], gauge.get()));
+        let help = "1 while this node has no room, so that its groups refuse writes that add data";
+        gauges(encoder, "breakwater_writes_refused", help, limits)
     }
 
     fn peers(&self, encoder: &mut DescriptorEncoder) -> fmt::Result {

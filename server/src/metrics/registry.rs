@@ -84,6 +84,8 @@ pub const LIMITS: &[&str] = &[
     "reads",
     "leases",
     "log-bytes",
+    "quota-bytes",
+    "disk-reserve-bytes",
     "watches",
     "lease-ttl-ms",
     "lease-ttl-ms-min",
@@ -142,6 +144,24 @@ pub struct PeerMetrics {
     pub dropped: Counter,
 }
 
+/// The sizes of a node's data, and its limits. All are 0 with storage in memory.
+#[derive(Debug, Default)]
+pub(crate) struct SpaceMetrics {
+    pub(crate) log_directory_bytes: Gauge,
+    /// With the snapshots.
+    pub(crate) state_directory_bytes: Gauge,
+    /// The size that counts towards the quota.
+    pub(crate) state_bytes: Gauge,
+    pub(crate) quota_bytes: Gauge,
+    pub(crate) disk_size_bytes: Gauge,
+    pub(crate) disk_free_bytes: Gauge,
+    pub(crate) disk_reserve_bytes: Gauge,
+    /// 1 while the free space is within the reserve.
+    pub(crate) disk_is_used_up: Gauge,
+    /// 1 while the quota is reached.
+    pub(crate) quota_is_used_up: Gauge,
+}
+
 /// All metrics of a node. Shared as an `Arc`.
 #[derive(Debug, Default)]
 pub struct Metrics {
@@ -169,6 +189,7 @@ pub struct Metrics {
     pub compactions: Counter,
     /// Watches that are open.
     pub watchers: Gauge,
+    pub(crate) space: SpaceMetrics,
     refused: [Counter; REFUSALS.len()],
     limits: [Counter; LIMITS.len()],
     groups: RwLock<BTreeMap<u32, Arc<GroupMetrics>>>,

@@ -9,6 +9,10 @@ use raft::eraftpb;
 use super::core::Replica;
 use crate::types::LogIndex;
 
+/// Size of the entries that are kept for a follower that is down, even if space is short. After a
+/// restart it would otherwise need a snapshot, which takes more space.
+const DOWN_FOLLOWER_BYTES_MAX: u64 = 4 << 20;
+
 impl Replica {
     /// Approximate size of the log in bytes, in memory or not.
     pub fn log_bytes(&self) -> u64 {
@@ -35,6 +39,26 @@ impl Replica {
     /// Adds the entries of a page, without gaps from `first` on; none if they were compacted.
     pub fn end_log_read(&mut self, first: LogIndex, entries: Vec<eraftpb::Entry>) {
         self.engine.end_log_read(first, entries);
+    }
+
+    /// Compacts the tail of the log behind the snapshot at `snapshot`, as far as the followers have
+    /// it. Returns whether all of it is gone.
+    pub(crate) fn drop_log_tail(&mut self, snapshot: LogIndex) -> bool {
+        let newest = self.engine.newest_snapshot().filter(|_| !self.engine.is_installing());
+        let Some(newest) = newest else { return true };
+        let end = snapshot.min(newest.index);
+        let base = self.engine.base().index;
+        let mut index = end;
+        for progress in self.status().members.iter().filter_map(|member| member.progress) {
+            let has = progress.match_index.min(end);
+            let is_near = has >= base
+                && self.engine.log().bytes_between(has.0, end.0) <= DOWN_FOLLOWER_BYTES_MAX;
+            if progress.active || is_near {
+                index = index.min(has);
+            }
+        }
+        self.engine.compact(index);
+        self.engine.base().index >= end
     }
 
     /// Compacts the entries that are kept for followers that catch up. Returns whether there were

@@ -89,6 +89,11 @@ impl<S: SnapshotStore> StateMachine<S> {
         self.store.begin_snapshot(first).unwrap_or_else(|error| Box::new(move || Err(error)))
     }
 
+    /// From now on so many snapshots are kept.
+    pub(crate) fn keep_snapshots(&mut self, count: usize) {
+        self.store.keep_snapshots(count);
+    }
+
     /// Goes on with the state in a snapshot; see [`SnapshotStore::install`].
     pub fn install(&mut self, received: ReceivedSnapshot) -> Result<(), StateMachineError> {
         self.switch(|store| store.install(received))

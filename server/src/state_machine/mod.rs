@@ -37,6 +37,7 @@ mod rocksdb_records;
 mod rocksdb_stores;
 mod sessions;
 mod shards;
+mod size;
 mod snapshots;
 mod store;
 mod stores;
@@ -49,6 +50,7 @@ pub use query::{ChangeEvent, KeyRange, LeaseChange, LeaseStatus, Query, QueryRep
 pub use rocksdb::RocksdbStateStore;
 #[cfg(feature = "rocksdb")]
 pub use rocksdb_stores::RocksdbStateStores;
+pub use size::{Compacted, CompactionWork, StateSize};
 pub use snapshots::{SnapshotStore, SnapshotWork};
 pub use store::{Changes, Lease, Page, Session, SessionHead, StateStore, StateStoreError};
 pub use stores::{KeepingSnapshots, MemoryStateStores, StateStores};

@@ -7,6 +7,7 @@
 //! `rocksdb_records` has the format of the records.
 
 mod checkpoint;
+mod compaction;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -51,6 +52,8 @@ pub struct RocksdbStateStore {
     write_options: WriteOptions,
     /// A buffer for encoded changes, reused by each write.
     scratch: Scratch,
+    /// See [`super::StateSize::written_bytes`].
+    written_bytes: u64,
 }
 
 /// An open state, and what is kept of it in memory.
@@ -114,6 +117,7 @@ impl RocksdbStateStore {
             sharding,
             write_options,
             scratch: Scratch::default(),
+            written_bytes: 0,
         })
     }
 
@@ -298,6 +302,9 @@ impl StateStore for RocksdbStateStore {
         }
         if let Some(sharding) = &changes.sharding {
             batch.put(SHARDING, sharding.encode_to_vec());
+        }
+        if !batch.is_empty() {
+            self.written_bytes += batch.size_in_bytes() as u64;
         }
         batch.put(APPLIED, encode_applied(changes.applied));
         let written = self.db.write_opt(batch, &self.write_options);

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
+use super::size::{Compacted, CompactionWork, StateSize};
 use super::store::{StateStore, StateStoreError};
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
@@ -32,6 +35,17 @@ pub trait SnapshotStore: StateStore {
 
     /// From now on so many snapshots are kept.
     fn keep_snapshots(&mut self, _count: usize) {}
+
+    /// The size of the state; zero if it is not on a disk.
+    fn size(&self) -> StateSize {
+        StateSize::default()
+    }
+
+    /// Returns work for another thread that removes deleted and overwritten data from a part of the
+    /// state. The part begins at `from`, or at the start. The disk has `free_bytes` for the work.
+    fn begin_compaction(&self, _from: Option<Bytes>, _free_bytes: u64) -> CompactionWork {
+        Box::new(|| Compacted::All)
+    }
 
     /// The snapshots that are kept, newest first.
     fn snapshots(&self) -> Vec<Arc<dyn SnapshotSource>>;

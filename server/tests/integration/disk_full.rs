@@ -1,4 +1,5 @@
-//! A node whose disk fills up, and what becomes of it when there is space again.
+//! A node whose disk fills up, and what becomes of it when there is space again. It keeps no
+//! reserve here, so its log meets the full disk; `space` tests the reserve.
 //!
 //! The disk is a tmpfs in a mount namespace of the node's own, which goes with it.
 
@@ -44,7 +45,7 @@ impl Drop for Machine {
 
 /// Runs a shell script in namespaces of its own, with the rights to mount there; none if this
 /// machine does not let us.
-fn namespaces(directory: &Path) -> Option<Command> {
+pub(crate) fn namespaces(directory: &Path) -> Option<Command> {
     let as_root: &[&str] = &["--mount", "--pid", "--fork", "--kill-child"];
     let as_user = [as_root, &["--user", "--map-root-user"]].concat();
     [as_root, &as_user].into_iter().find_map(|arguments| {
@@ -82,7 +83,7 @@ async fn a_full_disk_ends_the_node_and_space_brings_it_back() {
             .args([SCRIPT, "sh"])
             .arg(&disk)
             .arg(env!("CARGO_BIN_EXE_server"))
-            .args(["serve", "--node=1", "--tick=20ms"])
+            .args(["serve", "--node=1", "--tick=20ms", "--set=limits.disk-reserve-bytes=0"])
             .arg(format!("--peers=1={address}"))
             .arg("--data")
             .arg(disk.join("data"))

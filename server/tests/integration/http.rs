@@ -28,23 +28,23 @@ async fn start(nodes: u64) -> Cluster {
 }
 
 #[derive(Debug)]
-struct Answer {
+pub(crate) struct Answer {
     status: u16,
     headers: BTreeMap<String, String>,
     body: Vec<u8>,
 }
 
 impl Answer {
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap()
     }
 
-    fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         String::from_utf8(self.body.clone()).unwrap()
     }
 
     #[track_caller]
-    fn fails(&self, status: u16, kind: &str) {
+    pub(crate) fn fails(&self, status: u16, kind: &str) {
         let body = self.json();
         assert_eq!((self.status, body["kind"].as_str()), (status, Some(kind)), "{body}");
         assert!(body["error"].is_string(), "{body}");
@@ -53,7 +53,7 @@ impl Answer {
 }
 
 /// Sends one request on a new connection. `head` is for example `PUT /v1/kv/a`, with further lines.
-async fn ask(address: SocketAddr, head: &str, body: &[u8]) -> Answer {
+pub(crate) async fn ask(address: SocketAddr, head: &str, body: &[u8]) -> Answer {
     let mut lines = head.lines();
     let first = lines.next().unwrap();
     let mut more: String = lines.map(|line| format!("{line}\r\n")).collect();

@@ -42,6 +42,8 @@ mod shards;
 #[cfg(feature = "rocksdb")]
 #[path = "../../../harness/tests/common/skip.rs"]
 mod skip;
+#[cfg(feature = "rocksdb")]
+mod space;
 mod start;
 mod under_load;
 mod unread;

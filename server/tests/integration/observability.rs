@@ -19,6 +19,7 @@ use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
 
 const DASHBOARD: &str = include_str!("../../../deploy/grafana/breakwater.json");
+const ALERTS: &str = include_str!("../../../deploy/prometheus/alerts.yml");
 
 pub(crate) fn metrics(cluster: &Cluster, node: u64) -> String {
     let server = cluster.server(node);
@@ -138,6 +139,17 @@ async fn the_dashboard_shows_every_metric_and_none_that_is_not_there() {
     let hidden: Vec<_> =
         families.iter().filter(|family| !shown.iter().any(|it| it.starts_with(*family))).collect();
     assert!(hidden.is_empty(), "the dashboard does not show {hidden:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_alerts_name_only_metrics_that_exist() {
+    let cluster = Cluster::start(1, Kind::Memory).await;
+    let text = metrics(&cluster, 1);
+    let named = series(ALERTS);
+    assert!(named.contains("breakwater_writes_refused") && named.contains("raft_state"));
+    for name in named {
+        assert!(value(&text, &name, &[]).is_some(), "{name} is not in\n{text}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -169,6 +169,9 @@ fn a_bad_command_line_exits_254() {
     fails(&["--node=2", "--peers=1=127.0.0.1:1"], 254, "not in --peers");
     let ticks = ["--node=1", "--peers=1=127.0.0.1:1", "--election-ticks=2"];
     fails(&ticks, 254, "heartbeat");
+    fails(&["--mode=single", "--set=limits.quota-bytes=5", "--print-config"], 254, "at least");
+    let quota = ["--node=1", &format!("--peers=1={}", addresses(1)[0]), "--storage=memory"];
+    fails(&[&quota[..], &["--set=limits.quota-bytes=2000000"]].concat(), 254, "in memory");
 }
 
 #[test]
@@ -199,6 +202,14 @@ async fn a_damaged_state_is_refused_and_not_served() {
     }
     let peers = format!("--peers=1={}", addresses[0]);
     fails(&["--node=1", &peers, "--data", data.to_str().unwrap()], 74, "state");
+}
+
+#[test]
+fn a_damaged_meta_file_exits_74() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("meta.json"), "{").unwrap();
+    let peers = format!("--peers=1={}", addresses(1)[0]);
+    fails(&["--node=1", &peers, "--data", directory.path().to_str().unwrap()], 74, "meta.json");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,8 +13,8 @@ pub const DISK_FULL: FaultKind = FaultKind {
     help: "\
 How: the data directory is on a file system of the harness (FUSE), which refuses new files and \
 directories, and writes beyond the end of a file, with ENOSPC. As on a real disk, existing data \
-can be overwritten. statfs reports no free space. During the fault a node may exit (the store with \
-status 74) and log errors. It is started again when there is space.
+can be overwritten. statfs reports no free space. The store then refuses writes that add data. During \
+the fault a node may exit (the store with status 74) and log errors. It is started again when there is space.
 Evidence: a new file of the harness on the same disk is refused with ENOSPC; after the fault it \
 is accepted. The record has the number of refused operations of the node.
 Finds: acknowledged writes whose error was ignored; incomplete files that are trusted after a \

@@ -8,6 +8,7 @@ use tonic::{Code, Status};
 use crate::driver::NodeError;
 use crate::replica::Rejection;
 use crate::shard::SpansGroups;
+use crate::space::SpaceLimit;
 use crate::types::NodeId;
 
 /// The kind of access. Only a write can have an effect.
@@ -60,6 +61,21 @@ impl Refusal {
         let message = format!("{asked} exceeds the limit {limit} of {max}");
         let excess = Some(Box::new(Excess { limit: limit.to_owned(), max, asked }));
         Refusal { excess, ..Refusal::definite(ErrorKind::LimitExceeded, message) }
+    }
+
+    /// A voter of the group has no room for more data.
+    fn out_of_space(limit: SpaceLimit, max: u64) -> Refusal {
+        let message = match limit {
+            SpaceLimit::Disk => format!(
+                "out of space: the disk of a node is down to its reserve of {max} bytes\n\
+                 hint: delete keys or enlarge the disk; writes resume when there is room"
+            ),
+            SpaceLimit::Quota => format!(
+                "out of space: a node has reached its quota of {max} bytes\n\
+                 hint: delete keys or raise limits.quota-bytes; writes resume when there is room"
+            ),
+        };
+        Refusal { message, ..Refusal::over_limit(limit.name(), max, 0) }
     }
 
     /// The changes at the requested revision are not in memory any more.
@@ -122,6 +138,9 @@ impl Refusal {
             }
             NodeError::NotHosted => return Refusal::not_leader(None),
             NodeError::Rejected(Rejection::AtLimit { limit, max }) => {
+                if let Some(limit) = SpaceLimit::from_name(limit) {
+                    return Refusal::out_of_space(limit, max);
+                }
                 let refusal = Refusal::over_limit(limit, max, max + 1);
                 return Refusal { kind: ErrorKind::Busy, ..refusal };
             }

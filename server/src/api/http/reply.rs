@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tonic::{Code, Status};
 
 use super::query::encode;
+use crate::space::SpaceLimit;
 
 /// The error of a request.
 #[derive(Debug)]
@@ -57,8 +58,11 @@ impl Failure {
         match detail.and_then(|details| ErrorDetail::decode(details).ok()) {
             Some(detail) => {
                 let kind = detail.kind();
-                let (status, detail) = (http_status(kind), Box::new(detail));
-                Failure { status, kind: kind.as_str_name(), message, detail }
+                let status = match SpaceLimit::from_name(&detail.limit) {
+                    Some(_) => StatusCode::INSUFFICIENT_STORAGE,
+                    None => http_status(kind),
+                };
+                Failure { status, kind: kind.as_str_name(), message, detail: Box::new(detail) }
             }
             None if status.code() == Code::Unimplemented => {
                 Failure::of_http(StatusCode::NOT_IMPLEMENTED, "UNIMPLEMENTED", &message)

@@ -39,8 +39,11 @@ impl Output<'_> {
         let kind = failure.kind.map(|kind| kind.as_str_name());
         let (message, leader) = (&failure.message, &failure.leader);
         let indefinite = error.is_indefinite();
-        let error = json!({"kind": kind, "message": message, "indefinite": indefinite,
+        let mut error = json!({"kind": kind, "message": message, "indefinite": indefinite,
             "address": failure.address, "leader": leader});
+        if let Some(limit) = failure.limit() {
+            error["limit"] = limit.into();
+        }
         writeln!(self.out, "{}", json!({ "error": error }))
     }
 }

@@ -4,16 +4,18 @@ use std::mem;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use prost::Message;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, Options, WriteOptions};
 
-use super::{Opened, RocksdbStateStore, applied_in, configuration_in};
+use super::{Opened, RocksdbStateStore, applied_in, compaction, configuration_in};
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::snapshot::{DirectoryOptions, ReceivedSnapshot, SnapshotError, SnapshotLimits};
 use crate::snapshot::{SnapshotMeta, SnapshotSource, SnapshotStaging};
 use crate::state_machine::rocksdb_records::CONFIGURATION;
+use crate::state_machine::size::{CompactionWork, StateSize};
 use crate::state_machine::snapshots::{SnapshotStore, SnapshotWork};
 use crate::state_machine::store::StateStoreError;
 
@@ -54,6 +56,15 @@ impl SnapshotStore for RocksdbStateStore {
 
     fn keep_snapshots(&mut self, count: usize) {
         self.group.keep_snapshots(count);
+    }
+
+    fn size(&self) -> StateSize {
+        compaction::size(&self.db, self.written_bytes)
+    }
+
+    fn begin_compaction(&self, from: Option<Bytes>, free_bytes: u64) -> CompactionWork {
+        let db = Arc::clone(&self.db);
+        Box::new(move || compaction::compact(&db, from.as_deref(), free_bytes))
     }
 
     fn snapshots(&self) -> Vec<Arc<dyn SnapshotSource>> {

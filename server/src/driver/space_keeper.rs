@@ -1,0 +1,171 @@
+//! The core thread's part in keeping within the disk and the quota; see [`crate::space`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use prost::Message as _;
+use raft::eraftpb;
+
+use super::core_thread::{Outbox, RequestIds};
+use super::group::ApplyTask;
+use super::hosted::{Hosted, HostedGroups};
+use super::reclaimer::{Parts, Reclaimer};
+use crate::command::{Command, LogCommand, RevokeLease};
+use crate::metrics::Metrics;
+use crate::replica::{Input, Rejection, ReplicaConfig};
+use crate::space::{Ledger, Report, Room, SpaceConfig, SpaceLimit};
+use crate::space::{adds_data, disk_room, quota_room};
+use crate::state_machine::StateSize;
+use crate::types::{GroupId, NodeId};
+
+/// Interval at which the states are measured.
+const MEASURE_INTERVAL: Duration = Duration::from_millis(100);
+/// Election timeouts after which a silent peer counts as down, and its lack of room is ignored.
+const REPORT_LIFETIME_TIMEOUTS: u32 = 4;
+/// Interval between entries that are proposed only because a replica awaits one.
+const ENTRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Knows the room of this node and its followers, and reclaims space when there is little.
+pub(super) struct SpaceKeeper {
+    config: SpaceConfig,
+    metrics: Arc<Metrics>,
+    /// The room that the tighter limit leaves.
+    room: Option<Room>,
+    ledger: Ledger,
+    pub(super) reclaimer: Reclaimer,
+    /// None while the apply thread is measuring.
+    next_measurement: Option<Instant>,
+    /// The sizes that the apply thread has reported since the last tick.
+    sizes: Option<BTreeMap<GroupId, StateSize>>,
+    /// Groups in which a replica awaits another entry.
+    entries_awaited: BTreeSet<GroupId>,
+    next_entries: Instant,
+}
+
+impl SpaceKeeper {
+    /// `sizes` are those of the states at the start.
+    pub(super) fn new(
+        config: SpaceConfig,
+        replica: &ReplicaConfig,
+        metrics: Arc<Metrics>,
+        sizes: BTreeMap<GroupId, StateSize>,
+    ) -> SpaceKeeper {
+        let now = Instant::now();
+        let election_ticks = u32::try_from(replica.election_ticks).unwrap_or(u32::MAX);
+        let lifetime_ticks = election_ticks.saturating_mul(REPORT_LIFETIME_TIMEOUTS);
+        metrics.space.quota_bytes.set(config.limits.quota_bytes);
+        let mut keeper = SpaceKeeper {
+            ledger: Ledger::new(replica.id, replica.tick.saturating_mul(lifetime_ticks)),
+            reclaimer: Reclaimer::new(now, config.clone()),
+            config,
+            metrics,
+            room: None,
+            next_measurement: Some(now),
+            sizes: None,
+            entries_awaited: BTreeSet::new(),
+            next_entries: now,
+        };
+        keeper.measured(now, sizes);
+        keeper
+    }
+
+    /// Refuses a write that adds data, if this node leads and a voter has no room for it.
+    pub(super) fn admit(&mut self, hosted: &Hosted, command: &LogCommand) -> Result<(), Rejection> {
+        if !hosted.is_leader() || !adds_data(command) {
+            return Ok(());
+        }
+        let members = hosted.configuration();
+        let is_voter = |node: NodeId| {
+            members.voters.contains(&node.0) || members.voters_outgoing.contains(&node.0)
+        };
+        self.ledger.admit(command.encoded_len() as u64, is_voter)
+    }
+
+    /// Adds this node's report to a message that it sends.
+    pub(super) fn report(&self, group: GroupId, message: &mut eraftpb::Message) {
+        if Report::travels_on(message)
+            && let Some(room) = self.room
+            && let Some(report) = Report::new(room, self.reclaimer.awaits_entry() == Some(group))
+        {
+            report.add_to(message);
+        }
+    }
+
+    /// Reads the report in a peer's message.
+    pub(super) fn hear(&mut self, group: GroupId, message: &eraftpb::Message) {
+        if Report::travels_on(message) {
+            let report = Report::of(message);
+            self.ledger.set(Instant::now(), NodeId(message.from), report.map(Report::room));
+            if report.is_some_and(|report| report.awaits_entry) {
+                self.entries_awaited.insert(group);
+            }
+        }
+    }
+
+    /// Computes the room from the sizes of the states.
+    pub(super) fn measured(&mut self, now: Instant, sizes: BTreeMap<GroupId, StateSize>) {
+        let states = sizes.values().copied().sum();
+        let disk = disk_room(self.config.limits, self.config.disk.free_bytes(), states);
+        let quota = quota_room(self.config.limits, states);
+        let room = disk.into_iter().chain(quota).min_by_key(|room| room.bytes);
+        let is_used_up = |room: Option<Room>| room.is_some_and(|room| room.bytes == 0);
+        if is_used_up(room) != is_used_up(self.room) {
+            log_change(room.filter(|room| room.bytes == 0));
+        }
+        let metrics = &self.metrics.space;
+        metrics.state_bytes.set(states.bytes());
+        metrics.disk_reserve_bytes.set(disk.map_or(0, |room| room.limit_bytes));
+        metrics.disk_is_used_up.set(is_used_up(disk).into());
+        metrics.quota_is_used_up.set(is_used_up(quota).into());
+        self.room = room;
+        self.ledger.measured(now, room);
+        self.sizes = Some(sizes);
+        self.next_measurement = Some(now + MEASURE_INTERVAL);
+    }
+
+    /// Starts the work that is due. Called once per tick.
+    pub(super) fn tick(
+        &mut self,
+        now: Instant,
+        groups: &mut HostedGroups,
+        outbox: &mut Outbox,
+        request_ids: &mut RequestIds,
+    ) {
+        if self.next_measurement.take_if(|next| *next <= now).is_some() {
+            outbox.change_state(ApplyTask::Measure);
+        }
+        if let Some(sizes) = self.sizes.take() {
+            let room_bytes = self.room.map_or(u64::MAX, |room| room.bytes);
+            self.reclaimer.go_on(now, room_bytes, &sizes, Parts { groups, outbox, request_ids });
+            self.entries_awaited.extend(self.reclaimer.awaits_entry());
+        }
+        let awaited = mem::take(&mut self.entries_awaited);
+        if !awaited.is_empty() && self.next_entries <= now {
+            self.next_entries = now + ENTRY_INTERVAL;
+            for group in awaited {
+                if let Some(hosted) = groups.touch(group).filter(|hosted| hosted.is_leader()) {
+                    // No lease has this id, so the command changes nothing, in any version.
+                    let nothing = Command::RevokeLease(RevokeLease { lease: 0 });
+                    let command = LogCommand::new(0, 0, nothing);
+                    hosted.step(Input::Write { request: request_ids.next(), command });
+                }
+            }
+        }
+    }
+}
+
+fn log_change(used_up: Option<Room>) {
+    match used_up {
+        Some(Room { limit: SpaceLimit::Disk, limit_bytes, .. }) => tracing::warn!(
+            reserve_bytes = limit_bytes,
+            "the disk is nearly full; writes that add data are refused"
+        ),
+        Some(Room { limit: SpaceLimit::Quota, limit_bytes, .. }) => tracing::warn!(
+            quota_bytes = limit_bytes,
+            "the quota is reached; writes that add data are refused"
+        ),
+        None => tracing::info!("there is room again; writes are accepted"),
+    }
+}
