@@ -84,6 +84,7 @@ pub const LIMITS: &[&str] = &[
     "reads",
     "leases",
     "log-bytes",
+    "room-bytes",
     "quota-bytes",
     "disk-reserve-bytes",
     "watches",

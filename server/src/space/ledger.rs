@@ -103,8 +103,8 @@ impl Ledger {
             Some(Room { bytes: 0, limit, limit_bytes }) => {
                 Err(Rejection::AtLimit { limit: limit.name(), max: limit_bytes })
             }
-            // The next measurement decides, so the client should try again.
-            Some(_) => Err(Rejection::Busy),
+            // The next measurement decides, so the client gets `BUSY` and tries again.
+            Some(room) => Err(Rejection::AtLimit { limit: "room-bytes", max: room.bytes }),
             None => {
                 self.admitted += bytes;
                 Ok(())
@@ -148,7 +148,8 @@ mod tests {
         let admitted = (0..100).filter(|_| ledger.admit(30, |_| true).is_ok()).count();
         assert_eq!(admitted, 4);
         for _ in 0..SETTLING_MEASUREMENTS {
-            assert_eq!(ledger.admit(30, |_| true), Err(Rejection::Busy));
+            let unmeasured = Rejection::AtLimit { limit: "room-bytes", max: 100 };
+            assert_eq!(ledger.admit(30, |_| true), Err(unmeasured));
             ledger.measured(now, room(100));
         }
         assert_eq!(ledger.admit(30, |_| true), Ok(()));

@@ -17,7 +17,7 @@ use proto::kv::{
     ErrorDetail, GetRequest, PipelineRequest, PipelinedRequest, PutRequest, ReadMode,
     RequestContext, WatchRequest,
 };
-use server::Limits;
+use server::{Limits, ServerConfig};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
@@ -25,6 +25,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
+use crate::http::{ask, with_http};
 
 /// Requests that the node takes at once.
 const FIT: u64 = 64;
@@ -166,8 +167,9 @@ async fn admitted_requests_are_served_in_time_and_memory_is_limited() {
 #[tokio::test(flavor = "multi_thread")]
 async fn large_writes_are_refused_by_their_bytes_and_small_requests_are_not() {
     const PUTS: usize = 100;
-    let limits = Limits { request_timeout: Duration::from_secs(6), ..Limits::STANDARD };
-    let mut cluster = Cluster::start_with_limits(2, Kind::Memory, limits).await;
+    let limits = Limits { request_timeout: Duration::from_secs(30), ..Limits::STANDARD };
+    let configure = |config| ServerConfig { limits, ..with_http(config) };
+    let mut cluster = Cluster::start_with(2, Kind::Memory, configure).await;
     let leader = cluster.leader().await;
     // Without a majority, the writes stay in the node for seconds.
     cluster.stop(cluster.follower().await).await;
@@ -176,13 +178,15 @@ async fn large_writes_are_refused_by_their_bytes_and_small_requests_are_not() {
     for number in 0..PUTS {
         let travel = [Travel::Unary, Travel::Pipelined][number % 2];
         let options =
-            ClientOptions { travel, ..ClientOptions::single_attempt(Duration::from_secs(20)) };
+            ClientOptions { travel, ..ClientOptions::single_attempt(Duration::from_secs(60)) };
         let mut client = Client::new(vec![cluster.address(leader)], options);
         let value = value.clone();
         puts.spawn(async move { client.put(number.to_string(), value).await.unwrap_err() });
     }
     let first = puts.join_next().await.unwrap().unwrap();
     assert_eq!((first.failure().kind, first.is_indefinite()), (Some(ErrorKind::Busy), false));
+    let http = cluster.server(leader).http_address().unwrap();
+    ask(http, "PUT /v1/kv/k", &[&value[..], &value[..]].concat()).await.fails(429, "BUSY");
     let small = GetRequest {
         context: Some(RequestContext::default()),
         key: "k".into(),

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! size is announced ──> reserve ──> read, decode ──> queue ──> window ──> work
-//!                          │ no room                   │ waited too long, or cannot finish in time
+//!                          │ no room, or a long queue  │ waited too long, or cannot finish in time
 //!                          └─────> refusal <───────────┘
 //! ```
 //!
@@ -34,7 +34,7 @@ use std::time::{Duration, Instant};
 use proto::kv::ErrorKind;
 use tonic::Status;
 
-use self::schedule::{Schedule, Turn, WAITING_BYTES_MAX, give_up_time};
+use self::schedule::{Full, Schedule, Turn, WAITING_BYTES_MAX, give_up_time};
 use super::refusal::Refusal;
 use crate::config::Limits;
 
@@ -94,10 +94,8 @@ impl LargeRequests {
         if bytes <= SMALL_BYTES_MAX || bytes > self.message_bytes_max {
             return Ok(None);
         }
-        let is_reserved = self.lock().reserve(bytes);
-        if !is_reserved {
-            return Err(self.overload(queue_full(), bytes, deadline));
-        }
+        let reserved = self.lock().reserve(Instant::now(), bytes, deadline);
+        reserved.map_err(|full| self.overload(full.into(), bytes, deadline))?;
         Ok(Some(Reservation { requests: self.clone(), bytes }))
     }
 
@@ -112,7 +110,7 @@ impl LargeRequests {
         }
         let queued = Instant::now();
         let id = self.lock().enqueue(queued, bytes, deadline);
-        let id = id.ok_or_else(|| self.overload(queue_full(), bytes, deadline))?;
+        let id = id.map_err(|full| self.overload(full.into(), bytes, deadline))?;
         Ok(Some(Ticket { requests: self.clone(), id, bytes, queued, deadline, aside: None }))
     }
 
@@ -147,13 +145,8 @@ impl Ticket {
             Turn::Start => Poll::Ready(Ok(())),
             Turn::Wait => Poll::Pending,
             Turn::Refused => {
-                let millis = |until: Instant| {
-                    let time = until.saturating_duration_since(self.queued);
-                    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-                };
-                let max = millis(give_up_time(self.queued, self.deadline));
-                let message = "the node is overloaded: the request would not finish in time";
-                let refusal = busy(message, Refusal::over_limit("waiting-ms", max, millis(now)));
+                let allowed = give_up_time(self.queued, self.deadline) - self.queued;
+                let refusal = too_late(allowed, now.saturating_duration_since(self.queued));
                 Poll::Ready(Err(self.requests.overload(refusal, self.bytes, self.deadline)))
             }
         }
@@ -204,9 +197,22 @@ impl Overload {
     }
 }
 
-fn queue_full() -> Refusal {
-    let limit = Refusal::over_limit("waiting-bytes", WAITING_BYTES_MAX as u64, 0);
-    busy("the node is overloaded: too many large requests are waiting", limit)
+impl From<Full> for Refusal {
+    fn from(full: Full) -> Refusal {
+        match full {
+            Full::Bytes => {
+                let limit = Refusal::over_limit("waiting-bytes", WAITING_BYTES_MAX as u64, 0);
+                busy("the node is overloaded: too many large requests are waiting", limit)
+            }
+            Full::Time { allowed, expected } => too_late(allowed, expected),
+        }
+    }
+}
+
+fn too_late(allowed: Duration, wait: Duration) -> Refusal {
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let limit = Refusal::over_limit("waiting-ms", millis(allowed), millis(wait));
+    busy("the node is overloaded: the request would not finish in time", limit)
 }
 
 fn busy(message: &str, limit: Refusal) -> Refusal {

@@ -60,6 +60,15 @@ pub(super) enum Turn {
     Refused,
 }
 
+/// The reason why a request is refused at its arrival.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Full {
+    /// Too many bytes wait.
+    Bytes,
+    /// It would have to wait too long.
+    Time { allowed: Duration, expected: Duration },
+}
+
 /// A request waits for at most half of its time.
 pub(super) fn give_up_time(queued: Instant, deadline: Instant) -> Instant {
     queued + deadline.saturating_duration_since(queued) / 2
@@ -80,29 +89,44 @@ impl Schedule {
         }
     }
 
-    /// Counts bytes as waiting until they are released. False if there is no room for them.
-    pub(super) fn reserve(&mut self, bytes: usize) -> bool {
-        let fits = self.waiting_bytes + bytes <= WAITING_BYTES_MAX;
-        if fits {
-            self.waiting_bytes += bytes;
+    /// Counts the bytes of a request as waiting until they are released.
+    pub(super) fn reserve(
+        &mut self,
+        now: Instant,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<(), Full> {
+        if self.waiting_bytes + bytes > WAITING_BYTES_MAX {
+            return Err(Full::Bytes);
         }
-        fits
+        // Little's law: one window of bytes ends in each service time.
+        let expected =
+            self.service_time.mul_f64(self.waiting_bytes as f64 / self.window_bytes as f64);
+        let allowed = give_up_time(now, deadline) - now;
+        if !self.waiting.is_empty() && expected > allowed {
+            return Err(Full::Time { allowed, expected });
+        }
+        self.waiting_bytes += bytes;
+        Ok(())
     }
 
     pub(super) fn release(&mut self, bytes: usize) {
         self.waiting_bytes -= bytes;
     }
 
-    /// Adds a request, and returns its id; none if there is no room for it.
-    pub(super) fn enqueue(&mut self, now: Instant, bytes: usize, deadline: Instant) -> Option<u64> {
-        if !self.reserve(bytes) {
-            return None;
-        }
+    /// Adds a request, and returns its id.
+    pub(super) fn enqueue(
+        &mut self,
+        now: Instant,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<u64, Full> {
+        self.reserve(now, bytes, deadline)?;
         self.last_id += 1;
         let give_up = give_up_time(now, deadline);
         self.waiting.insert(self.last_id, Waiting { bytes, give_up, deadline, waker: None });
         self.advance(now);
-        Some(self.last_id)
+        Ok(self.last_id)
     }
 
     /// The state of a request. If it waits, `waker` is woken when it starts or is refused.

@@ -61,7 +61,7 @@ fn run(clients: usize, mib_per_second: u32) -> Counts {
             let (id, deadline) = match *client {
                 Client::Resting { until } if until <= now => {
                     busy_until += write_time / 20;
-                    (schedule.enqueue(now, PUT_BYTES, now + TIMEOUT), now + TIMEOUT)
+                    (schedule.enqueue(now, PUT_BYTES, now + TIMEOUT).ok(), now + TIMEOUT)
                 }
                 Client::Queued { id, deadline } => (Some(id), deadline),
                 Client::Resting { .. } | Client::Served => continue,
@@ -112,7 +112,21 @@ fn a_request_waits_for_half_of_its_time() {
     let id = schedule.enqueue(now, MIB, now + TIMEOUT).unwrap();
     assert_eq!(schedule.turn(now + TIMEOUT / 2 - STEP, id, None), Turn::Wait);
     assert_eq!(schedule.turn(now + TIMEOUT / 2, id, None), Turn::Refused);
-    assert!(schedule.reserve(WAITING_BYTES_MAX), "its bytes are free again");
+    assert_eq!(schedule.reserve(now, WAITING_BYTES_MAX, now + TIMEOUT), Ok(()));
+}
+
+#[test]
+fn a_request_that_would_wait_too_long_is_refused_at_its_arrival() {
+    let start = Instant::now();
+    let mut schedule = Schedule::new(TIMEOUT);
+    let slow = schedule.enqueue(start, MIB, start + TIMEOUT).unwrap();
+    // The service time becomes a quarter of the timeout, so two windows may wait.
+    let now = start + TIMEOUT;
+    schedule.leave(now, slow);
+    let queued = std::iter::from_fn(|| schedule.enqueue(now, MIB, now + TIMEOUT).ok()).count();
+    assert_eq!(queued * MIB, 3 * WINDOW_BYTES_MIN + MIB);
+    assert!(matches!(schedule.reserve(now, MIB, now + TIMEOUT), Err(Full::Time { .. })));
+    assert_eq!(schedule.reserve(now, MIB, now + TIMEOUT * 2), Ok(()));
 }
 
 #[test]
