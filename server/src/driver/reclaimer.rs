@@ -9,8 +9,9 @@
 //!          ^──────────────────────────── next part, next group ──────────────────────┘
 //! ```
 //!
-//! A pass begins when more was written since the last one than there is room left. So passes become
-//! more frequent as the room shrinks, and without any room each delete causes one.
+//! A pass begins when more was written or deleted since the last one than there is room left. So
+//! passes become more frequent as the room shrinks, and without any room each delete causes
+//! one.
 //!
 //! A snapshot is named after its last entry, so a new one needs a new entry. In an idle group the
 //! replica asks the leader for one.
@@ -28,7 +29,8 @@ use crate::space::SpaceConfig;
 use crate::state_machine::{Compacted, StateSize};
 use crate::types::{GroupId, LogIndex};
 
-/// With more room than this, the ordinary snapshots and compactions are enough.
+/// With more room than this, writes leave their garbage to the ordinary snapshots and compactions.
+/// Deletes do not, because they are too small to cause any.
 const ROOM_BYTES_MAX: u64 = 1 << 30;
 /// Growth of a log that is not worth a pass.
 const LOG_GROWTH_BYTES_MIN: u64 = 1 << 20;
@@ -81,7 +83,7 @@ enum Step {
 
 #[derive(Debug, Clone, Copy)]
 struct Baseline {
-    written_bytes: u64,
+    size: StateSize,
     log_bytes: u64,
 }
 
@@ -118,7 +120,7 @@ impl Reclaimer {
         mut parts: Parts<'_>,
     ) {
         match self.step {
-            Step::Pause { until } if until <= now && room_bytes < ROOM_BYTES_MAX => {
+            Step::Pause { until } if until <= now => {
                 self.begin_if_due(now, room_bytes, sizes, parts.groups);
             }
             Step::Snapshot { .. } => self.await_snapshot(now, &mut parts),
@@ -162,16 +164,18 @@ impl Reclaimer {
         for (group, size) in sizes {
             let Some(hosted) = groups.get_mut(*group) else { continue };
             let log_bytes = hosted.replica().log_bytes();
-            let bytes = match self.baselines.get_mut(group) {
+            let (written, deleted) = match self.baselines.get_mut(group) {
                 Some(baseline) => {
                     baseline.log_bytes = baseline.log_bytes.min(log_bytes);
                     let growth = log_bytes - baseline.log_bytes;
-                    let written = size.written_bytes.abs_diff(baseline.written_bytes);
-                    written.max(growth.saturating_sub(LOG_GROWTH_BYTES_MIN))
+                    let written = size.written_bytes.abs_diff(baseline.size.written_bytes);
+                    let written = written.max(growth.saturating_sub(LOG_GROWTH_BYTES_MIN));
+                    (written, size.deleted_bytes(baseline.size.deleted_keys))
                 }
                 // An earlier process may have left any part of it as garbage.
-                None => size.bytes().max(log_bytes),
+                None => (size.bytes().max(log_bytes), size.deleted_bytes(0)),
             };
+            let bytes = if room_bytes < ROOM_BYTES_MAX { written + deleted } else { deleted };
             if bytes > 0 {
                 changed.push_back((*group, None));
                 total += bytes;
@@ -197,7 +201,7 @@ impl Reclaimer {
             };
             if from.is_none() {
                 let log_bytes = hosted.replica().log_bytes();
-                let baseline = Baseline { written_bytes: size.written_bytes, log_bytes };
+                let baseline = Baseline { size: *size, log_bytes };
                 self.baselines.insert(group, baseline);
             }
             self.release(group, hosted, parts.outbox);

@@ -66,7 +66,11 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     fn states(file_mib: u64, memory_mib: u64) -> StateSize {
-        StateSize { file_bytes: file_mib * MIB, memory_bytes: memory_mib * MIB, written_bytes: 0 }
+        StateSize {
+            file_bytes: file_mib * MIB,
+            memory_bytes: memory_mib * MIB,
+            ..StateSize::default()
+        }
     }
 
     #[test]

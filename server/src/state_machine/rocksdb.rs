@@ -54,6 +54,8 @@ pub struct RocksdbStateStore {
     scratch: Scratch,
     /// See [`super::StateSize::written_bytes`].
     written_bytes: u64,
+    /// See [`super::StateSize::deleted_keys`].
+    deleted_keys: u64,
 }
 
 /// An open state, and what is kept of it in memory.
@@ -118,6 +120,7 @@ impl RocksdbStateStore {
             write_options,
             scratch: Scratch::default(),
             written_bytes: 0,
+            deleted_keys: 0,
         })
     }
 
@@ -283,7 +286,10 @@ impl StateStore for RocksdbStateStore {
                     scratch.versioned(versioned);
                     batch.put(&scratch.key, &scratch.value);
                 }
-                None => batch.delete(&scratch.key),
+                None => {
+                    batch.delete(&scratch.key);
+                    self.deleted_keys += 1;
+                }
             }
         }
         for (id, session) in &changes.sessions {

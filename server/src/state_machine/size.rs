@@ -14,12 +14,22 @@ pub struct StateSize {
     pub memory_bytes: u64,
     /// The size of all changes since the state was opened.
     pub written_bytes: u64,
+    /// The number of keys that were deleted since then.
+    pub deleted_keys: u64,
+    /// An estimate of the number of its keys.
+    pub keys: u64,
 }
 
 impl StateSize {
     /// The size in files and in memory.
     pub fn bytes(self) -> u64 {
         self.file_bytes + self.memory_bytes
+    }
+
+    /// An estimate of the space that the keys take which were deleted after the first `before`.
+    pub(crate) fn deleted_bytes(self, before: u64) -> u64 {
+        let deleted = self.deleted_keys.saturating_sub(before);
+        self.bytes() / self.keys.saturating_add(deleted).max(1) * deleted
     }
 }
 
@@ -29,6 +39,8 @@ impl Sum for StateSize {
             file_bytes: total.file_bytes + size.file_bytes,
             memory_bytes: total.memory_bytes + size.memory_bytes,
             written_bytes: total.written_bytes + size.written_bytes,
+            deleted_keys: total.deleted_keys + size.deleted_keys,
+            keys: total.keys + size.keys,
         })
     }
 }

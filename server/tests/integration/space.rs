@@ -249,7 +249,15 @@ async fn at_the_quota_only_writes_that_add_data_are_refused_until_keys_are_delet
     client.revoke_lease(lease).await.unwrap();
     client.snapshot(0).await.unwrap();
     delete(&mut client, 16).await;
-    fill_patiently(&mut client, 12).await;
+    fill_patiently(&mut client, 14).await;
+
+    // Below the quota, deletes free space too, without further writes.
+    client.snapshot(0).await.unwrap();
+    delete(&mut client, 14).await;
+    eventually("the state shrinks", async || {
+        (metric("breakwater_state_bytes", &[]).await < (3 * MIB) as f64).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -59,7 +59,8 @@ impl SnapshotStore for RocksdbStateStore {
     }
 
     fn size(&self) -> StateSize {
-        compaction::size(&self.db, self.written_bytes)
+        let (written_bytes, deleted_keys) = (self.written_bytes, self.deleted_keys);
+        StateSize { written_bytes, deleted_keys, ..compaction::size(&self.db) }
     }
 
     fn begin_compaction(&self, from: Option<Bytes>, free_bytes: u64) -> CompactionWork {

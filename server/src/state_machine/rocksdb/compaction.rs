@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use rocksdb::properties::{CUR_SIZE_ALL_MEM_TABLES, LIVE_SST_FILES_SIZE, PropName};
+use rocksdb::properties::{
+    CUR_SIZE_ALL_MEM_TABLES, ESTIMATE_NUM_KEYS, LIVE_SST_FILES_SIZE, PropName,
+};
 use rocksdb::{DB, LiveFile};
 
 use crate::state_machine::{Compacted, StateSize};
@@ -13,10 +15,14 @@ const PART_BYTES: u64 = 256 << 20;
 /// Free space that a flush or a compaction must leave.
 const MARGIN_BYTES: u64 = 1 << 20;
 
-/// The size of a state into which so many bytes were written.
-pub(super) fn size(db: &DB, written_bytes: u64) -> StateSize {
-    let file_bytes = property(db, LIVE_SST_FILES_SIZE);
-    StateSize { file_bytes, memory_bytes: property(db, CUR_SIZE_ALL_MEM_TABLES), written_bytes }
+/// The size of a state, as far as RocksDB knows it.
+pub(super) fn size(db: &DB) -> StateSize {
+    StateSize {
+        file_bytes: property(db, LIVE_SST_FILES_SIZE),
+        memory_bytes: property(db, CUR_SIZE_ALL_MEM_TABLES),
+        keys: property(db, ESTIMATE_NUM_KEYS),
+        ..StateSize::default()
+    }
 }
 
 fn property(db: &DB, name: &PropName) -> u64 {
@@ -25,7 +31,7 @@ fn property(db: &DB, name: &PropName) -> u64 {
 
 /// Flushes the state, and compacts the part that begins at `from`, as far as `free_bytes` allow.
 pub(super) fn compact(db: &DB, from: Option<&[u8]>, free_bytes: u64) -> Compacted {
-    let before = size(db, 0);
+    let before = size(db);
     if free_bytes < before.memory_bytes + MARGIN_BYTES {
         return Compacted::Nothing;
     }
@@ -36,7 +42,7 @@ pub(super) fn compact(db: &DB, from: Option<&[u8]>, free_bytes: u64) -> Compacte
             return Compacted::Nothing;
         }
     };
-    let flushed = size(db, 0).file_bytes.saturating_sub(before.file_bytes);
+    let flushed = size(db).file_bytes.saturating_sub(before.file_bytes);
     let until = part_end(&files, from, PART_BYTES);
     if free_bytes < flushed + output_bytes(&files, from, until) + MARGIN_BYTES {
         return Compacted::OnlyFlushed;
@@ -123,8 +129,8 @@ mod tests {
         for key in 10..100_u8 {
             db.delete([key]).unwrap();
         }
-        assert!(size(&db, 0).bytes() > 9 << 20);
+        assert!(size(&db).bytes() > 9 << 20);
         assert_eq!(compact(&db, None, 4 << 20), Compacted::All);
-        assert!(size(&db, 0).bytes() < 2 << 20);
+        assert!(size(&db).bytes() < 2 << 20);
     }
 }
