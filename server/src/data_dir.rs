@@ -20,6 +20,8 @@
 //! incarnation; 4 has checksums in `meta.json`, `founders` and `shards`.
 
 mod checked;
+#[cfg(feature = "rocksdb")]
+mod inspect;
 
 use std::fs::{self, File, TryLockError};
 use std::hash::{BuildHasher, RandomState};

@@ -12,6 +12,7 @@
 //! - the state machine is a function of the log alone.
 
 pub mod api;
+mod backup;
 pub mod bootstrap;
 pub mod bug;
 pub mod cli;

@@ -205,6 +205,7 @@ impl Ports {
             let mut routes = Routes::builder();
             routes.add_service(KvService::server(api.clone()));
             routes.add_service(AdminService::server(api.clone()));
+            routes.add_service(crate::api::BackupService::server(api.clone()));
             routes
         };
         let mut clients = shared(&api);

@@ -18,6 +18,7 @@
 
 mod admin;
 mod attempts;
+mod backup;
 mod cluster_file;
 mod connections;
 mod error;
@@ -32,6 +33,7 @@ mod types;
 mod unary;
 mod watch;
 
+pub use backup::BackupStream;
 pub use cluster_file::{ClusterFile, ClusterFileError};
 pub use connections::was_not_sent;
 pub use error::{ClientError, Failure, LIMIT_DISK_RESERVE, LIMIT_QUOTA};

@@ -5,6 +5,7 @@ mod grpc_middleware;
 mod http;
 mod readiness;
 
+pub(crate) use grpc::BackupService;
 #[cfg(any(test, fuzzing))]
 pub use grpc::fuzz as grpc_fuzz;
 pub use grpc::{AdminService, Api, ApiConfig, KvService, Operations};

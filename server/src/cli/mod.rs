@@ -1,7 +1,10 @@
 //! The command line: `server serve` runs a node, `server config` prints its settings file, `server
-//! ctl` is a client. Programs that embed a server can use it too.
+//! ctl` is a client, and `server restore`, `recover` and `verify` work on files without a running
+//! node. Programs that embed a server can use it too.
 
 mod ctl;
+#[cfg(feature = "rocksdb")]
+mod offline;
 mod serve;
 
 use std::fmt;
@@ -34,6 +37,18 @@ enum CliCommand {
     Config,
     /// Speak to a cluster.
     Ctl(Box<CtlArgs>),
+    /// Make the data directories of a new cluster from a backup.
+    #[cfg(feature = "rocksdb")]
+    Restore(offline::RestoreArgs),
+    /// After the loss of a majority, make the data directories of a new cluster from those of the
+    /// surviving nodes. Acknowledged writes may be lost.
+    #[cfg(feature = "rocksdb")]
+    Recover(offline::RecoverArgs),
+    /// Check a backup, or the data directory of a stopped node, without changing it.
+    ///
+    /// Exit codes: 0 intact, 1 could not be checked, 74 damaged, 254 invalid command line.
+    #[cfg(feature = "rocksdb")]
+    Verify(offline::VerifyArgs),
 }
 
 /// Parses the process's arguments, runs what they say, and returns the exit code.
@@ -42,6 +57,12 @@ pub fn main() -> i32 {
         Ok(Cli { command: CliCommand::Serve(args) }) => run(*args),
         Ok(Cli { command: CliCommand::Config }) => serve::print_sample(),
         Ok(Cli { command: CliCommand::Ctl(args) }) => ctl::run(*args),
+        #[cfg(feature = "rocksdb")]
+        Ok(Cli { command: CliCommand::Restore(args) }) => offline::restore(args),
+        #[cfg(feature = "rocksdb")]
+        Ok(Cli { command: CliCommand::Recover(args) }) => offline::recover(args),
+        #[cfg(feature = "rocksdb")]
+        Ok(Cli { command: CliCommand::Verify(args) }) => offline::verify(&args),
         Err(error) => {
             let code = if error.use_stderr() { EXIT_USAGE } else { EXIT_OK };
             // If the message cannot be printed, the exit code must be enough.

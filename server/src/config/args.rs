@@ -240,7 +240,7 @@ impl ServeArgs {
 }
 
 /// Reads `1=10.0.0.1:7001,2=10.0.0.2:7001`.
-fn parse_peers(text: &str) -> Result<Peers, String> {
+pub(crate) fn parse_peers(text: &str) -> Result<Peers, String> {
     let mut peers = BTreeMap::new();
     for part in text.split(',') {
         let (node, address) = part

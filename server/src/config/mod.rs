@@ -20,6 +20,8 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
+#[cfg(feature = "rocksdb")]
+pub(crate) use args::parse_peers;
 pub use args::{Peers, ServeArgs, StorageKind, UsageError};
 pub use check::ConfigError;
 pub(crate) use duration::parse as parse_duration;

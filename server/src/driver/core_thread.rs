@@ -212,6 +212,7 @@ impl CoreThread {
             }
             Completion::SnapshotTaken { group, snapshots } => {
                 if let Some(hosted) = self.groups.touch(group) {
+                    self.directory.set_newest_snapshot(group, snapshots.first());
                     hosted.snapshots = snapshots;
                     let input = match hosted.snapshots.first() {
                         Some(newest) => Input::SnapshotTaken {

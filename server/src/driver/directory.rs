@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use tokio::sync::watch;
 
 use crate::replica::ReplicaStatus;
-use crate::snapshot::SnapshotStaging;
+use crate::snapshot::{SnapshotSource, SnapshotStaging};
 use crate::types::{GroupId, NodeId, Role, Term};
 use crate::watch::WatchHub;
 
@@ -34,6 +34,8 @@ struct Entry {
     status: watch::Receiver<ReplicaStatus>,
     watches: WatchHub,
     staging: Arc<dyn SnapshotStaging>,
+    /// Weak, so that a snapshot that its replica gave up is removed.
+    newest_snapshot: Option<Weak<dyn SnapshotSource>>,
 }
 
 impl Directory {
@@ -44,7 +46,7 @@ impl Directory {
         watches: WatchHub,
         staging: Arc<dyn SnapshotStaging>,
     ) {
-        let entry = Entry { status, watches, staging };
+        let entry = Entry { status, watches, staging, newest_snapshot: None };
         self.groups.write().unwrap_or_else(PoisonError::into_inner).insert(group, entry);
     }
 
@@ -59,6 +61,22 @@ impl Directory {
     pub(super) fn staging(&self, group: GroupId) -> Option<Arc<dyn SnapshotStaging>> {
         let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
         groups.get(&group).map(|entry| Arc::clone(&entry.staging))
+    }
+
+    pub(super) fn set_newest_snapshot(
+        &self,
+        group: GroupId,
+        snapshot: Option<&Arc<dyn SnapshotSource>>,
+    ) {
+        let mut groups = self.groups.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(entry) = groups.get_mut(&group) {
+            entry.newest_snapshot = snapshot.map(Arc::downgrade);
+        }
+    }
+
+    pub(super) fn newest_snapshot(&self, group: GroupId) -> Option<Arc<dyn SnapshotSource>> {
+        let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
+        groups.get(&group)?.newest_snapshot.as_ref()?.upgrade()
     }
 
     pub(super) fn status(&self, group: GroupId) -> Option<ReplicaStatus> {

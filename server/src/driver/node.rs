@@ -16,7 +16,7 @@ use crate::log_store::{LogStore, LogStoreError};
 use crate::membership::Configuration;
 use crate::metrics::Metrics;
 use crate::replica::{Replica, ReplicaConfig, ReplicaError, ReplicaStatus};
-use crate::snapshot::{ReceivedSnapshot, SnapshotStaging};
+use crate::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
 use crate::space::{FittingStaging, SpaceConfig};
 use crate::state_machine::{KeyRange, Query, StateMachineError, StateStores};
 use crate::types::GroupId;
@@ -371,6 +371,11 @@ impl NodeHandle {
             Some(space) => Arc::new(FittingStaging { staging, space }),
             None => staging,
         })
+    }
+
+    /// The last snapshot of a group that this process took, if it is still kept.
+    pub(crate) fn newest_snapshot(&self, group: GroupId) -> Option<Arc<dyn SnapshotSource>> {
+        self.directory.newest_snapshot(group)
     }
 
     /// Takes a snapshot from a peer, with the message that announced it. Returns false if too many

@@ -17,6 +17,8 @@ use raft::eraftpb;
 use crate::types::{GroupId, LogIndex, Term};
 
 pub use memory::MemoryLogStore;
+#[cfg(feature = "rocksdb")]
+pub(crate) use segments::InspectedLog;
 pub use segments::SegmentLogStore;
 #[doc(hidden)]
 pub use segments::SimulatedLog;

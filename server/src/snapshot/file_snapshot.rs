@@ -21,8 +21,8 @@ use super::error::io;
 use super::files::{Files, UNFINISHED, measure, names, read_if_there, with_end};
 use super::{FilePosition, SnapshotError, SnapshotFile, SnapshotMeta, SnapshotSource};
 
-const META: &str = "META";
-const FILES: &str = "files";
+pub(super) const META: &str = "META";
+pub(super) const FILES: &str = "files";
 /// The name of a snapshot in progress, until its position is known.
 const TAKEN: &str = "taken";
 
@@ -165,6 +165,10 @@ impl SnapshotSource for FileSnapshot {
             .map_err(io("read", &path))?;
         Ok(Bytes::from(bytes))
     }
+
+    fn directory(&self) -> Option<PathBuf> {
+        Some(self.directory.join(FILES))
+    }
 }
 
 impl Drop for FileSnapshot {
@@ -180,7 +184,7 @@ fn name_of(position: LogPosition) -> String {
 }
 
 /// The position that a directory's name tells.
-fn directory_position(directory: &Path) -> Option<LogPosition> {
+pub(super) fn directory_position(directory: &Path) -> Option<LogPosition> {
     let (index, term) = directory.file_name()?.to_str()?.split_once('-')?;
     Some(LogPosition { index: LogIndex(index.parse().ok()?), term: Term(term.parse().ok()?) })
 }

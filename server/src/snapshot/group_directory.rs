@@ -11,6 +11,9 @@
 //! writes CURRENT, which makes it effective. The next start removes everything that a crash left
 //! behind besides the state that CURRENT names.
 
+#[cfg(feature = "rocksdb")]
+mod inspect;
+
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -25,6 +25,11 @@ pub trait SnapshotSource: std::fmt::Debug + Send + Sync {
 
     /// Bytes of one file, `length` of them or as many as there are.
     fn read(&self, at: FilePosition, length: usize) -> Result<Bytes, SnapshotError>;
+
+    /// The directory with its files; none if it is in memory.
+    fn directory(&self) -> Option<PathBuf> {
+        None
+    }
 }
 
 /// The staging area for a group's next snapshot. It has room for one.

@@ -8,6 +8,7 @@
 
 mod checkpoint;
 mod compaction;
+mod inspect;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -4,6 +4,8 @@
 
 #[cfg(feature = "rocksdb")]
 mod addresses;
+#[cfg(feature = "rocksdb")]
+mod backup;
 mod certificates;
 mod client_leases;
 mod client_watches;

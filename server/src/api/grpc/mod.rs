@@ -21,6 +21,7 @@
 
 mod admin;
 mod admission;
+mod backup;
 mod deadline;
 mod forward;
 mod frozen_keys;
@@ -38,6 +39,7 @@ mod session;
 mod watch;
 
 pub use admin::AdminService;
+pub(crate) use backup::BackupService;
 pub use kv::KvService;
 pub(crate) use large_requests::LargeRequests;
 pub use operations::Operations;

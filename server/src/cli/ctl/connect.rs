@@ -22,7 +22,8 @@ pub(super) struct ConnectArgs {
     /// File that names the nodes, instead of --endpoints.
     #[arg(long, value_name = "FILE", conflicts_with = "endpoints", global = true)]
     cluster_file: Option<PathBuf>,
-    /// Time limit of the command, such as 5s; changes of members have 30s by default.
+    /// Time limit of the command, such as 5s; changes of members, and each wait of a backup,
+    /// have 30s by default.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, global = true)]
     timeout: Option<Duration>,
     /// File with the bearer token.
@@ -48,13 +49,18 @@ impl ConnectArgs {
 
     /// A client for changes of the cluster, which goes to the leader itself, and waits.
     pub(super) fn operator(&self) -> Result<Client, CtlError> {
-        let timeout = self.timeout.unwrap_or(Duration::from_secs(30));
+        let timeout = self.operator_timeout();
         self.with_options(ClientOptions {
             timeout,
             attempt_timeout: timeout,
             follow_leader: true,
             ..ClientOptions::new()
         })
+    }
+
+    /// The time limit of [`Self::operator`].
+    pub(super) fn operator_timeout(&self) -> Duration {
+        self.timeout.unwrap_or(Duration::from_secs(30))
     }
 
     /// A client of each node, for those who want to hear them all.

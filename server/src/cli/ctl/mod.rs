@@ -12,6 +12,7 @@
 //! `{"base64":"/wA="}`. A failure is `{"error":{"kind":"NOT_LEADER","message":"...","indefinite":false}}`
 //! with a kind of null if no server answered.
 
+mod backup;
 mod cluster;
 mod connect;
 mod group;
@@ -97,6 +98,8 @@ enum CtlCommand {
     Status(cluster::StatusArgs),
     /// Let a node take a snapshot now.
     Snapshot(cluster::SnapshotArgs),
+    /// Write a backup of all groups to a file.
+    Backup(backup::BackupArgs),
     /// Hand leadership over.
     TransferLeader(cluster::TransferLeaderArgs),
 }
@@ -128,6 +131,9 @@ enum CtlError {
         /// The error of the operating system.
         source: io::Error,
     },
+    /// A backup was not completed.
+    #[error(transparent)]
+    Backup(#[from] backup::Incomplete),
     /// The answer cannot be written; it was given all the same.
     #[error("write the answer: {0}")]
     Output(#[from] io::Error),
@@ -171,7 +177,7 @@ pub async fn perform(args: CtlArgs, out: &mut dyn Write, err: &mut dyn Write) ->
             let _ = output.failure(error);
             if error.is_indefinite() { EXIT_INDEFINITE } else { EXIT_FAILURE }
         }
-        CtlError::Input { .. } => EXIT_FAILURE,
+        CtlError::Input { .. } | CtlError::Backup(_) => EXIT_FAILURE,
         CtlError::Output(_) => EXIT_INDEFINITE,
     }
 }
@@ -198,6 +204,7 @@ async fn dispatch(args: CtlArgs, output: &mut Output<'_>) -> Result<Answer, CtlE
         }
         CtlCommand::Status(args) => cluster::status(connect, args, output).await,
         CtlCommand::Snapshot(args) => cluster::snapshot(client()?, args, output).await,
+        CtlCommand::Backup(args) => backup::backup(connect, args, output).await,
         CtlCommand::TransferLeader(args) => {
             cluster::transfer_leader(connect.operator()?, args, output).await
         }

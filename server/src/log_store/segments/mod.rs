@@ -51,6 +51,8 @@ mod files;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod groups;
+#[cfg(feature = "rocksdb")]
+mod inspect;
 mod item;
 mod marker;
 mod reader;
@@ -62,6 +64,8 @@ mod simulated_log;
 mod spares;
 mod store;
 
+#[cfg(feature = "rocksdb")]
+pub(crate) use inspect::InspectedLog;
 pub use simulated_log::SimulatedLog;
 pub use store::SegmentLogStore;
 #[cfg(test)]

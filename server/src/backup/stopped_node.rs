@@ -1,0 +1,89 @@
+//! The log and the states of a node that does not run, read without changing them.
+
+use std::path::{Path, PathBuf};
+
+use super::error::{BackupError, damaged};
+use crate::data_dir::DataDir;
+use crate::log_store::{InspectedLog, LogPosition};
+use crate::snapshot::GroupDirectory;
+use crate::state_machine::{RocksdbStateStore, StateStore};
+use crate::types::{GroupId, LogIndex, NodeId, Term};
+
+/// A data directory that is locked against its node.
+pub(super) struct StoppedNode {
+    pub(super) path: PathBuf,
+    pub(super) cluster: String,
+    pub(super) node: NodeId,
+    pub(super) data: DataDir,
+}
+
+/// The replica of one group, whose log and state belong together.
+pub(super) struct StoredReplica {
+    pub(super) directory: GroupDirectory,
+    pub(super) state: RocksdbStateStore,
+    /// The last entry of the log, or of the state if that has replaced the log.
+    pub(super) last: LogPosition,
+}
+
+impl StoppedNode {
+    pub(super) fn open(path: &Path) -> Result<StoppedNode, BackupError> {
+        let has = |name| path.join(name).exists();
+        if path.is_dir() && !has("meta.json") {
+            return Err(if has("log") || has("state") {
+                damaged(path, "meta.json is missing")
+            } else {
+                BackupError::Refused(format!("{} is not a data directory", path.display()))
+            });
+        }
+        let (data, cluster, node) = DataDir::inspect(path)?;
+        Ok(StoppedNode { path: path.to_owned(), cluster, node, data })
+    }
+
+    pub(super) fn log(&self) -> Result<InspectedLog, BackupError> {
+        if !self.data.log().is_dir() {
+            return Err(damaged(&self.path, "its log is missing"));
+        }
+        Ok(InspectedLog::open(&self.data.log())?)
+    }
+
+    pub(super) fn state_path(&self, group: GroupId) -> PathBuf {
+        self.data.state().join(group.0.to_string())
+    }
+
+    /// Opens the state of a group, and compares it with the log as a start does. None if the node
+    /// stopped before the replica had a state or entries.
+    pub(super) fn replica(
+        &self,
+        log: &InspectedLog,
+        group: GroupId,
+    ) -> Result<Option<StoredReplica>, BackupError> {
+        let path = self.state_path(group);
+        let (base, last) = log.extent(group);
+        if last == LogIndex(0) && !path.exists() {
+            return Ok(None);
+        }
+        let directory = RocksdbStateStore::inspect_directory(&path)?;
+        let state = RocksdbStateStore::open_read_only(&directory.state())?;
+        let applied = state.applied();
+        let position = |index: LogIndex| -> Result<LogPosition, BackupError> {
+            if index <= base.index {
+                return Ok(base);
+            }
+            let entry = log.entries_after(group, LogIndex(index.0 - 1)).next().transpose()?;
+            Ok(entry.map_or(base, |entry| LogPosition { index, term: Term(entry.term) }))
+        };
+        let last = if position(applied.index)? == applied {
+            position(last)?
+        } else if applied.index >= base.index && directory.installed_position() == Some(applied) {
+            // The node stopped between the installation of a snapshot and the reset of its log.
+            applied
+        } else {
+            let reason = format!(
+                "the state is at entry {} of term {}, which does not fit the log from {} to {last}",
+                applied.index, applied.term, base.index
+            );
+            return Err(damaged(&path, reason));
+        };
+        Ok(Some(StoredReplica { directory, state, last }))
+    }
+}

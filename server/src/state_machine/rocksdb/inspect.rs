@@ -1,0 +1,79 @@
+//! Opens a state or a checkpoint read-only, which changes none of its files.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use rocksdb::{BlockBasedOptions, Cache, DB, Options, WriteOptions};
+
+use super::checkpoint::DIRECTORY;
+use super::{RocksdbStateStore, applied_in, configuration_in, engine, get};
+use crate::command::LockHolder;
+use crate::shard::Sharding;
+use crate::snapshot::GroupDirectory;
+use crate::state_machine::rocksdb_records::{
+    KIND_KEY, KIND_LEASE, KIND_LOCK, KIND_SESSION, SHARDING, Scratch, decode, split_versioned,
+};
+use crate::state_machine::{Lease, Session, StateStoreError};
+
+/// A state that is read once from end to end needs few blocks and files at a time.
+const BLOCK_CACHE_BYTES: usize = 4 << 20;
+const OPEN_FILES_MAX: i32 = 32;
+
+impl RocksdbStateStore {
+    /// The directory of a group whose state is closed.
+    pub(crate) fn inspect_directory(path: &Path) -> Result<GroupDirectory, StateStoreError> {
+        Ok(GroupDirectory::inspect(path, DIRECTORY)?)
+    }
+
+    /// Opens the RocksDB in this directory. Only the reading methods of
+    /// [`crate::state_machine::StateStore`] may be used.
+    pub(crate) fn open_read_only(directory: &Path) -> Result<RocksdbStateStore, StateStoreError> {
+        // The crate `rocksdb` would create it.
+        if !directory.is_dir() {
+            return Err(StateStoreError::Corrupt(format!("{} is missing", directory.display())));
+        }
+        let mut blocks = BlockBasedOptions::default();
+        blocks.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));
+        let mut options = Options::default();
+        options.set_block_based_table_factory(&blocks);
+        options.set_max_open_files(OPEN_FILES_MAX);
+        let db = DB::open_for_read_only(&options, directory, false)
+            .map_err(|error| engine("open the state", &error))?;
+        let sharding = match get(&db, SHARDING)? {
+            None => Sharding::default(),
+            Some(bytes) => decode(&bytes, "record of shards")?,
+        };
+        Ok(RocksdbStateStore {
+            group: GroupDirectory::unread(directory, DIRECTORY),
+            options,
+            applied: applied_in(&db)?,
+            configuration: configuration_in(&db)?,
+            sharding,
+            db: Arc::new(db),
+            write_options: WriteOptions::default(),
+            scratch: Scratch::default(),
+            written_bytes: 0,
+            deleted_keys: 0,
+        })
+    }
+
+    /// Reads and decodes every record, for which RocksDB compares the checksum of each block.
+    /// Returns the number of keys.
+    pub(crate) fn verify(&self) -> Result<u64, StateStoreError> {
+        let mut keys = 0;
+        self.visit(vec![0], vec![u8::MAX], |key, value| {
+            match key.first().copied() {
+                Some(KIND_KEY) => {
+                    split_versioned(value)?;
+                    keys += 1;
+                }
+                Some(KIND_LEASE) => decode::<Lease>(value, "lease").map(drop)?,
+                Some(KIND_LOCK) => decode::<LockHolder>(value, "lock").map(drop)?,
+                Some(KIND_SESSION) => decode::<Session>(value, "session").map(drop)?,
+                Some(_) | None => {}
+            }
+            Ok(true)
+        })?;
+        Ok(keys)
+    }
+}
