@@ -19,6 +19,7 @@ use crate::metrics::Metrics;
 use crate::replica::{CommittedEntry, Input, Persist, SendSnapshot};
 use crate::types::{GroupId, NodeId, RequestId};
 
+use super::appends;
 use super::changes::Changes;
 use super::directory::Directory;
 use super::group::{ApplyTask, Completion, LogTask, committed_bytes, persist_bytes};
@@ -323,7 +324,7 @@ impl CoreThread {
         if let Some(addresses) = hosted.new_addresses() {
             self.peers.members(addresses);
         }
-        for mut message in effects.messages {
+        for mut message in appends::join(effects.messages) {
             if let Some(space) = &self.space {
                 space.report(group, &mut message);
             }

@@ -26,6 +26,7 @@
 //!   part is worse than one that is down, and a disk that failed once is not used again.
 
 mod administration;
+mod appends;
 mod apply_thread;
 mod changes;
 mod core_thread;
