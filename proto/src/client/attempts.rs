@@ -58,7 +58,7 @@ impl Client {
         let Some(request) = request.request else { unreachable!("it was set above") };
         let deadline = Instant::now() + self.options.timeout;
         match repeat {
-            Repeat::WriteInSession => self.ask_in_session::<K>(request, deadline).await,
+            Repeat::WriteInSession => Box::pin(self.ask_in_session::<K>(request, deadline)).await,
             Repeat::Read | Repeat::Write => self.ask_until::<K>(repeat, request, deadline).await,
         }
     }
@@ -181,7 +181,8 @@ impl Attempt {
         match self.travel {
             Travel::Unary => {
                 let connection = self.connection.clone();
-                self.within(unary::call(connection, request, self.timeout)).await
+                // Boxed, because this future is large, and pipelined requests would carry it too.
+                self.within(Box::pin(unary::call(connection, request, self.timeout))).await
             }
             Travel::Pipelined => {
                 let pipeline = self.connections.pipeline(&self.connection);

@@ -63,6 +63,16 @@ impl Connections {
         if let Some(connection) = self.lock().open.get(address) {
             return Ok(connection.clone());
         }
+        // Boxed, because this future is large, and every request would carry and copy it.
+        Box::pin(self.connect(address, security, timeout)).await
+    }
+
+    async fn connect(
+        &self,
+        address: &str,
+        security: &Security,
+        timeout: Duration,
+    ) -> Result<Connection, Failure> {
         let authorization = security.token.as_ref().map(bearer).transpose()?;
         let endpoint = endpoint(address, security.tls.as_ref(), timeout)?;
         let channel = match tokio::time::timeout(timeout, endpoint.connect()).await {

@@ -9,6 +9,7 @@
 mod checkpoint;
 mod compaction;
 mod inspect;
+mod recent_keys;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -21,6 +22,7 @@ use rocksdb::{BlockBasedOptions, Cache, DB, DBPinnableSlice, Options, ReadOption
 use rocksdb::{WriteBatch, WriteOptions};
 
 use self::checkpoint::DIRECTORY;
+use self::recent_keys::RecentKeys;
 use super::query::KeyRange;
 use super::rocksdb_records::{
     APPLIED, CONFIGURATION, KIND_KEY, KIND_LEASE, KIND_LEASE_KEY, KIND_LEASE_LOCK, KIND_LOCK,
@@ -37,6 +39,9 @@ use crate::shard::Sharding;
 use crate::snapshot::GroupDirectory;
 
 const ENGINE_LOG_BYTES: usize = 1 << 20;
+
+/// The cache of recent keys takes this fraction (1/n) of the size of the write buffer.
+const RECENT_KEYS_SHARE: usize = 4;
 
 /// Longer keys than this need an allocation to be looked up.
 const SHORT_KEY_BYTES: usize = 255;
@@ -57,6 +62,7 @@ pub struct RocksdbStateStore {
     written_bytes: u64,
     /// See [`super::StateSize::deleted_keys`].
     deleted_keys: u64,
+    recent_keys: RecentKeys,
 }
 
 /// An open state, and what is kept of it in memory.
@@ -122,6 +128,7 @@ impl RocksdbStateStore {
             scratch: Scratch::default(),
             written_bytes: 0,
             deleted_keys: 0,
+            recent_keys: RecentKeys::new(config.write_buffer_bytes / RECENT_KEYS_SHARE),
         })
     }
 
@@ -192,6 +199,9 @@ impl RocksdbStateStore {
 
 impl StateStore for RocksdbStateStore {
     fn get(&self, key: &[u8]) -> Result<Option<Versioned>, StateStoreError> {
+        if let Some(recent) = self.recent_keys.get(key) {
+            return Ok(Some(recent.clone()));
+        }
         self.lookup(KIND_KEY, key)?.map(|bytes| decode_versioned(&bytes)).transpose()
     }
 
@@ -316,6 +326,9 @@ impl StateStore for RocksdbStateStore {
         batch.put(APPLIED, encode_applied(changes.applied));
         let written = self.db.write_opt(batch, &self.write_options);
         written.map_err(|error| engine("write the state", &error))?;
+        for (key, versioned) in &changes.keys {
+            self.recent_keys.written(key, versioned.as_ref());
+        }
         self.applied = changes.applied;
         if changes.configuration.is_some() {
             self.configuration = changes.configuration;

@@ -20,6 +20,9 @@ const SPARES_MAX: usize = 2;
 const SECTOR_BYTES: usize = 512;
 /// Zeros are written and synced in such pieces, so that the log's own syncs do not wait for long.
 const CHUNK_BYTES: usize = 1 << 20;
+/// Size of one write of zeros. Linux caches a write in folios of up to its size, and ext4 visits
+/// every block of a folio for each later write to it and each sync.
+const ZEROS_WRITE_BYTES: usize = 32 << 10;
 
 /// The place where files are prepared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -234,7 +237,9 @@ impl Workshop {
                 return Err(io_error("prepare", &slot.path)(io::ErrorKind::Interrupted.into()));
             }
             let count = zeros.len().min(self.segment_bytes - size);
-            slot.write(&zeros[..count], size as u64)?;
+            for (number, piece) in zeros[..count].chunks(ZEROS_WRITE_BYTES).enumerate() {
+                slot.write(piece, (size + number * ZEROS_WRITE_BYTES) as u64)?;
+            }
             slot.sync()?;
             size += count;
         }

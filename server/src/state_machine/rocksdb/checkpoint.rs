@@ -82,6 +82,7 @@ impl SnapshotStore for RocksdbStateStore {
         let open = |directory: &Path| open_received(options, directory, &meta);
         let (opened, old) = self.group.install(received, open)?;
         let old_db = mem::replace(&mut self.db, Arc::new(opened.db));
+        self.recent_keys.clear();
         self.applied = opened.applied;
         self.configuration = opened.configuration;
         self.sharding = opened.sharding;
