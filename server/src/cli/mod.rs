@@ -3,6 +3,7 @@
 //! node. Programs that embed a server can use it too.
 
 mod ctl;
+mod network;
 #[cfg(feature = "rocksdb")]
 mod offline;
 mod serve;

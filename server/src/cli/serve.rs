@@ -17,12 +17,9 @@ use crate::listeners::Listeners;
 use crate::server::Server;
 use crate::space::SpaceLimits;
 
+use super::network::NetworkRuntime;
 use super::{EXIT_FAILURE, EXIT_OK, EXIT_USAGE, fail};
 
-/// Most threads for the network. The replica, the log and the state machine have their own.
-const NETWORK_THREADS_MAX: usize = 4;
-/// Cores for each of them; where cores are few, threads would only wake each other.
-const CORES_PER_NETWORK_THREAD: usize = 4;
 /// After a signal, the process ends within two seconds; this much is for closing the stores.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1_800);
 
@@ -53,12 +50,7 @@ pub fn run_layered(args: ServeArgs, layers: Arc<dyn Layers>) -> i32 {
         };
     }
     tracing::info!("settings in force:\n{settings}");
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(network_threads())
-        .thread_name("network")
-        .enable_all()
-        .build();
-    let runtime = match runtime {
+    let runtime = match NetworkRuntime::start() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&format_args!("start the runtime: {error}"), EXIT_FAILURE),
     };
@@ -70,11 +62,6 @@ pub fn run_layered(args: ServeArgs, layers: Arc<dyn Layers>) -> i32 {
     };
     runtime.shutdown_timeout(Duration::from_millis(100));
     code
-}
-
-fn network_threads() -> usize {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    (cores / CORES_PER_NETWORK_THREAD).clamp(1, NETWORK_THREADS_MAX)
 }
 
 async fn serve(

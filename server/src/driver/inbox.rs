@@ -129,6 +129,21 @@ struct Queues {
     /// Does the core thread wait for a notification? Only then one is sent, because it costs a
     /// system call.
     waiting: bool,
+    /// Does a [`LateWakeup`] exist?
+    has_late_wakeup: bool,
+}
+
+/// Wakes the core thread when it is dropped, so also if its task is cancelled.
+struct LateWakeup<'inbox>(&'inbox Inbox);
+
+impl Drop for LateWakeup<'_> {
+    fn drop(&mut self) {
+        let mut queues = self.0.lock();
+        queues.has_late_wakeup = false;
+        if queues.has_any(Intake::Everything) {
+            self.0.notify(queues);
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -221,6 +236,26 @@ impl Inbox {
         queues.admit(group)?;
         queues.push(group, request);
         self.notify(queues);
+        Ok(())
+    }
+
+    /// Like [`Self::request`], but wakes the core thread only after the other tasks that are ready
+    /// have run. Their requests then share a turn, and with it messages and a sync.
+    pub(super) async fn request_with_others(
+        &self,
+        group: GroupId,
+        request: Request,
+    ) -> Result<(), NodeError> {
+        let is_first = {
+            let mut queues = self.lock();
+            queues.admit(group)?;
+            queues.push(group, request);
+            queues.waiting && !mem::replace(&mut queues.has_late_wakeup, true)
+        };
+        if is_first {
+            let _wakeup = LateWakeup(self);
+            tokio::task::yield_now().await;
+        }
         Ok(())
     }
 
@@ -385,6 +420,22 @@ mod tests {
         let (reply, _) = tokio::sync::oneshot::channel();
         let reply = ReplyTo::caller(reply);
         Request::LocalRead(PendingRead { query: Query::Lease { id: 1 }, reply })
+    }
+
+    #[test]
+    fn the_first_of_several_requests_wakes_the_core_later_even_if_it_is_cancelled() {
+        use futures_util::FutureExt;
+
+        let inbox = Inbox::default();
+        inbox.lock().waiting = true;
+        let mut first = Box::pin(inbox.request_with_others(QUIET, request()));
+        assert_eq!(first.as_mut().now_or_never(), None);
+        assert_eq!(inbox.request_with_others(QUIET, request()).now_or_never(), Some(Ok(())));
+        assert!(inbox.lock().waiting, "the core still sleeps");
+        drop(first);
+        let queues = inbox.lock();
+        assert!(!queues.waiting && !queues.has_late_wakeup);
+        assert_eq!(queues.total.requests, 2);
     }
 
     fn message(index: u64) -> eraftpb::Message {

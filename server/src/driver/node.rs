@@ -276,7 +276,9 @@ impl NodeHandle {
         command: LogCommand,
     ) -> Result<WriteReply, NodeError> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.request(group, Request::Write { command, reply: ReplyTo::caller(reply) })?;
+        self.inbox
+            .request_with_others(group, Request::Write { command, reply: ReplyTo::caller(reply) })
+            .await?;
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
@@ -284,7 +286,7 @@ impl NodeHandle {
     pub async fn read(&self, group: GroupId, query: Query) -> Result<ReadReply, NodeError> {
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
-        self.inbox.request(group, Request::Read(PendingRead { query, reply }))?;
+        self.inbox.request_with_others(group, Request::Read(PendingRead { query, reply })).await?;
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
