@@ -86,7 +86,10 @@ struct FileSystem {
 }
 
 /// None if the call fails or reports a size of 0, as ramfs and FUSE file systems without `statfs` do.
-#[allow(clippy::useless_conversion, reason = "the types of the fields depend on the platform")]
+#[cfg_attr(
+    all(target_os = "linux", target_pointer_width = "64"),
+    expect(clippy::useless_conversion, reason = "the types of the fields depend on the platform")
+)]
 fn file_system(path: &Path) -> Option<FileSystem> {
     let path = CString::new(path.as_os_str().as_bytes()).ok()?;
     let mut status = MaybeUninit::<libc::statvfs>::zeroed();
