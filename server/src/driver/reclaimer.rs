@@ -1,8 +1,8 @@
 //! Frees the space of deleted and overwritten data while a node has little room.
 //!
 //! Such data stays in the log, in the files of the state, and in the snapshots that share these
-//! files. A pass visits the groups that have changed, one at a time, because the reserve has space for
-//! one compaction:
+//! files. A pass visits the groups that have changed, one at a time, because the reserve has space
+//! for one compaction:
 //!
 //! ```text
 //! compact a part of the state ──> take a snapshot ──> drop older snapshots, cut the log behind it

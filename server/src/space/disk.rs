@@ -1,5 +1,5 @@
-//! Measures the file system of a data directory, on a thread of its own, because a slow disk must not
-//! stop the threads that serve clients.
+//! Measures the file system of a data directory, on a thread of its own, because a slow disk must
+//! not stop the threads that serve clients.
 
 use std::collections::BTreeSet;
 use std::ffi::CString;
@@ -85,7 +85,8 @@ struct FileSystem {
     free_bytes: u64,
 }
 
-/// None if the call fails or reports a size of 0, as ramfs and FUSE file systems without `statfs` do.
+/// None if the call fails or reports a size of 0, as ramfs and FUSE file systems without `statfs`
+/// do.
 #[cfg_attr(
     all(target_os = "linux", target_pointer_width = "64"),
     expect(clippy::useless_conversion, reason = "the types of the fields depend on the platform")
@@ -105,8 +106,8 @@ fn file_system(path: &Path) -> Option<FileSystem> {
     (size_bytes > 0).then_some(FileSystem { size_bytes, free_bytes })
 }
 
-/// The size of all files below a directory. A file with several names counts once, because snapshots
-/// share files with their state. Files that vanish meanwhile are left out.
+/// The size of all files below a directory. A file with several names counts once, because
+/// snapshots share files with their state. Files that vanish meanwhile are left out.
 fn directory_bytes(directory: &Path) -> u64 {
     let mut directories = vec![directory.to_owned()];
     let mut counted = BTreeSet::new();

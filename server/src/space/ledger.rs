@@ -1,7 +1,7 @@
 //! A leader's account of the room on each node. Reads no clock.
 //!
-//! Measurements lag behind the writes, and fast clients could fill a small disk between two of them.
-//! So the writes that a measurement may have missed are subtracted from its room.
+//! Measurements lag behind the writes, and fast clients could fill a small disk between two of
+//! them. So the writes that a measurement may have missed are subtracted from its room.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -7,15 +7,16 @@
 //! ```
 //!
 //! The room of a node is the size of the writes that it can still take (`room`). A follower cannot
-//! refuse entries, so a leader refuses writes that add data while any voter of its group has no room
-//! (`ledger`). This is decided before a command is proposed, so it has no part in the replicated
-//! state, and needs no alarm that an operator would have to clear. The driver connects these parts
-//! (`driver/space_keeper.rs`, `driver/reclaimer.rs`).
+//! refuse entries, so a leader refuses writes that add data while any voter of its group has no
+//! room (`ledger`). This is decided before a command is proposed, so it has no part in the
+//! replicated state, and needs no alarm that an operator would have to clear. The driver connects
+//! these parts (`driver/space_keeper.rs`, `driver/reclaimer.rs`).
 //!
 //! Invariants:
 //! - a refused write had no effect;
 //! - reads, deletes, sessions, renewals and administration are never refused for lack of room;
-//! - a node that sends no reports, because it is down or of an earlier version, counts as having room;
+//! - a node that sends no reports, because it is down or of an earlier version, counts as having
+//!   room;
 //! - this only prevents a full disk. A write that fails nevertheless still ends the process.
 
 mod disk;
@@ -35,7 +36,8 @@ use crate::config::{ConfigError, ServerConfig, Storage};
 /// The smallest quota. Even an empty state has a size.
 const QUOTA_BYTES_MIN: u64 = 1 << 20;
 
-/// The limits on a node's use of its disk. [`crate::Settings::space_limits`] has the configured ones.
+/// The limits on a node's use of its disk. [`crate::Settings::space_limits`] has the configured
+/// ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SpaceLimits {

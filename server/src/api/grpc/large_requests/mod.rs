@@ -137,8 +137,8 @@ impl LargeRequests {
 }
 
 impl Ticket {
-    /// Is it the request's turn? While it waits, `waker` is woken when that changes. The caller must
-    /// also ask when the request has waited too long.
+    /// Is it the request's turn? While it waits, `waker` is woken when that changes. The caller
+    /// must also ask when the request has waited too long.
     pub(super) fn poll(&self, now: Instant, waker: Option<&Waker>) -> Poll<Result<(), Overload>> {
         let turn = self.requests.lock().turn(now, self.id, waker);
         match turn {

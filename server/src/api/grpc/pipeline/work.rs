@@ -224,8 +224,8 @@ impl Work {
         self.begin(waker);
     }
 
-    /// Starts waiting requests in their order, as long as there is room. `waker` is woken when it is
-    /// the turn of a large request that has to wait.
+    /// Starts waiting requests in their order, as long as there is room. `waker` is woken when it
+    /// is the turn of a large request that has to wait.
     pub(super) fn begin(&mut self, waker: &Waker) {
         if self.waiting.is_empty() {
             return;
