@@ -30,7 +30,9 @@ pub(crate) const SCENARIOS: &[BundledScenario] = scenarios! {
     "cut-off-leader-long"
     "drifting-lease"
     "kill-all"
+    "lost-copy"
     "lost-log"
+    "missed-member"
     "power-loss-all"
     "quorum-loss"
 };

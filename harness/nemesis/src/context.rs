@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use platform::disk::Disk;
@@ -10,9 +10,11 @@ use platform::{NodeId, Platform, PlatformError, ProcessState};
 use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members};
 
 use super::fault::ActiveFault;
+use super::footprint::Footprint;
 use super::holds::Holds;
 use super::network::Network;
 use crate::pausable::PausableClients;
+use crate::plan::PlannedFault;
 
 /// Timeout of network probes.
 pub(super) const PROBE_PATIENCE: Duration = Duration::from_millis(250);
@@ -55,6 +57,19 @@ pub trait NodeControl: Send + Sync {
 
     /// Whether the node answers clients.
     fn serves(&self, node: NodeId) -> bool;
+
+    /// Whether there is a leader, and this node has all that the others had a moment ago.
+    fn has_caught_up(&self, node: NodeId) -> bool {
+        self.serves(node)
+    }
+
+    /// See [`systems::Admin::can_renumber`].
+    fn can_renumber(&self) -> bool {
+        false
+    }
+
+    /// See [`systems::Admin::renumber`].
+    fn renumber(&self, _node: NodeId) {}
 
     /// Number of groups that operator commands reach; 0 if the system has no such commands.
     fn groups(&self) -> u32 {
@@ -175,6 +190,9 @@ pub struct FaultContext<'a> {
     pub(super) control: &'a Arc<dyn NodeControl>,
     pub(super) nodes: &'a [NodeId],
     pub(super) holds: &'a Holds,
+    /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
+    pub(super) behind: &'a Mutex<BTreeSet<NodeId>>,
+    pub(super) plan: &'a [PlannedFault],
     /// The index of this fault in the plan.
     pub(super) index: usize,
     /// The start of the run.
@@ -185,6 +203,49 @@ impl FaultContext<'_> {
     /// The nodes that other faults hold now.
     pub(super) fn held(&self) -> BTreeSet<NodeId> {
         self.holds.by_others(self.index)
+    }
+
+    /// Notes that these nodes, which this fault holds, are going to be damaged.
+    ///
+    /// # Errors
+    /// Fails if other copies are missing already, so that too few could remain.
+    pub(super) fn begin_damage(&self, nodes: &[NodeId]) -> Result<(), String> {
+        if self.others_in_force().any(Footprint::takes_copies) {
+            return Err("another fault has damaged or removed a member".to_owned());
+        }
+        self.check_caught_up()?;
+        self.behind().extend(nodes);
+        Ok(())
+    }
+
+    /// Fails while another fault damages a node, or a node is behind since an earlier fault.
+    pub(super) fn check_caught_up(&self) -> Result<(), String> {
+        if self.others_in_force().any(|other| other.damages) {
+            return Err("another fault has damaged a node".to_owned());
+        }
+        let nodes = self.behind().clone();
+        for node in nodes {
+            if !self.control.has_caught_up(node) {
+                return Err(format!("{node} has not caught up since an earlier fault"));
+            }
+            // A fault that has begun meanwhile may have damaged it again.
+            let mut behind = self.behind();
+            if !self.others_in_force().any(|other| other.damages) {
+                behind.remove(&node);
+            }
+        }
+        Ok(())
+    }
+
+    /// The footprints of the other faults that hold nodes.
+    fn others_in_force(&self) -> impl Iterator<Item = Footprint> {
+        let holders = self.holds.other_holders(self.index).into_iter();
+        holders.map(|index| self.plan[index].fault.footprint(self.nodes.len()))
+    }
+
+    /// The nodes that must catch up before a fault takes another copy.
+    pub(super) fn behind(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.behind.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Fails if the system has no operator commands.

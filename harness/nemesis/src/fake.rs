@@ -30,6 +30,8 @@ pub(super) struct FakeCluster {
     pub(super) wiped: Mutex<BTreeSet<NodeId>>,
     /// Whether every operator command fails.
     pub(super) refuses: AtomicBool,
+    /// Whether no node catches up.
+    pub(super) lags: AtomicBool,
     /// Clients that a test may run; idle otherwise.
     clients: PausableClients,
     /// Whether each node reaches its peers at addresses of its own.
@@ -155,6 +157,14 @@ impl NodeControl for FakeCluster {
         matches!(self.state(node), ProcessState::Running { .. })
     }
 
+    fn has_caught_up(&self, node: NodeId) -> bool {
+        self.serves(node) && !self.lags.load(Ordering::Relaxed)
+    }
+
+    fn can_renumber(&self) -> bool {
+        true
+    }
+
     fn clients(&self) -> PausableClients {
         self.clients.clone()
     }
@@ -191,6 +201,11 @@ impl NodeControl for FakeCluster {
                     && let Some(role) = members.values_mut().find(|role| role.votes())
                 {
                     *role = MemberRole::Leader;
+                }
+            }
+            AdminAction::Transfer { to: Some(to) } if members.contains_key(&to) => {
+                for (node, role) in members.iter_mut().filter(|(_, role)| role.votes()) {
+                    *role = if *node == to { MemberRole::Leader } else { MemberRole::Voter };
                 }
             }
             AdminAction::Transfer { .. } | AdminAction::Snapshot { .. } => {}

@@ -8,6 +8,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use platform::NodeId;
 use rand_chacha::ChaCha8Rng;
@@ -109,6 +110,12 @@ pub trait Fault: fmt::Debug + Send + Sync {
     /// The parts of a cluster of this size that it takes and needs; by default none.
     fn footprint(&self, _nodes: usize) -> Footprint {
         Footprint::default()
+    }
+
+    /// For a staged variant, which is a sequence of steps: the time that it needs. A drawn plan has
+    /// it only where it gets that time without any other fault.
+    fn length_min(&self) -> Option<Duration> {
+        None
     }
 
     /// Injects the fault and probes whether it acts. All random choices come from `rng`, so that

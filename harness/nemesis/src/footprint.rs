@@ -27,6 +27,8 @@ pub struct Footprint {
     pub(crate) nodes: usize,
     /// Whether it cuts or shapes links.
     pub(crate) changes_links: bool,
+    /// Whether it damages the data of nodes.
+    pub(crate) damages: bool,
     pub(crate) needs: Needs,
 }
 
@@ -49,16 +51,21 @@ pub(crate) enum Needs {
 impl Footprint {
     /// A fault that holds so many nodes.
     pub(crate) fn holding(nodes: usize) -> Footprint {
-        Footprint { nodes, changes_links: false, needs: Needs::FreeNode }
+        Footprint { nodes, needs: Needs::FreeNode, ..Footprint::default() }
+    }
+
+    /// A fault that holds so many nodes, and damages the data of some.
+    pub(crate) fn damaging(nodes: usize) -> Footprint {
+        Footprint { damages: true, ..Footprint::holding(nodes) }
     }
 
     pub(crate) fn on_links(needs: Needs) -> Footprint {
-        Footprint { nodes: 0, changes_links: true, needs }
+        Footprint { changes_links: true, needs, ..Footprint::default() }
     }
 
     /// A fault that gives operator commands, and removes so many members.
     pub(crate) fn of_operator(nodes: usize) -> Footprint {
-        Footprint { nodes, changes_links: false, needs: Needs::Leader }
+        Footprint { nodes, needs: Needs::Leader, ..Footprint::default() }
     }
 
     /// Whether the fault must find the leader, for which it connects to the nodes.
@@ -70,11 +77,21 @@ impl Footprint {
         self.needs == Needs::Leader && self.nodes > 0
     }
 
+    /// Whether it leaves fewer copies of the data.
+    pub(crate) fn takes_copies(self) -> bool {
+        self.damages || self.changes_members()
+    }
+
     fn disturbs(self) -> bool {
         self.nodes > 0 || self.changes_links
     }
 
     fn is_prevented_by(self, others: &[Footprint], cluster: usize) -> bool {
+        // A damaged node may need a majority of intact members to repair itself.
+        let collides = |other: &Footprint| other.takes_copies() && (self.damages || other.damages);
+        if self.takes_copies() && others.iter().any(collides) {
+            return true;
+        }
         let held: usize = others.iter().map(|other| other.nodes).sum();
         let links = others.iter().any(|other| other.changes_links);
         match self.needs {
@@ -100,7 +117,7 @@ impl Footprint {
 pub(crate) fn separate(mut waiting: Vec<PlannedFault>, cluster: usize) -> Vec<PlannedFault> {
     let footprint = |planned: &PlannedFault| planned.fault.footprint(cluster);
     let rank = |planned: &PlannedFault| {
-        let Footprint { nodes, changes_links, needs } = footprint(planned);
+        let Footprint { nodes, changes_links, needs, .. } = footprint(planned);
         (planned.start, needs, changes_links, nodes)
     };
     let mut placed: Vec<PlannedFault> = Vec::new();
@@ -173,6 +190,10 @@ mod tests {
         assert_eq!(
             separated(&[("kill", "all"), ("pause", "all")]),
             [("kill", 1000, 2000), ("pause", 2050, 3000)]
+        );
+        assert_eq!(
+            separated(&[("corrupt-file", "one"), ("wipe", "one")]),
+            [("wipe", 1000, 2000), ("corrupt-file", 2050, 3000)]
         );
     }
 

@@ -14,6 +14,11 @@ impl Holds {
         others(&self.lock(), fault)
     }
 
+    /// The other faults that hold nodes.
+    pub(crate) fn other_holders(&self, fault: usize) -> Vec<usize> {
+        self.lock().keys().copied().filter(|holder| *holder != fault).collect()
+    }
+
     /// Lets a fault choose its nodes, given those that others hold. No other fault chooses meanwhile.
     pub(crate) fn take(
         &self,

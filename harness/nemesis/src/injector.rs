@@ -1,6 +1,6 @@
 //! Injects and heals planned faults, and records the evidence.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -36,6 +36,8 @@ pub struct Injector {
     pub(super) plan: Vec<PlannedFault>,
     pub(super) began: Instant,
     holds: Holds,
+    /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
+    behind: Mutex<BTreeSet<NodeId>>,
     /// The faults in force, by their index in the plan. One that is being healed is not among them.
     active: Mutex<BTreeMap<usize, Active>>,
 }
@@ -68,6 +70,7 @@ impl Injector {
             plan,
             began,
             holds: Holds::default(),
+            behind: Mutex::default(),
             active: Mutex::default(),
         }
     }
@@ -185,13 +188,15 @@ impl Injector {
         self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn context(&self, index: usize) -> FaultContext<'_> {
+    pub(super) fn context(&self, index: usize) -> FaultContext<'_> {
         FaultContext {
             platform: &self.platform,
             network: &self.network,
             control: &self.control,
             nodes: &self.nodes,
             holds: &self.holds,
+            behind: &self.behind,
+            plan: &self.plan,
             index,
             began: self.began,
         }

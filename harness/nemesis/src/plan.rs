@@ -54,6 +54,10 @@ const LEAD_OUT: Duration = Duration::from_secs(2);
 pub const MARGIN: Duration = Duration::from_secs(5);
 /// Probability of another fault in the same window of a mix, if several kinds are requested.
 const ANOTHER_FAULT_PROBABILITY: f64 = 0.25;
+/// Share of the faults with room for a staged variant that get one.
+const STAGED_SHARE: f64 = 0.5;
+/// Time without faults before and after a staged variant.
+const STAGED_MARGIN: Duration = Duration::from_secs(2);
 
 /// Order and overlap of the faults of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
@@ -79,7 +83,28 @@ pub fn plan(options: &PlanOptions) -> Vec<PlannedFault> {
         Program::Mix => drawing.windows(ANOTHER_FAULT_PROBABILITY),
         Program::Swarm => drawing.swarm(),
     }
-    separate(drawing.faults, usize::from(options.nodes))
+    let mut faults = separate(drawing.faults, usize::from(options.nodes));
+    stage(&mut faults, options, &mut drawing.rng);
+    faults
+}
+
+/// Gives some of the faults that have the cluster to themselves a staged variant of their kind.
+fn stage(faults: &mut [PlannedFault], options: &PlanOptions, rng: &mut ChaCha8Rng) {
+    for &kind in &options.kinds {
+        let mut deck = ShuffledVariants::new(kind, options, |fault| fault.length_min().is_some());
+        let lengths = deck.variants.iter().filter_map(|fault| fault.length_min());
+        let Some(length_min) = lengths.max() else { continue };
+        for index in 0..faults.len() {
+            let PlannedFault { start, stop, .. } = faults[index];
+            let is_near = |other: &&PlannedFault| {
+                other.start < stop + STAGED_MARGIN && start < other.stop + STAGED_MARGIN
+            };
+            let has_room = start + length_min <= stop && faults.iter().filter(is_near).count() == 1;
+            if faults[index].kind == kind && has_room && rng.random_bool(STAGED_SHARE) {
+                faults[index].fault = deck.draw(rng);
+            }
+        }
+    }
 }
 
 /// The requested kinds that do not occur in the plan.
@@ -100,8 +125,10 @@ struct Drawing<'a> {
 
 impl<'a> Drawing<'a> {
     fn new(options: &'a PlanOptions) -> Drawing<'a> {
-        let decks: Vec<ShuffledVariants> =
-            options.kinds.iter().map(|&kind| ShuffledVariants::new(kind, options)).collect();
+        let deck = |&kind: &&'static FaultKind| {
+            ShuffledVariants::new(kind, options, |fault| fault.length_min().is_none())
+        };
+        let decks: Vec<ShuffledVariants> = options.kinds.iter().map(deck).collect();
         Drawing {
             options,
             rng: ChaCha8Rng::seed_from_u64(options.seed),
@@ -263,9 +290,15 @@ struct ShuffledVariants {
 }
 
 impl ShuffledVariants {
-    fn new(kind: &'static FaultKind, options: &PlanOptions) -> ShuffledVariants {
+    fn new(
+        kind: &'static FaultKind,
+        options: &PlanOptions,
+        is_wanted: fn(&dyn Fault) -> bool,
+    ) -> ShuffledVariants {
         let cluster = ClusterShape { nodes: options.nodes, keep_quorum: options.keep_quorum };
-        ShuffledVariants { kind, variants: (kind.variants)(cluster), left: Vec::new() }
+        let mut variants = (kind.variants)(cluster);
+        variants.retain(|fault| is_wanted(fault.as_ref()));
+        ShuffledVariants { kind, variants, left: Vec::new() }
     }
 
     fn draw(&mut self, rng: &mut ChaCha8Rng) -> Arc<dyn Fault> {
@@ -294,6 +327,26 @@ mod tests {
             at_once_max: 2,
             seed: 7,
         }
+    }
+
+    #[test]
+    fn staged_variants_are_planned_only_where_they_have_room() {
+        let kinds = vec![&KILL, &crate::faults::MEMBERSHIP, &crate::faults::CORRUPT_FILE];
+        let mut staged = BTreeSet::new();
+        for seed in 0..100 {
+            let program = [Program::Mix, Program::Swarm][seed as usize % 2];
+            let faults = plan(&PlanOptions { kinds: kinds.clone(), program, seed, ..options() });
+            for planned in &faults {
+                let Some(length_min) = planned.fault.length_min() else { continue };
+                let overlaps = |other: &&PlannedFault| {
+                    other.start < planned.stop && planned.start < other.stop
+                };
+                assert_eq!(faults.iter().filter(overlaps).count(), 1);
+                assert!(planned.start + length_min <= planned.stop);
+                staged.insert(planned.fault.variant());
+            }
+        }
+        assert_eq!(staged.len(), 5, "{staged:?}");
     }
 
     #[test]

@@ -130,6 +130,10 @@ impl Injector {
         while self.is_deferred(index) && may_retry(HEAL_RETRY) {
             heal().filter(|_| !self.is_deferred(index)).into_iter().for_each(&report);
         }
+        // Checked now, because the next fault that needs the answer may find the node cut off.
+        if planned.fault.footprint(self.nodes.len()).takes_copies() {
+            while may_retry(HEAL_RETRY) && self.context(index).check_caught_up().is_err() {}
+        }
     }
 
     fn turn<'a>(&self, planned: &PlannedFault, turns: &'a Turns) -> Option<MutexGuard<'a, ()>> {

@@ -14,7 +14,7 @@ use platform::disk::{Disk, Disks};
 use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
 use systems::{
     Admin, AdminAction, AdminError, ClockReading, FaultCommand, Members, NodeContext, NodeStatus,
-    Nodes, STATUS_PATIENCE,
+    Nodes, STATUS_PATIENCE, System,
 };
 use tokio::runtime::Handle;
 
@@ -22,6 +22,7 @@ use super::excuses::Excuses;
 use super::first_change::demote_and_promote;
 use super::log_watch::QuietParts;
 use super::node_logs::{cause_of_end, findings_in_log, tail};
+use super::recovery::has_caught_up;
 
 /// Time for a node to exit by itself at the end of a run.
 const STOP_PATIENCE: Duration = Duration::from_secs(3);
@@ -90,6 +91,8 @@ pub(super) struct NodePrograms {
 pub struct Cluster {
     platform: Arc<dyn Platform>,
     system: Arc<dyn Nodes>,
+    /// The same system, if it can be asked for the positions of its replicas.
+    positions: Option<Arc<dyn System>>,
     nodes: Vec<NodeId>,
     root: PathBuf,
     /// Nodes that the harness ended and has not started again. Their end is not a finding.
@@ -121,6 +124,7 @@ impl Cluster {
         Cluster {
             platform,
             system,
+            positions: None,
             nodes,
             root,
             killed: Mutex::default(),
@@ -138,6 +142,11 @@ impl Cluster {
     /// Keeps the data on these disks. Must be called before the start.
     pub fn on_disks(self, disks: Disks) -> Cluster {
         Cluster { disks, ..self }
+    }
+
+    /// Lets faults ask this system whether a node has caught up.
+    pub(crate) fn with_positions_of(self, system: Arc<dyn System>) -> Cluster {
+        Cluster { positions: Some(system), ..self }
     }
 
     /// Starts and restarts nodes with these programs.
@@ -487,6 +496,9 @@ impl NodeControl for ClusterControl {
 
     fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         locked(&self.cluster.joining).insert(node);
+        if let Some(admin) = self.cluster.system.admin() {
+            admin.prepare_join(node);
+        }
         self.restart(node)
     }
 
@@ -520,6 +532,25 @@ impl NodeControl for ClusterControl {
         let system = &self.cluster.system;
         let status = system.status(self.cluster.address(node), system.status_patience());
         self.cluster.runtime.block_on(status).is_some()
+    }
+
+    fn has_caught_up(&self, node: NodeId) -> bool {
+        let cluster = &self.cluster;
+        self.leader().is_some()
+            && match &cluster.positions {
+                Some(system) => cluster.runtime.block_on(has_caught_up(&**system, cluster, node)),
+                None => self.serves(node),
+            }
+    }
+
+    fn can_renumber(&self) -> bool {
+        self.cluster.system.admin().is_some_and(Admin::can_renumber)
+    }
+
+    fn renumber(&self, node: NodeId) {
+        if let Some(admin) = self.cluster.system.admin() {
+            admin.renumber(node);
+        }
     }
 
     fn disk(&self, node: NodeId) -> Result<Arc<Disk>, String> {

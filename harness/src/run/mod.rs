@@ -211,6 +211,7 @@ pub(crate) async fn operate(
     );
     let disks = disks(options, chosen, cluster.nodes(), &run_folder.file("nodes"));
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
+    let cluster = cluster.with_positions_of(system.clone());
     let programs = upgrade::programs(args).map_err(std::io::Error::other)?;
     let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));
     let started = tokio::select! {

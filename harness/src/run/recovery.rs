@@ -11,8 +11,8 @@ use futures_util::future::join_all;
 use nemesis::plan::LEAD_IN;
 use platform::NodeId;
 use report::results::RunFacts;
-use systems::System;
 use systems::setup::processes::is_refusal_of_sessions;
+use systems::{STATUS_PATIENCE, System};
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
@@ -22,6 +22,8 @@ use super::runner::{Dispatcher, RunnerError};
 
 /// Pause between recovery probes of one node.
 const POLL: Duration = Duration::from_millis(50);
+/// Time in which a node that follows its leader reaches the position that the leader had.
+const CATCH_UP_MOMENT: Duration = Duration::from_millis(150);
 /// Time limit for reading the positions of a node.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -124,11 +126,7 @@ async fn catch_up(system: &dyn System, cluster: &Cluster, deadline: Instant) -> 
     let nodes = cluster.addresses();
     let read = || systems::ask_all(&nodes, PROGRESS_TIMEOUT, |address| system.progress(address));
     let mut positions = read().await;
-    let mut goals: BTreeMap<String, u64> = BTreeMap::new();
-    for (counter, &position) in positions.values().flatten() {
-        let goal = goals.entry(counter.clone()).or_default();
-        *goal = position.max(*goal);
-    }
+    let goals = most_advanced(&positions);
     loop {
         let behind = behind(cluster.nodes(), &positions, &goals);
         if behind.is_empty() || Instant::now() >= deadline {
@@ -137,6 +135,33 @@ async fn catch_up(system: &dyn System, cluster: &Cluster, deadline: Instant) -> 
         tokio::time::sleep(POLL).await;
         positions.extend(read().await);
     }
+}
+
+/// Whether one node comes as far as the others are now, within a moment.
+pub(super) async fn has_caught_up(system: &dyn System, cluster: &Cluster, node: NodeId) -> bool {
+    let mut others = cluster.addresses();
+    let own = BTreeMap::from_iter(others.remove_entry(&node));
+    let read = |nodes| systems::ask_all(nodes, STATUS_PATIENCE, |address| system.progress(address));
+    let ahead = read(&others).await;
+    let goals = most_advanced(&ahead);
+    tokio::time::sleep(CATCH_UP_MOMENT).await;
+    let positions = read(&own).await;
+    // A node that lost its log may not have a replica of every group again yet.
+    let is_everywhere = |counter: &&String| ahead.values().all(|has| has.contains_key(*counter));
+    let has_all = positions.get(&node).is_some_and(|has| {
+        goals.keys().filter(is_everywhere).all(|counter| has.contains_key(counter))
+    });
+    has_all && behind(&[node], &positions, &goals).is_empty()
+}
+
+/// The highest position of each counter.
+fn most_advanced(positions: &Positions) -> BTreeMap<String, u64> {
+    let mut goals: BTreeMap<String, u64> = BTreeMap::new();
+    for (counter, &position) in positions.values().flatten() {
+        let goal = goals.entry(counter.clone()).or_default();
+        *goal = position.max(*goal);
+    }
+    goals
 }
 
 /// A sentence for each node that has not reached a goal.

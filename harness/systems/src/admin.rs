@@ -132,6 +132,18 @@ pub trait Admin: Send + Sync {
         false
     }
 
+    /// Whether a node can get a new id; see [`Self::renumber`].
+    fn can_renumber(&self) -> bool {
+        false
+    }
+
+    /// Gives a node that was removed and has no data an id that no other node has heard of. Commands
+    /// and lists of members still name it by its [`NodeId`].
+    fn renumber(&self, _node: NodeId) {}
+
+    /// Called before a node without data starts to join. Its command line may change only then.
+    fn prepare_join(&self, _node: NodeId) {}
+
     /// The members of a group, as its leader knows them. `nodes` has the client addresses of all
     /// nodes.
     fn members<'a>(

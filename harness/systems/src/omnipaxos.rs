@@ -31,7 +31,7 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
     install: "nothing: it is in this binary",
     settings: &[LOG],
     build: |options| {
-        let operators = Operators { groups: 1, added_groups: 0, has_learners: false };
+        let operators = Operators { groups: 1, added_groups: 0, has_learners: false, ids: None };
         Box::new(OmniPaxos { options, operators })
     },
     ..SystemEntry::PLAIN

@@ -10,6 +10,10 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("bugs::local_reads_out_of_order_are_found", local_reads_out_of_order_are_found),
     ("bugs::a_proved_violation_ends_the_run", a_proved_violation_ends_the_run),
     ("bugs::a_shrunk_scenario_fails_with_its_bug_only", a_shrunk_scenario_fails_with_its_bug_only),
+    (
+        "bugs::a_voter_that_refuses_a_new_member_is_found",
+        a_voter_that_refuses_a_new_member_is_found,
+    ),
 ];
 
 fn finds(workload: &str, bug: &str, more: &[&str], anomaly: &str) -> Result<(), Skipped> {
@@ -57,6 +61,15 @@ fn local_reads_are_found_and_explained() -> Result<(), Skipped> {
     assert!(run.0.join("nodes/n1/data").exists());
     let check = dir.expect_run(1, &["check", run.path()])?;
     assert!(check.stdout.contains(first), "{}", check.stdout);
+    Ok(())
+}
+
+fn a_voter_that_refuses_a_new_member_is_found() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let scenario = ["--scenario", "missed-member", "--platform", "namespaces"];
+    let ended = dir.expect_run(3, &[&scenario[..], &["--bug", "new-member-refused"]].concat())?;
+    assert!(ended.stdout.contains("membership: 1 installed"), "{}", ended.stdout);
+    dir.expect_run(0, &scenario)?;
     Ok(())
 }
 

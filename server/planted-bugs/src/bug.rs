@@ -54,6 +54,7 @@ bugs! {
     OverloadAcks, "overload-acks", "a leader whose clock was often late acknowledges writes that it drops";
     InterruptedStart, "interrupted-start", "after a start that was cut short, a node starts without the end of its log";
     FoundersForget, "founders-forget", "a first member that lost its data is let in again as the voter it was";
+    NewMemberRefused, "new-member-refused", "a voter that was away while a member was added refuses that member, also as its leader";
     WallClockLease, "wall-clock-lease", "a leader, even a former one, answers reads alone while its lease on the wall clock lasts";
     TickLease, "tick-lease", "a leader, even a former one, answers reads alone while its lease lasts, which is counted in ticks";
     KnockReads, "knock-reads", "a leader answers reads alone while a majority accepts new connections";

@@ -10,6 +10,7 @@ use proto::kv::pipelined_request::Request;
 use server::layers::{Forwarded, Layers, NoLayers, ReplicaLayer, StateMachineLayer};
 use server::log_store::LogStore;
 use server::types::{GroupId, NodeId};
+use tonic::metadata::MetadataMap;
 
 use crate::commands::Commands;
 use crate::log::BuggyLog;
@@ -99,6 +100,12 @@ impl Layers for Planted {
     fn request(&self, request: &mut Request) {
         if self.shared.reads_locally() {
             requests::read_locally(request);
+        }
+    }
+
+    fn meet(&self, headers: &mut MetadataMap) {
+        if self.shared.bug == Bug::NewMemberRefused {
+            headers.clear();
         }
     }
 

@@ -9,6 +9,7 @@ use platform::{NodeId, ProcessState};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
+use super::lost_copy;
 use super::on_disks::choose;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
@@ -16,11 +17,12 @@ use crate::fault::{ActiveFault, ClusterShape, Fault, FaultKind, Requirement};
 use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
-/// A flipped bit or a missing end in a file.
+/// Damaged or missing files.
 pub const CORRUPT_FILE: FaultKind = FaultKind {
     name: "corrupt-file",
     about: "Kills a minority of the nodes, flips a bit in one file of each or cuts off its end, \
-            and starts them again. Finds damage that goes unnoticed.",
+            and starts them again; or takes a node's newest bytes, a file or a folder while the \
+            other good copies are away. Finds damage that goes unnoticed.",
     help: "\
 How: the nodes are killed, and one random file in each data directory is damaged on the disk: one \
 bit is flipped, or the end is cut off at a random place. Half of the time each file is equally \
@@ -30,11 +32,19 @@ Then the nodes are started. A node may refuse to start or exit later, and may lo
 the fault lasts. When the fault heals, the node is killed if it runs, the same bit or end is \
 restored unless the node has written or removed the file since, and the node is started again. \
 A node that refuses to start both times stays down; the cluster then does not recover.
-Evidence: the file on the disk differs. The record also has whether the node started on it. \
+`others-away`: a minority is killed, so that it lags. After 0.4 s of writes the rest is killed, and \
+one of those is damaged. It starts with the lagging nodes; the nodes with the good copies start \
+when the fault heals. `flip-newest` and `zero-newest` hit the last bytes that the node wrote, which \
+are found by comparing its files with their content before the writes. `remove-file` and \
+`remove-folder` mostly take a file with such bytes or a folder around it, and otherwise any. The \
+data is put back only if the node does not serve. These variants are drawn only for a turn of \
+2.8 s without other faults, and not with --keep-quorum.
+Evidence: the file on the disk differs, or is gone. The record also has whether the node started on it. \
 Damage in a place that is never read rightly stays unnoticed.
 Finds: records and blocks without checksums, or with checksums that are not checked; and logs \
 that are silently truncated at the damage, which loses votes and entries.
-Always affects at most a minority, so that good copies remain. Needs --storage rocksdb and FUSE \
+Damages at most a minority, and only after the nodes that were damaged before have caught up, so \
+that good copies remain. Needs --storage rocksdb and FUSE \
 (`harness doctor`).",
     nodes_min: 3,
     forgets: true,
@@ -43,15 +53,17 @@ Always affects at most a minority, so that good copies remain. Needs --storage r
 };
 
 /// Time for a node to read its files, after which it serves or has ended.
-const NOTICE_PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const NOTICE_PATIENCE: Duration = Duration::from_secs(10);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// The reaction of a node that answers clients.
+pub(super) const SERVES: &str = "the node serves";
 
 fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
     // Intact copies must remain, so a quorum is kept even without --keep-quorum.
     let selectors = Selector::variants(ClusterShape { keep_quorum: true, ..cluster });
     let of_kind = |kind| selectors.iter().map(move |&selector| CorruptFile { selector, kind });
     let all = of_kind(DamageKind::Flip).chain(of_kind(DamageKind::Cut));
-    all.map(|fault| Arc::new(fault) as Arc<dyn Fault>).collect()
+    all.map(|fault| Arc::new(fault) as Arc<dyn Fault>).chain(lost_copy::variants(cluster)).collect()
 }
 
 /// A planned damage.
@@ -71,7 +83,7 @@ impl Fault for CorruptFile {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::holding(self.selector.count(nodes))
+        Footprint::damaging(self.selector.count(nodes))
     }
 
     fn install(
@@ -86,6 +98,7 @@ impl Fault for CorruptFile {
         };
         let disks = choose(self.selector, what, context, rng, record)?;
         let nodes: Vec<NodeId> = disks.keys().copied().collect();
+        context.begin_damage(&nodes)?;
         record.parameters = json!({ "selector": self.selector });
         let mut active = Corrupt { nodes, damaged: BTreeMap::new() };
         let mut evidence = BTreeMap::new();
@@ -131,7 +144,7 @@ impl Fault for CorruptFile {
 }
 
 /// Describes the reaction of a node to its damaged file, until `deadline`.
-fn reaction(node: NodeId, context: &FaultContext<'_>, deadline: Instant) -> String {
+pub(super) fn reaction(node: NodeId, context: &FaultContext<'_>, deadline: Instant) -> String {
     let process = context.platform.process();
     loop {
         if let ProcessState::Gone { status } = process.state(node) {
@@ -142,19 +155,19 @@ fn reaction(node: NodeId, context: &FaultContext<'_>, deadline: Instant) -> Stri
             return "the node runs".to_owned();
         }
         if context.control.serves(node) {
-            return "the node serves".to_owned();
+            return SERVES.to_owned();
         }
         std::thread::sleep(LOOK_AGAIN);
     }
 }
 
-fn has_ended(node: NodeId, context: &FaultContext<'_>) -> bool {
+pub(super) fn has_ended(node: NodeId, context: &FaultContext<'_>) -> bool {
     matches!(context.platform.process().state(node), ProcessState::Gone { .. })
 }
 
 /// Nodes that refuse to start also after the repair, which is no violation: etcd, for example, has
 /// renamed the damaged file by then. They stay down.
-struct Refusing(Vec<NodeId>);
+pub(super) struct Refusing(pub(super) Vec<NodeId>);
 
 impl ActiveFault for Refusing {
     fn holds(&self) -> &[NodeId] {

@@ -8,6 +8,8 @@
 //! crash_loop, restart ── cycles           nodes that end and start again ── selector, background
 //! slow ── selector, background            what is done over and over until the fault is healed
 //! wipe, membership ── roster              who belongs to the cluster ── selector
+//! membership ── newcomer                  a voter misses the addition of its next leader
+//! corrupt_file ── lost_copy               damage while the other good copies are away
 //! transfer, snapshot ── admin_loop        commands of operators ── background
 //! power_loss, disk_full, ... ── on_disks  disks of some nodes ── selector
 //! clock_jump, clock_drift, clock_strobe ── on_clocks   clocks of some nodes ── selector
@@ -39,8 +41,10 @@ mod half_open;
 mod kill;
 mod link_selector;
 mod loss;
+mod lost_copy;
 mod membership;
 mod moving_cut;
+mod newcomer;
 mod on_clocks;
 mod on_disks;
 mod on_links;

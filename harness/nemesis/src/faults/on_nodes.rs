@@ -118,7 +118,10 @@ impl<A: NodeAction> Fault for OnNodes<A> {
 }
 
 /// Calls a function for all nodes at the same time. Leaves out a node for which it panicked.
-fn each_at_once<T: Send>(nodes: &[NodeId], what: impl Fn(NodeId) -> T + Sync) -> Vec<(NodeId, T)> {
+pub(super) fn each_at_once<T: Send>(
+    nodes: &[NodeId],
+    what: impl Fn(NodeId) -> T + Sync,
+) -> Vec<(NodeId, T)> {
     std::thread::scope(|scope| {
         let what = &what;
         let threads: Vec<_> =

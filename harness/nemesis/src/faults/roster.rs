@@ -140,11 +140,28 @@ impl<'a> Changes<'a> {
         Ok(())
     }
 
+    /// Transfers the leadership of each of its groups to a node.
+    pub(super) fn let_lead(&mut self, node: NodeId, before: &Roster) -> Result<(), String> {
+        for group in before.groups_of(node) {
+            self.until(group, |members| match members.get(&node) {
+                Some(MemberRole::Leader) => NextStep::Done,
+                _ => NextStep::Transfer(node),
+            })?;
+        }
+        Ok(())
+    }
+
     /// Address at which the other nodes reach `node`.
     fn address(&self, node: NodeId) -> std::net::SocketAddr {
         let platform = self.context.platform;
         let other = self.context.nodes.iter().find(|other| **other != node);
         platform.address(other.map_or(Endpoint::Client, |other| Endpoint::Node(*other)), node)
+    }
+
+    /// The answer does not matter: the next list of members shows the effect.
+    fn ask(&mut self, group: u32, action: AdminAction) {
+        let answer = self.context.control.administer(group, action);
+        self.reason = answer.err().map(|error| error.to_string());
     }
 
     fn until(&mut self, group: u32, next: impl Fn(&Members) -> NextStep) -> Result<(), String> {
@@ -153,11 +170,9 @@ impl<'a> Changes<'a> {
                 Ok(members) => match next(&members) {
                     NextStep::Done => return Ok(()),
                     NextStep::Wait => self.reason = Some("another change is under way".to_owned()),
-                    NextStep::Ask(change) => {
-                        // The answer does not matter: the next list of members shows the effect.
-                        let action = AdminAction::ChangeMembers(change);
-                        let answer = self.context.control.administer(group, action);
-                        self.reason = answer.err().map(|error| error.to_string());
+                    NextStep::Ask(change) => self.ask(group, AdminAction::ChangeMembers(change)),
+                    NextStep::Transfer(to) => {
+                        self.ask(group, AdminAction::Transfer { to: Some(to) });
                     }
                 },
                 Err(error) => self.reason = Some(error.to_string()),
@@ -177,14 +192,17 @@ enum NextStep {
     Done,
     Wait,
     Ask(MemberChange),
+    Transfer(NodeId),
 }
 
 /// Checks that operator commands can change the members.
 ///
 /// # Errors
-/// Fails if the system has no such commands, or if nodes know each other by different addresses.
+/// Fails if the system has no such commands, if a node is behind since an earlier fault, or if nodes
+/// know each other by different addresses.
 pub(super) fn check_members_can_change(context: &FaultContext<'_>) -> Result<(), String> {
     context.check_admin()?;
+    context.check_caught_up()?;
     if context.control.only_replaces_members() && !context.held().is_empty() {
         return Err("this system can only replace one member, while all others run".to_owned());
     }

@@ -108,6 +108,37 @@ fn what_cannot_be_undone_yet_is_undone_when_others_are_healed() {
 }
 
 #[test]
+fn no_member_changes_until_the_voter_that_missed_the_newcomer_has_caught_up() {
+    let cluster = Arc::new(FakeCluster::new(5));
+    let mut plan = planned(&[&MEMBERSHIP]);
+    plan.retain(|planned| ["newcomer-leads", "shrink, one"].contains(&&*planned.fault.variant()));
+    let mut injector = cluster.injector(plan);
+    let record = only(injector.perform(Action::Install(1)));
+    assert_eq!(cluster.members()[&record.targets[0]], MemberRole::Leader);
+    assert!(!cluster.all_run());
+    cluster.lags.store(true, Ordering::Relaxed);
+    assert_eq!(only(injector.perform(Action::Heal(1))).outcome, FaultOutcome::Installed);
+    assert_eq!(only(injector.perform(Action::Install(0))).outcome, FaultOutcome::Skipped);
+    cluster.lags.store(false, Ordering::Relaxed);
+    assert_eq!(only(injector.perform(Action::Install(0))).outcome, FaultOutcome::Installed);
+}
+
+#[test]
+fn no_further_copy_is_taken_until_a_damaged_node_has_caught_up() {
+    let cluster = Arc::new(FakeCluster::new(5));
+    let first = |kind| planned(&[kind]).swap_remove(0);
+    let mut injector = cluster.injector(vec![first(&CORRUPT_FILE), first(&WIPE)]);
+    cluster.lags.store(true, Ordering::Relaxed);
+    assert_eq!(injector.context(0).begin_damage(&[NodeId(2)]), Ok(()));
+    let refusal = "n2 has not caught up since an earlier fault";
+    assert_eq!(injector.context(0).begin_damage(&[NodeId(3)]).unwrap_err(), refusal);
+    assert_eq!(only(injector.perform(Action::Install(1))).reason.as_deref(), Some(refusal));
+    cluster.lags.store(false, Ordering::Relaxed);
+    assert_eq!(only(injector.perform(Action::Install(1))).outcome, FaultOutcome::Installed);
+    assert!(injector.context(0).begin_damage(&[NodeId(3)]).unwrap_err().contains("removed"));
+}
+
+#[test]
 fn no_majority_is_ever_wiped_or_out() {
     let cluster = Arc::new(FakeCluster::new(5));
     let plan: Vec<PlannedFault> = planned(&[&WIPE, &MEMBERSHIP])

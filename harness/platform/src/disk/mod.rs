@@ -18,6 +18,7 @@
 //! files reach the disk, permissions and times, and bit rot under a running node.
 
 mod damage;
+mod data_loss;
 mod device;
 mod disks;
 mod file_system;
@@ -29,6 +30,7 @@ mod requests;
 mod state;
 
 pub use damage::{Damage, DamageKind};
+pub use data_loss::{Baseline, DataLoss, LossKind};
 pub use device::Device;
 pub use disk::{DiskConditions, DiskCounters, NameRule, PowerLoss, Syncs, Unsynced};
 pub use disks::Disks;

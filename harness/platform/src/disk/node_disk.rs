@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use rand_chacha::ChaCha8Rng;
 
 use super::damage::{Damage, DamageKind};
+use super::data_loss::{Baseline, DataLoss, LossKind};
 use super::device::Device;
 use super::fuse_device::FuseDevice;
 use super::{DiskConditions, DiskCounters, NameRule, PowerLoss, Unsynced};
@@ -133,6 +134,45 @@ impl Disk {
     /// was written again since.
     pub fn repair(&self, damage: &Damage) -> Result<bool, PlatformError> {
         self.alter(|_| damage.repair())
+    }
+
+    /// Reads the node's files, so that [`Disk::lose_data`] can tell which bytes are newer. The node
+    /// may be running.
+    pub fn baseline(&self) -> Result<Baseline, PlatformError> {
+        let data = self.device.content().join("data");
+        Baseline::read(&data).map_err(os("read the files in", &data))
+    }
+
+    /// Damages bytes that were written since the baseline, or removes a file or folder, under the
+    /// same conditions as [`Disk::damage`]. An earlier loss on this disk must have been dropped.
+    ///
+    /// # Errors
+    /// Also fails if the node has no data, or if the mounted disk does not show the loss.
+    pub fn lose_data(
+        &self,
+        kind: LossKind,
+        baseline: &Baseline,
+        rng: &mut ChaCha8Rng,
+    ) -> Result<DataLoss, PlatformError> {
+        let aside = self.folder.join("removed");
+        let loss = self.alter(|data| DataLoss::inflict(data, &aside, kind, baseline, rng))?;
+        let loss = loss.ok_or_else(|| PlatformError::Unsupported("it has no data".to_owned()))?;
+        if !loss.is_in(&self.data()).map_err(os("read", &loss.path))? {
+            let path = loss.path.display();
+            return Err(PlatformError::Unsupported(format!("the damage to {path} is not visible")));
+        }
+        Ok(loss)
+    }
+
+    /// Undoes a loss, under the same conditions. Returns false if the place was written again.
+    pub fn undo_loss(&self, loss: &DataLoss) -> Result<bool, PlatformError> {
+        self.alter(|data| loss.undo(data))
+    }
+
+    /// Like [`Disk::undo_loss`], but a removed file or folder also replaces one that the node has
+    /// made in its place.
+    pub fn undo_loss_and_substitute(&self, loss: &DataLoss) -> Result<bool, PlatformError> {
+        self.alter(|data| loss.remove_substitute(data).and_then(|()| loss.undo(data)))
     }
 
     /// Changes the backing directory while the file system is not mounted.

@@ -20,7 +20,7 @@ use super::findings::Findings;
 use super::sweep::{SweepRun, sweep};
 use super::trial::{Course, Ranges, Trial};
 use crate::cli::World;
-use crate::commands::suite::{Job, SEEDS, complete_seed};
+use crate::commands::suite::{Job, SEEDS, complete_seed, staged_seed};
 use crate::sealed_world;
 
 /// Workloads that found most of the known defects come first, and are drawn more often.
@@ -155,8 +155,8 @@ impl Search {
         let sweeps = world == World::Real && self.sweeping.len() < self.plan.sweep_places();
         let swept = self.sweep.get(corpus.swept).filter(|_| sweeps);
         let mut trial = match swept {
-            Some(SweepRun { workload, faults }) => {
-                let (system, course) = (self.plan.system.name, Course::Sweep);
+            Some(SweepRun { workload, faults, course }) => {
+                let (system, course) = (self.plan.system.name, *course);
                 let ranges = Ranges { system, world, workload, faults, due: &[], course };
                 Trial::draw(&mut rng, &ranges)
             }
@@ -164,7 +164,9 @@ impl Search {
         };
         let drawn = rng.random_range(0..SEEDS);
         let seed = loop {
-            match complete_seed(&trial.case(&self.plan.arguments), drawn) {
+            let case = trial.case(&self.plan.arguments);
+            let staged = trial.is_staged().then(|| staged_seed(&case, drawn)).flatten();
+            match staged.or_else(|| complete_seed(&case, drawn)) {
                 Some(seed) => break seed,
                 // The run would end `unknown` by its own plan.
                 None if trial.options.get("setup").is_some_and(|setup| setup.contains(',')) => {
@@ -206,7 +208,7 @@ impl Search {
         };
         let (system, due) = (self.plan.system.name, corpus.due(&faults));
         let ranges = Ranges { system, world, workload, faults: &faults, due: &due, course };
-        let varies = given.is_none() && rng.random_bool(0.5);
+        let varies = given.is_none() && course != Course::Staged && rng.random_bool(0.5);
         let parent = varies.then(|| corpus.parent(&ranges, rng)).flatten();
         let avoids = rng.random_bool(AVOIDING);
         let candidate = |_| {
@@ -396,6 +398,20 @@ mod tests {
         assert!(STRONG.iter().all(|kind| alone.contains(*kind)));
         for workload in &search.workloads {
             assert!(pairs.iter().any(|it| it.starts_with(&format!("{workload} "))), "{workload}");
+        }
+    }
+
+    #[test]
+    fn the_first_runs_have_the_staged_variants() {
+        for seed in 0..10 {
+            let system = systems::system("store").unwrap();
+            let plan = Plan { seed, system, ..search(Some(World::Real), 6).plan };
+            let (mut search, mut corpus) = (Search::new(plan), Corpus::default());
+            for kind in ["corrupt-file", "membership", "corrupt-file"] {
+                let Job { case, seed, .. } = search.next(&mut corpus, &NONE);
+                assert_eq!(case.faults, kind);
+                assert_eq!(staged_seed(&case, seed), Some(seed));
+            }
         }
     }
 

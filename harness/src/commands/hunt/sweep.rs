@@ -8,11 +8,14 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::trial::STRONG;
+use super::trial::{Course, STRONG};
 
 /// The workload with the most kinds of operation.
 const MOST_OPERATIONS: &str = "kv-append";
 const LARGE_VALUES: &str = "mixed-sizes";
+/// The workload and the kind of each run with staged variants. Short intervals have no room for them.
+const STAGED: [(&str, &str); 3] =
+    [(MOST_OPERATIONS, "corrupt-file"), (MOST_OPERATIONS, "membership"), ("kv", "corrupt-file")];
 /// With so few kinds, each occurs about twice in a run.
 const WEAK_IN_RUN: usize = 3;
 
@@ -20,9 +23,11 @@ const WEAK_IN_RUN: usize = 3;
 pub(super) struct SweepRun {
     pub(super) workload: &'static str,
     pub(super) faults: Vec<&'static str>,
+    pub(super) course: Course,
 }
 
-/// All runs of the sweep: the weak faults with each workload, and then each strong fault alone.
+/// All runs of the sweep: the staged variants, the weak faults with each workload, and then each
+/// strong fault alone.
 pub(super) fn sweep(seed: u64, workloads: &[&str], faults: &[&'static str]) -> Vec<SweepRun> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let (strong, weak): (Vec<_>, Vec<_>) = faults.iter().partition(|kind| STRONG.contains(kind));
@@ -31,10 +36,20 @@ pub(super) fn sweep(seed: u64, workloads: &[&str], faults: &[&'static str]) -> V
         (LARGE_VALUES, weak, WEAK_IN_RUN),
         (MOST_OPERATIONS, strong, 1),
     ];
-    let mut runs = Vec::new();
+    let staged = STAGED
+        .iter()
+        .filter(|(workload, kind)| workloads.contains(workload) && faults.contains(kind));
+    let mut runs: Vec<SweepRun> = staged
+        .map(|&(workload, kind)| SweepRun { workload, faults: vec![kind], course: Course::Staged })
+        .collect();
     for (workload, mut kinds, in_run) in parts.into_iter().filter(|it| workloads.contains(&it.0)) {
         kinds.shuffle(&mut rng);
-        runs.extend(kinds.chunks(in_run).map(|it| SweepRun { workload, faults: it.to_vec() }));
+        let run = |kinds: &[&'static str]| SweepRun {
+            workload,
+            faults: kinds.to_vec(),
+            course: Course::Sweep,
+        };
+        runs.extend(kinds.chunks(in_run).map(run));
     }
     runs
 }

@@ -33,6 +33,17 @@ const TOGETHER: [(&str, &str); 4] =
     [("program", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];
 /// Options with which every interval has a fault, which often hits the leader.
 const SWEEP: [(&str, &str); 2] = [("program", "mix"), ("nodes", "3")];
+/// The kinds with staged variants, and the options that give these room: three turns for the variants
+/// of `corrupt-file`, and one on five nodes for that of `membership`.
+const STAGED: [(&str, &[(&str, &str)]); 2] = [
+    ("corrupt-file", &[("program", "single"), ("interval", "9s"), ("time-limit", "28s")]),
+    (
+        "membership",
+        &[("program", "single"), ("interval", "9s"), ("time-limit", "14s"), ("nodes", "5")],
+    ),
+];
+/// Share of the runs that have staged variants only.
+const STAGED_SHARE: f64 = 0.08;
 /// Faults that keep a node from its leader. Together with `snapshot`, the node must install one.
 const HOLDING_BACK: [&str; 4] = ["partition", "partition", "pause", "kill"];
 /// An operation costs several times as much in a sealed world, so most high rates are left to the
@@ -102,13 +113,17 @@ pub(super) enum Course {
     CatchUp,
     /// In short intervals, with all faults of the ranges.
     Sweep,
+    /// One kind in long intervals, in its staged variants.
+    Staged,
 }
 
 impl Course {
     pub(super) fn draw(rng: &mut ChaCha8Rng, workload: &str, has_snapshots: bool) -> Course {
         let (with_watches, without) = CATCH_UP_SHARES;
         let share = if OF_WATCHES.contains(&workload) { with_watches } else { without };
-        if has_snapshots && !OF_LEASES.contains(&workload) && rng.random_bool(share) {
+        if rng.random_bool(STAGED_SHARE) && !OF_LEASES.contains(&workload) {
+            Course::Staged
+        } else if has_snapshots && !OF_LEASES.contains(&workload) && rng.random_bool(share) {
             Course::CatchUp
         } else if rng.random_bool(TOGETHER_SHARE) {
             Course::Together
@@ -125,6 +140,10 @@ impl Ranges<'_> {
             Course::Together => 3,
             Course::CatchUp => 2,
             Course::Sweep => return self.faults.iter().map(|&kind| kind.to_owned()).collect(),
+            Course::Staged => match self.one_of(&STAGED.map(|(kind, _)| kind), &[], rng) {
+                Some(kind) => return vec![kind],
+                None => KINDS_MAX,
+            },
         };
         let catches_up = self.course == Course::CatchUp;
         let first = match self.workload {
@@ -181,6 +200,7 @@ impl Trial {
             Course::Short | Course::Intervals => &[][..],
             Course::Together | Course::CatchUp => &TOGETHER,
             Course::Sweep => &SWEEP,
+            Course::Staged => trial.staged_options().unwrap_or_default(),
         };
         trial.replace(fixed);
         if ranges.system == "store" && OF_LOCAL_READS.contains(&ranges.workload) {
@@ -190,6 +210,19 @@ impl Trial {
             trial.replace(&[("snapshot-entries", "20")]);
         }
         trial
+    }
+
+    /// The options for the staged variants of this trial's fault, if it has only one kind, with such
+    /// variants.
+    fn staged_options(&self) -> Option<&'static [(&'static str, &'static str)]> {
+        STAGED.into_iter().find(|(kind, _)| self.faults == [*kind]).map(|(_, options)| options)
+    }
+
+    /// Whether this trial was drawn for staged variants.
+    pub(super) fn is_staged(&self) -> bool {
+        let has =
+            |&(name, value): &(&str, &str)| self.options.get(name).is_some_and(|own| own == value);
+        self.staged_options().is_some_and(|options| options.iter().all(has))
     }
 
     /// Sets those of the options that were drawn; the system does not have the others.

@@ -32,4 +32,4 @@ pub(crate) use execute::{End, Job, Limits, execute};
 pub(crate) use folder::{SuiteFolder, SuiteRunFolder, date_and_number};
 pub(crate) use index::{page, report_link, sign};
 pub(crate) use record::{Case, RunRecord, ending};
-pub(crate) use rounds::{SEEDS, complete_seed};
+pub(crate) use rounds::{SEEDS, complete_seed, staged_seed};

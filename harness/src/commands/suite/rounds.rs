@@ -77,6 +77,13 @@ pub(crate) fn complete_seed(case: &Case, seed: u64) -> Option<u64> {
     first_seed(case, seed, has_room)
 }
 
+/// The first seed from this one on whose plan has staged variants only.
+pub(crate) fn staged_seed(case: &Case, seed: u64) -> Option<u64> {
+    first_seed(case, seed, |_, plan| {
+        plan.iter().all(|planned| planned.fault.length_min().is_some())
+    })
+}
+
 /// Whether this kind has two turns, or one that no slow heal or election after another fault spoils.
 fn has_room(kind: &str, plan: &[PlannedFault]) -> bool {
     let follows_a_heal = |fault: &PlannedFault| {

@@ -11,6 +11,7 @@ use proto::admin::{
 };
 use proto::client::{Client as KvClient, ClientError, ClientOptions};
 
+use super::node_ids::{NodeIds, node_of};
 use crate::{
     Admin, AdminAction, AdminError, BoxFuture, MemberChange, MemberRole, Members, ask_all,
 };
@@ -24,6 +25,14 @@ pub(crate) struct Operators {
     /// Number of groups that a background client adds during the run.
     pub(crate) added_groups: u64,
     pub(crate) has_learners: bool,
+    /// None if the id of a node is always its number.
+    pub(crate) ids: Option<NodeIds>,
+}
+
+impl Operators {
+    fn id(&self, node: NodeId) -> u64 {
+        self.ids.as_ref().map_or(node.0.into(), |ids| ids.current(node))
+    }
 }
 
 impl Admin for Operators {
@@ -50,6 +59,22 @@ impl Admin for Operators {
 
     fn has_learners(&self) -> bool {
         self.has_learners
+    }
+
+    fn can_renumber(&self) -> bool {
+        self.ids.is_some()
+    }
+
+    fn renumber(&self, node: NodeId) {
+        if let Some(ids) = &self.ids {
+            ids.renumber(node);
+        }
+    }
+
+    fn prepare_join(&self, node: NodeId) {
+        if let Some(ids) = &self.ids {
+            ids.join(node);
+        }
     }
 
     fn members<'a>(
@@ -86,12 +111,14 @@ impl Admin for Operators {
                 }
                 AdminAction::Transfer { to } => {
                     let mut leader = leader(nodes, group, patience, &what).await?;
-                    let to = to.map_or(0, |node| u64::from(node.0));
-                    leader.transfer_leader(group, to).await.map(|now| format!("n{now} leads"))
+                    let to = to.map_or(0, |node| self.id(node));
+                    let now = leader.transfer_leader(group, to).await;
+                    now.map(|id| format!("n{} leads", node_of(id).map_or(id, |node| node.0.into())))
                 }
                 AdminAction::ChangeMembers(change) => {
                     let mut leader = leader(nodes, group, patience, &what).await?;
-                    let changed = leader.change_members(group, to_wire(change)).await;
+                    let change = to_wire(change, |node| self.id(node));
+                    let changed = leader.change_members(group, change).await;
                     changed.map(|members| format!("{} members now", members.len()))
                 }
             };
@@ -142,8 +169,7 @@ fn connect(address: SocketAddr, patience: Duration) -> KvClient {
     KvClient::new(vec![address.to_string()], ClientOptions::single_attempt(patience))
 }
 
-fn to_wire(change: MemberChange) -> Change {
-    let id = |node: NodeId| u64::from(node.0);
+fn to_wire(change: MemberChange, id: impl Fn(NodeId) -> u64) -> Change {
     match change {
         MemberChange::Demote { node } => Change::Demote(DemoteMember { node: id(node) }),
         MemberChange::Promote { node } => Change::Promote(PromoteMember { node: id(node) }),
@@ -163,7 +189,7 @@ fn role(member: &Member) -> Option<(NodeId, MemberRole)> {
         "learner" => MemberRole::Learner,
         _ => MemberRole::Changing,
     };
-    Some((NodeId(u16::try_from(member.node).ok()?), role))
+    Some((node_of(member.node)?, role))
 }
 
 fn failed(what: &str, error: &ClientError) -> AdminError {

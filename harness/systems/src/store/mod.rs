@@ -3,6 +3,7 @@
 //! ```text
 //! admin.rs       the commands of operators
 //! client.rs      a worker's connection and its session
+//! node_ids.rs    the ids of nodes that were replaced
 //! operations/    what each interface of a workload means here: one file each
 //! replica.rs     the state of one node
 //! background_clients.rs  further clients, if the run's setup has any
@@ -11,6 +12,7 @@
 pub(crate) mod admin;
 mod background_clients;
 pub(crate) mod client;
+mod node_ids;
 mod operations;
 mod replica;
 
@@ -25,6 +27,7 @@ use workloads::workload::Interface;
 
 use self::admin::Operators;
 use self::client::StoreClient;
+use self::node_ids::NodeIds;
 use super::{
     Admin, BackgroundClients, BoxFuture, Client, FsyncMode, NodeContext, NodeStatus, Nodes,
     ReplicaState, StorageMode, System, SystemEntry, SystemOptions,
@@ -40,7 +43,8 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
     install: "nothing: it is in this binary",
     build: |options| {
         let added_groups = options.setup.as_ref().map_or(0, |it| it.get(&processes::ADDED_GROUPS));
-        let operators = Operators { groups: options.shards, added_groups, has_learners: true };
+        let ids = Some(NodeIds::default());
+        let operators = Operators { groups: options.shards, added_groups, has_learners: true, ids };
         Box::new(Store { options, operators, starts: Starts::default() })
     },
     ..SystemEntry::PLAIN
@@ -98,14 +102,19 @@ impl Nodes for Store {
     }
 
     fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        let peers: Vec<String> =
-            context.peers.iter().map(|(node, address)| format!("{}={address}", node.0)).collect();
+        let ids = self.operators.ids.as_ref();
+        let id = |node: NodeId| ids.map_or(node.0.into(), |ids| ids.known_to(context.node, node));
+        let peers: Vec<String> = context
+            .peers
+            .iter()
+            .map(|(node, address)| format!("{}={address}", id(*node)))
+            .collect();
         let mut argv: Vec<OsString> = Vec::new();
         argv.push(platform::own_process::own_binary().into());
         let mut push = |argument: &str| argv.push(argument.into());
         push("node");
         push("--node");
-        push(&context.node.0.to_string());
+        push(&id(context.node).to_string());
         // Only the harness can reach the platform's network from outside.
         push("--insecure-bind");
         push("--cluster");
