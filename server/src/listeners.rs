@@ -105,12 +105,23 @@ impl Access {
             Ok::<_, ServerError>(tls?.map(watched))
         };
         let peer_tls = security.peer_tls.as_ref().map(PeerTls::load).transpose()?.map(watched);
+        let mut guard =
+            Guard::new(tokens, token.clone(), Arc::clone(&metrics), Arc::clone(&refusals));
+        if !config.admits_peers() {
+            guard = guard.without_peers();
+            if config.peer_listen.is_some() {
+                tracing::warn!(
+                    "the port for peers refuses all requests: clients must authenticate, and peers \
+                     have neither security.peer-tls nor security.cluster-token-file"
+                );
+            }
+        }
         Ok(Access {
             credentials: PeerCredentials::new(peer_tls, token.as_ref()),
             client_tls: tls(&security.client_tls, &[b"h2"])?,
             http_tls: tls(&security.client_tls, &[b"h2", b"http/1.1"])?,
             peer_tls: tls(&security.peer_tls, &[b"h2"])?,
-            guard: Arc::new(Guard::new(tokens, token, Arc::clone(&metrics), Arc::clone(&refusals))),
+            guard: Arc::new(guard),
             metrics,
             refusals,
         })

@@ -95,6 +95,19 @@ impl ServerConfig {
         self.mode == Mode::Replicated && (self.join || self.peers.len() > 1)
     }
 
+    /// Can this node have peers? Not if clients must authenticate and peers have no means to,
+    /// because any client could then pretend to be a peer.
+    pub(crate) fn admits_peers(&self) -> bool {
+        let security = &self.security;
+        let has_peer_tls = security.peer_tls.is_some() && self.peer_listen.is_some();
+        !self.authenticates_clients() || has_peer_tls || security.cluster_token.is_some()
+    }
+
+    fn authenticates_clients(&self) -> bool {
+        let tls = self.security.client_tls.as_ref();
+        self.security.tokens.is_some() || tls.is_some_and(|tls| tls.ca.is_some())
+    }
+
     fn check_nodes(&self) -> Result<(), ConfigError> {
         if self.peers.contains_key(&NodeId(0)) || self.node == NodeId(0) {
             return Err(ConfigError::NodeZero);
@@ -190,8 +203,6 @@ impl ServerConfig {
     fn check_security(&self) -> Result<(), ConfigError> {
         let security = &self.security;
         let tls = security.client_tls.as_ref();
-        let asks_clients = security.tokens.is_some() || tls.is_some_and(|tls| tls.ca.is_some());
-        let asks_peers = security.peer_tls.is_some() || security.cluster_token.is_some();
         if security.peer_tls.as_ref().is_some_and(|tls| tls.ca.is_none()) {
             return Err(ConfigError::NoPeerCa);
         }
@@ -199,7 +210,7 @@ impl ServerConfig {
         if has_tls && self.has_peers() && self.peer_listen.is_none() {
             return Err(ConfigError::NoPeerListen);
         }
-        if asks_clients && self.has_peers() && !asks_peers {
+        if self.has_peers() && !self.admits_peers() {
             return Err(ConfigError::OpenPeers);
         }
         if self.insecure_bind {
@@ -209,14 +220,15 @@ impl ServerConfig {
             let is_local = address.ip().to_canonical().is_loopback();
             if is_local { Ok(()) } else { Err(ConfigError::Insecure { what, address, remedy }) }
         };
-        if tls.is_none() || !asks_clients {
+        if tls.is_none() || !self.authenticates_clients() {
             let remedy = "set security.client-tls and a CA or tokens of clients";
             insecure("clients", self.listen, remedy)?;
             if let Some(http) = &self.http {
                 insecure("HTTP clients", http.listen, remedy)?;
             }
         }
-        if self.has_peers() && security.peer_tls.is_none() {
+        let listens_for_peers = self.has_peers() || self.peer_listen.is_some();
+        if listens_for_peers && security.peer_tls.is_none() {
             let address = self.peer_listen.unwrap_or(self.listen);
             insecure("peers", address, "set security.peer-tls")?;
         }

@@ -201,6 +201,8 @@ fn beyond_loopback_tokens_or_tls_are_required() {
     config(&format!("{far} --insecure-bind")).unwrap().check().unwrap();
     senseless("--mode single --http 0.0.0.0:9001", "HTTP clients");
     senseless("--mode single --listen [::]:7001", "clients listen");
+    let alone = "--node 1 --peers 1=10.0.0.1:8001 --listen 127.0.0.1:7001";
+    senseless(&format!("{alone} --peer-listen 0.0.0.0:8001"), "peers listen");
     config("--mode single --listen [::1]:7001").unwrap().check().unwrap();
 
     let tls = "--client-tls c.crt,c.key";

@@ -1,12 +1,14 @@
-//! Authorization: the right that each request needs, and whether its client has it.
+//! Authorization: whether the sender of a request has the right that its route needs (`rights`).
 
 use std::sync::Arc;
 
 use proto::kv::ErrorKind;
+use proto::kv::pipelined_request::Request;
 
 use crate::metrics::{Metrics, Refused};
 
 use super::refusal_log::RefusalLog;
+use super::rights::{Need, Route};
 use super::tokens::{Credential, Right, Secret, Tokens};
 
 /// A port of the server, by the sides that may connect to it.
@@ -37,6 +39,18 @@ impl Caller {
             Caller::Peer => true,
         }
     }
+
+    /// Checks whether the sender of a pipeline may perform this operation.
+    pub(crate) fn admit_operation(self, request: &Request) -> Result<(), Denial> {
+        match (self, Route::Pipelined(request).need()) {
+            (Caller::Peer, _) | (Caller::Client(_), Need::Nothing) => Ok(()),
+            (Caller::Client(own), Need::Right(right)) => check_role(own, right),
+            (Caller::Client(_), Need::Peer) => {
+                let message = "only peers may do this".to_owned();
+                Err(Denial { kind: ErrorKind::PermissionDenied, message })
+            }
+        }
+    }
 }
 
 /// The reason why a request is refused. The request has had no effect.
@@ -49,19 +63,12 @@ pub struct Denial {
     pub message: String,
 }
 
-/// The right that a request needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Need {
-    Nothing,
-    Right(Right),
-    Peer,
-}
-
 /// Checks the rights of requests.
 #[derive(Debug)]
 pub struct Guard {
     tokens: Option<Arc<Tokens>>,
     cluster_token: Option<Secret>,
+    admits_peers: bool,
     metrics: Arc<Metrics>,
     log: Arc<RefusalLog>,
 }
@@ -74,7 +81,12 @@ impl Guard {
         metrics: Arc<Metrics>,
         log: Arc<RefusalLog>,
     ) -> Guard {
-        Guard { tokens, cluster_token, metrics, log }
+        Guard { tokens, cluster_token, admits_peers: true, metrics, log }
+    }
+
+    /// Refuses all peers, for a node that cannot tell them from strangers.
+    pub(crate) fn without_peers(self) -> Guard {
+        Guard { admits_peers: false, ..self }
     }
 
     /// Do clients need a token?
@@ -89,7 +101,17 @@ impl Guard {
         path: &str,
         authorization: Option<&[u8]>,
     ) -> Result<Caller, Denial> {
-        match need(path) {
+        self.admit_route(port, Route::Grpc(path), authorization)
+    }
+
+    /// Checks whether a request may use this route.
+    pub(crate) fn admit_route(
+        &self,
+        port: Port,
+        route: Route<'_>,
+        authorization: Option<&[u8]>,
+    ) -> Result<Caller, Denial> {
+        match route.need() {
             Need::Nothing => Ok(Caller::Client(Right::Read)),
             Need::Right(right) => self.admit_right(port, right, authorization),
             Need::Peer => self.admit_peer(port, authorization),
@@ -98,7 +120,7 @@ impl Guard {
 
     /// Is this gRPC method served on a connection over the limit?
     pub fn is_served_over_limit(path: &str) -> bool {
-        matches!(need(path), Need::Nothing | Need::Peer)
+        matches!(Route::Grpc(path).need(), Need::Nothing | Need::Peer)
     }
 
     /// Checks whether a client has this right.
@@ -109,11 +131,9 @@ impl Guard {
         authorization: Option<&[u8]>,
     ) -> Result<Caller, Denial> {
         let token = authorization.and_then(bearer);
-        let is_peer = self.shows_cluster_token(token.as_ref());
         match port {
-            Port::Peers if self.cluster_token.is_none() || is_peer => return Ok(Caller::Peer),
-            Port::Peers => return Err(self.not_a_peer("no token of this cluster")),
-            Port::Shared if is_peer => return Ok(Caller::Peer),
+            Port::Peers => return self.admit_peer(port, authorization),
+            Port::Shared if self.shows_cluster_token(token.as_ref()) => return Ok(Caller::Peer),
             Port::Shared | Port::Clients => {}
         }
         let Some(tokens) = &self.tokens else { return Ok(Caller::Client(Right::Admin)) };
@@ -123,13 +143,10 @@ impl Guard {
         let Some(own) = tokens.right(&token) else {
             return Err(self.unauthenticated("the token is unknown"));
         };
-        if own < right {
+        check_role(own, right).inspect_err(|denial| {
             self.metrics.refused(Refused::Permission);
-            let (own, right) = (own.name(), right.name());
-            let message = format!("the token's role is {own}, and this needs {right}");
-            self.log.warn("request", &message);
-            return Err(Denial { kind: ErrorKind::PermissionDenied, message });
-        }
+            self.log.warn("request", &denial.message);
+        })?;
         Ok(Caller::Client(own))
     }
 
@@ -144,6 +161,9 @@ impl Guard {
             || self.shows_cluster_token(authorization.and_then(bearer).as_ref());
         match port {
             Port::Clients => Err(self.not_a_peer("this port is for clients")),
+            Port::Shared | Port::Peers if !self.admits_peers => {
+                Err(self.not_a_peer("this node has neither a cluster token nor TLS for peers"))
+            }
             Port::Shared | Port::Peers if is_peer => Ok(Caller::Peer),
             Port::Shared | Port::Peers => Err(self.not_a_peer("no token of this cluster")),
         }
@@ -170,6 +190,14 @@ impl Guard {
     }
 }
 
+fn check_role(own: Right, needed: Right) -> Result<(), Denial> {
+    if own >= needed {
+        return Ok(());
+    }
+    let message = format!("the token's role is {}, and this needs {}", own.name(), needed.name());
+    Err(Denial { kind: ErrorKind::PermissionDenied, message })
+}
+
 /// The token in `Bearer TOKEN`.
 fn bearer(header: &[u8]) -> Option<Secret> {
     let (scheme, token) = header.split_at_checked(7)?;
@@ -177,23 +205,6 @@ fn bearer(header: &[u8]) -> Option<Secret> {
         return None;
     }
     Secret::new(token.trim_ascii())
-}
-
-/// The right that a gRPC method needs. A method that is not listed needs the highest one.
-fn need(path: &str) -> Need {
-    let mut parts = path.trim_start_matches('/').split('/');
-    let (service, method) = (parts.next().unwrap_or(""), parts.next().unwrap_or(""));
-    match (service, method) {
-        ("grpc.health.v1.Health", _) => Need::Nothing,
-        ("breakwater.raft.v1.Peer" | "breakwater.raft.v1.Groups", _) => Need::Peer,
-        ("grpc.reflection.v1.ServerReflection" | "grpc.reflection.v1alpha.ServerReflection", _)
-        | ("breakwater.kv.v1.Kv", "Get" | "Scan" | "Watch" | "Pipeline")
-        | ("breakwater.admin.v1.Admin", "Status" | "ListMembers" | "ListGroups") => {
-            Need::Right(Right::Read)
-        }
-        ("breakwater.kv.v1.Kv", _) => Need::Right(Right::Write),
-        _ => Need::Right(Right::Admin),
-    }
 }
 
 #[cfg(test)]

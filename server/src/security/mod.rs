@@ -13,6 +13,9 @@
 //!   token without TLS can be overheard, and is meant for loopback;
 //! - peers authenticate with a certificate of a CA of their own (`peer-tls.ca`), or with the
 //!   cluster's token; the peers' port accepts no certificate or token of a client;
+//! - if clients must authenticate and peers have no means to, the node admits no peer on any port;
+//! - one table (`rights`) has the right that each route needs, over gRPC, on a pipeline and over
+//!   HTTP;
 //! - a request that a node forwards for a client carries the node's credentials: the node that
 //!   received it has checked the client's right, and clients cannot reach the peers' port;
 //! - unauthenticated traffic is limited in connections, bytes and time, and leaves room for peers
@@ -32,6 +35,7 @@ mod connection_limiter;
 mod guard;
 mod refusal_log;
 mod reload;
+mod rights;
 mod tls;
 mod tokens;
 
@@ -40,6 +44,7 @@ pub use connection_limiter::ConnectionHandle;
 pub use guard::{Caller, Denial, Guard, Port};
 pub use refusal_log::RefusalLog;
 pub use reload::{Reload, follow_files};
+pub(crate) use rights::Route;
 pub use tls::{PeerTls, ServerTls, TlsError};
 #[cfg(any(test, fuzzing))]
 pub use tokens::fuzz as tokens_fuzz;

@@ -29,7 +29,7 @@ async fn start(nodes: u64) -> Cluster {
 
 #[derive(Debug)]
 pub(crate) struct Answer {
-    status: u16,
+    pub(crate) status: u16,
     headers: BTreeMap<String, String>,
     body: Vec<u8>,
 }

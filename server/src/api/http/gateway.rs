@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::{Body, HttpBody as _};
-use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::extract::{Extension, State};
+use axum::http::{HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
 use bytes::Bytes;
@@ -19,15 +19,14 @@ use serde_json::{Value, json};
 
 use crate::api::grpc::LargeRequests;
 use crate::api::readiness::Readiness;
-use crate::metrics::{Metrics, Operation, Refused, exposition};
-use crate::security::{Caller, Guard, Port, Right};
+use crate::metrics::{Metrics, Operation, exposition};
+use crate::security::{Caller, Guard};
 use crate::transport::Directory;
 use crate::types::NodeId;
 
-use super::host::foreign_host;
 use super::query::{Query, decode};
 use super::reply::Failure;
-use super::{kv, overflow};
+use super::{access, kv, overflow};
 
 /// Time for the body to arrive, in addition to the time for the request itself.
 const BODY_PATIENCE: Duration = Duration::from_secs(1);
@@ -61,7 +60,7 @@ pub struct Gateway<K, A> {
     pub(super) kv: K,
     admin: A,
     pub(super) config: GatewayConfig,
-    is_local: bool,
+    pub(super) is_local: bool,
     large_requests: Option<LargeRequests>,
 }
 
@@ -85,6 +84,9 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
     /// The routes.
     pub fn into_router(self) -> Router {
         let key = get(kv::get::<K, A>).put(kv::put::<K, A>).delete(kv::delete::<K, A>);
+        let gateway = Arc::new(self);
+        let access =
+            axum::middleware::from_fn_with_state(Arc::clone(&gateway), access::check::<K, A>);
         Router::new()
             .route("/v1/kv", get(kv::list::<K, A>))
             .route("/v1/kv/", key.clone())
@@ -93,6 +95,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
             .route("/healthz", get(async || "ok\n"))
             .route("/readyz", get(ready::<K, A>))
             .route("/metrics", get(metrics::<K, A>))
+            .route_layer(access)
             .fallback(async || {
                 Failure::of_http(StatusCode::NOT_FOUND, "NO_SUCH_PATH", "no such path")
             })
@@ -101,26 +104,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
                 Failure::of_http(status, "NO_SUCH_METHOD", "the path has no such method")
             })
             .layer(axum::middleware::from_fn(overflow::refuse_overflow))
-            .with_state(Arc::new(self))
-    }
-
-    pub(super) fn admit(&self, right: Right, headers: &HeaderMap) -> Result<Caller, Failure> {
-        let config = &self.config;
-        if self.is_local
-            && !config.has_tls
-            && !config.guard.has_tokens()
-            && let Some(host) = foreign_host(headers, config.directory.http(config.node).as_deref())
-        {
-            config.metrics.refused(Refused::Permission);
-            let message =
-                format!("`{host}` is no name of this machine; use localhost or an address");
-            return Err(Failure::of_kind(ErrorKind::PermissionDenied, message));
-        }
-        let authorization = headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
-        self.config
-            .guard
-            .admit_right(Port::Clients, right, authorization)
-            .map_err(|denial| Failure::of_kind(denial.kind, denial.message))
+            .with_state(gateway)
     }
 
     /// Performs a client's operation, and updates its metrics.
@@ -229,9 +213,8 @@ pub(super) fn key(uri: &Uri) -> Result<Bytes, Failure> {
 
 async fn status<K: Kv, A: Admin>(
     State(gateway): Shared<K, A>,
-    headers: HeaderMap,
+    Extension(caller): Extension<Caller>,
 ) -> Result<Response, Failure> {
-    let caller = gateway.admit(Right::Read, &headers)?;
     // Without a replica of the group, the status of the node is reported.
     let node = gateway.status(caller, 0).await?;
     let mut groups = Vec::new();
@@ -274,11 +257,7 @@ async fn ready<K: Kv, A: Admin>(State(gateway): Shared<K, A>) -> Response {
     }
 }
 
-async fn metrics<K: Kv, A: Admin>(
-    State(gateway): Shared<K, A>,
-    headers: HeaderMap,
-) -> Result<Response, Failure> {
-    gateway.admit(Right::Read, &headers)?;
+async fn metrics<K: Kv, A: Admin>(State(gateway): Shared<K, A>) -> Result<Response, Failure> {
     let config = &gateway.config;
     match exposition(config.node, &config.metrics, config.readiness.groups()) {
         Ok(text) => {

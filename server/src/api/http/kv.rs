@@ -1,6 +1,6 @@
 //! The handlers for keys. Each sends a request of the gRPC API and translates its answer.
 
-use axum::extract::{Request, State};
+use axum::extract::{Extension, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
@@ -16,7 +16,7 @@ use proto::kv::{
 use serde_json::{Value, json};
 
 use crate::metrics::Operation;
-use crate::security::{Caller, Right};
+use crate::security::Caller;
 
 use super::gateway::{Gateway, Shared, key};
 use super::query::{Query, after_prefix};
@@ -34,12 +34,12 @@ enum Condition {
 
 pub(super) async fn get<K: Kv, A: Admin>(
     State(gateway): Shared<K, A>,
+    Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Response {
     // Drops the body, which cannot be shared between threads and has no meaning here.
     let Parts { uri, headers, .. } = request.into_parts().0;
     let work = async {
-        let caller = gateway.admit(Right::Read, &headers)?;
         let query = Query::parse(uri.query().unwrap_or(""))?;
         let context = gateway.context(&query);
         let message = GetRequest { context, key: key(&uri)?, mode: query.consistency.into() };
@@ -58,6 +58,7 @@ pub(super) async fn get<K: Kv, A: Admin>(
 
 pub(super) async fn put<K: Kv, A: Admin>(
     State(gateway): Shared<K, A>,
+    Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Response {
     let (Parts { uri, headers, .. }, body) = request.into_parts();
@@ -68,7 +69,6 @@ pub(super) async fn put<K: Kv, A: Admin>(
         Ok((_, Condition::None)) | Err(_) => Operation::Put,
     };
     let work = async {
-        let caller = gateway.admit(Right::Write, &headers)?;
         let (query, condition) = condition(&headers, uri.query().unwrap_or(""))?;
         let (key, value) = (key(&uri)?, gateway.body(body).await?);
         match condition {
@@ -105,12 +105,12 @@ pub(super) async fn put<K: Kv, A: Admin>(
 
 pub(super) async fn delete<K: Kv, A: Admin>(
     State(gateway): Shared<K, A>,
+    Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Response {
     // Drops the body, which cannot be shared between threads and has no meaning here.
     let Parts { uri, headers, .. } = request.into_parts().0;
     let work = async {
-        let caller = gateway.admit(Right::Write, &headers)?;
         let (query, condition) = condition(&headers, uri.query().unwrap_or(""))?;
         let key = key(&uri)?;
         match condition {
@@ -134,12 +134,12 @@ pub(super) async fn delete<K: Kv, A: Admin>(
 
 pub(super) async fn list<K: Kv, A: Admin>(
     State(gateway): Shared<K, A>,
+    Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Response {
     // Drops the body, which cannot be shared between threads and has no meaning here.
-    let Parts { uri, headers, .. } = request.into_parts().0;
+    let Parts { uri, .. } = request.into_parts().0;
     let work = async {
-        let caller = gateway.admit(Right::Read, &headers)?;
         let query = Query::parse(uri.query().unwrap_or(""))?;
         let message = ScanRequest {
             context: gateway.context(&query),

@@ -28,6 +28,7 @@
 //! Every request becomes one of the gRPC API and uses the same code, with the same limits, rights,
 //! deadlines and answers.
 
+mod access;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod gateway;

@@ -24,7 +24,6 @@ use proto::kv::{ErrorKind, ResponseHeader};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
 use crate::metrics::Operation as Label;
-use crate::security::Right;
 use crate::shard::Shards;
 use crate::types::{GroupId, LogIndex, Term};
 
@@ -152,14 +151,6 @@ pub(super) fn label(request: &Request) -> Label {
         Request::RevokeLease(_) => Label::RevokeLease,
         Request::Lock(_) => Label::Lock,
         Request::Unlock(_) => Label::Unlock,
-    }
-}
-
-/// The right that a client needs for a request.
-pub(super) fn right(request: &Request) -> Right {
-    match access(request) {
-        Access::Read => Right::Read,
-        Access::Write => Right::Write,
     }
 }
 

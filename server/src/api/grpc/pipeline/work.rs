@@ -274,10 +274,9 @@ impl Work {
         let mut request = request.ok_or_else(|| {
             Refusal::definite(ErrorKind::InvalidRequest, "the request is of no known kind")
         })?;
-        if !self.caller.may(operation::right(&request)) {
+        if let Err(denial) = self.caller.admit_operation(&request) {
             self.api.config.metrics.refused(Refused::Permission);
-            let message = "the token's role does not allow this";
-            return Err(Refusal::definite(ErrorKind::PermissionDenied, message));
+            return Err(Refusal::definite(denial.kind, denial.message));
         }
         self.api.layers.request(&mut request);
         let group = self.api.admissible(&request, shards)?;

@@ -1,0 +1,50 @@
+//! Checks the access of each request before its handler runs.
+
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use proto::admin::admin_server::Admin;
+use proto::kv::ErrorKind;
+use proto::kv::kv_server::Kv;
+
+use crate::metrics::Refused;
+use crate::security::{Caller, Port, Route};
+
+use super::gateway::{Gateway, Shared};
+use super::host::foreign_host;
+use super::reply::Failure;
+
+/// Middleware of all routes. Adds the [`Caller`] to a request, or refuses it.
+pub(super) async fn check<K: Kv, A: Admin>(
+    State(gateway): Shared<K, A>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    match admit(&gateway, &request) {
+        Ok(caller) => {
+            request.extensions_mut().insert(caller);
+            next.run(request).await
+        }
+        Err(failure) => failure.into_response(),
+    }
+}
+
+fn admit<K, A>(gateway: &Gateway<K, A>, request: &Request) -> Result<Caller, Failure> {
+    let config = &gateway.config;
+    let headers = request.headers();
+    let route = Route::Http(request.method(), request.uri().path());
+    if gateway.is_local
+        && !config.has_tls
+        && !config.guard.has_tokens()
+        && !route.is_public()
+        && let Some(host) = foreign_host(headers, config.directory.http(config.node).as_deref())
+    {
+        config.metrics.refused(Refused::Permission);
+        let message = format!("`{host}` is no name of this machine; use localhost or an address");
+        return Err(Failure::of_kind(ErrorKind::PermissionDenied, message));
+    }
+    let authorization = headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
+    let admitted = config.guard.admit_route(Port::Clients, route, authorization);
+    admitted.map_err(|denial| Failure::of_kind(denial.kind, denial.message))
+}
