@@ -221,8 +221,9 @@ impl Ports {
         };
         let mut clients = shared(&api);
         clients.add_service(readiness.health_service(stopped(stops.clone())));
-        if let Some(reflection) = reflection() {
-            clients.add_service(reflection);
+        // Building fails only if the descriptors cannot be decoded, which a test rules out.
+        if let (Ok(v1), Ok(v1alpha)) = (reflection().build_v1(), reflection().build_v1alpha()) {
+            clients.add_service(v1).add_service(v1alpha);
         }
         let mut serving = Vec::new();
         let client_port = match self.peers {
@@ -297,17 +298,11 @@ pub(crate) fn first_directory(config: &ServerConfig, own: &Advertised) -> Direct
     directory
 }
 
-/// The gRPC reflection service. None if the descriptors cannot be decoded, which a test rules out.
-fn reflection() -> Option<
-    tonic_reflection::server::v1::ServerReflectionServer<
-        impl tonic_reflection::server::v1::ServerReflection,
-    >,
-> {
+/// The descriptors for gRPC reflection. Some clients, such as Python's, know only version v1alpha.
+fn reflection() -> tonic_reflection::server::Builder<'static> {
     tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(proto::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        .build_v1()
-        .ok()
 }
 
 async fn stopped(mut stops: watch::Receiver<bool>) {

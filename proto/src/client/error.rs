@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use prost::Message;
 use tonic::{Code, Status};
 
 use super::connections::was_not_sent;
 use super::pipeline::PipelineCut;
 use crate::kv::{ErrorDetail, ErrorKind};
+use crate::status::error_detail;
 
 /// The name of the limit that refuses writes while the disk of a node is nearly full.
 pub const LIMIT_DISK_RESERVE: &str = "disk-reserve-bytes";
@@ -174,14 +174,6 @@ pub(super) fn refused_kind(status: &Status) -> Option<ErrorKind> {
         Code::PermissionDenied => Some(ErrorKind::PermissionDenied),
         _ => None,
     }
-}
-
-/// The store's own error in a status, if there is one.
-fn error_detail(status: &Status) -> Option<ErrorDetail> {
-    if status.details().is_empty() {
-        return None;
-    }
-    ErrorDetail::decode(status.details()).ok()
 }
 
 fn is_transient(kind: ErrorKind) -> bool {

@@ -22,6 +22,8 @@ use crate::metrics::{Metrics, Operation};
 use crate::security::{ConnectionHandle, Denial, Guard, Port};
 use crate::types::GroupId;
 
+use super::status_details::DetailsForm;
+
 /// The services of one port behind the middleware.
 #[derive(Debug, Clone)]
 pub struct GrpcMiddleware {
@@ -72,11 +74,14 @@ impl Service<http::Request<Body>> for GrpcMiddleware {
         let shared = &self.shared;
         let connection = request.extensions().get::<ConnectionHandle>().cloned();
         let path = request.uri().path();
+        let form = DetailsForm::of_request(request.headers());
         if let Some(overflow) = connection.as_ref().filter(|it| it.is_overflow())
             && !Guard::is_served_over_limit(path)
         {
             overflow.refuse();
-            return Box::pin(std::future::ready(Ok(too_many_connections().into_http())));
+            return Box::pin(std::future::ready(Ok(
+                form.convert(too_many_connections().into_http())
+            )));
         }
         let authorization = request.headers().get(http::header::AUTHORIZATION);
         let authorization = authorization.map(http::HeaderValue::as_bytes);
@@ -85,7 +90,7 @@ impl Service<http::Request<Body>> for GrpcMiddleware {
             Ok(caller) => caller,
             Err(denial) => {
                 let status = denial_status(denial);
-                return Box::pin(std::future::ready(Ok(status.into_http())));
+                return Box::pin(std::future::ready(Ok(form.convert(status.into_http()))));
             }
         };
         // A peer is counted as one only after its handshake, which `PeerService` checks.
@@ -108,7 +113,7 @@ impl Service<http::Request<Body>> for GrpcMiddleware {
         let answer = self.routes.call(request);
         Box::pin(async move {
             let answer = answer.await?;
-            Ok(shared.answered(operation, started, answer))
+            Ok(form.convert(shared.answered(operation, started, answer)))
         })
     }
 }

@@ -4,6 +4,7 @@ mod grpc;
 mod grpc_middleware;
 mod http;
 mod readiness;
+mod status_details;
 
 pub(crate) use grpc::BackupService;
 #[cfg(any(test, fuzzing))]

@@ -2,14 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use prost::Message;
 use proto::admin::admin_client::AdminClient;
 use proto::admin::change_members_request::Change;
 use proto::admin::{
     AddMember, ChangeMembersRequest, DemoteMember, ListMembersRequest, Member, PromoteMember,
     RemoveMember, ReplaceMember, UpdateMember,
 };
-use proto::kv::ErrorDetail;
+use proto::status::error_detail;
 use tonic::Status;
 
 use crate::driver::Administer;
@@ -102,7 +101,7 @@ fn to_wire(change: &MemberChange) -> Change {
 }
 
 fn failed_at(status: Status) -> Failed {
-    let detail = ErrorDetail::decode(status.details()).unwrap_or_default();
+    let detail = error_detail(&status).unwrap_or_default();
     let leader = Some(NodeId(detail.leader_node)).filter(|leader| leader.0 != 0);
     Failed { reason: status.message().to_owned(), leader }
 }

@@ -195,3 +195,20 @@ async fn reflection_lists_the_services() {
         assert!(names.contains(name), "{names:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reflection_is_served_in_version_v1alpha_too() {
+    use tonic_reflection::pb::v1alpha::{
+        self, server_reflection_client, server_reflection_request,
+    };
+
+    let cluster = Cluster::start(1, Kind::Memory).await;
+    let mut client =
+        server_reflection_client::ServerReflectionClient::new(cluster.channel(1).await);
+    let list = server_reflection_request::MessageRequest::ListServices(String::new());
+    let request =
+        v1alpha::ServerReflectionRequest { host: String::new(), message_request: Some(list) };
+    let answers = client.server_reflection_info(tokio_stream::iter([request])).await.unwrap();
+    let answer = format!("{:?}", answers.into_inner().message().await.unwrap());
+    assert!(answer.contains("breakwater.kv.v1.Kv"), "{answer}");
+}
