@@ -6,6 +6,8 @@ use super::{Command, LogCommand, ShardCommand, ShardStep};
 
 /// The limit of sessions for entries that contain none.
 const SESSIONS_MAX_UNSAID: u64 = 10_000;
+/// The command version that introduced the expiry of silent sessions before all others.
+pub(super) const SILENT_FIRST_VERSION: u32 = 2;
 
 /// See [`Command::OpenSession`].
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
@@ -48,6 +50,10 @@ pub struct SessionLimits {
     /// clock.
     #[prost(uint64, tag = "2")]
     silent_since: u64,
+    /// Are sessions that were not used after `silent_since` expired before all others? Needs
+    /// command version 2.
+    #[prost(bool, tag = "3")]
+    silent_first: bool,
 }
 
 impl SessionLimits {
@@ -60,6 +66,11 @@ impl SessionLimits {
     /// The revision up to which keep-alives are old enough.
     pub(crate) fn silent_since(&self) -> u64 {
         self.silent_since
+    }
+
+    /// Are silent sessions expired before all others?
+    pub(crate) fn is_silent_first(&self) -> bool {
+        self.silent_first
     }
 
     /// May a session be expired whose client said at this revision that it lives? 0: it never did.
@@ -78,6 +89,15 @@ impl LogCommand {
             }
             _ => false,
         };
-        self.session_limits = opens.then_some(SessionLimits { sessions_max, silent_since });
+        let limits = SessionLimits { sessions_max, silent_since, silent_first: false };
+        self.session_limits = opens.then_some(limits);
+    }
+
+    /// Lets the command expire silent sessions first, if all members understand that. `version` is
+    /// their common command version.
+    pub(crate) fn expire_silent_sessions_first(&mut self, version: u32) {
+        if let Some(limits) = &mut self.session_limits {
+            limits.silent_first = limits.silent_since > 0 && version >= SILENT_FIRST_VERSION;
+        }
     }
 }

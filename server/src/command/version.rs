@@ -4,18 +4,23 @@
 //! refused an entry could not continue. So a leader writes no command that a member does not
 //! understand.
 
+use super::sessions::SILENT_FIRST_VERSION;
 use super::{Command, LogCommand, ShardCommand, ShardStep};
 
 /// The command version of this build. It increases with each release that adds a command, adds a
 /// field that replicas must not ignore, or changes the effect of a command:
 ///
 /// - 0: everything up to [`Command::Shards`];
-/// - 1: [`Command::KeepSession`], [`Command::CloseSession`].
-pub const COMMAND_VERSION: u32 = 1;
+/// - 1: [`Command::KeepSession`], [`Command::CloseSession`];
+/// - 2: silent sessions are expired before all others.
+pub const COMMAND_VERSION: u32 = 2;
 
 impl LogCommand {
     /// The least [`COMMAND_VERSION`] of a build that understands all of it.
     pub(crate) fn version(&self) -> u32 {
+        if self.session_limits.is_some_and(|limits| limits.is_silent_first()) {
+            return SILENT_FIRST_VERSION;
+        }
         match &self.command {
             None
             | Some(

@@ -37,7 +37,7 @@ pub struct Replica {
     pub(super) leases: Leases,
     pub(super) snapshots: Snapshots,
     pub(super) session_expiry: SessionExpiry,
-    versions: Versions,
+    pub(super) versions: Versions,
     applied: LogIndex,
     pub(super) ticks: u64,
     pub(super) effects: Effects,

@@ -4,9 +4,13 @@
 //! not read its session from the store. The last answer is needed for retries only, and is in the
 //! store.
 //!
-//! If there is no room for a new session, others are expired: first those whose clients never sent
-//! a keep-alive, the least recently used one first, and then those whose last keep-alive is too
-//! old. Long answers are stored as long as there is room for them ([`answers`](super::answers)).
+//! If there is no room for a new session, others are expired, in this order:
+//!
+//! 1. those that were not used for a long time, if the command says so;
+//! 2. those whose clients never sent a keep-alive, the least recently used one first;
+//! 3. those whose last keep-alive is too old.
+//!
+//! Long answers are stored as long as there is room for them ([`answers`](super::answers)).
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -22,8 +26,10 @@ use crate::command::{MovedSession, Outcome, OutcomeKind, SessionLimits};
 pub(super) struct SessionTable {
     /// Never iterated: its order is not the same everywhere.
     open: HashMap<u64, Progress>,
-    /// Open sessions in the order in which they are expired: by (last sign of life, last use, id).
+    /// Open sessions by (last keep-alive, last use, id).
     in_order: BTreeSet<(u64, u64, u64)>,
+    /// Open sessions by (last use, id). A keep-alive is a use.
+    by_use: BTreeSet<(u64, u64)>,
     long_answers: LongAnswers,
 }
 
@@ -137,6 +143,7 @@ impl SessionTable {
     pub(super) fn close<S: StateStore>(&mut self, overlay: &mut Overlay<'_, S>, id: u64) {
         if let Some(progress) = self.open.remove(&id) {
             self.in_order.remove(&(progress.kept, progress.last_used, id));
+            self.by_use.remove(&(progress.last_used, id));
             self.long_answers.set(id, 0, 0);
             overlay.set_session(id, None);
         }
@@ -176,6 +183,13 @@ impl SessionTable {
         limits: SessionLimits,
     ) -> bool {
         while !limits.has_room(self.open.len()) {
+            if limits.is_silent_first()
+                && let Some(&(last_used, id)) = self.by_use.first()
+                && last_used <= limits.silent_since()
+            {
+                self.close(overlay, id);
+                continue;
+            }
             match self.in_order.first() {
                 Some(&(kept, _, id)) if limits.may_expire(kept) => self.close(overlay, id),
                 Some(_) => return false,
@@ -198,7 +212,9 @@ impl SessionTable {
     fn set(&mut self, id: u64, now: Progress) {
         if let Some(before) = self.open.insert(id, now) {
             self.in_order.remove(&(before.kept, before.last_used, id));
+            self.by_use.remove(&(before.last_used, id));
         }
+        self.by_use.insert((now.last_used, id));
         self.in_order.insert((now.kept, now.last_used, id));
     }
 }

@@ -156,6 +156,29 @@ fn a_client_that_says_that_it_lives_keeps_its_session() {
     });
 }
 
+/// Entries of command version 1 must keep their effect, or replicas of two versions would differ.
+#[test]
+fn silent_sessions_expire_first_if_the_entry_says_so() {
+    for (version, expected) in [(1, [11, 12, 14]), (2, [11, 13, 14])] {
+        on_every_store(|machine| {
+            for id in [11, 12] {
+                machine.run(open_session(id));
+                machine.run(Command::KeepSession(KeepSession { id }));
+            }
+            let silent_since = machine.applied().index.0;
+            machine.run(open_session(13));
+            machine.run_in(11, 1, put("k", "a"));
+            machine.restart();
+            let mut open = in_no_session(open_session(14));
+            open.limit_sessions(SESSIONS_MAX as u64, silent_since);
+            open.expire_silent_sessions_first(version);
+            machine.apply(&[entry_as_it_is(machine.applied().index.0 + 1, &open)]);
+            let open: Vec<u64> = machine.dump().sessions.iter().map(|(id, _)| *id).collect();
+            assert_eq!(open, expected, "version {version}");
+        });
+    }
+}
+
 #[test]
 fn a_closed_session_leaves_nothing() {
     on_every_store(|machine| {
