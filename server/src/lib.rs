@@ -31,6 +31,7 @@ pub mod membership;
 pub mod metrics;
 mod old_names;
 mod open;
+mod open_files;
 mod raft_log_bridge;
 pub mod replica;
 pub mod resharding;

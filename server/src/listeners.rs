@@ -21,6 +21,7 @@ use crate::api::{AdminService, Api, Gateway, GatewayConfig, GrpcMiddleware, KvSe
 use crate::config::{Limits, ServerConfig};
 use crate::error::ServerError;
 use crate::metrics::Metrics;
+use crate::open_files;
 use crate::resharding::GroupsService;
 use crate::security::{
     Acceptor, ConnectionHandle, Guard, Incoming, PeerTls, Port, Protocol, RefusalLog, Reload,
@@ -161,7 +162,10 @@ impl Ports {
         config: &ServerConfig,
         access: &Access,
     ) -> Result<Ports, ServerError> {
-        let limits = &config.limits;
+        let ports =
+            1 + usize::from(listeners.peers.is_some()) + usize::from(listeners.http.is_some());
+        let connections_max = open_files::connections_max(config.limits.connections_max, ports);
+        let limits = &Limits { connections_max, ..config.limits };
         let open = |listener: TcpListener, protocol, tls: Option<&Arc<ServerTls>>| {
             let address = listener.local_addr().unwrap_or(config.listen);
             let opened = listener

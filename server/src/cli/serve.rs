@@ -50,6 +50,7 @@ pub fn run_layered(args: ServeArgs, layers: Arc<dyn Layers>) -> i32 {
         };
     }
     tracing::info!("settings in force:\n{settings}");
+    crate::open_files::raise_limit();
     let runtime = match NetworkRuntime::start() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&format_args!("start the runtime: {error}"), EXIT_FAILURE),

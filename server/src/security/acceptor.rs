@@ -178,9 +178,9 @@ impl Acceptor {
             .with_keepalive_interval(Some(TCP_KEEP_ALIVE_INTERVAL))
             .with_keepalive_retries(Some(TCP_KEEP_ALIVE_RETRIES));
         loop {
-            let accepted = tokio::select! {
+            let (room, accepted) = tokio::select! {
                 () = ready.closed() => return,
-                accepted = listener.next() => accepted,
+                next = async { (limiter.room().await, listener.next().await) } => next,
             };
             let stream = match accepted {
                 Some(Ok(stream)) => stream,
@@ -192,7 +192,7 @@ impl Acceptor {
                 }
                 None => return,
             };
-            let handle = limiter.admit();
+            let handle = limiter.admit(room);
             let (acceptor, ready) = (self.clone(), ready.clone());
             // There are at most as many of these tasks as open connections.
             tokio::spawn(async move {

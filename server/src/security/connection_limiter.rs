@@ -32,6 +32,8 @@ use super::refusal_log::RefusalLog;
 const PEERS_MAX: usize = 256;
 /// Connections over the limit that may wait to show whether they are a peer or a health check.
 const OVERFLOW_MAX: usize = 64;
+/// The same, with those that are being closed. Further connections wait in the kernel's queue.
+pub(crate) const OVERFLOW_SOCKETS_MAX: usize = OVERFLOW_MAX + 16;
 /// Time limit of an overflow connection.
 const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time limit for the first request of a client.
@@ -45,6 +47,7 @@ pub(super) struct ConnectionLimiter {
     connections_max: usize,
     clients: Arc<Semaphore>,
     peers: Arc<Semaphore>,
+    overflow_sockets: Arc<Semaphore>,
     /// Overflow connections, oldest first. Some may have become peers.
     overflow: Mutex<VecDeque<Weak<Shared>>>,
     /// Time limit for an idle connection between two requests, if there is one.
@@ -76,7 +79,7 @@ struct State {
 
 #[derive(Debug)]
 enum Class {
-    Overflow,
+    Overflow(#[expect(dead_code, reason = "dropping it frees the room")] OwnedSemaphorePermit),
     Client(#[expect(dead_code, reason = "dropping it frees the slot")] Slot),
     Peer(#[expect(dead_code, reason = "dropping it frees the slot")] Slot),
     Closed,
@@ -106,6 +109,7 @@ impl ConnectionLimiter {
             connections_max,
             clients: Arc::new(Semaphore::new(connections_max)),
             peers: Arc::new(Semaphore::new(PEERS_MAX)),
+            overflow_sockets: Arc::new(Semaphore::new(OVERFLOW_SOCKETS_MAX)),
             overflow: Mutex::default(),
             idle_max,
             metrics,
@@ -113,13 +117,19 @@ impl ConnectionLimiter {
         })
     }
 
+    /// Waits until there is room for one more socket, even if it is over the limit.
+    pub(super) async fn room(&self) -> OwnedSemaphorePermit {
+        let permit = Arc::clone(&self.overflow_sockets).acquire_owned().await;
+        permit.expect("the semaphore is never closed")
+    }
+
     /// Registers a new connection. Without a free slot it is an overflow connection.
-    pub(super) fn admit(self: &Arc<Self>) -> ConnectionHandle {
+    pub(super) fn admit(self: &Arc<Self>, room: OwnedSemaphorePermit) -> ConnectionHandle {
         let (class, timeout) = match self.take_slot(&self.clients) {
             Some(slot) => (Class::Client(slot), FIRST_REQUEST_TIMEOUT),
-            None => (Class::Overflow, OVERFLOW_TIMEOUT),
+            None => (Class::Overflow(room), OVERFLOW_TIMEOUT),
         };
-        let is_overflow = matches!(class, Class::Overflow);
+        let is_overflow = matches!(class, Class::Overflow(_));
         let deadline = Some(Instant::now() + timeout);
         let state = Mutex::new(State { class, is_settled: false, deadline });
         let shared = Shared { limiter: Arc::clone(self), state, deadline_changed: Notify::new() };
@@ -151,7 +161,7 @@ impl ConnectionLimiter {
 impl ConnectionHandle {
     /// Is this connection over the limit? Then only peers, health checks and metrics are served.
     pub fn is_overflow(&self) -> bool {
-        matches!(self.lock().class, Class::Overflow)
+        matches!(self.lock().class, Class::Overflow(_))
     }
 
     /// Records that the connection made a request that is served, and restarts its idle time.
@@ -175,7 +185,7 @@ impl ConnectionHandle {
     /// Makes this the connection of a peer, if there is a free slot for one.
     pub fn promote_to_peer(&self) {
         let mut state = self.lock();
-        if matches!(state.class, Class::Overflow | Class::Client(_))
+        if matches!(state.class, Class::Overflow(_) | Class::Client(_))
             && let Some(slot) = self.0.limiter.take_slot(&self.0.limiter.peers)
         {
             *state = State { class: Class::Peer(slot), is_settled: true, deadline: None };
@@ -223,7 +233,7 @@ impl ConnectionHandle {
     /// Counts and logs an overflow connection that was not served, once.
     fn count_refusal(&self) {
         let mut state = self.lock();
-        if matches!(state.class, Class::Overflow) && !state.is_settled {
+        if matches!(state.class, Class::Overflow(_)) && !state.is_settled {
             state.is_settled = true;
             let ConnectionLimiter { metrics, log, connections_max, .. } = &*self.0.limiter;
             metrics.refused(Refused::Connection);

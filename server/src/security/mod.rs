@@ -41,6 +41,7 @@ mod tokens;
 
 pub use acceptor::{Acceptor, Connection, Incoming, Protocol};
 pub use connection_limiter::ConnectionHandle;
+pub(crate) use connection_limiter::OVERFLOW_SOCKETS_MAX;
 pub use guard::{Caller, Denial, Guard, Port};
 pub use refusal_log::RefusalLog;
 pub use reload::{Reload, follow_files};

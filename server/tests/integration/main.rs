@@ -31,6 +31,8 @@ mod members;
 #[cfg(feature = "rocksdb")]
 mod missed_changes;
 mod observability;
+#[cfg(feature = "rocksdb")]
+mod open_files;
 mod operations;
 mod overload;
 mod pipeline;
