@@ -137,7 +137,7 @@ impl Server {
         );
         resharding.start(&accepting_stops);
         let groups = resharding.service();
-        let readiness = Readiness::new(node.handle(), view.clone());
+        let readiness = Readiness::new(node.handle(), view.clone()).of_node(config.node);
         let api_config = api_config(&config, &directory, view, &metrics);
         let api = Api::new(api_config, node.handle(), connections.clone(), resharding)
             .with_layers(Arc::clone(&layers));

@@ -10,28 +10,37 @@ use tonic_health::server::HealthReporter;
 
 use crate::driver::NodeHandle;
 use crate::metrics::GroupView;
+use crate::replica::ReplicaStatus;
 use crate::resharding::ShardMapCache;
-use crate::types::GroupId;
+use crate::types::{GroupId, NodeId};
 
 /// Interval at which the health service looks for changes.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// The name of the key-value service in health checks. The empty name stands for the whole server.
 const SERVICE: &str = "breakwater.kv.v1.Kv";
 
-/// Readiness of a node: the node knows the leader of at least one of its groups, and is not
-/// shutting down. If a group has no leader, the other nodes cannot serve it either, and this node
-/// still serves the others. Cheap to clone.
+/// Readiness of a node: the node is a member of a group whose leader it knows, and is not shutting
+/// down. If a group has no leader, the other nodes cannot serve it either, and this node still
+/// serves the others. A node that never had a replica is ready, because it forwards requests. Cheap
+/// to clone.
 #[derive(Debug, Clone)]
 pub struct Readiness {
     node: NodeHandle,
     shards: ShardMapCache,
     draining: Arc<AtomicBool>,
+    /// This node, by which the shard map tells whether it has left its groups.
+    id: Option<NodeId>,
 }
 
 impl Readiness {
     /// Readiness of this node.
     pub fn new(node: NodeHandle, shards: ShardMapCache) -> Readiness {
-        Readiness { node, shards, draining: Arc::default() }
+        Readiness { node, shards, draining: Arc::default(), id: None }
+    }
+
+    /// Names the node, so that it stays not ready after its removed replicas were deleted.
+    pub(crate) fn of_node(self, id: NodeId) -> Readiness {
+        Readiness { id: Some(id), ..self }
     }
 
     /// Reports the node as not ready from now on.
@@ -41,17 +50,21 @@ impl Readiness {
 
     /// Can the node serve requests?
     pub fn is_ready(&self) -> bool {
+        let shards = self.shards.get();
         // A group that is being created has no keys to serve yet.
-        let new = self.shards.get().creating();
+        let new = shards.creating();
         let groups = self.node.groups().into_iter().filter(|group| Some(*group) != new);
-        let (waiting, others): (Vec<_>, Vec<_>) = groups
-            .filter_map(|group| self.node.status(group))
-            .partition(|replica| replica.voters.is_empty());
-        // Replicas that wait to be added to their groups count only if there are no others.
-        let is_added = waiting.is_empty() || !others.is_empty();
-        let knows_a_leader =
-            others.is_empty() || others.iter().any(|replica| replica.leader.is_some());
-        !self.draining.load(Ordering::Relaxed) && is_added && knows_a_leader
+        let replicas: Vec<ReplicaStatus> =
+            groups.filter_map(|group| self.node.status(group)).collect();
+        let serves = if replicas.is_empty() {
+            let has_left =
+                |id: NodeId| shards.map().groups.iter().any(|group| group.left.contains(&id.0));
+            !self.id.is_some_and(has_left)
+        } else {
+            // A replica without voters waits to be added to its group.
+            replicas.iter().any(|replica| !replica.voters.is_empty() && replica.is_up_to_date())
+        };
+        serves && !self.draining.load(Ordering::Relaxed)
     }
 
     /// The state of each replica on this node.
@@ -59,7 +72,7 @@ impl Readiness {
         let draining = self.draining.load(Ordering::Relaxed);
         let view = |group: GroupId| {
             let status = self.node.status(group)?;
-            let is_healthy = !draining && status.leader.is_some();
+            let is_healthy = !draining && status.is_up_to_date();
             let log_entries = (status.last_index.0 + 1).saturating_sub(status.first_index.0);
             Some(GroupView { group: group.0, status, is_healthy, log_entries })
         };

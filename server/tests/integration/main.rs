@@ -40,6 +40,7 @@ mod pipeline;
 mod processes;
 mod proxy;
 mod rebalance;
+mod removed_nodes;
 mod security;
 mod sessions;
 mod several_keys;

@@ -124,7 +124,7 @@ impl Kv for KvService {
         &self,
         request: Request<WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let stream = watch::start(&self.0, request.get_ref());
+        let stream = watch::start(&self.0, request.get_ref()).await;
         let stream = stream.map_err(|refusal| self.0.status_of(refusal))?;
         let credential = request.extensions().get::<Credential>().cloned();
         Ok(Response::new(revocable(stream, credential, Right::Read)))

@@ -251,7 +251,10 @@ impl Api {
             return Route::Frozen;
         }
         let served_by = operation::served_by(request);
-        let Some(replica) = replica else {
+        // The state of a removed replica never changes again, so it answers no local reads.
+        let is_local = matches!(served_by, ServedBy::Member | ServedBy::Here);
+        let is_removed = is_local && self.node.status(group).is_some_and(|status| status.removed);
+        let Some(replica) = replica.filter(|_| !is_removed) else {
             let member = self.leaders.member(group);
             return match member.filter(|_| !served_by.forbids_forwarding()) {
                 Some(member) => Route::Leader(member),

@@ -1,7 +1,11 @@
 //! Watches: streams of changes to a range of keys.
+//!
+//! A watch reports what the replica on this node applies. A replica that was removed, or has no
+//! leader, applies nothing while the group may go on. Its watches end with an error, so that their
+//! clients continue at another node.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use proto::kv::{ErrorKind, ResponseHeader, WatchEvent, WatchRequest, WatchResponse};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -21,6 +25,10 @@ use super::router::Api;
 /// Interval at which a watch without changes reports its revision, so that the client can resume
 /// there.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval at which a watch checks that its replica follows the group.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval of the checks while the replica has no leader.
+const LEADERLESS_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Replies that may wait for a slow client. Later changes stay in the ring of the watch hub.
 const REPLIES_MAX: usize = 2;
 
@@ -40,7 +48,7 @@ impl Drop for WatchSlot {
 }
 
 /// Starts a watch on this node.
-pub(super) fn start(api: &Api, request: &WatchRequest) -> Result<WatchStream, Refusal> {
+pub(super) async fn start(api: &Api, request: &WatchRequest) -> Result<WatchStream, Refusal> {
     if request.context.is_none() {
         return Err(Refusal::definite(ErrorKind::InvalidRequest, "the request has no context"));
     }
@@ -51,6 +59,7 @@ pub(super) fn start(api: &Api, request: &WatchRequest) -> Result<WatchStream, Re
         Refusal::over_limit("watches", max, max + 1)
     })?;
     let group = whole_range(&api.shards())?;
+    wait_for_leader(api, group).await?;
     let watch = api.node.watch(group, range, request.start_revision);
     let watch = watch.map_err(|error| refusal(api, group, error))?;
     let (replies, stream) = mpsc::channel(REPLIES_MAX);
@@ -58,8 +67,16 @@ pub(super) fn start(api: &Api, request: &WatchRequest) -> Result<WatchStream, Re
     api.config.metrics.watchers.increment();
     let slot = WatchSlot { metrics: Arc::clone(&api.config.metrics), _permit: permit };
     tokio::spawn(async move {
+        let report = async {
+            let refusal = tokio::select! {
+                () = run(&api, group, watch, &replies, slot) => return,
+                refusal = left_behind(&api, group) => refusal,
+            };
+            // An error means that the client is gone.
+            let _ = replies.send(Err(api.status_of(refusal))).await;
+        };
         tokio::select! {
-            () = run(&api, group, watch, &replies, slot) => {}
+            () = report => {}
             () = replies.closed() => {}
             () = api.streams_close() => {
                 let stopping = Refusal::definite(ErrorKind::Stopping, "the node is shutting down");
@@ -68,6 +85,37 @@ pub(super) fn start(api: &Api, request: &WatchRequest) -> Result<WatchStream, Re
         }
     });
     Ok(ReceiverStream::new(stream))
+}
+
+/// Returns when the replica on this node does not follow its group any more.
+async fn left_behind(api: &Api, group: GroupId) -> Refusal {
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        if let Err(refusal) = wait_for_leader(api, group).await {
+            return refusal;
+        }
+    }
+}
+
+/// Waits until the replica on this node has a leader, for half of a request's time. Fails at once
+/// if the node is no member of the group.
+async fn wait_for_leader(api: &Api, group: GroupId) -> Result<(), Refusal> {
+    let deadline = Instant::now() + api.config.limits.request_timeout / 2;
+    loop {
+        match api.node.status(group) {
+            None => return Err(refusal(api, group, WatchError::NotHosted)),
+            Some(replica) if replica.removed => {
+                let message = format!("this node was removed from group {}", group.0);
+                return Err(Refusal { message, ..Refusal::not_leader(api.leaders.member(group)) });
+            }
+            Some(replica) if replica.leader.is_some() => return Ok(()),
+            Some(_) if Instant::now() >= deadline => {
+                let message = "this node knows no leader, so it may miss changes";
+                return Err(Refusal::definite(ErrorKind::NotLeader, message));
+            }
+            Some(_) => tokio::time::sleep(LEADERLESS_CHECK_INTERVAL).await,
+        }
+    }
 }
 
 /// Sends replies until the watch or the client ends.
