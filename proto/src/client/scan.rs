@@ -30,6 +30,14 @@ pub struct Page {
     pub more: bool,
 }
 
+impl Page {
+    /// Was the page merged from several groups? Then its keys were not read at one revision, and
+    /// its header is all zeros.
+    pub fn is_merged(&self) -> bool {
+        self.header.node == 0
+    }
+}
+
 impl Keys {
     /// Every key.
     pub fn all() -> Keys {
@@ -85,7 +93,7 @@ fn end_of_prefix(prefix: &[u8]) -> Bound<Bytes> {
     }
 }
 
-/// Reads page after page. Each page is read at its own revision.
+/// Reads page after page. Each page is read at its own revision, unless it [is merged](Page::is_merged).
 #[derive(Debug)]
 pub struct Scan<'a> {
     client: &'a mut Client,

@@ -253,7 +253,10 @@ impl<S: StateStores> ApplyThread<S> {
         for read in reads {
             let reply = match hosted {
                 Some(hosted) => {
-                    let reply = hosted.query(&read.query)?;
+                    let reply = match &read.segments {
+                        None => hosted.query(&read.query)?,
+                        Some(segments) => hosted.machine.query_segments(&read.query, segments)?,
+                    };
                     Ok(ReadReply { reply, revision: LogIndex(hosted.machine.revision()) })
                 }
                 None => Err(NodeError::NotHosted),

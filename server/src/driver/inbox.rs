@@ -11,6 +11,7 @@ use std::time::Instant;
 use raft::eraftpb;
 
 use crate::command::LogCommand;
+use crate::shard::Segment;
 use crate::state_machine::Query;
 use crate::types::GroupId;
 
@@ -72,6 +73,8 @@ impl Request {
 #[derive(Debug)]
 pub(super) struct PendingRead {
     pub(super) query: Query,
+    /// For a part of a scan of several groups: the segments that the group must serve.
+    pub(super) segments: Option<Vec<Segment>>,
     pub(super) reply: ReplyTo<ReadReply>,
 }
 
@@ -419,7 +422,7 @@ mod tests {
     fn request() -> Request {
         let (reply, _) = tokio::sync::oneshot::channel();
         let reply = ReplyTo::caller(reply);
-        Request::LocalRead(PendingRead { query: Query::Lease { id: 1 }, reply })
+        Request::LocalRead(PendingRead { query: Query::Lease { id: 1 }, segments: None, reply })
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use proto::kv::ReadMode;
 use raft::eraftpb;
 use tokio::sync::oneshot;
 
@@ -16,6 +17,7 @@ use crate::log_store::{LogStore, LogStoreError};
 use crate::membership::Configuration;
 use crate::metrics::Metrics;
 use crate::replica::{Replica, ReplicaConfig, ReplicaError, ReplicaStatus};
+use crate::shard::Segment;
 use crate::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
 use crate::space::{FittingStaging, SpaceConfig};
 use crate::state_machine::{KeyRange, Query, StateMachineError, StateStores};
@@ -286,7 +288,9 @@ impl NodeHandle {
     pub async fn read(&self, group: GroupId, query: Query) -> Result<ReadReply, NodeError> {
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
-        self.inbox.request_with_others(group, Request::Read(PendingRead { query, reply })).await?;
+        self.inbox
+            .request_with_others(group, Request::Read(PendingRead { query, segments: None, reply }))
+            .await?;
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
@@ -294,7 +298,26 @@ impl NodeHandle {
     pub async fn read_local(&self, group: GroupId, query: Query) -> Result<ReadReply, NodeError> {
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
-        self.inbox.request(group, Request::LocalRead(PendingRead { query, reply }))?;
+        self.inbox
+            .request(group, Request::LocalRead(PendingRead { query, segments: None, reply }))?;
+        answer.await.unwrap_or(Err(NodeError::Lost))
+    }
+
+    /// Queries a group that need not serve all keys, but must serve these segments.
+    pub(crate) async fn read_segments(
+        &self,
+        group: GroupId,
+        query: Query,
+        segments: Vec<Segment>,
+        mode: ReadMode,
+    ) -> Result<ReadReply, NodeError> {
+        let (reply, answer) = oneshot::channel();
+        let read = PendingRead { query, segments: Some(segments), reply: ReplyTo::caller(reply) };
+        let request = match mode {
+            ReadMode::Linearizable => Request::Read(read),
+            ReadMode::Local => Request::LocalRead(read),
+        };
+        self.inbox.request(group, request)?;
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
@@ -320,11 +343,11 @@ impl NodeHandle {
                 }
                 Ask::Read(query) => {
                     let reply = ReplyTo::sink(Arc::clone(sink), tag);
-                    Request::Read(PendingRead { query, reply })
+                    Request::Read(PendingRead { query, segments: None, reply })
                 }
                 Ask::ReadLocal(query) => {
                     let reply = ReplyTo::sink(Arc::clone(sink), tag);
-                    Request::LocalRead(PendingRead { query, reply })
+                    Request::LocalRead(PendingRead { query, segments: None, reply })
                 }
                 Ask::KeepAlive { lease } => {
                     Request::KeepAlive { lease, reply: ReplyTo::sink(Arc::clone(sink), tag) }

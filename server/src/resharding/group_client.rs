@@ -214,7 +214,7 @@ impl GroupClient {
         None
     }
 
-    async fn send(
+    pub(super) async fn send(
         &self,
         to: NodeId,
         group: GroupId,
@@ -262,6 +262,6 @@ fn map_answer(reply: ShardReply) -> Option<MapAnswer> {
     }
 }
 
-fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Failed> {
+pub(super) fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Failed> {
     M::decode(bytes).map_err(|error| Failed::new(format!("its answer cannot be decoded: {error}")))
 }

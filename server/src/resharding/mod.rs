@@ -51,6 +51,7 @@ mod map_cache;
 mod map_follower;
 mod members;
 mod rebalance;
+mod scan_part;
 mod service;
 
 use std::collections::BTreeMap;
@@ -73,6 +74,7 @@ pub use groups::{Groups, Unreached};
 pub use map_cache::ShardMapCache;
 pub use map_follower::{missing, surplus};
 pub use rebalance::{Nodes, RebalanceError};
+pub(crate) use scan_part::{PartError, PartQuery};
 pub use service::GroupsService;
 
 // The old name, for programs written against earlier versions.

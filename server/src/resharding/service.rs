@@ -1,7 +1,8 @@
-//! The gRPC service that performs steps of migrations in the groups that this node leads.
+//! The gRPC service that performs steps of migrations and parts of scans in this node's groups.
 
 use bytes::Bytes;
 use prost::Message;
+use proto::kv::ReadMode;
 use proto::raft::groups_server::{Groups, GroupsServer};
 use proto::raft::{GroupRefusal, GroupReply, GroupRequest, group_reply, group_request};
 use tonic::{Request, Response, Status};
@@ -11,6 +12,8 @@ use crate::driver::{NodeError, NodeHandle};
 use crate::replica::Rejection;
 use crate::state_machine::{Query, QueryReply};
 use crate::types::{GroupId, NodeId};
+
+use super::scan_part::PartQuery;
 
 /// Size of a message, at most. A page is much smaller, unless its last key or session is large.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -40,7 +43,6 @@ impl GroupsService {
         group: GroupId,
         ask: group_request::Ask,
     ) -> Result<group_reply::Reply, Status> {
-        let read = |bytes: Bytes| ShardQuery::decode(bytes).map_err(garbage);
         let answer = match ask {
             group_request::Ask::Command(entry) => {
                 let command = LogCommand::decode_entry(entry).map_err(garbage)?;
@@ -51,14 +53,31 @@ impl GroupsService {
                 written.map(|it| group_reply::Reply::Outcome(it.outcome.encode_to_vec().into()))
             }
             group_request::Ask::Query(bytes) => {
-                self.node.read(group, Query::Shards(read(bytes)?)).await.map(|it| found(it.reply))
+                self.query(group, bytes, ReadMode::Linearizable).await?
             }
             group_request::Ask::LocalQuery(bytes) => {
-                let query = Query::Shards(read(bytes)?);
-                self.node.read_local(group, query).await.map(|it| found(it.reply))
+                self.query(group, bytes, ReadMode::Local).await?
             }
         };
         Ok(answer.unwrap_or_else(|error| group_reply::Reply::Refusal(refusal(error))))
+    }
+
+    async fn query(
+        &self,
+        group: GroupId,
+        bytes: Bytes,
+        mode: ReadMode,
+    ) -> Result<Result<group_reply::Reply, NodeError>, Status> {
+        if let Some(part) = PartQuery::from_wire(&bytes) {
+            let read = part.read(&self.node, group, mode).await;
+            return Ok(read.map(|reply| group_reply::Reply::Found(reply.encode_to_vec().into())));
+        }
+        let query = Query::Shards(ShardQuery::decode(bytes).map_err(garbage)?);
+        let read = match mode {
+            ReadMode::Linearizable => self.node.read(group, query).await,
+            ReadMode::Local => self.node.read_local(group, query).await,
+        };
+        Ok(read.map(|read| found(read.reply)))
     }
 }
 

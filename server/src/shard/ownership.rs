@@ -43,6 +43,13 @@ impl Sharding {
         self.ownership.as_ref().is_none_or(|it| it.owns(key))
     }
 
+    /// Does the group serve all positions of these segments?
+    pub(crate) fn owns_all(&self, segments: &[Segment]) -> bool {
+        self.ownership.as_ref().is_none_or(|ownership| {
+            intersection(&ownership.segments, segments) == normal(segments.to_vec())
+        })
+    }
+
     /// The revision since which keys of the group are in other groups too; none if they are not.
     pub fn scattered_since(&self) -> Option<u64> {
         let everything = [Segment { first: 0, last: u64::MAX }];

@@ -61,6 +61,18 @@ impl Shards {
         }
     }
 
+    /// The positions whose keys belong to a group.
+    pub(crate) fn segments(&self, group: GroupId) -> Vec<Segment> {
+        match &self.moving {
+            Some(moving) if group == moving.to => {
+                let moves = self.ring.moves(&moving.ring).into_iter();
+                moves.filter(|step| self.has_moved(step.from)).map(|step| step.segment).collect()
+            }
+            Some(moving) if self.has_moved(group) => moving.ring.segments(group),
+            Some(_) | None => self.ring.segments(group),
+        }
+    }
+
     /// Has a group given its keys to the one that is being added?
     fn has_moved(&self, group: GroupId) -> bool {
         self.map.migration.as_ref().is_some_and(|it| it.moved.contains(&group.0))
@@ -110,23 +122,10 @@ impl Shards {
     /// The share of all positions that a group has, in millionths. A group that is being added has
     /// the positions that its sources have handed over.
     pub fn share(&self, group: GroupId) -> u32 {
-        let length = |segments: Vec<Segment>| -> u128 {
-            segments.iter().map(|it| u128::from(it.last - it.first) + 1).sum()
-        };
-        let moved: u128 = match &self.moving {
-            Some(moving) => {
-                let gone = self.ring.moves(&moving.ring).into_iter();
-                let gone = gone.filter(|it| self.has_moved(it.from));
-                let from = gone.clone().filter(|it| it.from == group).map(|it| it.segment);
-                let to = gone.filter(|it| it.to == group).map(|it| it.segment);
-                // A new group has only these segments, and an old group gets none.
-                let own = length(self.ring.segments(group)) - length(from.collect());
-                own + length(to.collect())
-            }
-            None => length(self.ring.segments(group)),
-        };
+        let length = |segment: &Segment| u128::from(segment.last - segment.first) + 1;
+        let positions: u128 = self.segments(group).iter().map(length).sum();
         // At most a million.
-        u32::try_from((moved * 1_000_000) >> 64).unwrap_or(1_000_000)
+        u32::try_from((positions * 1_000_000) >> 64).unwrap_or(1_000_000)
     }
 
     /// The group with the least id.
@@ -188,6 +187,28 @@ mod tests {
         for ((old, half), whole) in old.iter().zip(&half).zip(&whole) {
             let expected = if *old == 1 { whole } else { old };
             assert_eq!(half, expected);
+        }
+    }
+
+    #[test]
+    fn a_key_lies_in_the_segments_of_its_group_alone_at_every_stage() {
+        let nodes = (1..=3).map(NodeId).collect();
+        let first = ShardMap::first(&nodes, 2);
+        let begun = first.begin(&Placement::new(), &nodes, |_| String::new()).unwrap();
+        let moving = begun.at(MigrationStage::Moving);
+        let half = moving.moved(GroupId(0), 0);
+        let moved = half.moved(GroupId(1), 0);
+        for map in [moved.complete(), first, begun, moving, half, moved] {
+            let shards = Shards::new(map).unwrap();
+            for group in shards.groups() {
+                let segments = shards.segments(group);
+                for key in (0..300_u32).map(u32::to_le_bytes) {
+                    let at = super::super::position(&key);
+                    let is_inside =
+                        segments.iter().any(|segment| (segment.first..=segment.last).contains(&at));
+                    assert_eq!(is_inside, shards.group_of(&key) == group);
+                }
+            }
         }
     }
 

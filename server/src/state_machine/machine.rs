@@ -16,7 +16,7 @@ use crate::command::{
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::replica::{AppliedEntry, CommittedEntry};
-use crate::shard::Sharding;
+use crate::shard::{Segment, Sharding};
 use crate::snapshot::{ReceivedSnapshot, SnapshotSource};
 use crate::types::LogIndex;
 
@@ -174,6 +174,23 @@ impl<S: StateStore> StateMachine<S> {
                 QueryReply::Shards(shards::answer(&self.store, &self.sessions, query)?)
             }
         })
+    }
+
+    /// Answers a query if the group serves these segments. A scan finds all keys that the group
+    /// stores, also those of other segments.
+    pub(crate) fn query_segments(
+        &self,
+        query: &Query,
+        segments: &[Segment],
+    ) -> Result<QueryReply, StateMachineError> {
+        match query {
+            _ if !self.sharding().owns_all(segments) => Ok(QueryReply::WrongGroup),
+            Query::Scan { range, limit, bytes_max } => {
+                let page = self.store.scan(range, *limit, *bytes_max)?;
+                Ok(QueryReply::Scan { found: page.found, more: page.more })
+            }
+            Query::Get { .. } | Query::Lease { .. } | Query::Shards(_) => self.query(query),
+        }
     }
 
     /// Sessions that are remembered.

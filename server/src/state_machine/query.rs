@@ -3,6 +3,7 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use proto::kv;
 
 use crate::command::{ShardQuery, ShardReply, Versioned};
 
@@ -57,6 +58,16 @@ impl KeyRange {
         let mut end = prefix[..=last].to_vec();
         end[last] += 1;
         KeyRange { start, end: Bound::Excluded(Bytes::from(end)) }
+    }
+
+    /// The keys between two bounds of a request.
+    pub(crate) fn from_wire(start: Option<&kv::Bound>, end: Option<&kv::Bound>) -> KeyRange {
+        let bound = |bound: Option<&kv::Bound>| match bound {
+            None => Bound::Unbounded,
+            Some(bound) if bound.exclusive => Bound::Excluded(bound.key.clone()),
+            Some(bound) => Bound::Included(bound.key.clone()),
+        };
+        KeyRange { start: bound(start), end: bound(end) }
     }
 
     /// Does this key lie in it?

@@ -28,6 +28,7 @@ mod http;
 mod load;
 mod lost_data;
 mod members;
+mod merged_scans;
 #[cfg(feature = "rocksdb")]
 mod missed_changes;
 mod observability;

@@ -21,12 +21,12 @@ pub(super) async fn applied(address: SocketAddr) -> Option<BTreeMap<String, u64>
 }
 
 /// None if the state changes between two pages, or if the store has several groups and therefore no
-/// scans. The caller limits the time.
+/// single revision. The caller limits the time.
 pub(super) async fn read(address: SocketAddr) -> Option<ReplicaState> {
     let mut client = Client::new(vec![address.to_string()], ClientOptions::new());
     let mut page = client.scan_page(Keys::all(), 0, ReadMode::Local).await.ok()?;
     let mut state = ReplicaState { revision: page.header.revision, ..ReplicaState::default() };
-    while page.header.revision == state.revision {
+    while !page.is_merged() && page.header.revision == state.revision {
         for (key, it) in &page.found {
             state.insert(key, it.revision, (&it.value, it.version, it.lease));
         }

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! A node without a replica of the group sends the request to a member. If that member does not
-//! lead, it names the leader (`leader_finder`). Sessions are opened in all groups (`session`).
+//! lead, it names the leader (`leader_finder`). Sessions are opened in all groups (`session`), and
+//! scans read all groups (`merged_scan`).
 //!
 //! A request is a gRPC call (`kv`, `router`) or one of many on a stream (`pipeline`). Both use the
 //! operations in `operation`. All requests that a node forwards to another one share a pipeline.
@@ -29,6 +30,7 @@ mod frozen_keys;
 pub mod fuzz;
 mod kv;
 mod large_requests;
+mod merged_scan;
 mod operation;
 mod operations;
 mod pipeline;

@@ -27,6 +27,10 @@ impl Operations {
     pub fn ask(&self, request: &Request) -> Result<(GroupId, Ask), Box<Response>> {
         let ask = || {
             operation::check(request, &self.config.limits)?;
+            if matches!(request, Request::Scan(_)) {
+                // A simulated node does not merge the pages of several groups.
+                operation::whole_range(&self.config.shards.get())?;
+            }
             let group = operation::group(request, &self.config.shards.get())?;
             Ok((group, operation::ask(request, &self.config)?))
         };

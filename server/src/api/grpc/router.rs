@@ -27,6 +27,7 @@ use super::deadline::deadline;
 use super::forward::Forwarding;
 use super::frozen_keys::FrozenKeys;
 use super::large_requests::{LargeRequests, Ticket};
+use super::merged_scan;
 use super::operation::{self, ReplyContext, ServedBy};
 use super::pipeline::Unread;
 use super::refusal::Refusal;
@@ -376,9 +377,23 @@ impl Api {
                 result
                     .inspect_err(|refusal| self.learn_from_refusal(request, group, leader, refusal))
             }
-            Route::Everywhere => open_everywhere(self.clone(), request.clone(), deadline).await,
+            Route::Everywhere => self.perform_everywhere(request, deadline).await,
             Route::Frozen => Err(Refusal::wrong_group()),
             Route::Nowhere { leader } => Err(Refusal::not_leader(leader)),
+        }
+    }
+
+    /// Performs a request that needs all groups.
+    pub(super) async fn perform_everywhere(
+        &self,
+        request: &AnyRequest,
+        deadline: Instant,
+    ) -> Result<AnyResponse, Refusal> {
+        match request {
+            AnyRequest::Scan(scan) => {
+                merged_scan::scan(self, scan, deadline).await.map(AnyResponse::from)
+            }
+            _ => open_everywhere(self.clone(), request.clone(), deadline).await,
         }
     }
 

@@ -21,7 +21,8 @@ pub(super) async fn check<K: Kv, A: Admin>(
     mut request: Request,
     next: Next,
 ) -> Response {
-    match admit(&gateway, &request) {
+    let admitted = admit(&gateway, &request);
+    match admitted {
         Ok(caller) => {
             request.extensions_mut().insert(caller);
             next.run(request).await

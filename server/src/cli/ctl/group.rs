@@ -1,5 +1,7 @@
 //! Commands for groups.
 
+use std::io::Write;
+
 use clap::Subcommand;
 use proto::client::{Client, Group, ListGroupsResponse};
 use serde_json::{Value, json};
@@ -7,12 +9,22 @@ use serde_json::{Value, json};
 use super::output::{Output, table};
 use super::{Answer, CtlError};
 
+/// The warning before a group is added.
+const LOSSES: &str = "\
+warning: a group cannot be removed again, and with several groups:
+  - there are no watches, and open ones end
+  - only keys of the first group can have leases
+  - a transaction can use keys of one group only
+  - each group has its own revision, so a scan is not a snapshot
+hint: `ctl group abort` cancels the addition until the new group serves keys";
+
 #[derive(Debug, Clone, Subcommand)]
 pub(super) enum GroupCommand {
     /// Show the groups, and the progress of an addition.
     List,
-    /// Add a group, and move its share of the keys to it. With several groups there are no scans or
-    /// watches, and a transaction can use keys of one group only.
+    /// Add a group, and move its share of the keys to it. This cannot be undone. With several groups
+    /// there are no watches, only keys of the first group can have leases, a transaction can use
+    /// keys of one group only, and scans are not at one revision.
     Add,
     /// Cancel the addition of a group, if that group serves no keys yet. The old groups then serve
     /// all keys.
@@ -23,6 +35,7 @@ pub(super) async fn group(
     mut client: Client,
     command: GroupCommand,
     output: &mut Output<'_>,
+    err: &mut dyn Write,
 ) -> Result<Answer, CtlError> {
     match command {
         GroupCommand::List => {
@@ -41,6 +54,8 @@ pub(super) async fn group(
             })?;
         }
         GroupCommand::Add => {
+            // A warning that cannot be printed does not stop the command.
+            let _ = writeln!(err, "{LOSSES}");
             let group = client.add_group().await?;
             output.answer(&json!({ "group": group }), |out| {
                 writeln!(out, "group {group} is there")

@@ -164,7 +164,7 @@ pub(super) fn run(args: CtlArgs) -> i32 {
 /// Performs a command. Writes the answer to `out` and errors to `err`. Returns the exit code.
 pub async fn perform(args: CtlArgs, out: &mut dyn Write, err: &mut dyn Write) -> i32 {
     let mut output = Output::new(out, args.json);
-    let error = match dispatch(args, &mut output).await {
+    let error = match dispatch(args, &mut output, err).await {
         Ok(Answer::Yes) => return EXIT_OK,
         Ok(Answer::No) => return EXIT_NOT_FOUND,
         Err(error) => error,
@@ -182,7 +182,11 @@ pub async fn perform(args: CtlArgs, out: &mut dyn Write, err: &mut dyn Write) ->
     }
 }
 
-async fn dispatch(args: CtlArgs, output: &mut Output<'_>) -> Result<Answer, CtlError> {
+async fn dispatch(
+    args: CtlArgs,
+    output: &mut Output<'_>,
+    err: &mut dyn Write,
+) -> Result<Answer, CtlError> {
     let connect = &args.connect;
     let client = || connect.client();
     match args.command {
@@ -198,7 +202,7 @@ async fn dispatch(args: CtlArgs, output: &mut Output<'_>) -> Result<Answer, CtlE
         CtlCommand::Lock(args) => lease::lock(client()?, args, output).await,
         CtlCommand::Unlock(args) => lease::unlock(client()?, args, output).await,
         CtlCommand::Member(command) => member::member(connect.operator()?, command, output).await,
-        CtlCommand::Group(command) => group::group(connect.operator()?, command, output).await,
+        CtlCommand::Group(command) => group::group(connect.operator()?, command, output, err).await,
         CtlCommand::Rebalance(args) => {
             rebalance::rebalance(connect.operator()?, args, output).await
         }

@@ -42,6 +42,7 @@ async fn dequeue(connection: &mut Connection<'_>, prefix: String) -> Result<Valu
             .scan_page(keys, CANDIDATES, ReadMode::Linearizable)
             .await
             .map_err(Failure::without_effect)?;
+        let page = super::at_one_revision(page)?;
         if page.found.is_empty() {
             return Ok(Value::Null);
         }

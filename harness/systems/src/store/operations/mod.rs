@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proto::client::{
-    Client as KvClient, ClientError, Comparison, Header, KeyValue, Keys, Relation, Step, Txn,
+    Client as KvClient, ClientError, Comparison, Header, KeyValue, Keys, Page, Relation, Step, Txn,
 };
 use workloads::generator::Invocation;
 use workloads::history::Value;
@@ -94,6 +94,15 @@ pub(super) async fn apply(
     }
 }
 
+/// Refuses a page that was merged from several groups, because the checkers take a page for a
+/// snapshot.
+fn at_one_revision(page: Page) -> Result<Page, Failure> {
+    if page.is_merged() {
+        return Err(Failure::Refused("the keys of several groups cannot be read at one revision"));
+    }
+    Ok(page)
+}
+
 impl Connection<'_> {
     fn mode(&self) -> proto::client::ReadMode {
         match self.read_mode {
@@ -113,7 +122,7 @@ impl Connection<'_> {
     /// Reads all keys of a range at one revision, in the run's read mode.
     async fn scan(&mut self, keys: Keys) -> Result<Vec<(Bytes, KeyValue)>, Failure> {
         let mode = self.mode();
-        let page = self.kv.scan_page(keys, PAGE_KEYS, mode).await?;
+        let page = at_one_revision(self.kv.scan_page(keys, PAGE_KEYS, mode).await?)?;
         self.note(page.header)?;
         if page.more {
             Err(Failure::Refused("there are more keys than can be read at one revision"))

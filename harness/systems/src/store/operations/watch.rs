@@ -65,6 +65,7 @@ async fn scan(connection: &mut Connection<'_>, keys: Keys, size: u32) -> Result<
     while pages.len() < PAGES_MAX
         && let Some(page) = scan.next_page().await?
     {
+        let page = super::at_one_revision(page)?;
         let entries = page.found.iter();
         let entries =
             entries.map(|(key, it)| (it.revision, watching::key(key, PREFIX), value(&it.value)));

@@ -13,7 +13,7 @@ mod session;
 mod txn;
 mod write;
 
-pub(super) use scan::{key_range, whole_range};
+pub(super) use scan::{key_range, page_keys, scanned, whole_range};
 pub(super) use write::to_wire;
 
 use proto::KvRequest;

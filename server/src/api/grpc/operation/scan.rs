@@ -1,7 +1,5 @@
 //! Scans of a range of keys.
 
-use std::ops::Bound;
-
 use bytes::Bytes;
 use proto::kv::{self, KeyValue, ReadMode, ScanRequest, ScanResponse};
 
@@ -38,16 +36,17 @@ impl Operation for ScanRequest {
     }
 
     fn group(&self, shards: &Shards) -> Result<GroupId, Refusal> {
-        whole_range(shards)
+        Ok(shards.first())
+    }
+
+    fn is_for_all_groups(&self) -> bool {
+        true
     }
 
     fn ask(&self, config: &ApiConfig) -> Result<Ask, Refusal> {
         let limits = &config.limits;
         let range = key_range(self.range.as_ref(), self.prefix.as_ref(), limits)?;
-        let limit = match self.limit {
-            0 => limits.scan_keys_max,
-            limit => limit as usize,
-        };
+        let limit = page_keys(self, limits);
         let query = Query::Scan { range, limit, bytes_max: limits.scan_bytes_max };
         Ok(match self.mode() {
             ReadMode::Linearizable => Ask::Read(query),
@@ -66,16 +65,29 @@ impl Operation for ScanRequest {
             QueryReply::WrongGroup => return Err(Refusal::wrong_group()),
             _ => return Err(mismatched()),
         };
-        let key_value = |(key, versioned)| {
-            let Versioned { value, revision, version, lease } = versioned;
-            KeyValue { key, value, revision, version, lease }
-        };
         Ok(ScanResponse {
             header: reply_context.header(reply.revision, reply_context.term),
-            found: found.into_iter().map(key_value).collect(),
+            found: scanned(found),
             more,
         })
     }
+}
+
+/// The number of keys in a page, at most.
+pub(in super::super) fn page_keys(request: &ScanRequest, limits: &Limits) -> usize {
+    match request.limit {
+        0 => limits.scan_keys_max,
+        limit => limit as usize,
+    }
+}
+
+/// The keys of a page, for the client.
+pub(in super::super) fn scanned(found: Vec<(Bytes, Versioned)>) -> Vec<KeyValue> {
+    let key_value = |(key, versioned)| {
+        let Versioned { value, revision, version, lease } = versioned;
+        KeyValue { key, value, revision, version, lease }
+    };
+    found.into_iter().map(key_value).collect()
 }
 
 /// The group of a range of keys. Keys that are close in order are not close on the ring, so a range
@@ -112,18 +124,7 @@ pub(in super::super) fn key_range(
             {
                 return Err(check::invalid("the range ends before it begins"));
             }
-            Ok(KeyRange {
-                start: for_forwarding(range.start.as_ref()),
-                end: for_forwarding(range.end.as_ref()),
-            })
+            Ok(KeyRange::from_wire(range.start.as_ref(), range.end.as_ref()))
         }
-    }
-}
-
-fn for_forwarding(bound: Option<&kv::Bound>) -> Bound<Bytes> {
-    match bound {
-        None => Bound::Unbounded,
-        Some(bound) if bound.exclusive => Bound::Excluded(bound.key.clone()),
-        Some(bound) => Bound::Included(bound.key.clone()),
     }
 }

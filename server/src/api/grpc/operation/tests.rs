@@ -166,7 +166,7 @@ fn requests_for_several_groups_are_refused() {
     assert_eq!(kind(txn(&other[..2], 0).into()), Ok(5));
     assert_eq!(kind(txn(&[first[0], other[0]], 0).into()), spans);
     assert_eq!(group(&txn(&[first[0], other[0]], 0).into(), &one).unwrap(), GroupId(0));
-    assert_eq!(kind(ScanRequest::default().into()), spans);
+    assert_eq!(whole_range(&many).unwrap_err().kind, ErrorKind::SpansGroups);
     assert_eq!(group(&ScanRequest::default().into(), &one).unwrap(), GroupId(0));
     // Leases are in the first group.
     let put = |key: &Bytes| PutRequest { key: key.clone(), lease: 9, ..PutRequest::default() };

@@ -25,7 +25,6 @@ use super::super::large_requests::{Overload, Ticket};
 use super::super::operation;
 use super::super::refusal::{Access, Refusal};
 use super::super::router::{Api, RetryBudget, Route};
-use super::super::session::open_everywhere;
 use super::flight::{Flight, FlightState, Flights};
 use super::replies::{Arrival, Arrived, Replies};
 
@@ -333,11 +332,10 @@ impl Work {
                     let (request, deadline) = (flight.request.clone(), flight.budget.deadline);
                     // The task ends by the deadline, at which the request times out.
                     tokio::spawn(async move {
-                        let opening = open_everywhere(api, request, deadline);
-                        let opened = tokio::time::timeout_at(deadline.into(), opening).await;
-                        let opened =
-                            opened.unwrap_or_else(|_| Err(Refusal::timeout(Access::Write)));
-                        replies.answer_of_all(tag, opened);
+                        let work = api.perform_everywhere(&request, deadline);
+                        let answer = tokio::time::timeout_at(deadline.into(), work).await;
+                        let late = |_| Err(Refusal::timeout(operation::access(&request)));
+                        replies.answer_of_all(tag, answer.unwrap_or_else(late));
                     });
                 }
                 Route::Frozen => refused.push((tag, Refusal::wrong_group())),
