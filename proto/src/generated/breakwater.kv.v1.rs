@@ -641,7 +641,8 @@ impl Relation {
         }
     }
 }
-/// Why a request was refused; travels in the details of a gRPC status.
+/// Why a request was refused. An ErrorDetail travels in grpc-status-details-bin: inside a
+/// google.rpc.Status, or bare if the user agent is tonic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ErrorKind {
@@ -952,7 +953,7 @@ pub mod kv_client {
             req.extensions_mut().insert(GrpcMethod::new("breakwater.kv.v1.Kv", "Txn"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reads keys in order.
+        /// Reads keys in order. A page of several groups is not at one revision, and its header is all zeros.
         pub async fn scan(
             &mut self,
             request: impl tonic::IntoRequest<super::ScanRequest>,
@@ -1186,7 +1187,7 @@ pub mod kv_server {
             &self,
             request: tonic::Request<super::TxnRequest>,
         ) -> std::result::Result<tonic::Response<super::TxnResponse>, tonic::Status>;
-        /// Reads keys in order.
+        /// Reads keys in order. A page of several groups is not at one revision, and its header is all zeros.
         async fn scan(
             &self,
             request: tonic::Request<super::ScanRequest>,

@@ -18,7 +18,7 @@ pub mod group_request {
         /// A log entry's data.
         #[prost(bytes, tag = "4")]
         Command(::prost::bytes::Bytes),
-        /// A question about shards, encoded as the store keeps it; answered linearizably.
+        /// A question about shards or a part of a scan, encoded as the store keeps it; answered linearizably.
         #[prost(bytes, tag = "5")]
         Query(::prost::bytes::Bytes),
         /// The same, answered from this node's state, however old.
