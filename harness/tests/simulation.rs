@@ -52,6 +52,19 @@ fn any_way_to_set_up_and_use_the_store_is_valid() {
     }
 }
 
+/// Three nodes, of which one at a time is damaged.
+fn with_damage(seed: u64) -> SimulationOptions {
+    let setup = "plain,nodes=3,damage=1".parse().expect("it is a setup");
+    SimulationOptions { setup, ..SimulationOptions::standard(seed) }
+}
+
+#[test]
+fn damaged_files_and_torn_writes_are_repaired() {
+    let summary = run_seeds(0..40, &with_damage(0), 2);
+    assert_eq!(summary.findings, 0, "{summary}");
+    assert!(summary.coverage.completed() >= 1_000, "{summary}");
+}
+
 /// Checks that the run of a file in `tests/plans` is valid. Returns its trace.
 #[track_caller]
 fn valid_plan(name: &str) -> String {
@@ -170,6 +183,21 @@ mod planted {
             }
         }
         panic!("{} was not found in {seeds} seeds", bug.name());
+    }
+
+    #[test]
+    fn trust_in_a_damaged_or_missing_log_is_found_in_the_history() {
+        for bug in [Bug::TrustLogEnd, Bug::TrustMissingLog] {
+            let options = |seed| SimulationOptions {
+                bug: Some(bug),
+                checks: Checks::History,
+                ..super::with_damage(seed)
+            };
+            let mut violations = (0..300).filter_map(|seed| run(&options(seed)).violation);
+            let is_found =
+                violations.any(|found| matches!(found, Violation::NotLinearizable { .. }));
+            assert!(is_found, "{} was not found", bug.name());
+        }
     }
 
     #[test]

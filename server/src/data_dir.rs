@@ -5,6 +5,7 @@
 //! DIR/founders    the data directories that the cluster began with, see `bootstrap`; JSON too
 //! DIR/lock        locked while a process uses the directory
 //! DIR/log/        the Raft log: NUMBER-SEED.segment and a marker, see `log_store/segments`
+//! DIR/promises    a second copy of the votes, and the durable end of the log
 //! DIR/shards      the shard map; written when all groups of the first start exist
 //! DIR/state/      the state machines, one directory a group:
 //!   <group>/CURRENT                    the directory that has the state, and the state's origin
@@ -156,6 +157,12 @@ impl DataDir {
     /// A random number that distinguishes this directory from all others that this node ever had.
     pub fn incarnation(&self) -> u64 {
         self.incarnation
+    }
+
+    /// The directory itself.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// The directory of the Raft log.

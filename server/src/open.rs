@@ -12,6 +12,8 @@ use crate::driver::{Node, NodeConfig, PeerSender};
 use crate::error::ServerError;
 use crate::layers::Layers;
 use crate::log_store::MemoryLogStore;
+#[cfg(feature = "rocksdb")]
+use crate::log_store::{OnDamage, SegmentLogStore};
 use crate::membership::Configuration;
 use crate::metrics::Metrics;
 use crate::raft_log_bridge::raft_logger;
@@ -79,7 +81,11 @@ pub(crate) fn open(
         #[cfg(feature = "rocksdb")]
         Some(data) => {
             let known = data.read_shards()?;
-            let log = Box::new(crate::log_store::SegmentLogStore::open(&data.log())?);
+            let has_peers = config.mode == Mode::Replicated && config.peers.len() > 1;
+            let on_damage = if has_peers { OnDamage::Repair } else { OnDamage::Refuse };
+            let was_used = known.is_some();
+            let log =
+                SegmentLogStore::open_with_promises(&data.log(), data.path(), on_damage, was_used)?;
             let states =
                 crate::state_machine::RocksdbStateStores::new(data.state(), config.rocksdb.clone());
             let groups = match &known {
@@ -87,6 +93,8 @@ pub(crate) fn open(
                     refuse_other_shards(config, map)?;
                     BTreeMap::new()
                 }
+                // The map is lost. The node must not found a group again that it has left.
+                None if log.has_taken_part() => BTreeMap::new(),
                 None => bootstrap(config, &first),
             };
             let states = KeepingSnapshots { stores: states, count };
@@ -94,7 +102,8 @@ pub(crate) fn open(
             let disk = disk.map_err(crate::driver::StartError::Thread)?;
             let space = crate::space::SpaceConfig { limits, disk, snapshots_retained: count };
             let node_config = node_config(config, groups, metrics, layers);
-            let node = Node::start_within(Some(space), node_config, log, states, peers)?;
+            let log = Box::new(log);
+            let node = Node::start_within(Some(space), node_config, log, states, peers, on_damage)?;
             let map = match known {
                 Some(map) => map,
                 None => {

@@ -1,13 +1,17 @@
 //! The simulated disk of a node: durable, written and queued data.
 //!
 //! A node starts from the production log store, which gets every durable batch and then loses power.
+//! If its files are then torn or damaged, the disk goes on with the log that the store salvages.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use raft::eraftpb::{ConfState, Entry, HardState};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use server::log_store::{LogPosition, LogStore, LogStoreError, RecoveredLog, SimulatedLog};
+use server::log_store::{
+    LogDamage, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair, SegmentLogStore,
+    SimulatedLog,
+};
 use server::replica::Persist;
 use server::types::{GroupId, LogIndex, PersistNumber, Term};
 
@@ -57,6 +61,10 @@ pub(super) struct Disk {
     base: LogPosition,
     entries: Vec<Entry>,
     digest: LogDigest,
+    /// The digests of all positions at which the log has begun.
+    bases: BTreeMap<LogPosition, EntryDigest>,
+    /// The batch whose sync the last power loss interrupted.
+    interrupted: Option<Persist>,
     /// The files of the log store. They are brought up to date only when the node starts.
     files: SimulatedLog,
     /// Durable batches that the files lack.
@@ -77,6 +85,8 @@ impl Disk {
             base: LogPosition::default(),
             entries: Vec::new(),
             digest: LogDigest::default(),
+            bases: BTreeMap::new(),
+            interrupted: None,
             files: SimulatedLog::default(),
             not_in_files: Vec::new(),
             pending: VecDeque::new(),
@@ -134,6 +144,9 @@ impl Disk {
         };
         self.make_durable(kept);
         let lost = self.pending.len();
+        let was_syncing = self.busy.is_some_and(|(_, sync)| sync) && kept < handed;
+        let next = self.pending.pop_front().filter(|_| was_syncing && crash == Crash::PowerLoss);
+        self.interrupted = next.map(|next| next.batch).filter(|batch| batch.reset.is_none());
         self.pending.clear();
         self.written = 0;
         self.busy = None;
@@ -153,6 +166,46 @@ impl Disk {
     /// The log store of a node that has only this group, after a power loss. It must hold the log
     /// that [`Self::recover`] returns.
     pub(super) fn log_store(&mut self, group: GroupId) -> Result<Box<dyn LogStore>, LogStoreError> {
+        drop(self.write_files(group)?);
+        self.files.lose_power();
+        Ok(Box::new(self.files.open()?))
+    }
+
+    /// Leaves a part of the write that the last power loss interrupted, if there is one.
+    pub(super) fn tear(&mut self, group: GroupId) -> Result<bool, LogStoreError> {
+        let Some(batch) = self.interrupted.take() else { return Ok(false) };
+        let store = self.write_files(group)?;
+        self.files.tear(store, Persist { compact: None, ..batch }.into_batch(group));
+        self.salvage(group, |_| Ok(())).map(|()| true)
+    }
+
+    /// Damages the files, with or without a power loss before.
+    pub(super) fn damage(
+        &mut self,
+        group: GroupId,
+        damage: LogDamage,
+        rng: &mut ChaCha8Rng,
+    ) -> Result<(), LogStoreError> {
+        drop(self.write_files(group)?);
+        if rng.random_bool(0.5) {
+            self.files.lose_power();
+        }
+        self.files.damage(damage, rng)?;
+        self.salvage(group, |_| Ok(()))
+    }
+
+    /// Changes the log as the start of a node does after the loss of its state.
+    pub(super) fn lose_state(&mut self, group: GroupId) -> Result<(), LogStoreError> {
+        drop(self.write_files(group)?);
+        self.salvage(group, |store| server::log_store::prepare_for_empty_state(store, group))
+    }
+
+    /// Whether the durable log is marked for repair.
+    pub(super) fn is_under_repair(&self) -> bool {
+        Repair::of(&self.hard_state).is_some()
+    }
+
+    fn write_files(&mut self, group: GroupId) -> Result<SegmentLogStore, LogStoreError> {
         let mut store = self.files.open()?;
         if store.groups()?.is_empty() {
             store.bootstrap(group, &self.configuration)?;
@@ -160,9 +213,25 @@ impl Disk {
         for batch in self.not_in_files.drain(..) {
             store.write(&[batch.into_batch(group)], true)?;
         }
-        drop(store);
-        self.files.lose_power();
-        Ok(Box::new(self.files.open()?))
+        Ok(store)
+    }
+
+    /// Goes on with the log that the store makes of its files, after a change.
+    fn salvage(
+        &mut self,
+        group: GroupId,
+        change: impl FnOnce(&mut dyn LogStore) -> Result<(), LogStoreError>,
+    ) -> Result<(), LogStoreError> {
+        let mut store = self.files.open()?;
+        change(&mut store)?;
+        let RecoveredLog { hard_state, base, entries, configuration: _ } = store.load(group)?;
+        self.digest = LogDigest::default();
+        if base.index.0 > 0 {
+            self.digest.reset(base.index.0, self.bases[&base]);
+        }
+        self.digest.append(&entries);
+        (self.hard_state, self.base, self.entries) = (hard_state, base, entries);
+        Ok(())
     }
 
     /// Entries from `first` on. None if they were compacted.
@@ -201,6 +270,7 @@ impl Disk {
                 self.base = position;
                 self.entries.clear();
                 self.digest.reset(position.index.0, digest);
+                self.bases.insert(position, digest);
             }
             if let Some(hard_state) = &batch.hard_state {
                 self.hard_state.clone_from(hard_state);
@@ -213,6 +283,7 @@ impl Disk {
             if let Some(compact) = batch.compact {
                 self.entries.drain(..(compact.index.0 - self.base.index.0) as usize);
                 self.base = compact;
+                self.bases.extend(self.digest.get(compact.index.0).map(|digest| (compact, digest)));
             }
             self.not_in_files.push(batch);
         }

@@ -7,6 +7,7 @@ use server::log_store::LogPosition;
 use server::types::{GroupId, LogIndex};
 
 use super::client::{Request, Response};
+use super::damage::DamageStep;
 use super::nemesis::FaultId;
 use super::network::Flight;
 use super::node::ReplicaId;
@@ -112,6 +113,8 @@ pub(super) enum Event {
     },
     /// A voter's disk fails.
     LoseDisk,
+    /// The next step of the damage to a node.
+    Damage(DamageStep),
     /// The operator takes the next step to replace the node.
     ReplaceNode {
         node: usize,

@@ -27,6 +27,7 @@ mod client;
 mod client_loop;
 mod command;
 mod coverage;
+mod damage;
 mod disk;
 mod event;
 mod invariants;

@@ -96,6 +96,7 @@ pub(super) struct HostedReplica {
     pub(super) disk: Disk,
     /// The state on disk: an earlier one, because the state store has no log of its own.
     pub(super) flushed: MemoryStateStore,
+    first: Configuration,
 }
 
 /// A node that cannot start.
@@ -210,13 +211,8 @@ impl Node {
             _ => SyncMode::Sync,
         };
         let disk = Disk::new(first.to_conf_state(), mode);
-        let mut flushed = MemoryStateStore::default();
-        if *first != Configuration::default() {
-            // A state from a snapshot names the members, even if no entry has changed them.
-            let changes = Changes { configuration: Some(first.clone()), ..Changes::default() };
-            flushed.write(changes).expect("memory takes every write");
-        }
-        self.hosted.insert(group, HostedReplica { running: None, disk, flushed });
+        let (flushed, first) = (empty_state(first), first.clone());
+        self.hosted.insert(group, HostedReplica { running: None, disk, flushed, first });
     }
 
     /// Deletes all data, as if the node got a new disk. It then waits to be added to the groups of
@@ -322,6 +318,12 @@ impl HostedReplica {
         }
     }
 
+    /// Deletes the state of a replica that is down.
+    pub(super) fn lose_state(&mut self, group: GroupId) -> Result<(), LogStoreError> {
+        self.flushed = empty_state(&self.first);
+        self.disk.lose_state(group)
+    }
+
     /// The last snapshot to which the state was switched.
     pub(super) fn installed(&self) -> Option<LogPosition> {
         self.flushed.installed_position()
@@ -351,6 +353,16 @@ impl Running {
         self.requests.insert(request, ticket);
         request
     }
+}
+
+fn empty_state(first: &Configuration) -> MemoryStateStore {
+    let mut state = MemoryStateStore::default();
+    if *first != Configuration::default() {
+        // A state from a snapshot names the members, even if no entry has changed them.
+        let changes = Changes { configuration: Some(first.clone()), ..Changes::default() };
+        state.write(changes).expect("memory takes every write");
+    }
+    state
 }
 
 fn founders(node: NodeId, lives: u64, first: &ShardMap, record: &Record) -> Founders {

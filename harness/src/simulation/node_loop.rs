@@ -94,6 +94,7 @@ impl World {
         self.trace.explain(self.now, format_args!("n{} {event}", node + 1));
         self.trace.line(self.now, format_args!("n{} down {crash:?} lost {lost}", node + 1));
         for group in Vec::from_iter(self.nodes[node].hosted.keys().copied()) {
+            self.tear_write(ReplicaId { node, group });
             self.sense(ReplicaId { node, group }, ReplicaEvent::Crash);
         }
     }

@@ -275,6 +275,12 @@ impl World {
             if running.machine.machine().living_leases().is_ok_and(|leases| !leases.is_empty()) {
                 left.push("there are leases that nobody keeps alive".to_owned());
             }
+            for node in self.members(group) {
+                let hosted = self.nodes[node].hosted.get(&group);
+                if hosted.is_some_and(|hosted| hosted.disk.is_under_repair()) {
+                    left.push(format!("node {} has not repaired its log of group {id}", node + 1));
+                }
+            }
             let lags = running.replica.lags();
             if let Some((node, entries)) = lags.iter().find(|(_, lag)| **lag > LAG_MAX) {
                 left.push(format!("node {node} lacks {entries} entries of group {id}"));

@@ -14,6 +14,7 @@ parameters! {
     NODES, "nodes", "voters at first", [3, 5, 5], [];
     MEMBERS_CHANGE, "members-change", "do members come and go? (0 or 1)", [0, 1], [];
     LOST_DISKS, "lost-disks", "voters that lose their disk and are replaced", [0], [1];
+    DAMAGE, "damage", "are files of one node at a time damaged, and writes torn? (0 or 1)", [0], [1];
     GROUPS, "groups", "groups at first", [1], [2, 3];
     ADDED_GROUPS, "added-groups", "groups that are added while clients write", [0], [1, 2];
     VISITORS, "visitors", "clients a second that write once in a session of their own and vanish", [0], [20, 100, 250];
@@ -46,10 +47,13 @@ pub(super) fn draw(seed: u64, spec: &SetupSpec, faults: FaultIntensity) -> Setup
     if faults == FaultIntensity::None {
         setup.set(&MEMBERS_CHANGE, 0);
         setup.set(&LOST_DISKS, 0);
+        setup.set(&DAMAGE, 0);
     }
     if setup.get(&LOST_DISKS) > 0 {
         // A membership change could leave a group too small to lose one of its disks.
         setup.set(&MEMBERS_CHANGE, 0);
+        // One node at a time may lose data.
+        setup.set(&DAMAGE, 0);
     }
     if setup.get(&SEND_MS) > 0 || setup.get(&VISITORS) > 0 {
         // The log must have room for everything that is written while a snapshot is in flight.

@@ -15,6 +15,7 @@ use workloads::history::{Event as HistoryEvent, EventKind, Process, Value};
 use super::behaviour::Behaviour;
 use super::client::Client;
 use super::coverage::{Counter, Coverage};
+use super::damage::DamageStep;
 use super::event::{Event, Scheduled};
 use super::invariants::{LeaseKept, SessionKept, Watch};
 use super::judge::{Judgement, judge};
@@ -73,7 +74,7 @@ pub(super) struct World {
     pub(super) nemesis: Nemesis,
     pub(super) operator: Operator,
     pub(super) groups: BTreeMap<GroupId, Group>,
-    /// Logs that were lost with a disk.
+    /// Logs that were lost with a disk, or damaged.
     pub(super) lost_logs: BTreeMap<(NodeId, GroupId), LogDigest>,
     pub(super) replacement: Option<Replacement>,
     /// The newest version of the shard map that a node has followed.
@@ -89,6 +90,7 @@ pub(super) struct World {
     pub(super) history: Vec<HistoryEvent>,
     pub(super) violation: Option<Violation>,
     pub(super) disk_rng: ChaCha8Rng,
+    pub(super) damage_rng: ChaCha8Rng,
     pub(super) client_rng: ChaCha8Rng,
     pub(super) loop_rng: ChaCha8Rng,
     pub(super) logger: slog::Logger,
@@ -210,6 +212,7 @@ impl World {
             history: Vec::new(),
             violation: None,
             disk_rng: stream(seed, "disk"),
+            damage_rng: stream(seed, "damaged files"),
             client_rng: stream(seed, "client"),
             loop_rng: stream(seed, "loop"),
             logger: slog::Logger::root(slog::Discard, slog::o!()),
@@ -268,6 +271,9 @@ impl World {
         if self.setup.get(&setup::LOST_DISKS) > 0 {
             let moment = self.operator.moment_of_loss(self.options.safety);
             self.schedule(moment, Event::LoseDisk);
+        }
+        if self.setup.get(&setup::DAMAGE) > 0 {
+            self.schedule(500_000, Event::Damage(DamageStep::Prepare));
         }
         if self.operates {
             self.schedule(300_000, Event::Operate);
@@ -342,6 +348,7 @@ impl World {
             Event::Coordinate => self.coordinate(),
             Event::CoordinatorAsks { task, turn } => self.coordinator_asks(task, turn),
             Event::LoseDisk => self.lose_disk(),
+            Event::Damage(step) => self.damage(step),
             Event::ReplaceNode { node } => self.replace_node(node),
             Event::Operate => self.operate(),
             Event::Strike => self.strike(),

@@ -53,6 +53,8 @@ bugs! {
     EndingAcks, "ending-acks", "a leader that was told to end acknowledges writes that it drops";
     OverloadAcks, "overload-acks", "a leader whose clock was often late acknowledges writes that it drops";
     InterruptedStart, "interrupted-start", "after a start that was cut short, a node starts without the end of its log";
+    TrustLogEnd, "trust-log-end", "a node whose last log records are damaged votes as if it had never had them";
+    TrustMissingLog, "trust-missing-log", "a node whose log is gone votes as if it had never had one";
     FoundersForget, "founders-forget", "a first member that lost its data is let in again as the voter it was";
     NewMemberRefused, "new-member-refused", "a voter that was away while a member was added refuses that member, also as its leader";
     WallClockLease, "wall-clock-lease", "a leader, even a former one, answers reads alone while its lease on the wall clock lasts";

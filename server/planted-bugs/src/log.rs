@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use raft::eraftpb::{ConfState, Entry};
-use server::log_store::{LogBatch, LogStore, LogStoreError, RecoveredLog};
+use server::log_store::{LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair};
 use server::types::{GroupId, LogIndex};
 
 use crate::Bug;
@@ -45,6 +45,8 @@ impl BuggyLog {
             (Bug::InterruptedStart, Some(applied)) if self.shared.was_interrupted() => {
                 up_to(log, applied)
             }
+            (Bug::TrustLogEnd, _) if log.last_index().0 > 0 => trusted(log),
+            (Bug::TrustMissingLog, _) if log.last_index().0 == 0 => trusted(log),
             _ => rare::recovered(&self.shared, log),
         }
     }
@@ -137,6 +139,14 @@ fn in_order_of_text(mut log: RecoveredLog) -> RecoveredLog {
     log.entries.sort_by_key(|entry| entry.index.to_string());
     for (entry, index) in log.entries.iter_mut().zip(log.base.index.0 + 1..) {
         entry.index = index;
+    }
+    log
+}
+
+/// The log with a repair that has nothing to fetch.
+fn trusted(mut log: RecoveredLog) -> RecoveredLog {
+    if let Some(repair) = Repair::of(&log.hard_state) {
+        Repair { target: LogPosition::default(), ..repair }.mark(&mut log.hard_state);
     }
     log
 }

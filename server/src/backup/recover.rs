@@ -76,7 +76,13 @@ pub(crate) fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Reco
     let mut target = Target::create(&plan.into, plan.peers.keys().copied())?;
     let mut states = States::new();
     let mut sources = Vec::new();
+    let mut found = Vec::new();
     for (group, ((node, log), replica)) in replicas {
+        if log.has_lost_entries(group, replica.last) {
+            let (group, node) = (group.0, node.node);
+            found
+                .push(format!("the log of group {group} on node {node} has lost its last entries"));
+        }
         let replayed = replica.last.index.0 - replica.state.applied().index.0;
         let state = replay(log, group, replica, &target.scratch().join(group.0.to_string()))?;
         sources.push(Source { group, node: node.node, revision: revision(&state), replayed });
@@ -84,7 +90,7 @@ pub(crate) fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Reco
     }
     let invalid = |error: NoGroups| damaged(&first.path, error.to_string());
     let shards = Shards::new(shard_map(first, &states[&GroupId(0)])?).map_err(invalid)?;
-    let found = find_gaps(shards.map(), &states).map_err(invalid)?;
+    found.extend(find_gaps(shards.map(), &states).map_err(invalid)?);
     if gaps == Gaps::Refuse && !found.is_empty() {
         return Err(BackupError::Refused(format!(
             "keys would be missing: {}\n\

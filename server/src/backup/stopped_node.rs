@@ -43,7 +43,7 @@ impl StoppedNode {
         if !self.data.log().is_dir() {
             return Err(damaged(&self.path, "its log is missing"));
         }
-        Ok(InspectedLog::open(&self.data.log())?)
+        Ok(InspectedLog::open(&self.data.log(), &self.path)?)
     }
 
     pub(super) fn state_path(&self, group: GroupId) -> PathBuf {
@@ -74,8 +74,11 @@ impl StoppedNode {
         };
         let last = if position(applied.index)? == applied {
             position(last)?
-        } else if applied.index >= base.index && directory.installed_position() == Some(applied) {
-            // The node stopped between the installation of a snapshot and the reset of its log.
+        } else if applied.index >= base.index
+            && (directory.installed_position() == Some(applied) || log.repair(group).is_some())
+        {
+            // The log has lost its end, or the node stopped between the installation of a snapshot
+            // and the reset of its log.
             applied
         } else {
             let reason = format!(

@@ -58,7 +58,8 @@ pub(crate) fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
         }
     }
     match node.log() {
-        Ok(log) => {
+        Ok(mut log) => {
+            damage.extend(log.damage.take().map(BackupError::from));
             for group in log.groups() {
                 match verify_replica(&node, &log, group) {
                     Ok(replica) => replicas.push(replica),

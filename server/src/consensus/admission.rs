@@ -4,6 +4,7 @@ use prost::Message as _;
 use raft::eraftpb::{ConfState, Message, MessageType};
 
 use super::raft_engine::RaftEngine;
+use super::repair::is_for_repair;
 use crate::membership::Configuration;
 
 impl RaftEngine {
@@ -16,19 +17,19 @@ impl RaftEngine {
             | MessageType::MsgReadIndexResp
             | MessageType::MsgTransferLeader => false,
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
-                !self.is_new() && !self.owes()
+                (!self.is_new() || self.repair.had_entries()) && self.may_answer_candidate(message)
             }
             MessageType::MsgHeartbeat => {
                 if self.is_new() {
                     // A leader that does not know yet that this replica's data is lost.
                     message.commit = 0;
                 } else {
-                    self.notice_lost_tail(message);
+                    self.repair_by_heartbeat(message);
                 }
                 true
             }
             MessageType::MsgAppend => {
-                self.owe_what_is_committed(message);
+                self.repair_by_append(message);
                 true
             }
             MessageType::MsgTimeoutNow => {
@@ -42,8 +43,9 @@ impl RaftEngine {
             MessageType::MsgAppendResponse => self.admits_append_response(message),
             MessageType::MsgRequestPreVoteResponse => {
                 self.keep_commit_of_refusal(message);
-                true
+                self.admits_vote(message)
             }
+            MessageType::MsgRequestVoteResponse => self.admits_vote(message),
             _ => true,
         }
     }
@@ -64,16 +66,16 @@ impl RaftEngine {
             return false;
         }
         let id = message.from;
-        let is_learner = self.configuration.learners.contains(&id);
+        let may_ask = self.configuration.learners.contains(&id) || is_for_repair(message);
         let Some(progress) = self.node.raft.mut_prs().get_mut(id) else { return true };
         if message.reject && message.request_snapshot != raft::INVALID_INDEX {
-            if is_learner && progress.matched > 0 {
+            if may_ask && progress.matched > 0 {
                 // The follower lost its data, or the request is an old one, which costs only a
                 // snapshot.
                 progress.matched = 0;
                 progress.become_probe();
             }
-            return is_learner;
+            return may_ask;
         }
         if !message.reject && message.index >= progress.pending_request_snapshot {
             // The follower has the requested entries. raft-rs would send another snapshot.
@@ -82,17 +84,17 @@ impl RaftEngine {
         true
     }
 
-    /// Is the log durable and whole, and at hand from the first entry that is not applied?
+    /// Is the log durable, and at hand from the first entry that is not applied?
     pub(super) fn may_campaign(&self) -> bool {
         let log = &self.node.raft.raft_log;
         let is_at_hand = log.applied() + 1 >= log.first_index();
-        log.persisted == log.last_index() && is_at_hand && !self.owes()
+        log.persisted == log.last_index() && is_at_hand && !self.would_win_without_repair()
     }
 
     /// raft-rs refuses while changes of the configuration may be committed and not applied.
     fn may_campaign_at_once(&self) -> bool {
         let log = &self.node.raft.raft_log;
-        self.may_campaign() && log.applied() == log.committed
+        self.may_campaign() && log.applied() == log.committed && self.own_condition().is_none()
     }
 
     /// Follows a word that came too early.

@@ -8,6 +8,7 @@ use protobuf::Message as _;
 
 use super::persistence::PendingReady;
 use super::raft_engine::RaftEngine;
+use super::repair_votes::accept_conditional_votes;
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::replica::{CommittedEntry, InstallSnapshot, Persist, SendSnapshot};
@@ -73,6 +74,7 @@ impl RaftEngine {
             }
             let reset = install.as_ref().map(|install| install.position);
             if has_writes {
+                hard_state = hard_state.map(|hard_state| self.repair.marked(hard_state));
                 let persist =
                     Persist { reset, hard_state, entries, must_sync, ..Persist::default() };
                 if let Some(install) = install {
@@ -101,15 +103,22 @@ impl RaftEngine {
                 out.committed.push(entry);
             }
         }
+        self.settle_repair();
+        out.persist.append(&mut self.persistence.take());
         self.after_call();
         self.send(&mut out);
+        if let Some(invariants) = &mut self.invariants {
+            invariants.assert(&self.node.raft, self.durable_term, &out);
+        }
         out
     }
 
     /// Separates messages with snapshots from the others, also those of a leader that has just lost
     /// its role.
     fn send(&mut self, out: &mut EngineReady) {
-        for message in self.outbox.drain(..) {
+        for mut message in self.outbox.drain(..) {
+            self.repair.qualify_request_for_snapshot(&mut message);
+            accept_conditional_votes(&mut message);
             if message.get_msg_type() == MessageType::MsgSnapshot {
                 let position = position_of(message.get_snapshot());
                 out.snapshots.push(SendSnapshot { to: NodeId(message.to), message, position });

@@ -26,7 +26,9 @@ impl RaftEngine {
         (raft.term, raft.vote, raft.leader_id, self.role()).hash(hasher);
         (raft.election_elapsed, self.election_timeout, raft.pending_conf_index).hash(hasher);
         (raft.raft_log.committed, raft.raft_log.persisted, raft.raft_log.applied()).hash(hasher);
-        (raft.lead_transferee, raft.pending_request_snapshot, self.owes()).hash(hasher);
+        (raft.lead_transferee, raft.pending_request_snapshot).hash(hasher);
+        self.repair.fingerprint(hasher);
+        self.held_votes.iter().for_each(|(voter, vote)| (voter, &vote.context[..]).hash(hasher));
         let mut votes: Vec<_> = raft.prs().votes().iter().collect();
         votes.sort_unstable();
         votes.hash(hasher);

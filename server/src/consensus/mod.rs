@@ -14,11 +14,13 @@ mod admission;
 mod engine;
 mod engine_ready;
 mod fingerprint;
+mod invariants;
 mod log_cache;
 mod log_outline;
-mod lost_tail;
 mod persistence;
 mod raft_engine;
+mod repair;
+mod repair_votes;
 mod solo_engine;
 
 pub use engine::{Engine, EngineKind};

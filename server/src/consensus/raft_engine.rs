@@ -12,10 +12,12 @@
 //! - a replica without a configuration is new in its group. The log alone does not contain the
 //!   first voters, so the replica requests a snapshot, whatever the leader sends, and does not
 //!   vote;
-//! - a voter never gets a snapshot by request: it had a configuration, so it must have lost its
-//!   data, including its vote and its acknowledged entries. It has to be removed and added again;
-//! - a replica that lost the last entries that it acknowledged does not vote until it has them
-//!   again, see `lost_tail`.
+//! - a voter gets a snapshot by request only for a repair. Otherwise it has lost its data, including
+//!   its vote and its acknowledged entries, and has to be removed and added again;
+//! - a replica that may have lost entries which it acknowledged fetches them from the leader, and
+//!   votes as if it still had them; see `repair` and `repair_votes`.
+
+use std::collections::BTreeMap;
 
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, Message};
 use raft::{ProgressState, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
@@ -24,10 +26,12 @@ use rand_chacha::ChaCha8Rng;
 
 use prost::Message as _;
 
+use super::invariants::Invariants;
 use super::log_cache::LogCache;
 use super::persistence::{Done, Persistence};
+use super::repair::RepairState;
 use crate::bug::Bugs;
-use crate::log_store::{LogPosition, RecoveredLog};
+use crate::log_store::{LogPosition, RecoveredLog, Repair};
 use crate::membership::Configuration;
 use crate::replica::{AppliedState, Persist};
 use crate::types::{LogIndex, NodeId, PersistNumber, Role, Term};
@@ -80,7 +84,7 @@ pub struct PeerProgress {
 
 /// A Raft participant of one group, on raft-rs.
 pub struct RaftEngine {
-    pub(crate) node: RawNode<LogCache>,
+    pub(super) node: RawNode<LogCache>,
     pub(super) election_ticks: usize,
     pub(super) rng: ChaCha8Rng,
     pub(super) election_timeout: usize,
@@ -106,8 +110,11 @@ pub struct RaftEngine {
     pub(super) configuration: Configuration,
     /// ... and that entry's index, or the one of the snapshot that it came with.
     pub(super) configuration_index: LogIndex,
-    /// The last entry of which it is known that this replica acknowledged it, and lost it.
-    pub(super) owed: u64,
+    pub(super) repair: RepairState,
+    /// Granted votes of this election that raft-rs must not count yet, by voter.
+    pub(super) held_votes: BTreeMap<u64, Message>,
+    /// None after code outside of the engine had access to raft-rs.
+    pub(super) invariants: Option<Invariants>,
     pub(super) logger: slog::Logger,
 }
 
@@ -123,6 +130,7 @@ impl RaftEngine {
         let applied = state.position.index.0;
         // The commit index is not synced, the state machine may be: what is applied is committed.
         recovered.hard_state.commit = recovered.hard_state.commit.max(applied);
+        let repair = RepairState::new(Repair::of(&recovered.hard_state));
         let mut persistence = Persistence::default();
         if reset {
             persistence.write(Persist {
@@ -171,12 +179,15 @@ impl RaftEngine {
             deferred: None,
             configuration,
             configuration_index: state.position.index,
-            owed: 0,
+            repair,
+            held_votes: BTreeMap::new(),
+            invariants: Some(Invariants::new(applied)),
             logger: config.logger.clone(),
         };
         engine.configured_at(state.position.index);
         engine.draw_election_timeout();
         engine.after_call();
+        engine.announce_repair();
         Ok(engine)
     }
 
@@ -206,7 +217,10 @@ impl RaftEngine {
     /// A message of a peer. What does not fit is dropped, as a network may.
     pub fn message(&mut self, mut message: Message) {
         if self.admits(&mut message) {
+            let condition = self.condition_of_vote(&message);
+            let earlier = self.node.raft.msgs.len();
             let _ = self.node.step(message);
+            self.qualify_vote(earlier, condition);
             self.after_call();
         }
     }
@@ -459,6 +473,14 @@ impl RaftEngine {
         self.node.raft.election_elapsed
     }
 
+    /// The state of raft-rs. The harness has to find a bug that is planted there without the help
+    /// of assertions, so they end.
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) fn unchecked(&mut self) -> &mut raft::Raft<LogCache> {
+        self.invariants = None;
+        &mut self.node.raft
+    }
+
     /// Has this replica never been told who belongs to its group?
     pub(super) fn is_new(&self) -> bool {
         self.node.raft.prs().iter().len() == 0
@@ -469,6 +491,7 @@ impl RaftEngine {
         let now = (self.node.raft.term, self.node.raft.state);
         if now != self.seen {
             self.seen = now;
+            self.held_votes.clear();
             self.draw_election_timeout();
         }
         self.node.raft.set_randomized_election_timeout(self.election_timeout);

@@ -45,6 +45,7 @@ mod reclaimer;
 mod reply_to;
 mod snapshot_io;
 mod space_keeper;
+mod stores;
 mod ticker;
 
 pub use administration::{Administer, Administered};

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::command::LogCommand;
 use crate::layers::Layers;
-use crate::log_store::{LogStore, LogStoreError};
+use crate::log_store::{LogStore, LogStoreError, OnDamage};
 use crate::membership::Configuration;
 use crate::metrics::Metrics;
 use crate::replica::{Replica, ReplicaConfig, ReplicaError, ReplicaStatus};
@@ -25,7 +25,7 @@ use crate::types::GroupId;
 use crate::watch::{Watch, WatchError, WatchLimits};
 
 use super::administration::{Administer, Administered};
-use super::apply_thread::{ApplyThread, Machine, Machines, MachinesConfig, sizes};
+use super::apply_thread::{ApplyThread, Machines, MachinesConfig, sizes};
 use super::changes::{Changes, complete_configuration, replica_config};
 use super::core_thread::{CoreThread, Outbox, PeerSender, RequestIds};
 use super::critical_thread;
@@ -41,6 +41,7 @@ use super::messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply
 use super::reply_to::{AnswerSink, ReplyTo};
 use super::snapshot_io::IncomingSnapshot;
 use super::space_keeper::SpaceKeeper;
+use super::stores::Stores;
 use super::ticker::Ticker;
 
 /// The configuration of a node.
@@ -122,16 +123,18 @@ impl Node {
         states: S,
         peers: Box<dyn PeerSender>,
     ) -> Result<Node, StartError> {
-        Node::start_within(None, config, log, states, peers)
+        Node::start_within(None, config, log, states, peers, OnDamage::Refuse)
     }
 
-    /// Like [`Self::start`]. With `space` the node keeps within its disk and its quota.
+    /// Like [`Self::start`], on states that may be damaged. With `space` the node keeps within its
+    /// disk and its quota.
     pub(crate) fn start_within<S: StateStores>(
         space: Option<SpaceConfig>,
         config: NodeConfig,
         log: Box<dyn LogStore>,
         mut states: S,
         peers: Box<dyn PeerSender>,
+        on_damage: OnDamage,
     ) -> Result<Node, StartError> {
         let mut log = config.layers.log_store(log);
         let groups = bootstrap(&config, &mut *log)?;
@@ -141,8 +144,8 @@ impl Node {
             layers: Arc::clone(&config.layers),
         };
         let log_budget = LogBudget::new(log.kept_bytes_max());
-        let recovered =
-            recover(&config, &machines_config, log_budget, groups, &mut *log, &mut states)?;
+        let mut stores = Stores { log: &mut *log, states: &mut states, on_damage };
+        let recovered = recover(&config, &machines_config, log_budget, groups, &mut stores)?;
         let Recovered { groups, machines, directory } = recovered;
         let space_keeper = space.clone().map(|space| {
             SpaceKeeper::new(space, &config.replica, Arc::clone(&config.metrics), sizes(&machines))
@@ -232,17 +235,15 @@ fn recover<S: StateStores>(
     machines_config: &MachinesConfig,
     log_budget: LogBudget,
     known: Vec<GroupId>,
-    log: &mut dyn LogStore,
-    states: &mut S,
+    stores: &mut Stores<'_, S>,
 ) -> Result<Recovered<S>, StartError> {
     let mut groups = HostedGroups::default();
     let mut machines = Machines::<S>::new();
     let directory = Directory::default();
     let log_bytes = log_budget.share_at_start(known.len());
     for group in known {
-        let machine = Machine::open(states, group, machines_config)?;
+        let (machine, recovered) = stores.open(group, machines_config, log_bytes)?;
         let AddedState { mut state, watches, snapshots, staging } = machine.added()?;
-        let recovered = log.load_end(group, state.position.index, log_bytes)?;
         complete_configuration(&mut state, &recovered, &config.addresses);
         let applied = state.position.index;
         let (node, entries) = (config.replica.id, recovered.entries.len());

@@ -7,6 +7,7 @@
 //! [`SegmentLogStore`] is durable, [`MemoryLogStore`] is not. The same tests run on both.
 
 mod memory;
+mod repair;
 mod segments;
 
 use std::io;
@@ -17,13 +18,15 @@ use raft::eraftpb;
 use crate::types::{GroupId, LogIndex, Term};
 
 pub use memory::MemoryLogStore;
+pub(crate) use repair::OnDamage;
+pub use repair::{Cause, Repair, prepare_for_empty_state};
 #[cfg(feature = "rocksdb")]
 pub(crate) use segments::InspectedLog;
 pub use segments::SegmentLogStore;
-#[doc(hidden)]
-pub use segments::SimulatedLog;
 #[cfg(any(test, fuzzing))]
 pub use segments::fuzz;
+#[doc(hidden)]
+pub use segments::{LogDamage, SimulatedLog};
 
 /// A place for the log. Calls block; the driver makes them from a thread of its own.
 pub trait LogStore: Send {
@@ -108,6 +111,13 @@ pub struct LogPosition {
     pub term: Term,
 }
 
+impl LogPosition {
+    /// The position of an entry.
+    pub(crate) fn of(entry: &eraftpb::Entry) -> LogPosition {
+        LogPosition { index: LogIndex(entry.index), term: Term(entry.term) }
+    }
+}
+
 /// The log of a group when the process started.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RecoveredLog {
@@ -125,6 +135,11 @@ impl RecoveredLog {
     /// The last index, which is the base's if there are no entries.
     pub fn last_index(&self) -> LogIndex {
         LogIndex(self.base.index.0 + self.entries.len() as u64)
+    }
+
+    /// The position of the last entry, or the base.
+    pub(crate) fn last_position(&self) -> LogPosition {
+        self.entries.last().map_or(self.base, LogPosition::of)
     }
 
     /// See [`LogStore::read`].
@@ -157,8 +172,8 @@ pub enum LogStoreError {
     /// The stored log is damaged in a way that no crash explains.
     #[error(
         "the log is damaged in {} at byte {offset}: {reason}\n\
-             hint: this node cannot know what it has promised; check the disk, and replace the node \
-             by one with an empty data directory", path.display()
+             hint: check the disk; replace the node by one with an empty data directory, or restore \
+             a backup if it is the only node", path.display()
     )]
     Damaged {
         /// The file in which it shows.

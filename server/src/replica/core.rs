@@ -70,7 +70,10 @@ impl Replica {
         };
         let (log, reset) = (fitting.log, fitting.reset);
         let session_expiry = SessionExpiry::new(config.tick, &log.entries);
-        let engine = Engine::new(config.engine, &engine_config, log, state, reset)?;
+        let mut engine = Engine::new(config.engine, &engine_config, log, state, reset)?;
+        if let Engine::Raft(raft) = &mut engine {
+            raft.set_boot(config.boot);
+        }
         let newest = engine.newest_snapshot().map_or(engine.base().index, |newest| newest.index);
         let mut replica = Replica {
             engine,
@@ -120,6 +123,7 @@ impl Replica {
             }
             Input::Persisted(number) => self.engine.persisted(number),
             Input::Applied { index, entries, leases } => {
+                assert!(index > self.applied, "entry {index} was applied after {}", self.applied);
                 self.applied = index;
                 self.engine.applied(index);
                 self.leases.applied(&leases, self.ticks);
@@ -183,7 +187,25 @@ impl Replica {
         self.effects.replies.extend(members);
         self.effects.replies.extend(self.transfer.settle(&self.engine, self.ticks));
         self.effects.take_snapshot = self.snapshots.take(&self.engine, self.applied, self.ticks);
+        self.assert_invariants();
         std::mem::take(&mut self.effects)
+    }
+
+    /// The invariants between the engine and the state machine; `consensus/invariants.rs` has
+    /// those of Raft.
+    fn assert_invariants(&self) {
+        let (applied, committed) = (self.applied, self.engine.committed());
+        assert!(applied <= committed, "entry {applied} is applied, and {committed} is committed");
+        let base = self.engine.base().index;
+        assert!(
+            base <= applied || self.engine.is_installing(),
+            "the log is compacted up to {base}, but the state ends at {applied}"
+        );
+        assert!(
+            self.proposals.len() <= self.config.pending_writes_max
+                && self.reads.len() <= self.config.pending_reads_max,
+            "more requests wait than the limits allow"
+        );
     }
 
     /// The status of this replica.
@@ -413,7 +435,7 @@ impl Replica {
     #[cfg(feature = "planted-bugs")] // hook of server/planted-bugs
     pub fn raft(&mut self) -> Option<&mut raft::Raft<impl raft::Storage>> {
         match &mut self.engine {
-            Engine::Raft(engine) => Some(&mut engine.node.raft),
+            Engine::Raft(engine) => Some(engine.unchecked()),
             Engine::Solo(_) => None,
         }
     }

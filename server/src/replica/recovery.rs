@@ -5,14 +5,14 @@
 //!              within the log      accepted, if the terms agree
 //!              after the log       LogBehindState, unless a snapshot was installed there: then the
 //!                                  process crashed between the installation and the reset of the
-//!                                  log, and the log is reset now
+//!                                  log, and the log is reset now. So is a log under repair
 //! ```
 //!
 //! After an installed snapshot the state can be ahead of the log only if entries were lost: it
 //! applied further entries only because the log behind the snapshot was durable.
 
 use super::config::{AppliedState, ReplicaError};
-use crate::log_store::{LogPosition, RecoveredLog};
+use crate::log_store::{LogPosition, RecoveredLog, Repair};
 use crate::types::Term;
 
 /// A log that belongs to its state.
@@ -34,7 +34,7 @@ pub(super) fn fit(log: RecoveredLog, state: &AppliedState) -> Result<FittingLog,
     if found == Some(applied.term) {
         return Ok(FittingLog { log, reset: false });
     }
-    if state.installed == Some(applied) {
+    if state.installed == Some(applied) || Repair::of(&log.hard_state).is_some() {
         return Ok(FittingLog { log: reset(log, applied), reset: true });
     }
     Err(match found {

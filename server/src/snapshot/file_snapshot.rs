@@ -106,6 +106,8 @@ impl FileSnapshot {
             let (bytes, crc32c) = measure(&directory.join(&name))?;
             files.push(SnapshotFile { name, bytes, crc32c });
         }
+        // Later damage shows in the checksums.
+        self.files.check_snapshot(&directory)?;
         let configuration = self.configuration.clone();
         Ok(SnapshotMeta { position: self.position, configuration, files })
     }

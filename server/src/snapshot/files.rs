@@ -1,9 +1,11 @@
 //! File operations that a crash or a power loss leaves either complete or undone.
 
 use std::ffi::OsString;
+use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread;
 
 use super::SnapshotError;
@@ -19,7 +21,20 @@ pub(super) const REMOVED: &str = ".old";
 #[derive(Debug, Clone, Default)]
 pub(super) struct Files {
     #[cfg(test)]
-    pub(super) fuse: Option<std::sync::Arc<Fuse>>,
+    pub(super) fuse: Option<Arc<Fuse>>,
+    pub(super) check: Option<Check>,
+}
+
+/// The storage engine's check of the files of a snapshot.
+#[derive(Clone)]
+pub(super) struct Check(Arc<CheckFn>);
+
+type CheckFn = dyn Fn(&Path) -> Result<(), SnapshotError> + Send + Sync;
+
+impl fmt::Debug for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Check")
+    }
 }
 
 /// One change to the file system.
@@ -35,6 +50,22 @@ pub(super) enum Step<'a> {
 }
 
 impl Files {
+    #[cfg(feature = "rocksdb")]
+    pub(super) fn checking(
+        check: impl Fn(&Path) -> Result<(), SnapshotError> + Send + Sync + 'static,
+    ) -> Files {
+        Files {
+            #[cfg(test)]
+            fuse: None,
+            check: Some(Check(Arc::new(check))),
+        }
+    }
+
+    /// Lets the storage engine check the files of a snapshot, if it can.
+    pub(super) fn check_snapshot(&self, directory: &Path) -> Result<(), SnapshotError> {
+        self.check.as_ref().map_or(Ok(()), |check| check.0(directory))
+    }
+
     /// Creates a directory that is still there after a power loss.
     pub(super) fn create_directory(&self, path: &Path) -> Result<(), SnapshotError> {
         if path.is_dir() {

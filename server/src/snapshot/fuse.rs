@@ -33,7 +33,7 @@ impl Fuse {
     }
 
     pub(super) fn files(self: &Arc<Fuse>) -> Files {
-        Files { fuse: Some(Arc::clone(self)) }
+        Files { fuse: Some(Arc::clone(self)), check: None }
     }
 
     /// Were there fewer steps than it would have let happen?

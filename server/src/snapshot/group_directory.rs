@@ -121,6 +121,16 @@ impl GroupDirectory {
         GroupDirectory::open_with(Files::default(), path, options)
     }
 
+    /// Like [`Self::open`]. The files of a snapshot must pass `check` before they are first sent.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn open_checked(
+        path: &Path,
+        options: DirectoryOptions,
+        check: impl Fn(&Path) -> Result<(), SnapshotError> + Send + Sync + 'static,
+    ) -> Result<GroupDirectory, SnapshotError> {
+        GroupDirectory::open_with(Files::checking(check), path, options)
+    }
+
     pub(super) fn open_with(
         files: Files,
         path: &Path,
@@ -171,6 +181,13 @@ impl GroupDirectory {
     /// From now on so many snapshots are kept; without this, [`super::SNAPSHOTS_RETAINED`].
     pub fn keep_snapshots(&mut self, count: usize) {
         let surplus = lock(&self.kept).snapshots.keep(count);
+        surplus.iter().for_each(|snapshot| snapshot.retire());
+    }
+
+    /// Gives up the snapshots that were taken here.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn drop_snapshots(&self) {
+        let surplus = lock(&self.kept).snapshots.take_all();
         surplus.iter().for_each(|snapshot| snapshot.retire());
     }
 

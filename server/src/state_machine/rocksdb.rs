@@ -8,6 +8,7 @@
 
 mod checkpoint;
 mod compaction;
+mod damage;
 mod inspect;
 mod recent_keys;
 
@@ -22,6 +23,7 @@ use rocksdb::{BlockBasedOptions, Cache, DB, DBPinnableSlice, Options, ReadOption
 use rocksdb::{WriteBatch, WriteOptions};
 
 use self::checkpoint::DIRECTORY;
+use self::damage::{Damage, open_error};
 use self::recent_keys::RecentKeys;
 use super::query::KeyRange;
 use super::rocksdb_records::{
@@ -50,6 +52,7 @@ const SHORT_KEY_BYTES: usize = 255;
 pub struct RocksdbStateStore {
     group: GroupDirectory,
     options: Options,
+    damage: Arc<Damage>,
     /// Shared with the thread that takes snapshots.
     db: Arc<DB>,
     applied: LogPosition,
@@ -75,7 +78,7 @@ struct Opened {
 
 impl Opened {
     fn open(options: &Options, directory: &Path) -> Result<Opened, StateStoreError> {
-        let db = DB::open(options, directory).map_err(|error| engine("open the state", &error))?;
+        let db = DB::open(options, directory).map_err(|error| open_error(&error))?;
         let (applied, configuration) = (applied_in(&db)?, configuration_in(&db)?);
         let sharding = match get(&db, SHARDING)? {
             None => Sharding::default(),
@@ -112,14 +115,24 @@ impl RocksdbStateStore {
         options.set_write_buffer_size(config.write_buffer_bytes);
         options.set_max_log_file_size(ENGINE_LOG_BYTES);
         options.set_keep_log_file_num(2);
-        let group = GroupDirectory::open(directory, DIRECTORY)?;
+        let damage = Arc::new(Damage::new(directory));
+        let was_damaged = damage.was_noted();
+        let (finder, reading) = (Arc::clone(&damage), options.clone());
+        let check = move |checkpoint: &Path| finder.check_snapshot(&reading, checkpoint);
+        let group = GroupDirectory::open_checked(directory, DIRECTORY, check)?;
         let Opened { db, applied, configuration, sharding } =
             Opened::open(&options, &group.state())?;
+        if was_damaged {
+            // The damage may be in a file that only a snapshot has.
+            group.drop_snapshots();
+            damage.clear_if_intact(&db)?;
+        }
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
         Ok(RocksdbStateStore {
             group,
             options,
+            damage,
             db: Arc::new(db),
             applied,
             configuration,
@@ -135,13 +148,14 @@ impl RocksdbStateStore {
     /// Looks up what is stored under a kind and a key.
     fn lookup(&self, kind: u8, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, StateStoreError> {
         let mut short = [kind; SHORT_KEY_BYTES + 1];
-        match short.get_mut(1..=key.len()) {
+        let found = match short.get_mut(1..=key.len()) {
             Some(place) => {
                 place.copy_from_slice(key);
                 get(&self.db, &short[..=key.len()])
             }
             None => get(&self.db, &[&[kind], key].concat()),
-        }
+        };
+        found.inspect_err(|error| self.damage.note(error))
     }
 
     /// Visits what is stored between two bounds, the first of which lies inside, in order, until
@@ -163,7 +177,8 @@ impl RocksdbStateStore {
             }
             iterator.next();
         }
-        iterator.status().map_err(|error| engine("read a range of the state", &error))
+        let status = iterator.status().map_err(|error| engine("read a range of the state", &error));
+        status.inspect_err(|error| self.damage.note(error))
     }
 
     /// All of a kind that has numbers for keys.
@@ -288,6 +303,7 @@ impl StateStore for RocksdbStateStore {
     }
 
     fn write(&mut self, changes: Changes) -> Result<(), StateStoreError> {
+        self.damage.check()?;
         let mut batch = WriteBatch::default();
         let scratch = &mut self.scratch;
         for (key, versioned) in &changes.keys {
@@ -325,7 +341,8 @@ impl StateStore for RocksdbStateStore {
         }
         batch.put(APPLIED, encode_applied(changes.applied));
         let written = self.db.write_opt(batch, &self.write_options);
-        written.map_err(|error| engine("write the state", &error))?;
+        let written = written.map_err(|error| engine("write the state", &error));
+        written.inspect_err(|error| self.damage.note(error))?;
         for (key, versioned) in &changes.keys {
             self.recent_keys.written(key, versioned.as_ref());
         }

@@ -17,6 +17,8 @@ mod connections;
 mod counting_load;
 mod ctl;
 #[cfg(feature = "rocksdb")]
+mod damage;
+#[cfg(feature = "rocksdb")]
 mod disk_full;
 mod eventually;
 mod example;

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use super::super::LogStoreError;
 
 const SUFFIX: &str = ".segment";
+/// The folder for the files of a journal that could not be read.
+const ASIDE: &str = "damaged";
 
 /// A flat directory of files.
 pub(super) trait FileSystem: Send + Sync {
@@ -20,6 +22,14 @@ pub(super) trait FileSystem: Send + Sync {
     fn create(&self, name: &str) -> io::Result<Box<dyn RawFile>>;
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
+    /// Takes a damaged file out of the directory. A real directory keeps it for an operator.
+    fn set_aside(&self, name: &str) -> io::Result<()> {
+        self.remove(name)
+    }
+    /// Deletes the files that were set aside.
+    fn clear_aside(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// Makes creations and removals durable.
     fn sync_directory(&self) -> io::Result<()>;
     /// The path of the directory, for messages.
@@ -64,6 +74,18 @@ impl FileSystem for Directory {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         fs::remove_file(self.0.join(name))
+    }
+
+    fn set_aside(&self, name: &str) -> io::Result<()> {
+        fs::create_dir_all(self.0.join(ASIDE))?;
+        fs::rename(self.0.join(name), self.0.join(ASIDE).join(name))
+    }
+
+    fn clear_aside(&self) -> io::Result<()> {
+        match fs::remove_dir_all(self.0.join(ASIDE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
     }
 
     fn sync_directory(&self) -> io::Result<()> {
@@ -127,6 +149,36 @@ impl Slot {
         let file = files.create(&name).map_err(io_error("create", &path))?;
         files.sync_directory().map_err(io_error("sync directory", files.directory()))?;
         Ok(Slot { id, seed, name, path, file })
+    }
+
+    /// Opens a file that is no segment; none if it is missing.
+    pub(super) fn open_if_there(
+        files: &dyn FileSystem,
+        name: &str,
+    ) -> Result<Option<Slot>, LogStoreError> {
+        let path = files.directory().join(name);
+        match files.open(name) {
+            Ok(file) => Ok(Some(Slot { id: 0, seed: 0, name: name.to_owned(), path, file })),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(io_error("open", &path)(error)),
+        }
+    }
+
+    /// Opens a file that is no segment, and makes its name durable.
+    pub(super) fn open_or_create(
+        files: &dyn FileSystem,
+        name: &str,
+    ) -> Result<Slot, LogStoreError> {
+        let slot = match Slot::open_if_there(files, name)? {
+            Some(slot) => slot,
+            None => {
+                let path = files.directory().join(name);
+                let file = files.create(name).map_err(io_error("create", &path))?;
+                Slot { id: 0, seed: 0, name: name.to_owned(), path, file }
+            }
+        };
+        files.sync_directory().map_err(io_error("sync directory", files.directory()))?;
+        Ok(slot)
     }
 
     /// Fills the buffer from this place on, and returns less than its size at the end of the file.

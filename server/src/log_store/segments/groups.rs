@@ -5,10 +5,11 @@ use std::ops::Range;
 
 use raft::eraftpb;
 
-use crate::log_store::{Extent, LogBatch, LogPosition};
+use crate::log_store::{Extent, LogBatch, LogPosition, LogStoreError};
 
 use super::files::Slot;
 use super::item::Piece;
+use super::reader::EntryReader;
 
 /// The place of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +55,14 @@ impl GroupLog {
     /// Index of the last entry, or of the base.
     pub(super) fn last(&self) -> u64 {
         self.base.index.0 + self.entries.len() as u64
+    }
+
+    /// The position of the last entry, or the base.
+    pub(super) fn last_position(&self, segments: &Segments) -> Result<LogPosition, LogStoreError> {
+        if self.entries.is_empty() {
+            return Ok(self.base);
+        }
+        EntryReader::default().entry(segments, self, self.last()).map(|last| LogPosition::of(&last))
     }
 
     pub(super) fn extent(&self) -> Extent {

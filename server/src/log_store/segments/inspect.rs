@@ -5,30 +5,51 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use protobuf::Message;
 use raft::eraftpb::Entry;
 
-use crate::log_store::{LogPosition, LogStoreError};
+use crate::log_store::{Cause, LogPosition, LogStoreError, OnDamage, Repair};
 use crate::types::{GroupId, LogIndex};
 
 use super::files::{Directory, FileSystem, RawFile};
 use super::groups::{GroupLog, Segments};
+use super::promises::{self, Promised};
 use super::reader::EntryReader;
-use super::recovery::{Recovered, recover};
+use super::recovery::Recovered;
+use super::salvage::salvage;
 
 /// A log as the next start of its node would find it.
 pub(crate) struct InspectedLog {
     groups: BTreeMap<GroupId, GroupLog>,
     segments: Segments,
+    /// Damage that the start of a node with peers would repair.
+    pub(crate) damage: Option<LogStoreError>,
 }
 
 impl InspectedLog {
-    /// Reads and checks all files in this directory.
-    pub(crate) fn open(directory: &Path) -> Result<InspectedLog, LogStoreError> {
+    /// Reads and checks all files in this directory, and the promises in the directory `outside`.
+    pub(crate) fn open(directory: &Path, outside: &Path) -> Result<InspectedLog, LogStoreError> {
         let files = ReadOnlyDirectory(Directory(directory.to_owned()));
-        let Recovered { mut groups, segments, .. } = recover(&files)?;
+        let promised = Promised::read(&ReadOnlyDirectory(Directory(outside.to_owned())))?;
+        let (Recovered { mut groups, segments, .. }, mut damage) =
+            salvage(&files, promised.as_ref(), OnDamage::Repair)?;
         groups.retain(|_, log| log.configuration.is_some());
-        Ok(InspectedLog { groups, segments })
+        let path = outside.join(promises::FILE);
+        if promised.is_none() && path.exists() {
+            let reason = "its checksum is wrong; the next start writes it again".to_owned();
+            damage = Some(LogStoreError::Damaged { path, offset: 0, reason });
+        }
+        Ok(InspectedLog { groups, segments, damage })
+    }
+
+    /// The mark of a group whose log has to be repaired.
+    pub(crate) fn repair(&self, group: GroupId) -> Option<Repair> {
+        Repair::of(&self.groups.get(&group)?.hard_state)
+    }
+
+    /// Has a group lost synced entries after this position?
+    pub(crate) fn has_lost_entries(&self, group: GroupId, last: LogPosition) -> bool {
+        self.repair(group)
+            .is_some_and(|mark| mark.cause == Cause::Damage && !mark.is_covered_by(last))
     }
 
     /// The groups that have a log, ascending.
@@ -49,15 +70,8 @@ impl InspectedLog {
     ) -> impl Iterator<Item = Result<Entry, LogStoreError>> {
         let (base, last) = self.extent(group);
         let mut reader = EntryReader::default();
-        (after.max(base.index).0 + 1..=last.0).map(move |index| {
-            let location = self.groups[&group].location(index);
-            let entry = Entry::parse_from_bytes(reader.read(&self.segments, location)?).ok();
-            entry.filter(|entry| entry.index == index).ok_or_else(|| LogStoreError::Damaged {
-                path: self.segments.get(location.segment).slot.path.clone(),
-                offset: u64::from(location.piece.offset),
-                reason: format!("entry {index} should be there, and is not"),
-            })
-        })
+        let indices = after.max(base.index).0 + 1..=last.0;
+        indices.map(move |index| reader.entry(&self.segments, &self.groups[&group], index))
     }
 }
 

@@ -77,7 +77,7 @@ pub(super) fn encode_batch(buffer: &mut Vec<u8>, batch: &LogBatch, pieces: &mut 
         encode_position(buffer, RESET, group, base);
     }
     if let Some(hard_state) = &batch.hard_state {
-        encode_message(buffer, HARD_STATE, group, hard_state);
+        encode_hard_state(buffer, group, hard_state);
     }
     if let Some(first) = batch.entries.first() {
         let item = begin(buffer, ENTRIES, group);
@@ -119,6 +119,15 @@ pub(super) fn encode_configuration(
     encode_message(buffer, CONFIGURATION, group, configuration);
 }
 
+/// Adds the hard state of a group.
+pub(super) fn encode_hard_state(
+    buffer: &mut Vec<u8>,
+    group: GroupId,
+    hard_state: &eraftpb::HardState,
+) {
+    encode_message(buffer, HARD_STATE, group, hard_state);
+}
+
 /// Adds the data of a group except for its entries.
 pub(super) fn encode_group(buffer: &mut Vec<u8>, group: GroupId, log: &GroupLog) {
     if log.is_removed() {
@@ -127,7 +136,7 @@ pub(super) fn encode_group(buffer: &mut Vec<u8>, group: GroupId, log: &GroupLog)
     if let Some(configuration) = &log.configuration {
         encode_configuration(buffer, group, configuration);
     }
-    encode_message(buffer, HARD_STATE, group, &log.hard_state);
+    encode_hard_state(buffer, group, &log.hard_state);
     let item = begin(buffer, SPAN, group);
     buffer.extend_from_slice(&log.base.index.0.to_le_bytes());
     buffer.extend_from_slice(&log.base.term.0.to_le_bytes());

@@ -14,8 +14,8 @@
 //! To sync bytes that overwrite written ones costs a half to a fifth of syncing a file that grows,
 //! or whose blocks were reserved but never written, because only the data has to reach the disk. So
 //! files are filled with zeros before their first use, outside of the write path, and reused when
-//! no entry in them is live. A [`store::SegmentLogStore::write`] is one `pwrite` of one record, and
-//! at most one `fdatasync`, unless it begins a segment.
+//! no entry in them is live. A [`store::SegmentLogStore::write`] is one record and at most one
+//! `fdatasync`, unless it begins a segment or changes a term or a vote.
 //!
 //! Safety (`record.rs`, `recovery.rs`):
 //! - a record is valid if its checksum, its segment's number and its sequence number are right. A
@@ -23,14 +23,17 @@
 //!   earlier use of the file or behind the point at which an earlier crash cut the journal;
 //! - every record contains the last sequence number that was durable when it was written. At the
 //!   start, an invalid record ends the journal, as after a torn write, unless another record proves
-//!   that more was durable: then synced data is missing, and the store refuses to open, naming the
-//!   file and the byte;
+//!   that more was durable: then synced data is missing, which is damage;
+//! - each sync includes a trailer that names the last record (`trailer.rs`), and votes have a second
+//!   copy outside of the directory (`promises.rs`). So the loss of the last records is noticed too;
+//! - after damage a node with peers starts from the intact part, and its groups are marked for
+//!   repair (`salvage.rs`). Any other store refuses to open, naming the file and the byte;
 //! - a segment is synced before the next one begins, and the head of the next one lists all live
 //!   segments with their ends. A head also repeats each group's first configuration, hard state,
 //!   base and last index, so that older segments are needed only for their entries;
 //! - once the head of a segment is durable, a marker names the segment and the size of its file
-//!   (`marker.rs`). If that file is gone or shorter, the store refuses to open;
-//! - the entries between base and last index are complete, or the store refuses to open;
+//!   (`marker.rs`). A file that is gone or shorter is damage;
+//! - the entries between base and last index are complete, or there is damage;
 //! - a process that starts does not trust data that may be in the page cache only, because a failed
 //!   sync leaves such data behind: it writes and syncs the data again, and continues in a new
 //!   segment;
@@ -42,9 +45,7 @@
 //! long does not occupy files that other groups have filled. In the long run the log takes at most
 //! `8 x live bytes + (4 + 1 + 2) x segment size`: sparse segments, the newest one, and spares.
 //!
-//! Not included on purpose: compression (clients can compress values), and a copy of the journal's
-//! end (if the last records were synced and then overwritten, this cannot be distinguished from a
-//! torn write; the other replicas protect against it).
+//! Not included on purpose: compression, because clients can compress values.
 
 mod compaction;
 mod files;
@@ -55,18 +56,21 @@ mod groups;
 mod inspect;
 mod item;
 mod marker;
+mod promises;
 mod reader;
 mod record;
 mod recovery;
 mod replay;
+mod salvage;
 mod simulated_disk;
 mod simulated_log;
 mod spares;
 mod store;
+mod trailer;
 
 #[cfg(feature = "rocksdb")]
 pub(crate) use inspect::InspectedLog;
-pub use simulated_log::SimulatedLog;
+pub use simulated_log::{LogDamage, SimulatedLog};
 pub use store::SegmentLogStore;
 #[cfg(test)]
 pub(super) use store::{Options, Preparation};

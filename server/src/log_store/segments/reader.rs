@@ -1,8 +1,11 @@
 //! Reads entries from segments, many with one system call.
 
+use protobuf::Message;
+use raft::eraftpb::Entry;
+
 use crate::log_store::LogStoreError;
 
-use super::groups::{Location, Segments};
+use super::groups::{GroupLog, Location, Segments};
 
 /// Bytes that are read at once.
 const WINDOW_BYTES: usize = 256 << 10;
@@ -41,5 +44,24 @@ impl EntryReader {
         }
         let start = (offset - self.start) as usize;
         Ok(&self.window[start..start + length])
+    }
+
+    /// An entry that the log has.
+    pub(super) fn entry(
+        &mut self,
+        segments: &Segments,
+        log: &GroupLog,
+        index: u64,
+    ) -> Result<Entry, LogStoreError> {
+        let location = log.location(index);
+        match Entry::parse_from_bytes(self.read(segments, location)?) {
+            Ok(entry) if entry.index == index => Ok(entry),
+            Ok(_) | Err(_) => {
+                let path = segments.get(location.segment).slot.path.clone();
+                let offset = u64::from(location.piece.offset);
+                let reason = format!("entry {index} should be there, and is not");
+                Err(LogStoreError::Damaged { path, offset, reason })
+            }
+        }
     }
 }

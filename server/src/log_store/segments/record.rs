@@ -26,8 +26,10 @@ pub(super) const NUMBER_MAX: u64 = 1 << 62;
 pub(super) enum Kind {
     /// The first of a segment.
     Head,
-    /// Any other.
+    /// Any other of the journal.
     Changes,
+    /// No part of the journal: its sequence number is that of the journal's last record.
+    End,
 }
 
 /// The header of a record.
@@ -91,6 +93,7 @@ pub(super) fn decode(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
     let kind = match integer(record, 12) {
         0 => Kind::Head,
         1 => Kind::Changes,
+        2 => Kind::End,
         _ => return None,
     };
     let header = Header {
@@ -120,11 +123,11 @@ pub(super) fn search(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
     None
 }
 
-fn integer(bytes: &[u8], offset: usize) -> u32 {
+pub(super) fn integer(bytes: &[u8], offset: usize) -> u32 {
     u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("four bytes"))
 }
 
-fn long(bytes: &[u8], offset: usize) -> u64 {
+pub(super) fn long(bytes: &[u8], offset: usize) -> u64 {
     u64::from_le_bytes(bytes[offset..offset + 8].try_into().expect("eight bytes"))
 }
 

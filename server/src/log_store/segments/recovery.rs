@@ -12,6 +12,7 @@ use super::item::{Item, Items};
 use super::marker::Marker;
 use super::record::{self, HEADER_BYTES, Header, Kind, Record};
 use super::replay::Replay;
+use super::trailer::Trailer;
 
 /// The content of the disk.
 pub(super) struct Recovered {
@@ -26,10 +27,27 @@ pub(super) struct Recovered {
     pub(super) next_number: u64,
     /// The greatest id of a file.
     pub(super) last_id: u32,
+    /// The number of the segment in which the journal ends; 0 if there is none.
+    pub(super) newest: u64,
+    /// The trailer of that segment.
+    pub(super) trailer: Option<Trailer>,
+    /// The file and the offset at which the journal ends.
+    pub(super) end: (PathBuf, u64),
+    /// The greatest sequence number that any record on the disk calls durable.
+    pub(super) traced: u64,
 }
 
-/// Reads all segments. One at a time is in memory.
+/// Reads a journal that has no damage.
 pub(super) fn recover(files: &dyn FileSystem) -> Result<Recovered, LogStoreError> {
+    let (journal, lost_end) = read(files)?;
+    lost_end.map_or(Ok(journal), Err)
+}
+
+/// Reads all segments. One at a time is in memory. If synced records are missing at the end only,
+/// the journal before them is returned together with the error.
+pub(super) fn read(
+    files: &dyn FileSystem,
+) -> Result<(Recovered, Option<LogStoreError>), LogStoreError> {
     let mut free = Vec::new();
     let mut found: BTreeMap<u64, Found> = BTreeMap::new();
     let mut last_id = 0;
@@ -47,11 +65,16 @@ pub(super) fn recover(files: &dyn FileSystem) -> Result<Recovered, LogStoreError
         }
     }
     let newest = found.pop_last().map(|(_, segment)| segment);
-    if let Some(marker) =
-        names.iter().flat_map(|name| Marker::parse(name)).max_by_key(|it| it.number)
-    {
-        check_newest(newest.as_ref(), &marker, files)?;
-    }
+    let marker = newest_marker(&names);
+    let mut lost_end =
+        match marker.as_ref().map(|marker| check_newest(newest.as_ref(), marker, files)) {
+            Some(Err(error @ LogStoreError::Damaged { .. })) => Some(error),
+            Some(Err(error)) => return Err(error),
+            Some(Ok(())) | None => None,
+        };
+    let number = newest.as_ref().map_or(0, |newest| newest.head.number);
+    let trailer = newest.as_ref().map(|newest| Trailer::read(&newest.slot)).transpose()?;
+    let trailer = trailer.flatten().filter(|trailer| trailer.number == number);
     let mut reading = Reading::default();
     for (number, segment) in found {
         match newest.as_ref().and_then(|newest| newest.needs.get(&number)) {
@@ -66,19 +89,55 @@ pub(super) fn recover(files: &dyn FileSystem) -> Result<Recovered, LogStoreError
     }
     let sequence = end.as_ref().map_or(0, |end| end.sequence);
     let Reading { evidence, replay, mut segments, bytes: _ } = reading;
-    if evidence.durable > sequence {
+    let end = end.map_or((files.directory().to_owned(), 0), |end| (end.path, end.offset));
+    if evidence.durable > sequence && lost_end.is_none() {
         // If it is said in a file that seems to be free, then that file has lost its head.
         let headless = free.iter().find(|slot| slot.id == evidence.file);
-        let (path, offset) = match (headless, end) {
-            (Some(slot), _) => (slot.path.clone(), 0),
-            (None, Some(end)) => (end.path, end.offset),
-            (None, None) => (files.directory().to_owned(), 0),
-        };
-        return Err(LogStoreError::Damaged { path, offset, reason: missing(sequence + 1) });
+        let (path, offset) = headless.map_or(end.clone(), |slot| (slot.path.clone(), 0));
+        lost_end = Some(LogStoreError::Damaged { path, offset, reason: missing(sequence + 1) });
     }
-    let next_number = evidence.number_max + 1;
-    let groups = replay.finish(&mut segments, files.directory())?;
-    Ok(Recovered { groups, segments, free, sequence, next_number, last_id })
+    let groups = match replay.finish(&mut segments, files.directory()) {
+        Ok(groups) => groups,
+        Err(gap) => return Err(lost_end.unwrap_or(gap)),
+    };
+    let journal = Recovered {
+        groups,
+        segments,
+        free,
+        sequence,
+        next_number: evidence.number_max.max(marker.map_or(0, |marker| marker.number)) + 1,
+        last_id,
+        newest: number,
+        trailer,
+        end,
+        traced: evidence.durable,
+    };
+    Ok((journal, lost_end))
+}
+
+/// An empty journal to which all files are free, with the newest trailer in any of them.
+pub(super) fn without_segments(files: &dyn FileSystem) -> Result<Recovered, LogStoreError> {
+    let names = files.list().map_err(io_error("list", files.directory()))?;
+    let slots = names.iter().filter_map(|name| Slot::open(files, name).transpose());
+    let free: Vec<Slot> = slots.collect::<Result<_, _>>()?;
+    let trailers = free.iter().filter_map(|slot| Trailer::read(slot).transpose());
+    let trailers: Vec<Trailer> = trailers.collect::<Result<_, _>>()?;
+    Ok(Recovered {
+        groups: BTreeMap::new(),
+        segments: Segments::default(),
+        sequence: 0,
+        next_number: newest_marker(&names).map_or(0, |marker| marker.number) + 1,
+        last_id: free.iter().map(|slot| slot.id).max().unwrap_or(0),
+        free,
+        newest: 0,
+        trailer: trailers.into_iter().max_by_key(|trailer| trailer.number),
+        end: (files.directory().to_owned(), 0),
+        traced: 0,
+    })
+}
+
+fn newest_marker(names: &[String]) -> Option<Marker> {
+    names.iter().flat_map(|name| Marker::parse(name)).max_by_key(|marker| marker.number)
 }
 
 /// Refuses a journal whose newest segment has lost its head, the end of its file, or its file.
@@ -245,7 +304,7 @@ fn records<'a>(
         let (offset, sequence) = next;
         let record = record::decode(bytes, offset, slot.seed)?;
         let header = record.header;
-        if header.number != head.number || header.sequence != sequence {
+        if header.kind == Kind::End || (header.number, header.sequence) != (head.number, sequence) {
             return None;
         }
         next = (record.end, sequence + 1);

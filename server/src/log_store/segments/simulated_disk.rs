@@ -1,6 +1,6 @@
 //! A disk in memory that fails, fills up and loses power when it is told to.
 
-#![cfg_attr(not(test), expect(dead_code, reason = "only tests inject errors and damage"))]
+#![cfg_attr(not(test), expect(dead_code, reason = "only tests inject all kinds of error"))]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -64,6 +64,8 @@ pub(super) enum Loss {
     Nothing,
     /// Each sector is old or new, as it happens.
     Sectors,
+    /// The last sector of each file is new, and all others are old.
+    AllButLastSector,
 }
 
 impl SimulatedDisk {
@@ -114,7 +116,12 @@ impl SimulatedDisk {
     pub(super) fn damage(&self, name: &str, damage: impl FnOnce(&mut Vec<u8>)) {
         let mut disk = self.lock();
         let inode = disk.names[name];
-        damage(&mut disk.inodes[inode].now);
+        let Inode { now, durable, .. } = &mut disk.inodes[inode];
+        let is_synced = now == durable;
+        damage(now);
+        if is_synced {
+            durable.clone_from(now);
+        }
     }
 
     /// A disk with the same content.
@@ -132,6 +139,13 @@ impl Inode {
         match loss {
             Loss::Everything => self.now.clone_from(&self.durable),
             Loss::Nothing => {}
+            Loss::AllButLastSector => {
+                let last = self.now.split_off(self.now.len().saturating_sub(SECTOR_BYTES));
+                let start = self.now.len();
+                self.now.clone_from(&self.durable);
+                self.now.resize(start, 0);
+                self.now.extend(last);
+            }
             Loss::Sectors => {
                 // Each sector has its old or its new content. A file that has grown may lose its
                 // end.

@@ -5,21 +5,25 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use protobuf::Message;
 use raft::eraftpb;
 
-use crate::log_store::{Extent, LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog};
+use crate::log_store::{
+    Extent, LogBatch, LogPosition, LogStore, LogStoreError, OnDamage, RecoveredLog, Repair,
+};
 use crate::types::{GroupId, LogIndex, Term};
 
 use super::compaction::{self, Moves};
-use super::files::{Directory, FileSystem, Slot};
+use super::files::{Directory, FileSystem, Slot, io_error};
 use super::groups::{GroupLog, Location, Segments};
 use super::item::{self, Piece};
 use super::marker::MarkerWriter;
+use super::promises::{PromiseFile, Promised, promises_differ};
 use super::reader::EntryReader;
 use super::record::{self, Header, Kind};
 use super::recovery::{Recovered, recover};
+use super::salvage::salvage;
 use super::spares::Spares;
+use super::trailer::{Ends, TRAILER_BYTES, Trailer};
 
 pub(in crate::log_store) use super::spares::Preparation;
 
@@ -56,6 +60,15 @@ pub struct SegmentLogStore {
     segments: Segments,
     spares: Spares,
     marker: MarkerWriter,
+    promises: Option<PromiseFile>,
+    /// Does the file of the promises lack a change?
+    has_new_promise: bool,
+    /// The newest segment that was synced.
+    durable_segment: u64,
+    /// Files were given back when this sequence number was durable.
+    freed: u64,
+    /// The ends of the logs, for the trailer.
+    ends: Ends,
     /// Files without live data once the record with this sequence number is durable.
     given_up: Vec<(u64, Slot)>,
     /// Number of the segment that is written to.
@@ -75,10 +88,24 @@ pub struct SegmentLogStore {
 }
 
 impl SegmentLogStore {
-    /// Opens the log in this directory, which must exist.
+    /// Opens the log in this directory, which must exist. It keeps no promises outside of the
+    /// directory, so it refuses damage, and takes a lost last record for a torn write.
     pub fn open(directory: &Path) -> Result<SegmentLogStore, LogStoreError> {
         let files = Arc::new(Directory(directory.to_owned()));
         SegmentLogStore::open_with(files, Options::STANDARD)
+    }
+
+    /// Opens the log of a node, with its promises in the directory `outside`.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn open_with_promises(
+        directory: &Path,
+        outside: &Path,
+        on_damage: OnDamage,
+        was_used: bool,
+    ) -> Result<SegmentLogStore, LogStoreError> {
+        let files = Arc::new(Directory(directory.to_owned()));
+        let outside = Directory(outside.to_owned());
+        SegmentLogStore::open_guarded(files, &outside, Options::STANDARD, on_damage, was_used)
     }
 
     /// Opens the log on any file system.
@@ -86,8 +113,48 @@ impl SegmentLogStore {
         files: Arc<dyn FileSystem>,
         options: Options,
     ) -> Result<SegmentLogStore, LogStoreError> {
-        let Recovered { groups, segments, mut free, sequence, next_number, last_id } =
-            recover(&*files)?;
+        let journal = recover(&*files)?;
+        SegmentLogStore::resume(files, options, journal, None)
+    }
+
+    /// Opens the log and its promises on any file systems. `was_used`: a missing log is a lost one.
+    pub(super) fn open_guarded(
+        files: Arc<dyn FileSystem>,
+        outside: &dyn FileSystem,
+        options: Options,
+        on_damage: OnDamage,
+        was_used: bool,
+    ) -> Result<SegmentLogStore, LogStoreError> {
+        let promised = Promised::read(outside)?;
+        let (journal, damage) = salvage(&*files, promised.as_ref(), on_damage)?;
+        if let Some(text) = damage.map(|damage| damage.to_string()) {
+            tracing::warn!("{}; the peers will repair it", text.lines().next().unwrap_or_default());
+        }
+        if was_used && promised.is_none() && journal.newest == 0 {
+            let reason = "it is gone, and so is the file of the votes".to_owned();
+            let path = files.directory().to_owned();
+            return Err(LogStoreError::Damaged { path, offset: 0, reason });
+        }
+        if journal.groups.values().all(|log| Repair::of(&log.hard_state).is_none()) {
+            files.clear_aside().map_err(io_error("delete damaged files in", files.directory()))?;
+        }
+        SegmentLogStore::resume(files, options, journal, Some(PromiseFile::open(outside)?))
+    }
+
+    fn resume(
+        files: Arc<dyn FileSystem>,
+        options: Options,
+        journal: Recovered,
+        promises: Option<PromiseFile>,
+    ) -> Result<SegmentLogStore, LogStoreError> {
+        let Recovered { groups, segments, mut free, sequence, next_number, last_id, .. } = journal;
+        let mut ends = Ends::new();
+        for (group, log) in groups.iter().filter(|(_, log)| !log.is_removed()) {
+            let last = log.last_position(&segments)?;
+            // Until the promises have a new mark, the trailer must not deny it.
+            let repair = Repair::of(&log.hard_state).filter(|repair| !repair.is_covered_by(last));
+            ends.insert(*group, repair.map_or(last, |repair| repair.target));
+        }
         let Options { segment_bytes, preparation } = options;
         let marker = MarkerWriter::new(Arc::clone(&files));
         let mut spares = Spares::start(files, segment_bytes, preparation, last_id)?;
@@ -99,6 +166,11 @@ impl SegmentLogStore {
             segments,
             spares,
             marker,
+            promises,
+            has_new_promise: true,
+            durable_segment: 0,
+            freed: sequence,
+            ends,
             given_up: Vec::new(),
             newest: next_number - 1,
             place: 0,
@@ -113,23 +185,29 @@ impl SegmentLogStore {
         // its last one. Its live data is moved, so that restarts do not accumulate files.
         store.start_segment(0)?;
         store.sync()?;
-        store.free_segments();
+        store.conclude(true)?;
         Ok(store)
     }
 
+    /// Has any group voted, followed a leader, or been removed?
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn has_taken_part(&self) -> bool {
+        self.groups.values().any(|log| log.hard_state.term > 0 || log.is_removed())
+    }
+
     /// Writes the record in the buffer and returns where it starts. A failure is final.
-    fn commit(&mut self, sync: bool) -> Result<usize, LogStoreError> {
+    fn commit(&mut self, batches: &[LogBatch], sync: bool) -> Result<usize, LogStoreError> {
         if self.failed {
             return Err(LogStoreError::Failed);
         }
-        let committed = self.write_record(sync);
+        let committed = self.write_record(batches, sync);
         self.failed = committed.is_err();
         committed
     }
 
-    fn write_record(&mut self, sync: bool) -> Result<usize, LogStoreError> {
-        if self.place + self.buffer.len() > self.options.segment_bytes && self.place > self.head_end
-        {
+    fn write_record(&mut self, batches: &[LogBatch], sync: bool) -> Result<usize, LogStoreError> {
+        let room = self.options.segment_bytes - TRAILER_BYTES;
+        if self.place + self.buffer.len() > room && self.place > self.head_end {
             self.sync()?;
             self.start_segment(SPARSE_SEGMENTS_MAX)?;
         }
@@ -141,6 +219,11 @@ impl SegmentLogStore {
         segment.end = self.sequence;
         let place = self.place;
         self.place += self.buffer.len();
+        for batch in batches {
+            if let Some(end) = batch.entries.last().map(LogPosition::of).or(batch.reset) {
+                self.ends.insert(batch.group, end);
+            }
+        }
         // Not at the start, when others need the disk, and early enough for the next segment.
         if self.place > self.options.segment_bytes / 2 {
             self.spares.want_one();
@@ -194,22 +277,47 @@ impl SegmentLogStore {
     fn sync(&mut self) -> Result<(), LogStoreError> {
         if self.durable < self.sequence {
             let slot = &self.segments.get(self.newest).slot;
+            // A record that is larger than a segment moves the trailer.
+            let usual = self.options.segment_bytes - TRAILER_BYTES;
+            let offset = usual.max(self.place.next_multiple_of(TRAILER_BYTES));
+            let header = self.header(Kind::End, self.newest, self.sequence);
+            Trailer::write(slot, offset, header, &self.ends)?;
             slot.sync()?;
             self.durable = self.sequence;
+            self.has_new_promise |= self.durable_segment != self.newest;
+            self.durable_segment = self.newest;
+            if let Some(promises) = &self.promises {
+                promises.note_durable(self.durable)?;
+            }
             self.marker.mark(self.newest, slot);
         }
         Ok(())
     }
 
-    /// Returns the files without live data. This must be durable before a file is overwritten, or
-    /// else a power loss could restore the reference to the file but not its content.
-    fn free_segments(&mut self) {
+    /// Ends a change: updates the promises, and returns the files without live data. A failure is
+    /// final.
+    ///
+    /// The end of a file's use must be durable before the file is overwritten, or else a power loss
+    /// could restore the reference to the file but not its content.
+    fn conclude(&mut self, sync: bool) -> Result<(), LogStoreError> {
         let sequence = self.sequence;
         let dead = self.segments.take_dead(self.newest);
         self.given_up.extend(dead.into_iter().map(|slot| (sequence, slot)));
-        for (_, slot) in self.given_up.extract_if(.., |(sequence, _)| *sequence <= self.durable) {
-            self.spares.give_back(slot);
+        let free = self.given_up.extract_if(.., |(sequence, _)| *sequence <= self.durable);
+        let free: Vec<(u64, Slot)> = free.collect();
+        if !free.is_empty() {
+            self.freed = self.durable;
         }
+        if (std::mem::take(&mut self.has_new_promise) || !free.is_empty())
+            && let Some(promises) = &self.promises
+        {
+            let header = self.header(Kind::Head, self.durable_segment, self.freed);
+            let written = promises.write(header, &self.groups, sync || !free.is_empty());
+            self.failed = written.is_err();
+            written?;
+        }
+        free.into_iter().for_each(|(_, slot)| self.spares.give_back(slot));
+        Ok(())
     }
 
     fn begin_record(&mut self) {
@@ -226,21 +334,7 @@ impl SegmentLogStore {
         indices: Range<u64>,
     ) -> Result<Vec<eraftpb::Entry>, LogStoreError> {
         let mut reader = EntryReader::default();
-        let mut entries = Vec::with_capacity((indices.end - indices.start) as usize);
-        for index in indices {
-            let location = log.location(index);
-            let bytes = reader.read(&self.segments, location)?;
-            match eraftpb::Entry::parse_from_bytes(bytes) {
-                Ok(entry) if entry.index == index => entries.push(entry),
-                Ok(_) | Err(_) => {
-                    let path = self.segments.get(location.segment).slot.path.clone();
-                    let offset = u64::from(location.piece.offset);
-                    let reason = format!("entry {index} should be there, and is not");
-                    return Err(LogStoreError::Damaged { path, offset, reason });
-                }
-            }
-        }
-        Ok(entries)
+        indices.map(|index| reader.entry(&self.segments, log, index)).collect()
     }
 
     fn extents_after(&self, batches: &[LogBatch]) -> Result<(), LogStoreError> {
@@ -264,13 +358,14 @@ impl LogStore for SegmentLogStore {
     fn remove(&mut self, group: GroupId) -> Result<(), LogStoreError> {
         self.begin_record();
         item::encode_removal(&mut self.buffer, group);
-        self.commit(true)?;
+        self.commit(&[], true)?;
+        self.ends.remove(&group);
+        self.has_new_promise = true;
         let removed = self.groups.insert(group, GroupLog::default());
         for entry in removed.into_iter().flat_map(|log| log.entries) {
             self.segments.release(entry);
         }
-        self.free_segments();
-        Ok(())
+        self.conclude(true)
     }
 
     fn load(&mut self, group: GroupId) -> Result<RecoveredLog, LogStoreError> {
@@ -334,9 +429,11 @@ impl LogStore for SegmentLogStore {
         }
         self.begin_record();
         item::encode_configuration(&mut self.buffer, group, configuration);
-        self.commit(true)?;
+        self.ends.entry(group).or_default();
+        self.commit(&[], true)?;
         self.groups.entry(group).or_default().configuration = Some(configuration.clone());
-        Ok(())
+        self.has_new_promise = true;
+        self.conclude(true)
     }
 
     fn write(&mut self, batches: &[LogBatch], sync: bool) -> Result<(), LogStoreError> {
@@ -351,7 +448,7 @@ impl LogStore for SegmentLogStore {
                 "a write of {size} bytes is larger than {WRITE_BYTES_MAX}"
             )));
         }
-        let place = self.commit(sync)? as u32;
+        let place = self.commit(batches, sync)? as u32;
         let mut pieces = self.pieces.iter();
         for batch in batches {
             let pieces = pieces.by_ref().take(batch.entries.len());
@@ -360,9 +457,11 @@ impl LogStore for SegmentLogStore {
                 piece: Piece { offset: place + piece.offset, length: piece.length },
             });
             let log = self.groups.entry(batch.group).or_default();
+            let hard_state = batch.hard_state.as_ref();
+            self.has_new_promise |=
+                hard_state.is_some_and(|hard_state| promises_differ(hard_state, &log.hard_state));
             log.apply(batch, locations, &mut self.segments);
         }
-        self.free_segments();
-        Ok(())
+        self.conclude(sync)
     }
 }

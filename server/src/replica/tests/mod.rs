@@ -5,6 +5,7 @@ mod late;
 mod leases;
 mod lost_tail;
 mod membership;
+mod repair;
 mod sessions;
 mod snapshots;
 mod solo;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rocksdb::{BlockBasedOptions, Cache, DB, Options, WriteOptions};
 
 use super::checkpoint::DIRECTORY;
+use super::damage::Damage;
 use super::recent_keys::RecentKeys;
 use super::{RocksdbStateStore, applied_in, configuration_in, engine, get};
 use crate::command::LockHolder;
@@ -56,6 +57,7 @@ impl RocksdbStateStore {
             written_bytes: 0,
             deleted_keys: 0,
             recent_keys: RecentKeys::new(0),
+            damage: Arc::new(Damage::in_memory()),
         })
     }
 

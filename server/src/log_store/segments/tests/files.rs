@@ -3,14 +3,14 @@
 use super::*;
 
 #[test]
-fn a_write_is_one_write_and_one_sync() {
+fn a_write_is_one_record_and_one_sync_with_the_trailer() {
     let disk = SimulatedDisk::default();
     let mut store = open(&disk).unwrap();
     store.bootstrap(GROUP, &eraftpb::ConfState::default()).unwrap();
     let before = disk.counts();
     store.write(&[append(GROUP, 1..=3), append(OTHER, 1..=3)], true).unwrap();
     let after = disk.counts();
-    assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (1, 1));
+    assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (2, 1));
     store.write(&[append(GROUP, 4..=4)], false).unwrap();
     assert_eq!((disk.counts().writes, disk.counts().syncs), (after.writes + 1, after.syncs));
 }

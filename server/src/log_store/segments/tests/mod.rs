@@ -4,6 +4,7 @@ mod damage;
 mod failing_disk;
 mod files;
 mod power_loss;
+mod salvage;
 
 use std::path::Path;
 use std::sync::Arc;

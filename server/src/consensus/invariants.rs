@@ -1,0 +1,84 @@
+//! The invariants of Raft that one replica can see, asserted before each output leaves the engine.
+//!
+//! A violation is a defect of this program. The process ends before a message or an entry can
+//! spread it.
+
+use raft::eraftpb::{Message, MessageType};
+use raft::{Raft, StateRole};
+
+use super::engine_ready::EngineReady;
+use super::log_cache::LogCache;
+
+/// The state at the last output.
+#[derive(Debug)]
+pub(super) struct Invariants {
+    term: u64,
+    vote: u64,
+    committed: u64,
+    /// The last entry that went to the state machine, alone or in a snapshot.
+    handed_out: u64,
+    /// The last index, if the replica led in `term`.
+    led_up_to: Option<u64>,
+}
+
+impl Invariants {
+    pub(super) fn new(applied: u64) -> Invariants {
+        Invariants { term: 0, vote: 0, committed: applied, handed_out: applied, led_up_to: None }
+    }
+
+    pub(super) fn assert(&mut self, raft: &Raft<LogCache>, durable_term: u64, out: &EngineReady) {
+        self.assert_election(raft);
+        self.assert_log(raft, out);
+        out.messages.iter().for_each(|message| assert_message(message, durable_term));
+    }
+
+    fn assert_election(&mut self, raft: &Raft<LogCache>) {
+        let (term, vote, last) = (raft.term, raft.vote, raft.raft_log.last_index());
+        assert!(term >= self.term, "the term went from {} back to {term}", self.term);
+        let leads = raft.state == StateRole::Leader;
+        if term == self.term {
+            let earlier = self.vote;
+            assert!(earlier == 0 || vote == earlier, "the vote went from {earlier} to {vote}");
+            assert!(self.led_up_to <= Some(last), "the leader of term {term} removed entries");
+        }
+        assert!(!leads || vote == raft.id, "the leader of term {term} voted for {vote}");
+        (self.term, self.vote, self.led_up_to) = (term, vote, leads.then_some(last));
+    }
+
+    fn assert_log(&mut self, raft: &Raft<LogCache>, out: &EngineReady) {
+        let log = &raft.raft_log;
+        let (committed, last) = (log.committed, log.last_index());
+        assert!(committed >= self.committed, "the commit index went back to {committed}");
+        assert!(committed.max(log.persisted) <= last, "the log ends too early, at {last}");
+        assert!(log.last_term() <= raft.term, "entry {last} is from a later term");
+        let replaced = out.persist.iter().filter_map(|batch| batch.entries.first());
+        for first in replaced.map(|entry| entry.index) {
+            assert!(first > self.handed_out, "entry {first} was applied, and is written again");
+        }
+        for index in out.committed.iter().map(|entry| entry.index.0) {
+            assert_eq!(index, self.handed_out + 1, "entries are applied in order");
+            self.handed_out = index;
+        }
+        if let Some(index) = out.install.as_ref().map(|install| install.position.index.0) {
+            assert!(index >= self.handed_out, "the snapshot at {index} is older than the state");
+            self.handed_out = index;
+        }
+        assert!(self.handed_out <= committed, "entry {} is not committed", self.handed_out);
+        self.committed = committed;
+    }
+}
+
+/// Votes, acknowledgements and entries leave only in a term that a restart would find.
+fn assert_message(message: &Message, durable_term: u64) {
+    let is_promise = match message.get_msg_type() {
+        MessageType::MsgRequestVoteResponse | MessageType::MsgAppendResponse => !message.reject,
+        MessageType::MsgRequestVote | MessageType::MsgAppend => true,
+        _ => false,
+    };
+    assert!(
+        !is_promise || message.term <= durable_term,
+        "{:?} leaves in term {}, which is not durable",
+        message.get_msg_type(),
+        message.term
+    );
+}

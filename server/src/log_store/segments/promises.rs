@@ -1,0 +1,115 @@
+//! The file `promises`: the facts that a node must still know when its journal is damaged or gone.
+//! It lies outside of the journal's directory.
+//!
+//! ```text
+//! byte    0  a record without payload: the last sequence number that was synced
+//! byte 4096  a record with each group's first configuration, term, vote and mark of repair
+//! ```
+//!
+//! The first record is written after every sync of the journal and is not synced itself. It may be
+//! out of date, but it is never ahead, so it proves damage where a trailer leaves doubt.
+//!
+//! The second record is overwritten and synced when its content changes: after the journal's sync,
+//! and before the change is acknowledged. A power loss may tear it, but then the journal is whole
+//! and the next start writes it again.
+
+use std::collections::BTreeMap;
+
+use protobuf::Message;
+use raft::eraftpb::{ConfState, HardState};
+
+use crate::log_store::LogStoreError;
+use crate::types::GroupId;
+
+use super::files::{FileSystem, Slot};
+use super::groups::GroupLog;
+use super::item::{self, Item, Items};
+use super::record::{self, HEADER_BYTES, Header, Kind};
+
+pub(super) const FILE: &str = "promises";
+/// The offset of the second record: on another page than the first.
+const PAGE_BYTES: usize = 4096;
+
+/// The content of the file.
+#[derive(Debug, Default)]
+pub(super) struct Promised {
+    /// The newest segment that was synced.
+    pub(super) segment: u64,
+    /// All records up to this sequence number were synced.
+    pub(super) durable: u64,
+    /// Files were reused on the strength of records up to this one. A journal that ends earlier may
+    /// show entries that those files had replaced.
+    pub(super) freed: u64,
+    /// The first configuration and the hard state of each group, without its commit index.
+    pub(super) groups: BTreeMap<GroupId, (ConfState, HardState)>,
+}
+
+/// The open file.
+pub(super) struct PromiseFile(Slot);
+
+impl PromiseFile {
+    /// Opens the file in this directory, and creates it if it is missing.
+    pub(super) fn open(directory: &dyn FileSystem) -> Result<PromiseFile, LogStoreError> {
+        Slot::open_or_create(directory, FILE).map(PromiseFile)
+    }
+
+    /// Records that the journal is synced up to this sequence number.
+    pub(super) fn note_durable(&self, sequence: u64) -> Result<(), LogStoreError> {
+        let mut buffer = Vec::with_capacity(HEADER_BYTES);
+        record::begin(&mut buffer);
+        let header = Header { kind: Kind::End, number: 0, sequence, durable: sequence };
+        record::finish(&mut buffer, 0, header, self.0.seed);
+        self.0.write(&buffer, 0)
+    }
+
+    /// Replaces the second record. The header has the segment, and `freed` as its sequence number.
+    pub(super) fn write(
+        &self,
+        header: Header,
+        groups: &BTreeMap<GroupId, GroupLog>,
+        sync: bool,
+    ) -> Result<(), LogStoreError> {
+        let mut buffer = Vec::with_capacity(PAGE_BYTES);
+        record::begin(&mut buffer);
+        for (group, log) in groups {
+            let Some(configuration) = &log.configuration else { continue };
+            item::encode_configuration(&mut buffer, *group, configuration);
+            let hard_state = HardState { commit: 0, ..log.hard_state.clone() };
+            item::encode_hard_state(&mut buffer, *group, &hard_state);
+        }
+        record::finish(&mut buffer, 0, header, self.0.seed);
+        self.0.write(&buffer, PAGE_BYTES as u64)?;
+        if sync { self.0.sync() } else { Ok(()) }
+    }
+}
+
+impl Promised {
+    /// Reads the file in this directory. None if it is missing, torn or damaged.
+    pub(super) fn read(directory: &dyn FileSystem) -> Result<Option<Promised>, LogStoreError> {
+        let Some(slot) = Slot::open_if_there(directory, FILE)? else { return Ok(None) };
+        let mut bytes = Vec::new();
+        slot.read_all(&mut bytes)?;
+        let Some(second) = record::decode(&bytes, PAGE_BYTES, slot.seed) else { return Ok(None) };
+        let noted = record::decode(&bytes, 0, slot.seed).map_or(0, |first| first.header.sequence);
+        let Header { number: segment, sequence: freed, durable, kind: _ } = second.header;
+        let mut groups: BTreeMap<GroupId, (ConfState, HardState)> = BTreeMap::new();
+        for item in Items::new(&bytes, second.payload) {
+            match item {
+                Ok(Item::Configuration { group, configuration }) => {
+                    groups.entry(group).or_default().0 = configuration;
+                }
+                Ok(Item::HardState { group, hard_state }) => {
+                    groups.entry(group).or_default().1 = hard_state;
+                }
+                Ok(_) | Err(_) => return Ok(None),
+            }
+        }
+        Ok(Some(Promised { segment, durable: durable.max(noted), freed, groups }))
+    }
+}
+
+/// Do two hard states differ in more than their commit index?
+pub(super) fn promises_differ(one: &HardState, other: &HardState) -> bool {
+    (one.term, one.vote) != (other.term, other.vote)
+        || one.get_unknown_fields() != other.get_unknown_fields()
+}
