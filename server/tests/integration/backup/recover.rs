@@ -109,6 +109,33 @@ async fn the_addition_of_a_group_is_given_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_log_with_a_damaged_last_record_fails_verification_and_is_recovered_up_to_there() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut old = Nodes::found(directory.path(), &[1], 1);
+    let mut client = old.writer().await;
+    put_keys(&mut client, 5).await;
+    let key = "the last write";
+    client.put(key, "v").await.unwrap();
+    old.kill();
+    let data = directory.path().join("1");
+    for path in tree(&data.join("log")).keys() {
+        let mut bytes = fs::read(path).unwrap();
+        let mut windows = bytes.windows(key.len()).take(1 << 16);
+        if let Some(at) = windows.position(|window| window == key.as_bytes()) {
+            bytes[at] ^= 1;
+            fs::write(path, bytes).unwrap();
+        }
+    }
+    fails(&format!("verify {}", data.display()), 74, "the log is damaged");
+    let mut new = Nodes::at_free_addresses(&[1]);
+    let command = format!("recover {} --accept-missing-keys", data.display());
+    let warnings = new.make(&command, &directory.path().join("new"));
+    assert!(warnings.contains("has lost its last entries"), "{warnings}");
+    new.start(1);
+    assert_keys(&mut new.client(), 5).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn running_foreign_and_damaged_survivors_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let mut clusters = ["a", "b"].map(|name| Nodes::found(&directory.path().join(name), &[1], 1));

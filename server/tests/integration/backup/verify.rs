@@ -54,6 +54,10 @@ async fn damage_in_any_part_of_a_directory_is_found_and_nothing_is_changed() {
         damaged += 1;
     }
     assert!(damaged >= 12, "{before:?}");
+    let promises = fs::read(data.join("promises")).unwrap();
+    fs::write(data.join("promises"), &promises[..promises.len() / 2]).unwrap();
+    fails(&line, 74, "promises");
+    fs::write(data.join("promises"), promises).unwrap();
     for name in ["log", "state", "state/0", "state/0/1"] {
         fs::rename(data.join(name), &aside).unwrap();
         fails(&line, 74, "error: ");
