@@ -250,7 +250,7 @@ async fn groups_are_listed_and_added() {
     let rows: Vec<&str> = out.lines().collect();
     assert_eq!(rows[0], "group  state   keys    leader  members");
     assert_eq!(rows.len(), 3);
-    let (_, err, code) = ctl(&["--endpoints", &cluster.address(1), "scan"]).await;
+    let (_, err, code) = ctl(&["--endpoints", &cluster.address(1), "watch"]).await;
     assert_eq!(code, 1);
     assert!(err.contains("belong to several groups"), "{err}");
 }

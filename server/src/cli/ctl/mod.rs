@@ -226,7 +226,10 @@ fn hint(error: &CtlError) -> &'static str {
         Some(ErrorKind::PermissionDenied) => "\nhint: this needs a token with another role",
         Some(ErrorKind::NotLeader) => "\nhint: is a majority of the voters running?",
         Some(ErrorKind::LeaseNotFound) => "\nhint: grant one with `ctl lease grant`",
-        Some(ErrorKind::SpansGroups) => "\nhint: use keys of one group in a transaction",
+        Some(ErrorKind::SpansGroups) => {
+            "\nhint: with several groups there are no watches, a transaction needs keys of one \
+             group, and a lease needs keys of the first group"
+        }
         Some(
             ErrorKind::Unspecified
             | ErrorKind::Busy
