@@ -72,7 +72,7 @@ mod tests {
         };
         for message in ["", "lost"] {
             let bare = Status::with_details(Code::Unknown, message, detail.encode_to_vec().into());
-            let standard = with_standard_details(&bare).unwrap();
+            let standard = with_standard_details(&bare).expect("it has a detail");
             assert_eq!(error_detail(&bare).as_ref(), Some(&detail));
             assert_eq!(error_detail(&standard).as_ref(), Some(&detail));
             assert!(ErrorDetail::decode(standard.details()).is_err());

@@ -73,7 +73,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
 
     #[test]
     fn tasks_run_while_the_caller_blocks_and_end_with_the_runtime() {
@@ -86,9 +86,9 @@ mod tests {
                     sender.send(()).unwrap();
                     std::future::pending::<()>().await;
                 });
-                receiver.recv_timeout(PATIENCE).unwrap();
+                receiver.recv_timeout(TIMEOUT).unwrap();
             });
-            runtime.shutdown_timeout(PATIENCE);
+            runtime.shutdown_timeout(TIMEOUT);
             assert_eq!(receiver.recv_timeout(Duration::ZERO), Err(RecvTimeoutError::Disconnected));
         }
     }

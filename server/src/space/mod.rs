@@ -57,7 +57,7 @@ impl SpaceLimits {
         let rule = match self.quota_bytes {
             0 => return Ok(()),
             _ if config.storage == Storage::Memory => "0 with storage in memory",
-            ..QUOTA_BYTES_MIN => "0, or at least 1048576",
+            1..QUOTA_BYTES_MIN => "0, or at least 1048576",
             _ => return Ok(()),
         };
         Err(ConfigError::Number { key: "limits.quota-bytes", rule })

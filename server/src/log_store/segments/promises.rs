@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! byte    0  a record without payload: the last sequence number that was synced
-//! byte 4096  a record with each group's first configuration, term, vote and mark of repair
+//! byte 4096  a record with the live segments, and each group's first configuration, term, vote and
+//!            mark of repair
 //! ```
 //!
 //! The first record is written after every sync of the journal and is not synced itself. It may be
@@ -22,7 +23,7 @@ use crate::log_store::LogStoreError;
 use crate::types::GroupId;
 
 use super::files::{FileSystem, Slot};
-use super::groups::GroupLog;
+use super::groups::{GroupLog, Segments};
 use super::item::{self, Item, Items};
 use super::record::{self, HEADER_BYTES, Header, Kind};
 
@@ -40,6 +41,8 @@ pub(super) struct Promised {
     /// Files were reused on the strength of records up to this one. A journal that ends earlier may
     /// show entries that those files had replaced.
     pub(super) freed: u64,
+    /// The segments that were not freed.
+    pub(super) live: Vec<u64>,
     /// The first configuration and the hard state of each group, without its commit index.
     pub(super) groups: BTreeMap<GroupId, (ConfState, HardState)>,
 }
@@ -66,11 +69,15 @@ impl PromiseFile {
     pub(super) fn write(
         &self,
         header: Header,
+        segments: &Segments,
         groups: &BTreeMap<GroupId, GroupLog>,
         sync: bool,
     ) -> Result<(), LogStoreError> {
         let mut buffer = Vec::with_capacity(PAGE_BYTES);
         record::begin(&mut buffer);
+        for (number, segment) in &segments.0 {
+            item::encode_segment(&mut buffer, *number, segment.end);
+        }
         for (group, log) in groups {
             let Some(configuration) = &log.configuration else { continue };
             item::encode_configuration(&mut buffer, *group, configuration);
@@ -93,8 +100,10 @@ impl Promised {
         let noted = record::decode(&bytes, 0, slot.seed).map_or(0, |first| first.header.sequence);
         let Header { number: segment, sequence: freed, durable, kind: _ } = second.header;
         let mut groups: BTreeMap<GroupId, (ConfState, HardState)> = BTreeMap::new();
+        let mut live = Vec::new();
         for item in Items::new(&bytes, second.payload) {
             match item {
+                Ok(Item::Segment { number, .. }) => live.push(number),
                 Ok(Item::Configuration { group, configuration }) => {
                     groups.entry(group).or_default().0 = configuration;
                 }
@@ -104,7 +113,7 @@ impl Promised {
                 Ok(_) | Err(_) => return Ok(None),
             }
         }
-        Ok(Some(Promised { segment, durable: durable.max(noted), freed, groups }))
+        Ok(Some(Promised { segment, durable: durable.max(noted), freed, live, groups }))
     }
 }
 

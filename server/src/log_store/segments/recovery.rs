@@ -29,6 +29,8 @@ pub(super) struct Recovered {
     pub(super) last_id: u32,
     /// The number of the segment in which the journal ends; 0 if there is none.
     pub(super) newest: u64,
+    /// Older segments that its head lists and that are in no file. They may have been freed since.
+    pub(super) absent: Vec<u64>,
     /// The trailer of that segment.
     pub(super) trailer: Option<Trailer>,
     /// The file and the offset at which the journal ends.
@@ -75,6 +77,8 @@ pub(super) fn read(
     let number = newest.as_ref().map_or(0, |newest| newest.head.number);
     let trailer = newest.as_ref().map(|newest| Trailer::read(&newest.slot)).transpose()?;
     let trailer = trailer.flatten().filter(|trailer| trailer.number == number);
+    let needs = newest.iter().flat_map(|newest| newest.needs.keys().copied());
+    let absent = needs.filter(|number| !found.contains_key(number)).collect();
     let mut reading = Reading::default();
     for (number, segment) in found {
         match newest.as_ref().and_then(|newest| newest.needs.get(&number)) {
@@ -108,6 +112,7 @@ pub(super) fn read(
         next_number: evidence.number_max.max(marker.map_or(0, |marker| marker.number)) + 1,
         last_id,
         newest: number,
+        absent,
         trailer,
         end,
         traced: evidence.durable,
@@ -130,6 +135,7 @@ pub(super) fn without_segments(files: &dyn FileSystem) -> Result<Recovered, LogS
         last_id: free.iter().map(|slot| slot.id).max().unwrap_or(0),
         free,
         newest: 0,
+        absent: Vec::new(),
         trailer: trailers.into_iter().max_by_key(|trailer| trailer.number),
         end: (files.directory().to_owned(), 0),
         traced: 0,

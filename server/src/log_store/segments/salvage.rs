@@ -73,6 +73,13 @@ fn examine(
         }
         Err(error) => return Err(error),
     };
+    let (path, offset) = journal.end.clone();
+    // Entries that such a segment had replaced may fill its gap.
+    let is_lost = |number: &&u64| promised.is_some_and(|promised| promised.live.contains(number));
+    if let Some(number) = journal.absent.iter().find(is_lost) {
+        let reason = format!("segment {number}, which this file continues, is in no file");
+        return Ok((None, Some(LogStoreError::Damaged { path, offset: 0, reason })));
+    }
     let reason = match promised {
         Some(promised) if promised.segment > journal.newest => {
             Some(format!("segment {} was durable, and is in no file", promised.segment))
@@ -85,7 +92,6 @@ fn examine(
         }
         Some(_) | None => None,
     };
-    let (path, offset) = journal.end.clone();
     let damage = damage.or(reason.map(|reason| LogStoreError::Damaged { path, offset, reason }));
     Ok((Some(journal), damage))
 }

@@ -312,7 +312,8 @@ impl SegmentLogStore {
             && let Some(promises) = &self.promises
         {
             let header = self.header(Kind::Head, self.durable_segment, self.freed);
-            let written = promises.write(header, &self.groups, sync || !free.is_empty());
+            let written =
+                promises.write(header, &self.segments, &self.groups, sync || !free.is_empty());
             self.failed = written.is_err();
             written?;
         }

@@ -97,6 +97,22 @@ fn an_older_copy_of_the_journal_is_damage() {
 }
 
 #[test]
+fn entries_that_a_missing_segment_had_replaced_do_not_come_back() {
+    let log = written(1);
+    let mut store = log.open().unwrap();
+    // Each of these entries fills a segment.
+    for (index, term) in [(2, 2), (2, 3), (3, 3)] {
+        let data = vec![(10 * index + term) as u8; 3_000].into();
+        let entries = vec![eraftpb::Entry { data, ..entry(index, term, 0) }];
+        store.write(&[LogBatch { entries, ..in_new_term(3) }], true).unwrap();
+    }
+    drop(store);
+    let has_replacement = |name: &String| log.journal.bytes(name)[1_000..3_000] == [23; 2_000];
+    log.journal.remove(&log.journal.names().into_iter().find(has_replacement).unwrap()).unwrap();
+    assert!(remembers(&log, 3, "a segment is missing").is_some());
+}
+
+#[test]
 fn damage_is_refused_if_the_votes_are_lost_too() {
     for damage in [LogDamage::FlipLast, LogDamage::ZeroLast] {
         let log = written(10);
