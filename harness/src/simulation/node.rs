@@ -211,7 +211,8 @@ impl Node {
             _ => SyncMode::Sync,
         };
         let disk = Disk::new(first.to_conf_state(), mode);
-        let (flushed, first) = (empty_state(first), first.clone());
+        let flushed = empty_state(first);
+        let first = first.clone();
         self.hosted.insert(group, HostedReplica { running: None, disk, flushed, first });
     }
 

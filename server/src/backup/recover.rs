@@ -79,7 +79,8 @@ pub(crate) fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Reco
     let mut found = Vec::new();
     for (group, ((node, log), replica)) in replicas {
         if log.has_lost_entries(group, replica.last) {
-            let (group, node) = (group.0, node.node);
+            let group = group.0;
+            let node = node.node;
             found
                 .push(format!("the log of group {group} on node {node} has lost its last entries"));
         }

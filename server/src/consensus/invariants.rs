@@ -33,7 +33,9 @@ impl Invariants {
     }
 
     fn assert_election(&mut self, raft: &Raft<LogCache>) {
-        let (term, vote, last) = (raft.term, raft.vote, raft.raft_log.last_index());
+        let term = raft.term;
+        let vote = raft.vote;
+        let last = raft.raft_log.last_index();
         assert!(term >= self.term, "the term went from {} back to {term}", self.term);
         let leads = raft.state == StateRole::Leader;
         if term == self.term {
@@ -47,7 +49,8 @@ impl Invariants {
 
     fn assert_log(&mut self, raft: &Raft<LogCache>, out: &EngineReady) {
         let log = &raft.raft_log;
-        let (committed, last) = (log.committed, log.last_index());
+        let committed = log.committed;
+        let last = log.last_index();
         assert!(committed >= self.committed, "the commit index went back to {committed}");
         assert!(committed.max(log.persisted) <= last, "the log ends too early, at {last}");
         assert!(log.last_term() <= raft.term, "entry {last} is from a later term");
@@ -81,4 +84,55 @@ fn assert_message(message: &Message, durable_term: u64) {
         message.get_msg_type(),
         message.term
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bug::Bugs;
+    use crate::consensus::{EngineConfig, RaftEngine};
+    use crate::log_store::RecoveredLog;
+    use crate::membership::Configuration;
+    use crate::replica::AppliedState;
+    use crate::types::NodeId;
+
+    /// Changes the state of raft-rs in a follower that has voted for node 2 in term 3.
+    fn spoil(change: impl FnOnce(&mut Raft<LogCache>)) {
+        let config = EngineConfig {
+            id: NodeId(1),
+            election_ticks: 10,
+            heartbeat_ticks: 1,
+            seed: 0,
+            bugs: Bugs::NONE,
+            logger: slog::Logger::root(slog::Discard, slog::o!()),
+        };
+        let mut log = RecoveredLog::default();
+        log.hard_state.term = 3;
+        log.hard_state.vote = 2;
+        let configuration = Configuration { voters: vec![1, 2, 3], ..Configuration::default() };
+        let state = AppliedState { configuration, ..AppliedState::default() };
+        let mut engine = RaftEngine::new(&config, log, &state, false).unwrap();
+        engine.take_ready();
+        change(&mut engine.node.raft);
+        engine.take_ready();
+    }
+
+    #[test]
+    #[should_panic(expected = "the term went from 3 back to 2")]
+    fn a_term_that_goes_back_ends_the_replica() {
+        spoil(|raft| raft.term = 2);
+    }
+
+    #[test]
+    #[should_panic(expected = "the vote went from 2 to 3")]
+    fn a_second_vote_ends_the_replica() {
+        spoil(|raft| raft.vote = 3);
+    }
+
+    #[test]
+    #[should_panic(expected = "which is not durable")]
+    fn a_vote_before_its_sync_ends_the_replica() {
+        let msg_type = MessageType::MsgRequestVoteResponse;
+        assert_message(&Message { msg_type, term: 4, ..Message::default() }, 3);
+    }
 }

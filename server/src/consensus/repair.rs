@@ -106,6 +106,10 @@ impl RaftEngine {
             mark.target = LogPosition { index: LogIndex(heartbeat.index), term };
         }
         heartbeat.commit = heartbeat.commit.min(matched);
+        if heartbeat.term > self.durable_term {
+            // The answer leaves at once. This leader has counted no acknowledgement yet.
+            return;
+        }
         self.outbox.push(Message {
             msg_type: MessageType::MsgAppendResponse,
             from: self.node.raft.id,

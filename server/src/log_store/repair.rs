@@ -51,7 +51,8 @@ impl Repair {
     /// The mark in a hard state, if it has one.
     pub fn of(hard_state: &HardState) -> Option<Repair> {
         let field = |number| hard_state.get_unknown_fields().get(number)?.varint.last().copied();
-        let (index, term) = (LogIndex(field(TARGET_INDEX)?), Term(field(TARGET_TERM)?));
+        let index = LogIndex(field(TARGET_INDEX)?);
+        let term = Term(field(TARGET_TERM)?);
         let cause = if field(IS_DAMAGE)? == 0 { Cause::Doubt } else { Cause::Damage };
         Some(Repair { target: LogPosition { index, term }, cause })
     }
@@ -98,6 +99,7 @@ pub fn prepare_for_empty_state(
     let mut hard_state = HardState { commit: 0, ..end.hard_state };
     let repair = Repair { target: last, cause: Cause::Damage };
     repair.including(Repair::of(&hard_state)).mark(&mut hard_state);
-    let (reset, hard_state) = (Some(LogPosition::default()), Some(hard_state));
+    let reset = Some(LogPosition::default());
+    let hard_state = Some(hard_state);
     log.write(&[LogBatch { group, reset, hard_state, ..LogBatch::default() }], true)
 }

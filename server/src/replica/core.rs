@@ -194,7 +194,8 @@ impl Replica {
     /// The invariants between the engine and the state machine; `consensus/invariants.rs` has
     /// those of Raft.
     fn assert_invariants(&self) {
-        let (applied, committed) = (self.applied, self.engine.committed());
+        let applied = self.applied;
+        let committed = self.engine.committed();
         assert!(applied <= committed, "entry {applied} is applied, and {committed} is committed");
         let base = self.engine.base().index;
         assert!(

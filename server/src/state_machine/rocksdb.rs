@@ -117,7 +117,8 @@ impl RocksdbStateStore {
         options.set_keep_log_file_num(2);
         let damage = Arc::new(Damage::new(directory));
         let was_damaged = damage.was_noted();
-        let (finder, reading) = (Arc::clone(&damage), options.clone());
+        let finder = Arc::clone(&damage);
+        let reading = options.clone();
         let check = move |checkpoint: &Path| finder.check_snapshot(&reading, checkpoint);
         let group = GroupDirectory::open_checked(directory, DIRECTORY, check)?;
         let Opened { db, applied, configuration, sharding } =

@@ -168,7 +168,8 @@ async fn verify_names_a_damaged_last_record_and_recover_asks_before_it_is_lost()
     cluster.stop(1).await;
     // After a crash the state lacks the last write too.
     let data = directory(&cluster, 1);
-    let (state, earlier) = (data.join("state"), data.with_extension("state"));
+    let state = data.join("state");
+    let earlier = data.with_extension("state");
     assert!(Command::new("cp").arg("-r").args([&state, &earlier]).status().unwrap().success());
     cluster.restart(1).await;
     cluster.client(1).put("key", LAST_VALUE).await.unwrap();
@@ -183,7 +184,8 @@ async fn verify_names_a_damaged_last_record_and_recover_asks_before_it_is_lost()
     };
     let (code, text) = run(&["verify", data.to_str().unwrap()]);
     assert!(code == Some(74) && text.contains("the log is damaged"), "{text}");
-    let (data, into) = (data.to_str().unwrap(), into.to_str().unwrap());
+    let data = data.to_str().unwrap();
+    let into = into.to_str().unwrap();
     let recover = ["recover", data, "--into", into, "--peers", "1=127.0.0.1:1"];
     let (code, text) = run(&recover);
     assert!(code == Some(1) && text.contains("has lost its last entries"), "{text}");

@@ -16,7 +16,7 @@ use crate::counting_load::patient_client;
 use crate::eventually::eventually;
 use crate::http::{ask, with_http};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn readiness(cluster: &Cluster, node: u64) -> u16 {
     ask(cluster.server(node).http_address().unwrap(), "GET /readyz", b"").await.status
@@ -43,7 +43,7 @@ async fn a_removed_node_is_not_ready_and_its_clients_go_on_elsewhere() {
     .await;
     assert_eq!(readiness(&cluster, leader).await, 200);
     cluster.client(leader).put("k", "after").await.unwrap();
-    let changes = timeout(PATIENCE, watch.next()).await.expect("the watch goes on").unwrap();
+    let changes = timeout(TIMEOUT, watch.next()).await.expect("the watch goes on").unwrap();
     assert_eq!(changes.changes[0].now.as_ref().unwrap().value, "after");
     eventually("a local read sees the change", async || {
         let found = client.get_with("k", ReadMode::Local).await.unwrap().found?;
@@ -78,7 +78,7 @@ async fn a_watch_ends_at_a_node_without_a_leader() {
             }
         }
     };
-    let end = timeout(PATIENCE, end).await.expect("the watch ends");
+    let end = timeout(TIMEOUT, end).await.expect("the watch ends");
     for status in [end, client.watch(request).await.unwrap_err()] {
         assert_eq!(error_detail(&status).unwrap().kind(), ErrorKind::NotLeader, "{status}");
     }

@@ -41,7 +41,7 @@ const LAG: Duration = Duration::from_millis(400);
 /// Time for the lag, the restarts, an election and some operations.
 const LENGTH_MIN: Duration = Duration::from_millis(2_800);
 /// Time for the damaged node to serve or end before the fault counts as installed.
-const START_PATIENCE: Duration = Duration::from_secs(2);
+const START_TIMEOUT: Duration = Duration::from_secs(2);
 /// Least time without the good copies after that, also on a machine so slow that the heal is due.
 const ELECTION_TIME: Duration = Duration::from_millis(1_500);
 
@@ -111,7 +111,7 @@ impl Fault for LostCopy {
         let loss = loss.map_err(|error| problems.push(format!("{damaged}: {error}"))).ok();
         context.control.excuse_errors(damaged, true);
         problems.extend(start(&[lagging, &[damaged][..]].concat(), context));
-        let reaction = reaction(damaged, context, Instant::now() + START_PATIENCE);
+        let reaction = reaction(damaged, context, Instant::now() + START_TIMEOUT);
 
         let evidence = json!({ damaged.to_string(): { "damage": loss, "reaction": reaction } });
         let seen = match &loss {
@@ -168,7 +168,7 @@ impl ActiveFault for Away {
     fn heal(self: Box<Self>, context: &FaultContext<'_>, record: &mut FaultRecord) -> Observation {
         std::thread::sleep(self.until.saturating_duration_since(Instant::now()));
         let node = self.damaged;
-        let before = reaction(node, context, Instant::now() + START_PATIENCE);
+        let before = reaction(node, context, Instant::now() + START_TIMEOUT);
         let repaired = if before == SERVES { Ok(false) } else { self.put_back(context) };
         let mut problems = start(&self.good, context);
         let repaired = repaired.map_err(|error| problems.push(format!("start {node}: {error}")));

@@ -20,7 +20,7 @@ pub(super) const NODES_MIN: u16 = 5;
 /// Time for a removal, an addition and a transfer of leadership.
 const LENGTH_MIN: Duration = Duration::from_millis(2_800);
 /// Time limit of each of these changes.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A node is replaced by one with a new id, which leads when a voter that was down returns.
 #[derive(Debug)]
@@ -58,7 +58,8 @@ impl Fault for Newcomer {
             free.shuffle(rng);
             free.get(..2).map(<[NodeId]>::to_vec).ok_or("no two followers are free".to_owned())
         })?;
-        let (new, absent) = (nodes[0], nodes[1]);
+        let new = nodes[0];
+        let absent = nodes[1];
         record.description = format!("let {new} lead under a new id while {absent} is down");
         record.targets.clone_from(&nodes);
         record.parameters = json!({
@@ -73,7 +74,7 @@ impl Fault for Newcomer {
 
         context.platform.process().kill(absent)?;
         record.installed_time = Some(context.now());
-        let changes = || Changes::new(context, PATIENCE);
+        let changes = || Changes::new(context, TIMEOUT);
         let replaced = changes().remove(new, &before).and_then(|()| {
             empty(context, new).map_err(|error| format!("wipe {new}: {error}"))?;
             context.control.renumber(new);

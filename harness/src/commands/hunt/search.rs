@@ -156,7 +156,8 @@ impl Search {
         let swept = self.sweep.get(corpus.swept).filter(|_| sweeps);
         let mut trial = match swept {
             Some(SweepRun { workload, faults, course }) => {
-                let (system, course) = (self.plan.system.name, *course);
+                let system = self.plan.system.name;
+                let course = *course;
                 let ranges = Ranges { system, world, workload, faults, due: &[], course };
                 Trial::draw(&mut rng, &ranges)
             }
@@ -406,7 +407,8 @@ mod tests {
         for seed in 0..10 {
             let system = systems::system("store").unwrap();
             let plan = Plan { seed, system, ..search(Some(World::Real), 6).plan };
-            let (mut search, mut corpus) = (Search::new(plan), Corpus::default());
+            let mut search = Search::new(plan);
+            let mut corpus = Corpus::default();
             for kind in ["corrupt-file", "membership", "corrupt-file"] {
                 let Job { case, seed, .. } = search.next(&mut corpus, &NONE);
                 assert_eq!(case.faults, kind);

@@ -59,7 +59,8 @@ impl SnapshotStore for RocksdbStateStore {
     }
 
     fn size(&self) -> StateSize {
-        let (written_bytes, deleted_keys) = (self.written_bytes, self.deleted_keys);
+        let written_bytes = self.written_bytes;
+        let deleted_keys = self.deleted_keys;
         StateSize { written_bytes, deleted_keys, ..compaction::size(&self.db) }
     }
 

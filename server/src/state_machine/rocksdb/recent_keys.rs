@@ -28,7 +28,8 @@ pub(super) struct RecentKeys {
 
 impl RecentKeys {
     pub(super) fn new(bytes_max: usize) -> RecentKeys {
-        let (young, old) = (HashMap::new(), HashMap::new());
+        let young = HashMap::new();
+        let old = HashMap::new();
         RecentKeys { young, old, young_bytes: 0, generation_bytes_max: bytes_max / 2 }
     }
 

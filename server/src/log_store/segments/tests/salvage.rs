@@ -17,7 +17,8 @@ fn voters() -> eraftpb::ConfState {
 fn in_new_term(index: u64) -> LogBatch {
     let hard_state = eraftpb::HardState { term: index, vote: index % 3 + 1, ..Default::default() };
     let compact = index.checked_sub(20).filter(|base| base % 15 == 0).map(position);
-    let (entries, hard_state) = (vec![entry(index, index, 100)], Some(hard_state));
+    let entries = vec![entry(index, index, 100)];
+    let hard_state = Some(hard_state);
     LogBatch { group: GROUP, hard_state, entries, compact, reset: None }
 }
 
@@ -161,7 +162,8 @@ fn a_power_loss_at_any_point_is_never_taken_for_damage() {
 fn a_power_loss_during_a_salvage_loses_no_mark() {
     for seed in 0..400 {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let (last, damage) = (rng.random_range(1..70), LogDamage::ALL[seed as usize % 6]);
+        let last = rng.random_range(1..70);
+        let damage = LogDamage::ALL[seed as usize % 6];
         let log = written(last);
         log.damage(damage, rng).unwrap();
         cut_power_soon(&log, rng, 20);
