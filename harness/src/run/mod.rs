@@ -14,6 +14,7 @@
 //!                 └── nemesis_thread       └──> crate `check` ──> crate `report`
 //! ```
 
+pub mod args;
 pub(crate) mod child_runs;
 pub mod cluster;
 pub mod command_line;
