@@ -1,25 +1,20 @@
-//! From the command line to a run: everything that must happen while the process has one thread.
+//! From the command line to its command, and to the exit code.
 
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 
 use clap::error::ErrorKind;
-use nemesis::fault::Requirement;
-use platform::capability::Capability;
-use platform::external::External;
-use platform::loopback::Loopback;
-use platform::namespaces::{EnterOptions, Namespaces, UserNamespace, enter};
-use platform::{Capabilities, Chosen, output};
+use platform::output;
 use report::exit_code;
 
 use crate::cli::{Cli, Command, RunArgs, World};
 use crate::commands;
 use crate::commands::bench::BenchArgs;
 use crate::invocation::Invocation;
+use crate::run;
 use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
 use crate::run::run_series;
-use crate::run::{self, ChosenPlatform};
+use crate::run::start::{self, log_to_stderr, runtime};
 use crate::scenario;
 use crate::sealed_world;
 use crate::usage::BadUsage;
@@ -72,7 +67,7 @@ pub fn main() -> i32 {
 }
 
 /// Runs a command, and returns its exit code also after an error or a panic.
-fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
+pub(crate) fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
     // A panic is a defect of the harness, and must never look like a verdict. Its message was
     // already printed.
     let result = std::panic::catch_unwind(AssertUnwindSafe(command));
@@ -200,101 +195,16 @@ fn run_command(args: RunArgs, extras: &RunExtras) -> i32 {
             return exit_code::BAD_USAGE;
         }
     };
-    if options.args.world == World::Real || !sealed_world::is_inside() {
+    let is_inside = options.args.world == World::Sealed && sealed_world::is_inside();
+    if !is_inside {
         for warning in run::warnings::without_effect(&options) {
             output::note(&format!("warning: {warning}"));
         }
     }
     let result = match options.args.runs {
-        1 => one_run(options, extras),
+        1 if is_inside => start::run_inside(options, extras),
+        1 => start::run(options, extras).map(run::exit_code_of),
         _ => run_series::run(&options).map_err(Into::into),
     };
     code_or_report(result, exit_code::HARNESS_FAILURE)
-}
-
-fn one_run(options: RunOptions, extras: &RunExtras) -> anyhow::Result<i32> {
-    if options.args.world == World::Sealed {
-        return sealed_run(options, extras);
-    }
-    if let Some(external) = options.adapter.as_ref().and_then(|it| it.external.as_ref()) {
-        let platform = Arc::new(External::new(external.addresses.clone()));
-        let why = "external: the nodes are not run by the harness".to_owned();
-        let chosen = ChosenPlatform { platform, why, namespaces: None };
-        log_to_stderr();
-        return Ok(runtime()?.block_on(run::run_with(options, extras, chosen))?);
-    }
-    let capabilities = platform::probe()?;
-    let chosen = platform::choose(options.args.platform, options.args.fabric, &capabilities)?;
-    let sets_clocks = options.needs(Requirement::Clock)
-        && is_there(Capability::Clocks, "clock faults", &capabilities);
-    let chosen = match chosen {
-        Chosen::Namespaces { fabric, why } => {
-            let entered = enter(&EnterOptions { user_namespace: UserNamespace::WhenNeeded })?;
-            let mut platform = Namespaces::new(options.args.nodes, fabric)?;
-            if sets_clocks {
-                platform.enable_clocks()?;
-            }
-            ChosenPlatform { platform: Arc::new(platform), why, namespaces: Some(entered) }
-        }
-        Chosen::Loopback { why } if options.system.has_own_ports => {
-            let name = options.system.name;
-            anyhow::bail!(
-                "the nodes of the system {name} can be cut off on the platform namespaces only: {why}\n\
-                 hint: `harness doctor` says how to enable it"
-            )
-        }
-        Chosen::Loopback { why } => {
-            let mut platform = Loopback::new(options.args.nodes)?;
-            if sets_clocks {
-                platform.enable_clocks()?;
-            }
-            ChosenPlatform { platform: Arc::new(platform), why, namespaces: None }
-        }
-    };
-    log_to_stderr();
-    Ok(runtime()?.block_on(run::run_with(options, extras, chosen))?)
-}
-
-/// Makes a run in a sealed world, or the part of it that happens inside.
-fn sealed_run(options: RunOptions, extras: &RunExtras) -> anyhow::Result<i32> {
-    log_to_stderr();
-    if sealed_world::is_inside() {
-        // One thread runs at a time there, so more of them would only wake each other.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        Ok(runtime.block_on(sealed_world::run_inside(options, extras))?)
-    } else {
-        sealed_world::run(&options, extras)
-    }
-}
-
-/// Whether the machine has a capability. Prints a warning if faults of the run need it and it is
-/// missing.
-fn is_there(capability: Capability, faults: &str, capabilities: &Capabilities) -> bool {
-    let Some(reason) = capabilities.missing(capability) else { return true };
-    output::note(&format!(
-        "warning: {faults} will be skipped: {} missing ({reason})\nhint: {}",
-        capability.name(),
-        capabilities.remedy(capability)
-    ));
-    false
-}
-
-fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
-    Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?)
-}
-
-/// Logs diagnostics to stderr; `RUST_LOG` sets the level.
-fn log_to_stderr() {
-    use tracing_subscriber::EnvFilter;
-    // fuser warns of every request that is left to the kernel, and of replies to processes that
-    // have ended.
-    let filter =
-        EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn,fuser=off"));
-    // Fails only if a subscriber is already installed.
-    let _ = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        // Otherwise a closed stderr would cause a panic.
-        .log_internal_errors(false)
-        .try_init();
 }

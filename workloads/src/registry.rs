@@ -1,8 +1,13 @@
-//! The table of workloads. ARCHITECTURE.md has the steps for a new one.
+//! The table of workloads, and the workloads and checkers that a program adds to the built-in ones.
+//! ARCHITECTURE.md has the steps for a new built-in one.
+
+use std::sync::OnceLock;
+
+use checker::{CHECKERS, CheckerInfo};
 
 use crate::workload::{self, Workload};
 
-/// All workloads, by name.
+/// All built-in workloads, by name.
 pub const WORKLOADS: &[&Workload] = &[
     &workload::REGISTER,
     &workload::CAS_REGISTER,
@@ -31,15 +36,40 @@ pub const WORKLOADS: &[&Workload] = &[
     &workload::REVISIONS,
 ];
 
+static ADDED: OnceLock<(Vec<Workload>, Vec<CheckerInfo>)> = OnceLock::new();
+
+/// Adds workloads and checkers for the rest of this process. Only the first call has an effect, and
+/// a built-in name takes precedence.
+pub fn extend(workloads: Vec<Workload>, checkers: Vec<CheckerInfo>) {
+    ADDED.get_or_init(|| (workloads, checkers));
+}
+
+/// The built-in workloads, and the added ones.
+pub fn all() -> impl Iterator<Item = &'static Workload> {
+    WORKLOADS.iter().copied().chain(ADDED.get().into_iter().flat_map(|(workloads, _)| workloads))
+}
+
+/// The built-in checkers, and the added ones.
+pub fn checkers() -> impl Iterator<Item = &'static CheckerInfo> {
+    CHECKERS.iter().chain(ADDED.get().into_iter().flat_map(|(_, checkers)| checkers))
+}
+
 /// Finds a workload by its name.
 pub fn workload(name: &str) -> Option<&'static Workload> {
-    WORKLOADS.iter().copied().find(|workload| workload.name == name)
+    all().find(|workload| workload.name == name)
+}
+
+/// Finds the checker of a property of a model, or that of its first property.
+pub fn checker(model: &str, property: Option<&str>) -> Option<&'static CheckerInfo> {
+    let fits = |info: &&CheckerInfo| {
+        info.models.contains(&model) && property.is_none_or(|property| info.property == property)
+    };
+    checker::checker(model, property).or_else(|| checkers().find(fits))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use checker::checker;
 
     #[test]
     fn workloads_are_found_by_unique_names_and_expect_what_can_be_judged() {

@@ -8,9 +8,13 @@ use record::ReadMode;
 use report::recorded_run;
 use report::results::RunInfo;
 use serde::Deserialize;
-use workloads::checker::{Budget, CHECKERS, Check, CheckOptions, CheckerInfo, Verdict, checker};
+use workloads::checker::{Budget, Check, CheckOptions, CheckerInfo, Verdict};
 use workloads::history::{Event, Operation, operations};
+use workloads::registry::{checker, checkers};
 use workloads::workload::{Expectation, Workload};
+
+use crate::checker::Checker;
+use crate::table;
 
 /// The guarantees by which a run is judged.
 #[derive(Debug, Clone, Copy)]
@@ -69,7 +73,7 @@ pub fn offered(workload: &Workload) -> impl Iterator<Item = &'static str> {
     let judges = |it: &&CheckerInfo| {
         workload.expectations.iter().any(|expected| it.models.contains(&expected.model))
     };
-    let offered: BTreeSet<_> = CHECKERS.iter().filter(judges).map(|it| it.property).collect();
+    let offered: BTreeSet<_> = checkers().filter(judges).map(|it| it.property).collect();
     offered.into_iter()
 }
 
@@ -104,12 +108,30 @@ fn property(
     if operations.is_empty() {
         return nothing_recorded();
     }
-    let checker = checker(expected.model, Some(expected.property))
-        .expect("the registry names checkers that exist");
     let options =
         CheckOptions { threads: threads(), total: workload.total, ..CheckOptions::default() };
-    (checker.check)(operations, &options, budget)
-        .unwrap_or_else(|error| not_judged(&error.to_string()))
+    let checked = checker_of(expected).and_then(|checker| match checker {
+        // Its hints name options of `check`.
+        Checker::Known(info, _) => Ok((info.check)(operations, &options, budget)?),
+        Checker::Own(_) => checker.check(operations, &options, budget),
+    });
+    checked.unwrap_or_else(|error| not_judged(&error.to_string()))
+}
+
+fn checker_of(expected: &Expectation) -> anyhow::Result<Checker> {
+    table::find(expected.model, Some(expected.property), Default::default())
+}
+
+/// Refuses a workload that cannot be judged, because it has no checker or a faulty model.
+pub fn check_models(workload: &Workload) -> Result<(), String> {
+    let name = workload.name;
+    if workload.expectations.is_empty() || workload.local_expectations.is_empty() {
+        return Err(format!("the workload {name} expects no property"));
+    }
+    for expected in workload.expectations {
+        checker_of(expected).map_err(|error| format!("the workload {name}: {error}"))?;
+    }
+    Ok(())
 }
 
 fn threads() -> usize {

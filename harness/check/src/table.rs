@@ -1,7 +1,8 @@
 //! Looks up checkers by model and property.
 
 use anyhow::anyhow;
-use workloads::checker::{AnomalyFilter, CHECKERS, checker};
+use workloads::checker::AnomalyFilter;
+use workloads::registry::{checker, checkers};
 
 use crate::checker::{Checker, LINEARIZABLE};
 use crate::own;
@@ -13,15 +14,14 @@ pub fn models() -> Vec<(String, String)> {
 
 /// All properties, each with its definition and its models.
 pub fn properties() -> Vec<(String, String)> {
-    CHECKERS
-        .iter()
+    checkers()
         .map(|it| (it.property.to_owned(), format!("{} ({})", it.about, it.models.join(", "))))
         .collect()
 }
 
 fn names() -> Vec<&'static str> {
     let mut names: Vec<&str> = Vec::new();
-    for name in CHECKERS.iter().flat_map(|it| it.models.iter().copied()) {
+    for name in checkers().flat_map(|it| it.models.iter().copied()) {
         if !names.contains(&name) {
             names.push(name);
         }
@@ -30,7 +30,7 @@ fn names() -> Vec<&'static str> {
 }
 
 fn properties_of(model: &str) -> Vec<&'static str> {
-    CHECKERS.iter().filter(|it| it.models.contains(&model)).map(|it| it.property).collect()
+    checkers().filter(|it| it.models.contains(&model)).map(|it| it.property).collect()
 }
 
 /// Finds a checker, or loads a model of one's own. The error lists the known names.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use platform::disk::Disk;
 use platform::{NodeId, Platform, PlatformError, ProcessState};
-use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members};
+use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator};
 
 use super::fault::ActiveFault;
 use super::footprint::Footprint;
@@ -74,6 +74,11 @@ pub trait NodeControl: Send + Sync {
     /// Number of groups that operator commands reach; 0 if the system has no such commands.
     fn groups(&self) -> u32 {
         0
+    }
+
+    /// See [`systems::Admin::has_operator`].
+    fn has_operator(&self, _operator: Operator) -> bool {
+        true
     }
 
     /// See [`systems::Admin::added_groups`].
@@ -249,8 +254,14 @@ impl FaultContext<'_> {
     }
 
     /// Fails if the system has no operator commands.
-    pub(super) fn check_admin(&self) -> Result<(), String> {
-        if self.control.groups() == 0 { Err(NO_ADMIN.to_owned()) } else { Ok(()) }
+    pub(super) fn check_admin(&self, operator: Operator) -> Result<(), String> {
+        if self.control.groups() == 0 {
+            Err(NO_ADMIN.to_owned())
+        } else if self.control.has_operator(operator) {
+            Ok(())
+        } else {
+            Err("[operators] of the system's description lacks the commands for it".to_owned())
+        }
     }
 
     /// Nanoseconds since the run began. Faults read it right after they acted, before they probe.

@@ -29,6 +29,7 @@ pub mod measure;
 pub mod node_log;
 pub mod numbers;
 pub mod operations;
+pub mod own_workload;
 pub mod recorded_run;
 pub mod results;
 mod run_checks;

@@ -11,6 +11,7 @@ use workloads::history::jsonl::read_events;
 use workloads::history::{Event, ReadError, TruncatedTail};
 use workloads::workload::Workload;
 
+use crate::own_workload::{self, RecordedWorkload};
 use crate::results::{Results, RunFacts, RunInfo};
 
 /// A run that cannot be read.
@@ -135,9 +136,14 @@ pub fn node_checks(folder: &Path) -> Result<Vec<Check>, ReadRunError> {
     if path.exists() { read_json(&path) } else { Ok(Vec::new()) }
 }
 
-/// The workload of a run, if this build has it.
+/// The workload of a run, if this build has it or the folder describes it.
 pub fn workload(folder: &Path, info: &RunInfo) -> Result<&'static Workload, ReadRunError> {
-    workloads::registry::workload(&info.workload).ok_or_else(|| ReadRunError::Workload {
+    let known = workloads::registry::workload(&info.workload);
+    if known.is_none() && folder.join(own_workload::FILE).exists() {
+        let recorded: RecordedWorkload = read_json(&folder.join(own_workload::FILE))?;
+        return Ok(recorded.into_workload(&info.workload, folder));
+    }
+    known.ok_or_else(|| ReadRunError::Workload {
         name: info.workload.clone(),
         path: folder.join("run.json"),
     })

@@ -70,7 +70,11 @@ const DECISIVE: [(&str, &str); 6] = [
 /// Options of a run that apply to the Breakwater store only.
 const STORE_OPTIONS: &[&str] = &["storage", "shards", "snapshot_entries", "setup", "bug"];
 
-/// Whether an option of a run has no effect on this system.
+/// The entry of [`RunInfo::options`] with the `name` and the `version` of the system, and the options
+/// that it `ignores`.
+pub const DESCRIPTION: &str = "description";
+
+/// Whether an option has no effect on this system, in a run that was recorded without [`DESCRIPTION`].
 #[doc(hidden)]
 pub fn ignores_option(system: &str, option: &str) -> bool {
     match system {
@@ -84,12 +88,27 @@ pub fn ignores_option(system: &str, option: &str) -> bool {
 }
 
 impl RunInfo {
+    /// Whether an option had no effect on the system of the run.
+    pub(crate) fn ignores(&self, option: &str) -> bool {
+        match self.options[DESCRIPTION]["ignores"].as_array() {
+            Some(ignored) => ignored.iter().any(|name| name == option),
+            None => ignores_option(&self.system, option),
+        }
+    }
+
+    /// The name of the system, with its version if that is known.
+    pub(crate) fn system_with_version(&self) -> String {
+        let recorded = |field: &str| self.options[DESCRIPTION][field].as_str();
+        let name = recorded("name").unwrap_or(&self.system);
+        format!("{name} {}", recorded("version").unwrap_or_default()).trim_end().to_owned()
+    }
+
     /// The options that affect what the run can prove and differ from their defaults, as written on
     /// the command line.
     pub(crate) fn unusual_settings(&self) -> Vec<String> {
         let unusual = DECISIVE.iter().filter_map(|&(name, usual)| {
             let value = self.options.get(name)?.as_str()?;
-            let says_something = value != usual && !ignores_option(&self.system, name);
+            let says_something = value != usual && !self.ignores(name);
             says_something.then(|| format!("--{} {value}", name.replace('_', "-")))
         });
         unusual.collect()

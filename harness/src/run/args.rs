@@ -52,7 +52,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "faults")]
     pub scenario: Option<PathBuf>,
     /// System under test; see `list systems`
-    #[arg(long, default_value = "store")]
+    #[arg(long, default_value = super::subject::DEFAULT_SYSTEM)]
     pub system: String,
     /// Settings of the system, NAME=VALUE separated by commas; see `list systems NAME`
     #[arg(long, value_name = "SETTINGS")]

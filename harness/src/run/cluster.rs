@@ -1,28 +1,29 @@
 //! The nodes of a run: starts and stops them, and knows their addresses, data and logs.
 
+mod control;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use nemesis::NodeControl;
-use nemesis::pausable::PausableClients;
-use platform::disk::{Disk, Disks};
+use parking_lot::{Mutex, MutexGuard};
+use platform::disk::Disks;
 use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
 use systems::{
-    Admin, AdminAction, AdminError, ClockReading, FaultCommand, Members, NodeContext, NodeStatus,
-    Nodes, STATUS_PATIENCE, System,
+    Admin, AdminError, ClockReading, LogRules, NodeContext, NodeStatus, Nodes, STATUS_PATIENCE,
+    System,
 };
 use tokio::runtime::Handle;
 
+pub use self::control::ClusterControl;
 use super::excuses::Excuses;
 use super::first_change::demote_and_promote;
 use super::log_watch::QuietParts;
 use super::node_logs::{cause_of_end, findings_in_log, tail};
-use super::recovery::has_caught_up;
 
 /// Time for a node to exit by itself at the end of a run.
 const STOP_PATIENCE: Duration = Duration::from_secs(3);
@@ -30,6 +31,8 @@ const STOP_PATIENCE: Duration = Duration::from_secs(3);
 pub(super) const OPERATOR_PATIENCE: Duration = Duration::from_secs(3);
 /// Pause between checks of a starting cluster.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Pause between two attempts to set it up, each of which starts a program.
+const INIT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The cluster could not be started.
 #[derive(Debug, thiserror::Error)]
@@ -71,11 +74,17 @@ pub enum ClusterError {
     },
 }
 
-/// A program that replaces the one in the command of a node.
+/// A build of the store, which replaces the program and the subcommand of a node.
 pub(super) struct NodeProgram {
     pub(super) path: PathBuf,
-    /// Replaces the first argument too.
-    pub(super) subcommand: Option<&'static str>,
+    pub(super) subcommand: &'static str,
+}
+
+/// The version in which nodes are restarted.
+pub(super) enum Upgrade {
+    Program(NodeProgram),
+    /// A folder in which the description of the system finds its programs.
+    Folder(PathBuf),
 }
 
 /// The programs of the nodes, where they are not the usual one of the system.
@@ -84,7 +93,7 @@ pub(super) struct NodePrograms {
     /// The program with which nodes start.
     pub(super) first: Option<NodeProgram>,
     /// The program with which nodes are restarted, if it is another than the first one.
-    pub(super) upgrade: Option<NodeProgram>,
+    pub(super) upgrade: Option<Upgrade>,
 }
 
 /// All nodes of a run.
@@ -108,6 +117,8 @@ pub struct Cluster {
     /// Whether they are still at those addresses.
     is_elsewhere: AtomicBool,
     excuses: Mutex<BTreeMap<NodeId, Excuses>>,
+    /// The nodes that believed that they lead when all were last asked.
+    known_leaders: Mutex<Vec<NodeId>>,
     runtime: Handle,
 }
 
@@ -135,6 +146,7 @@ impl Cluster {
             moves: false,
             is_elsewhere: AtomicBool::new(false),
             excuses: Mutex::default(),
+            known_leaders: Mutex::default(),
             runtime,
         }
     }
@@ -156,7 +168,7 @@ impl Cluster {
 
     /// The nodes that were started with the program of the upgrade.
     pub(super) fn upgraded(&self) -> Vec<NodeId> {
-        locked(&self.upgraded).iter().copied().collect()
+        self.upgraded.lock().iter().copied().collect()
     }
 
     /// Gives the cluster a history before the run: its nodes start at other addresses, and its
@@ -239,6 +251,7 @@ impl Cluster {
         }
         let (began, limit) = (Instant::now(), self.system.start_limit());
         let mut formed = false;
+        let mut initialized = Err(String::new());
         loop {
             for &node in &self.nodes {
                 if let ProcessState::Gone { status } = self.platform.process().state(node) {
@@ -250,6 +263,17 @@ impl Cluster {
                         log: log.display().to_string(),
                     });
                 }
+            }
+            if initialized.is_err() {
+                initialized = self.system.initialize(&self.addresses()).await;
+            }
+            if let Err(reason) = &initialized {
+                if began.elapsed() > limit {
+                    let logs = self.root.display().to_string();
+                    return Err(ClusterError::NotReady { limit, detail: reason.clone(), logs });
+                }
+                tokio::time::sleep(INIT_INTERVAL).await;
+                continue;
             }
             let statuses = self.statuses().await;
             let answering = statuses.len();
@@ -299,11 +323,15 @@ impl Cluster {
         let asked = self.nodes.iter().map(|&node| async move {
             (node, self.system.status(self.address(node), patience).await)
         });
-        join_all(asked)
-            .await
-            .into_iter()
-            .filter_map(|(node, status)| Some((node, status?)))
-            .collect()
+        let answers = join_all(asked).await.into_iter();
+        let statuses = answers.filter_map(|(node, status)| Some((node, status?))).collect();
+        *self.known_leaders.lock() = leaders(&statuses);
+        statuses
+    }
+
+    /// The nodes that believed that they lead when all were last asked, the newest leader last.
+    pub(super) fn known_leaders(&self) -> Vec<NodeId> {
+        self.known_leaders.lock().clone()
     }
 
     /// Reads the wall clock of a node.
@@ -316,22 +344,24 @@ impl Cluster {
         self.disks.failures()
     }
 
-    /// Starts a node again if it gave up on its disk after the fault had been healed.
+    /// Starts a node again if it gave up on its disk after the fault had been healed, or ended with a
+    /// status that its system expects.
     pub(super) fn restart_if_given_up(&self, node: NodeId) {
-        if !self.killed().contains(&node) && self.gave_up_late(node) {
-            tracing::info!("{node} gave up after earlier errors of its disk, and is started again");
+        if !self.killed().contains(&node) && self.has_expected_end(node) {
+            tracing::info!("{node} ended in an expected way, and is started again");
             if let Err(error) = self.restart(node) {
                 tracing::warn!("start {node}: {error}");
             }
         }
     }
 
-    fn gave_up_late(&self, node: NodeId) -> bool {
-        self.with_excuses(node, |it| it.may_give_up())
-            && matches!(
-                self.platform.process().state(node),
-                ProcessState::Gone { status: Some(status) } if self.system.gives_up_with(status)
-            )
+    fn has_expected_end(&self, node: NodeId) -> bool {
+        let ProcessState::Gone { status: Some(status) } = self.platform.process().state(node)
+        else {
+            return false;
+        };
+        let may_give_up = self.with_excuses(node, |excuses| excuses.may_give_up());
+        self.system.may_end_with(status) || (may_give_up && self.system.gives_up_with(status))
     }
 
     fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
@@ -353,7 +383,7 @@ impl Cluster {
         let mut findings = Vec::new();
         let process = self.platform.process();
         for &node in &self.nodes {
-            let is_excused = self.killed().contains(&node) || self.gave_up_late(node);
+            let is_excused = self.killed().contains(&node) || self.has_expected_end(node);
             if let (ProcessState::Gone { status }, false) = (process.state(node), is_excused) {
                 let status = status.map_or("no status".to_owned(), |code| format!("status {code}"));
                 let cause = cause_of_end(&self.log(node)).map(|line| format!(": {line}"));
@@ -372,9 +402,11 @@ impl Cluster {
                 scope.spawn(move || process.terminate(node, STOP_PATIENCE));
             }
         });
+        let usual = LogRules::default();
+        let rules = self.system.log_rules().unwrap_or(&usual);
         for &node in &self.nodes {
             let expected = self.with_excuses(node, |excuses| excuses.expected());
-            findings.extend(findings_in_log(node, &self.log(node), &expected));
+            findings.extend(findings_in_log(node, &self.log(node), &expected, rules));
         }
         findings.extend(self.disks.remove());
         findings
@@ -413,22 +445,25 @@ impl Cluster {
                 .collect(),
             data: disk.map_or_else(|| self.data(node), |disk| disk.data()),
             log: self.log(node),
-            joins: locked(&self.joining).contains(&node),
+            joins: self.joining.lock().contains(&node),
         };
+        let mut program = self.programs.first.as_ref();
+        if let Some(upgrade) =
+            self.programs.upgrade.as_ref().filter(|_| self.killed().contains(&node))
+        {
+            self.upgraded.lock().insert(node);
+            match upgrade {
+                Upgrade::Program(newer) => program = Some(newer),
+                Upgrade::Folder(folder) => self.system.upgrade(node, folder),
+            }
+        }
         self.system.prepare(&context).map_err(|source| PlatformError::Os {
             what: format!("prepare {node} in {}", folder.display()),
             source,
         })?;
         let mut command = self.system.node_command(&context);
-        let upgrade = self.programs.upgrade.as_ref().filter(|_| self.killed().contains(&node));
-        if upgrade.is_some() {
-            locked(&self.upgraded).insert(node);
-        }
-        if let Some(program) = upgrade.or(self.programs.first.as_ref()) {
-            command.argv[0] = program.path.clone().into();
-            if let Some(subcommand) = program.subcommand {
-                command.argv[1] = subcommand.into();
-            }
+        if let Some(NodeProgram { path, subcommand }) = program {
+            command.argv.splice(..command.argv.len().min(2), [path.into(), subcommand.into()]);
         }
         let offset = self.log_length(node);
         self.with_excuses(node, |it| it.started(offset));
@@ -438,11 +473,11 @@ impl Cluster {
     }
 
     fn killed(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        locked(&self.killed)
+        self.killed.lock()
     }
 
     fn with_excuses<T>(&self, node: NodeId, act: impl FnOnce(&mut Excuses) -> T) -> T {
-        act(locked(&self.excuses).entry(node).or_default())
+        act(self.excuses.lock().entry(node).or_default())
     }
 
     /// If the length is unknown, an excuse covers nothing of the log, or its whole rest.
@@ -463,171 +498,9 @@ impl Cluster {
     }
 }
 
-/// The cluster and its clients, as the nemesis controls them.
-pub struct ClusterControl {
-    /// The nodes.
-    pub cluster: Arc<Cluster>,
-    /// The clients.
-    pub clients: PausableClients,
-}
-
-impl NodeControl for ClusterControl {
-    fn leader(&self) -> Option<NodeId> {
-        let statuses = self.cluster.runtime.block_on(self.cluster.statuses());
-        statuses
-            .into_iter()
-            .filter(|(_, status)| status.leads)
-            .max_by_key(|(_, status)| status.term)
-            .map(|(node, _)| node)
-    }
-
-    fn wall_clock(&self, node: NodeId) -> Option<ClockReading> {
-        self.cluster.runtime.block_on(self.cluster.wall_clock(node))
-    }
-
-    fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
-        self.cluster.restart(node)
-    }
-
-    fn excuse_end(&self, node: NodeId) {
-        self.cluster.killed().insert(node);
-        self.cluster.with_excuses(node, Excuses::may_have_ended);
-    }
-
-    fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
-        locked(&self.cluster.joining).insert(node);
-        if let Some(admin) = self.cluster.system.admin() {
-            admin.prepare_join(node);
-        }
-        self.restart(node)
-    }
-
-    fn wipe(&self, node: NodeId) -> Result<u64, PlatformError> {
-        if !matches!(self.cluster.platform.process().state(node), ProcessState::Gone { .. }) {
-            return Err(PlatformError::Unsupported(format!("{node} is running and uses its data")));
-        }
-        self.excuse_end(node);
-        let disk = self.cluster.disks.get(node).ok();
-        let data = disk.map_or_else(|| self.cluster.data(node), |disk| disk.data());
-        let removed = empty_folder(&data).map_err(|source| PlatformError::Os {
-            what: format!("delete the content of {}", data.display()),
-            source,
-        })?;
-        if let Some(disk) = disk {
-            // Otherwise the next power loss would restore the data.
-            disk.sync_all();
-        }
-        Ok(removed)
-    }
-
-    fn shutdown_status(&self) -> i32 {
-        self.cluster.system.shutdown_status()
-    }
-
-    fn gives_up_with(&self, status: i32) -> bool {
-        self.cluster.system.gives_up_with(status)
-    }
-
-    fn serves(&self, node: NodeId) -> bool {
-        let system = &self.cluster.system;
-        let status = system.status(self.cluster.address(node), system.status_patience());
-        self.cluster.runtime.block_on(status).is_some()
-    }
-
-    fn has_caught_up(&self, node: NodeId) -> bool {
-        let cluster = &self.cluster;
-        self.leader().is_some()
-            && match &cluster.positions {
-                Some(system) => cluster.runtime.block_on(has_caught_up(&**system, cluster, node)),
-                None => self.serves(node),
-            }
-    }
-
-    fn can_renumber(&self) -> bool {
-        self.cluster.system.admin().is_some_and(Admin::can_renumber)
-    }
-
-    fn renumber(&self, node: NodeId) {
-        if let Some(admin) = self.cluster.system.admin() {
-            admin.renumber(node);
-        }
-    }
-
-    fn disk(&self, node: NodeId) -> Result<Arc<Disk>, String> {
-        self.cluster.disks.get(node).cloned()
-    }
-
-    fn clients(&self) -> PausableClients {
-        self.clients.clone()
-    }
-
-    fn fault_commands(&self) -> &[FaultCommand] {
-        self.cluster.system.fault_commands()
-    }
-
-    fn excuse_errors(&self, node: NodeId, excused: bool) {
-        let note = if excused { Excuses::fault_began } else { Excuses::fault_ended };
-        let offset = self.cluster.log_length(node);
-        self.cluster.with_excuses(node, |it| note(it, offset));
-    }
-
-    fn outlived_disk_errors(&self, node: NodeId) {
-        let offset = self.cluster.log_length(node);
-        self.cluster.with_excuses(node, |it| it.outlived_errors(offset));
-    }
-
-    fn restart_if_given_up(&self, node: NodeId) {
-        self.cluster.restart_if_given_up(node);
-    }
-
-    fn groups(&self) -> u32 {
-        self.cluster.system.admin().map_or(0, Admin::groups)
-    }
-
-    fn added_groups(&self) -> Result<Vec<u32>, AdminError> {
-        let admin = self.cluster.admin("list the groups")?;
-        let nodes = self.cluster.addresses();
-        self.cluster.runtime.block_on(admin.added_groups(&nodes, OPERATOR_PATIENCE))
-    }
-
-    fn only_replaces_members(&self) -> bool {
-        self.cluster.system.admin().is_some_and(Admin::only_replaces_members)
-    }
-
-    fn has_learners(&self) -> bool {
-        self.cluster.system.admin().is_some_and(Admin::has_learners)
-    }
-
-    fn members(&self, group: u32) -> Result<Members, AdminError> {
-        let admin = self.cluster.admin("list the members")?;
-        let nodes = self.cluster.addresses();
-        self.cluster.runtime.block_on(admin.members(&nodes, group, OPERATOR_PATIENCE))
-    }
-
-    fn administer(&self, group: u32, action: AdminAction) -> Result<String, AdminError> {
-        let admin = self.cluster.admin(&action.to_string())?;
-        let nodes = self.cluster.addresses();
-        self.cluster.runtime.block_on(admin.perform(&nodes, group, action, OPERATOR_PATIENCE))
-    }
-}
-
-fn locked<T>(set: &Mutex<T>) -> MutexGuard<'_, T> {
-    set.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Deletes the content of a folder, but not the folder, which may be a mount point. Returns the
-/// number of deleted bytes.
-fn empty_folder(folder: &Path) -> std::io::Result<u64> {
-    let mut bytes = 0;
-    for entry in std::fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            bytes += empty_folder(&entry.path())?;
-            std::fs::remove_dir(entry.path())?;
-        } else {
-            bytes += entry.metadata()?.len();
-            std::fs::remove_file(entry.path())?;
-        }
-    }
-    Ok(bytes)
+/// The nodes that believe that they lead, in the order of their terms.
+fn leaders(statuses: &BTreeMap<NodeId, NodeStatus>) -> Vec<NodeId> {
+    let mut leaders = Vec::from_iter(statuses.iter().filter(|(_, status)| status.leads));
+    leaders.sort_by_key(|(_, status)| status.term);
+    leaders.into_iter().map(|(&node, _)| node).collect()
 }

@@ -4,6 +4,8 @@ use std::ffi::{OsStr, OsString};
 
 /// A variable that replaces the name of this program in printed commands. Child runs get it.
 pub(crate) const PROGRAM: &str = "BREAKWATER_COMMAND";
+/// A variable that turns a program with `embed!` into the harness.
+pub(crate) const EMBEDDED: &str = "BREAKWATER_EMBEDDED";
 
 /// The arguments of this process without `--seed` and `--runs`.
 pub fn arguments() -> Vec<OsString> {

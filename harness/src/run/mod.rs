@@ -23,6 +23,7 @@ pub(crate) mod extras;
 mod fatal_lines;
 pub mod find_runs;
 mod first_change;
+mod following;
 pub mod live_run;
 mod log_watch;
 pub mod memory_watch;
@@ -39,8 +40,11 @@ pub mod run_series;
 pub mod runner;
 pub(crate) mod scenario_run;
 pub mod scheduler;
+mod spec;
+pub(crate) mod start;
 pub mod stop;
 mod store_program;
+pub(crate) mod subject;
 mod untested_faults;
 mod upgrade;
 pub(crate) mod warnings;
@@ -58,15 +62,17 @@ use platform::disk::Disks;
 use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use report::files::{self, WriteError};
-use report::results::{FORMAT, Results, RunFacts, RunInfo};
+use report::results::{DESCRIPTION, FORMAT, Results, RunFacts, RunInfo};
 use report::{analysis, exit_code, recorded_run, terminal};
-use systems::{System, SystemOptions};
+use systems::{ReadMode, System, SystemOptions};
 use workloads::checker::{Check, Verdict};
 use workloads::generator::GeneratorOptions;
 use workloads::history::Event;
 
+use self::args::World;
 use self::cluster::{Cluster, ClusterControl, ClusterError};
 use self::extras::RunExtras;
+use self::following::Following;
 use self::live_run::LiveRun;
 use self::log_watch::LogWatch;
 use self::memory_watch::watch_memory;
@@ -80,8 +86,8 @@ use self::runner::{
     Workers,
 };
 use self::scheduler::{Scheduler, SchedulerOptions};
+pub use self::spec::RunSpec;
 use self::stop::Stop;
-use crate::cli::World;
 use crate::scenario::{self, Scenario};
 use systems::seed::stream;
 use systems::setup::processes;
@@ -116,21 +122,59 @@ pub enum RunError {
     Prepare(#[from] std::io::Error),
 }
 
-/// Systems that keep the level of errors for defects and failed disks.
-const NEVER_LOG_ERRORS: [&str; 2] = ["store", "omnipaxos"];
+/// A run that has a verdict.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct Finished {
+    /// The exit code of the command line: that of the results, unless the report could not be written.
+    pub exit_code: i32,
+    /// The verdict, the checks and the numbers, as in `results.json`.
+    pub results: Results,
+    /// The folder with the history, the logs and `report.html`.
+    pub folder: PathBuf,
+}
+
+impl Finished {
+    /// Passes if every check is valid and the system recovered.
+    ///
+    /// # Panics
+    /// Otherwise, also if the run proves nothing, with its summary and the path of its report.
+    #[track_caller]
+    pub fn assert_valid(&self) {
+        assert!(self.exit_code == exit_code::VALID, "the run is not valid\n{}", self.summary());
+    }
+
+    /// The summary that the command line prints.
+    pub fn summary(&self) -> String {
+        let report = self.folder.join("report.html").display().to_string();
+        match recorded_run::info(&self.folder) {
+            Ok(info) => {
+                let facts = &self.results.facts;
+                terminal::summary(&info, facts, &self.results, &report, terminal::Colour::Never)
+            }
+            Err(error) => format!("exit code {}; {error}", self.exit_code),
+        }
+    }
+}
+
+/// The exit code of a run that may have been stopped before it recorded anything.
+pub(crate) fn exit_code_of(finished: Option<Finished>) -> i32 {
+    finished.map_or(exit_code::UNKNOWN, |finished| finished.exit_code)
+}
+
 /// Time for removing the data of a run from a cluster that the harness does not run.
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Makes one run. Returns the exit code.
 pub async fn run(options: RunOptions, chosen: ChosenPlatform) -> Result<i32, RunError> {
-    run_with(options, &RunExtras::default(), chosen).await
+    run_with(options, &RunExtras::default(), chosen).await.map(exit_code_of)
 }
 
 pub(crate) async fn run_with(
     options: RunOptions,
     extras: &RunExtras,
     chosen: ChosenPlatform,
-) -> Result<i32, RunError> {
+) -> Result<Option<Finished>, RunError> {
     let stop = Stop::listen()?;
     let (run_folder, info) = begin(&options, extras, &chosen.why, chosen.platform.notes())?;
     let progress = ProgressPrinter::new(options.is_silent(), options.args.time_limit);
@@ -138,13 +182,13 @@ pub(crate) async fn run_with(
     let Some((recorded, cluster)) =
         operate(&options, extras, &chosen, &run_folder, progress, stop).await?
     else {
-        return Ok(exit_code::UNKNOWN);
+        return Ok(None);
     };
-    let code = conclude(&options, &info, recorded, &run_folder).await;
-    if code == exit_code::VALID && !options.args.keep_data {
+    let finished = conclude(&options, &info, recorded, &run_folder).await;
+    if finished.exit_code == exit_code::VALID && !options.args.keep_data {
         cluster.remove_data();
     }
-    Ok(code)
+    Ok(Some(finished))
 }
 
 /// Phase 1 without the nodes: creates the folder of the run, and describes the run in it.
@@ -166,6 +210,7 @@ pub(crate) fn begin(
     let mut info = run_info(options, platform, platform_notes, &run_folder, started);
     extras.add_to(&mut info.options);
     files::write_run(&run_folder.path(), &info)?;
+    report::own_workload::keep(&run_folder.path(), options.workload)?;
     let kept = scenario::of_run(&info.options, options.seed);
     let about = match args.world {
         World::Real => format!("The faults of {}.", info.run),
@@ -213,7 +258,8 @@ pub(crate) async fn operate(
     let disks = disks(options, chosen, cluster.nodes(), &run_folder.file("nodes"));
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
     let cluster = cluster.with_positions_of(system.clone());
-    let programs = upgrade::programs(args).map_err(std::io::Error::other)?;
+    let programs =
+        upgrade::programs(args, &options.description()).map_err(std::io::Error::other)?;
     let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));
     let started = tokio::select! {
         started = cluster.start() => started,
@@ -256,13 +302,13 @@ pub(crate) async fn operate(
     Ok(Some((recorded, cluster)))
 }
 
-/// Phase 5: judges the recorded data, and writes and prints the report. Returns the exit code.
+/// Phase 5: judges the recorded data, and writes and prints the report.
 pub(crate) async fn conclude(
     options: &RunOptions,
     info: &RunInfo,
     mut recorded: Recorded,
     run_folder: &RunFolder,
-) -> i32 {
+) -> Finished {
     let results = judge(options, info, &mut recorded, &run_folder.path()).await;
     let written = files::write_results(
         &run_folder.path(),
@@ -273,13 +319,14 @@ pub(crate) async fn conclude(
         &recorded.faults,
     );
     print_results(options, info, &recorded.facts, &results, run_folder);
-    match written {
+    let exit_code = match written {
         Ok(_) => results.exit_code,
         Err(error) => {
             output::note(&format!("error: {}", output::chain(&error)));
             exit_code::worst([results.exit_code, exit_code::HARNESS_FAILURE])
         }
-    }
+    };
+    Finished { exit_code, results, folder: run_folder.path() }
 }
 
 /// Removes the data of the run from a cluster that the harness does not run.
@@ -368,11 +415,15 @@ async fn record(
             left_out.join(", ")
         ));
     }
-    let generator = (options.workload.generator)(&GeneratorOptions {
-        concurrency: options.concurrency,
-        keys: usize::from(args.keys),
-        seed: stream(options.seed, "generator"),
-    });
+    let description = options.description();
+    let generator = description.generator(
+        options.workload,
+        &GeneratorOptions {
+            concurrency: options.concurrency,
+            keys: usize::from(args.keys),
+            seed: stream(options.seed, "generator"),
+        },
+    );
     let scheduler = Scheduler::new(
         SchedulerOptions {
             concurrency: options.concurrency,
@@ -386,12 +437,22 @@ async fn record(
     let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
         .map(|worker| cluster.nodes()[worker % cluster.nodes().len()])
         .collect();
-    let factory: ClientFactory = {
-        let (system, cluster, nodes) = (system.clone(), cluster.clone(), nodes_of_workers.clone());
-        let interface = options.workload.interface;
-        Arc::new(move |worker| {
-            system.client(nodes[worker], cluster.address(nodes[worker]), interface)
-        })
+    let interface = options.workload.interface;
+    // The promises of local reads hold for a client that stays with its node.
+    let follows = description.follows_leader() && args.read_mode == ReadMode::Linearizable;
+    let following = follows.then(|| {
+        Arc::new(Following::new(cluster.clone(), system.clone(), interface, options.concurrency))
+    });
+    let factory: ClientFactory = match following.clone() {
+        Some(following) => Arc::new(move |worker| following.client(worker)),
+        None => {
+            let system = system.clone();
+            let cluster = cluster.clone();
+            let nodes = nodes_of_workers.clone();
+            Arc::new(move |worker| {
+                system.client(nodes[worker], cluster.address(nodes[worker]), interface)
+            })
+        }
     };
     let clients = PausableClients::new(options.concurrency);
     let mut workers = Workers::start(&clients, &factory, options.limits());
@@ -401,8 +462,10 @@ async fn record(
         () = stop.wait() => {}
     }
     let addresses = cluster.addresses();
-    let versions = || upgrade::versions(system.as_ref(), cluster);
-    let old_versions = if args.upgrade_to.is_some() { Some(versions().await) } else { None };
+    let old_versions = match args.upgrade_to {
+        Some(_) => Some(upgrade::Before::read(system.as_ref(), cluster).await),
+        None => None,
+    };
     let began = Instant::now();
     let mut nemesis = NemesisThread::start(
         chosen.platform.clone(),
@@ -439,6 +502,7 @@ async fn record(
         schedule,
         stop,
     );
+    dispatcher.follow(following);
     let mut facts = RunFacts {
         recovery_limit: options.args.recovery_limit.as_nanos() as u64,
         began_at: u64::try_from(began_at).ok(),
@@ -473,7 +537,7 @@ async fn record(
     if let Err(error) = measured.await {
         facts.harness_failures.push(output::chain(&error));
     }
-    if let Some(settle) = extras.settle {
+    if let Some(settle) = extras.settle.or(description.settle()) {
         // Also after Ctrl-C, because early final reads would look like lost writes.
         tokio::time::sleep(settle).await;
     }
@@ -489,7 +553,7 @@ async fn record(
         Err(error) => facts.harness_failures.push(format!("record roles: {error}")),
     }
     match logs.stop().await {
-        Ok(_) if NEVER_LOG_ERRORS.contains(&options.system.name) => {}
+        Ok(_) if description.log_rules().never_has_errors() => {}
         Ok(quiet) => cluster.allow_errors_outside(&quiet),
         Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
     }
@@ -500,7 +564,7 @@ async fn record(
     let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
     let mut node_checks = Vec::from_iter(replicas.filter(is_news));
     if let Some(old) = old_versions {
-        node_checks.push(upgrade::check(&old, &versions().await, &cluster.upgraded()));
+        node_checks.push(old.check(system.as_ref(), cluster).await);
     }
     Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
 }
@@ -558,6 +622,13 @@ fn run_info(
     started: jiff::Timestamp,
 ) -> RunInfo {
     let args = &options.args;
+    let description = options.description();
+    let mut recorded = serde_json::to_value(args).unwrap_or_default();
+    recorded[DESCRIPTION] = serde_json::json!({
+        "name": description.name(),
+        "version": description.version().unwrap_or_default(),
+        "ignores": warnings::ignored(&description),
+    });
     RunInfo {
         format: FORMAT,
         run: run_folder.name().to_owned(),
@@ -573,7 +644,7 @@ fn run_info(
         platform_notes,
         setup: options.setup.as_ref().map(ToString::to_string),
         bug: args.bug.clone(),
-        options: serde_json::to_value(args).unwrap_or_default(),
+        options: recorded,
         version: crate::host::version(),
         host: crate::host::facts(&run_folder.path()),
     }

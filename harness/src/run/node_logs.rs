@@ -4,7 +4,9 @@ use std::ops::Range;
 use std::path::Path;
 
 use platform::NodeId;
+use report::log_level::{LogLevel, log_level};
 use report::words::shorten;
+use systems::LogRules;
 
 use super::fatal_lines::{Alarm, FatalLines};
 
@@ -29,7 +31,12 @@ pub(super) struct Expected {
 }
 
 /// Log lines that a healthy node never writes, the most severe first.
-pub(super) fn findings_in_log(node: NodeId, log: &Path, expected: &Expected) -> Vec<String> {
+pub(super) fn findings_in_log(
+    node: NodeId,
+    log: &Path,
+    expected: &Expected,
+    rules: &LogRules,
+) -> Vec<String> {
     let Ok(bytes) = std::fs::read(log) else { return Vec::new() };
     let mut end = 0;
     let mut reader = FatalLines::default();
@@ -43,10 +50,14 @@ pub(super) fn findings_in_log(node: NodeId, log: &Path, expected: &Expected) -> 
         let may_end = has_disk_fault || expected.end_from.is_some_and(|from| begin >= from);
         let may_fail = has_disk_fault
             || expected.errors_outside.as_ref().is_some_and(|part| !part.contains(&begin));
+        let is_error = is_error(&line)
+            || (rules.never_has_errors() && log_level(&line) == Some(LogLevel::Error));
         match reader.read(&line) {
+            _ if rules.is_expected(line.trim_end()) => {}
+            _ if rules.is_fatal(line.trim_end()) => alarms.push((Alarm::Defect, line)),
             Some(Alarm::Fatal) if may_end => {}
             Some(alarm) => alarms.push((alarm, line)),
-            None if !may_fail && is_error(&line) => errors.push(line),
+            None if !may_fail && is_error => errors.push(line),
             None => {}
         }
     }
@@ -112,17 +123,37 @@ mod tests {
         ];
         std::fs::write(&log, lines.join("\n")).unwrap();
         assert_eq!(
-            findings_in_log(NodeId(2), &log, &Expected::default()),
+            findings_in_log(NodeId(2), &log, &Expected::default(), &LogRules::default()),
             [format!("n2 logged: {}", lines[3]), format!("n2 logged: {}", lines[2])]
         );
         // A node may log errors while its disk fails, but must not panic.
         let panic = [format!("n2 logged: {}", lines[3])];
         let after_disk_faults = Vec::from_iter(Some(10..u64::MAX));
         let expected = Expected { after_disk_faults, ..Expected::default() };
-        assert_eq!(findings_in_log(NodeId(2), &log, &expected), panic);
+        assert_eq!(findings_in_log(NodeId(2), &log, &expected, &LogRules::default()), panic);
         // Other systems may log errors once faults have begun.
         let expected = Expected { errors_outside: Some(0..10), ..Expected::default() };
-        assert_eq!(findings_in_log(NodeId(2), &log, &expected), panic);
+        assert_eq!(findings_in_log(NodeId(2), &log, &expected, &LogRules::default()), panic);
+    }
+
+    #[test]
+    fn a_description_adds_fatal_lines_and_expected_ones() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, "two leaders\nCRITICAL: no peer\n[ERROR] lost\n").unwrap();
+        let found = |rules: &str| {
+            findings_in_log(
+                NodeId(1),
+                log.path(),
+                &Expected::default(),
+                &toml::from_str(rules).unwrap(),
+            )
+        };
+        assert_eq!(found(""), ["n1 logged: CRITICAL: no peer"]);
+        assert_eq!(
+            found("fatal = ['leaders$']\nexpected = ['no peer']"),
+            ["n1 logged: two leaders"]
+        );
+        assert_eq!(found("expected = ['peer']\nerrors = 'never'"), ["n1 logged: [ERROR] lost"]);
     }
 
     #[test]
@@ -131,7 +162,7 @@ mod tests {
         std::fs::write(&log, "started\npanic: the member was removed\n").unwrap();
         let count = |end_from| {
             let expected = Expected { end_from, ..Expected::default() };
-            findings_in_log(NodeId(1), log.path(), &expected).len()
+            findings_in_log(NodeId(1), log.path(), &expected, &LogRules::default()).len()
         };
         assert_eq!([None, Some(20), Some(8)].map(count), [1, 1, 0]);
     }

@@ -1,6 +1,6 @@
 //! The checked options of a run. Invalid combinations are refused before anything starts.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,18 +9,17 @@ use nemesis::faults::Moment;
 use nemesis::plan::{PlanOptions, PlannedFault, left_out, plan};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
-use systems::{Adapter, MISSING_SYSTEMS, ReadMode, SYSTEMS, Settings, StorageMode, SystemEntry};
-use workloads::registry::WORKLOADS;
+use systems::{Adapter, ReadMode, Settings, StorageMode, SystemEntry};
 use workloads::workload::Workload;
 
-use crate::bundled;
-use crate::cli::{RunArgs, World};
+use super::args::{RunArgs, World};
+use super::subject::Subject;
 use crate::run::runner::{FailFast, Limits};
 use crate::scenario::{self, Scenario, Setting};
 use crate::usage::{BadUsage, check_bug, unknown};
 use check::promise::{self, Promise};
 use systems::seed::stream;
-use systems::setup::{Setup, SetupSpec, etcd, processes};
+use systems::setup::{Setup, SetupSpec, processes};
 
 /// Limits of `--rate`, in operations per second.
 const RATE_MIN: f64 = 0.001;
@@ -66,35 +65,40 @@ impl RunOptions {
             let has_faults = !scenario.steps.is_empty();
             args.faults = if has_faults { scenario.kinds().join(",") } else { "none".to_owned() };
         }
-        let workload = workload(&args.workload)?;
-        let mut faults = parse_faults(&args.faults).map_err(|error| BadUsage(error.to_string()))?;
-        let all_faults = is_all(&faults);
-        let system = system(&args.system, workload)?;
         if let Some(folder) = &args.programs {
             systems::use_programs(folder);
         }
-        let adapter = adapter(&args, workload)?;
-        let protocol = adapter.as_ref().and_then(|adapter| systems::system(adapter.protocol()?));
-        let promise = promise(&mut args, workload, protocol.unwrap_or(system))?;
-        if let Some(external) = adapter.as_ref().and_then(|adapter| adapter.external.as_ref()) {
+        let subject = Subject::resolve(&args.system, args.adapter.as_deref(), &args.out)?;
+        let description = subject.description.as_ref();
+        subject.entry.name.clone_into(&mut args.system);
+        // The scenario of the run must work from any folder. The bundled example has only a name.
+        if args.adapter.as_deref().is_some_and(Path::exists) {
+            args.adapter.clone_from(&subject.adapter);
+        }
+        let workload = subject.workload(&args.workload)?;
+        promise::check_models(workload).map_err(BadUsage)?;
+        let mut faults = parse_faults(&args.faults).map_err(|error| BadUsage(error.to_string()))?;
+        let all_faults = is_all(&faults);
+        let promise = promise(&mut args, workload, description)?;
+        if let Some(external) = &description.external {
             args.nodes = u16::try_from(external.addresses.len()).unwrap_or(u16::MAX);
         }
-        check_faults(&faults, &args, adapter.as_deref())?;
+        check_faults(&faults, &args, description)?;
         if args.world == World::Sealed {
             faults.retain(|kind| !all_faults || crate::sealed_world::missing(kind).is_none());
-            crate::sealed_world::check(&args, &faults)?;
+            crate::sealed_world::check(&args, description, &faults)?;
         }
-        let settings = settings(&args, system, protocol)?;
-        check_nodes(system, &settings, &args)?;
-        if system.name != super::store_program::STORE {
-            args.programs = programs(args.programs.take(), system)?;
+        let settings = settings(&args, description)?;
+        check_nodes(description, &settings, &args)?;
+        if !super::store_program::is_run_by(description) {
+            args.programs = programs(args.programs.take(), subject.name())?;
         }
-        super::upgrade::resolve(&mut args)?;
+        super::upgrade::resolve(&mut args, description)?;
         check_bug(args.bug.as_deref())?;
         check_fail_fast(&args, promise, workload)?;
         let concurrency = concurrency(&args, workload)?;
         let seed = args.seed.unwrap_or_else(random_seed);
-        let setup = setup(&args, seed, workload)?;
+        let setup = setup(&args, description, seed, workload)?;
         let plan = match scenario {
             Some(scenario) => written_plan(&scenario, &args, seed)?,
             None => drawn_plan(&faults, &args, seed)?,
@@ -106,13 +110,18 @@ impl RunOptions {
             faults,
             all_faults,
             plan,
-            system,
+            system: subject.entry,
             settings,
             setup,
-            adapter,
+            adapter: subject.adapter.map(|_| subject.description),
             concurrency,
             seed,
         })
+    }
+
+    /// The description of the system, whether it is built in or a file.
+    pub fn description(&self) -> Arc<Adapter> {
+        self.adapter.clone().or_else(|| systems::description(self.system.name)).unwrap_or_default()
     }
 
     /// Whether nothing is printed but results and errors.
@@ -179,46 +188,40 @@ impl RunOptions {
     }
 }
 
-fn workload(name: &str) -> Result<&'static Workload, BadUsage> {
-    let known = WORKLOADS.iter().map(|workload| workload.name);
-    workloads::registry::workload(name).ok_or_else(|| unknown("workload", name, known))
-}
-
 /// The folder with the programs of the system, if they are not the installed ones. Refuses a folder
 /// without any.
-fn programs(given: Option<PathBuf>, system: &SystemEntry) -> Result<Option<PathBuf>, BadUsage> {
+fn programs(given: Option<PathBuf>, system: &str) -> Result<Option<PathBuf>, BadUsage> {
     match (given, systems::programs_in_use()) {
         (Some(folder), None) => Err(BadUsage(format!(
-            "--programs {}: there is no program of the system {}\n\
+            "--programs {}: there is no program of the system {system}\n\
              hint: the folder of an unpacked package or archive, or one with its programs",
-            folder.display(),
-            system.name
+            folder.display()
         ))),
         (_, found) => Ok(found.map(PathBuf::from)),
     }
 }
 
 /// The settings of the system, or those of the clients of a cluster that runs already.
-fn settings(
-    args: &RunArgs,
-    system: &SystemEntry,
-    protocol: Option<&'static SystemEntry>,
-) -> Result<Settings, BadUsage> {
+fn settings(args: &RunArgs, description: &Adapter) -> Result<Settings, BadUsage> {
     let text = args.settings.as_deref().unwrap_or_default();
-    let declared = protocol.map_or(system.settings, |protocol| protocol.settings);
-    let settings = Settings::parse(text, declared)
-        .map_err(|error| BadUsage(format!("--settings: {error}")))?;
-    let Some(protocol) = protocol else { return Ok(settings) };
-    let of_clients = protocol.client_settings;
+    let of_clients = description.client_settings();
+    let is_external = description.external.is_some();
+    // A running cluster has the settings of its protocol's nodes too, but they cannot be chosen.
+    let model = description.protocol().and_then(systems::description).filter(|_| is_external);
+    let of_nodes = model.as_ref().map_or(&[][..], |model| model.settings());
+    let of_nodes = of_nodes.iter().chain(description.settings()).map(|setting| setting.name);
+    let refused: Vec<&str> =
+        of_nodes.filter(|name| is_external && !of_clients.contains(name)).collect();
     let mut names = text.split(',').filter_map(|part| part.trim().split_once('='));
-    if let Some((name, _)) = names.find(|(name, _)| !of_clients.contains(name)) {
+    if let Some((name, _)) = names.find(|(name, _)| refused.contains(name)) {
         let known = if of_clients.is_empty() { "none".to_owned() } else { of_clients.join(", ") };
         return Err(BadUsage(format!(
             "--settings: {name} is a setting of nodes that the harness starts\n\
              hint: settings for a running cluster: {known}"
         )));
     }
-    Ok(settings)
+    Settings::parse(text, description.settings())
+        .map_err(|error| BadUsage(format!("--settings: {error}")))
 }
 
 /// The guarantees by which the run is judged: those of the workload, unless the user or the system
@@ -226,12 +229,11 @@ fn settings(
 fn promise(
     args: &mut RunArgs,
     workload: &Workload,
-    system: &SystemEntry,
+    description: &Adapter,
 ) -> Result<Promise, BadUsage> {
     let is_linearizable = args.read_mode == ReadMode::Linearizable && args.judge_as.is_none();
     if is_linearizable && args.property.is_none() {
-        let promised = system.promises.iter().find(|(name, _)| *name == workload.name);
-        args.property = promised.map(|(_, property)| (*property).to_owned());
+        args.property = description.promise(workload.name).map(str::to_owned);
     }
     let property = args.property.as_deref().map(|name| {
         promise::offered(workload)
@@ -246,10 +248,10 @@ fn promise(
 fn check_faults(
     faults: &[&'static FaultKind],
     args: &RunArgs,
-    adapter: Option<&Adapter>,
+    description: &Adapter,
 ) -> Result<(), BadUsage> {
-    let is_external = adapter.is_some_and(|adapter| adapter.external.is_some());
-    let has_commands = adapter.is_some_and(|adapter| !adapter.fault_commands().is_empty());
+    let is_external = description.external.is_some();
+    let has_commands = !description.fault_commands().is_empty();
     if is_external && let Some(kind) = faults.iter().find(|kind| !kind.is_outside_nodes()) {
         return Err(BadUsage(format!(
             "the fault {} needs nodes that the harness runs\n\
@@ -284,15 +286,15 @@ fn check_faults(
 }
 
 /// Refuses systems that are not installed, settings that they cannot have, and nodes that the platform cannot have.
-fn check_nodes(system: &SystemEntry, settings: &Settings, args: &RunArgs) -> Result<(), BadUsage> {
+fn check_nodes(system: &Adapter, settings: &Settings, args: &RunArgs) -> Result<(), BadUsage> {
     let unsupported = |error: systems::Unsupported| BadUsage(error.to_string());
     system.check_run(settings, args.nodes).map_err(unsupported)?;
     let is_loopback = args.platform == PlatformChoice::Loopback;
-    if is_loopback && system.has_own_ports {
+    if is_loopback && system.has_own_ports() {
         return Err(BadUsage(format!(
             "--platform loopback does not run the system {}\n\
              hint: --platform namespaces",
-            system.name
+            system.name()
         )));
     }
     if is_loopback && args.nodes > LOOPBACK_NODES_MAX {
@@ -340,37 +342,26 @@ fn concurrency(args: &RunArgs, workload: &Workload) -> Result<usize, BadUsage> {
     Ok(concurrency)
 }
 
-fn setup(args: &RunArgs, seed: u64, workload: &Workload) -> Result<Option<Setup>, BadUsage> {
-    if args.setup == SetupSpec::plain() {
+fn setup(
+    args: &RunArgs,
+    description: &Adapter,
+    seed: u64,
+    workload: &Workload,
+) -> Result<Option<Setup>, BadUsage> {
+    let spec = &args.setup;
+    if *spec == SetupSpec::plain() {
         return Ok(None);
     }
-    let spec = &args.setup;
-    let (table, setup) = match args.system.as_str() {
-        "store" => (processes::PARAMETERS, processes::draw(seed, spec, workload.interface)),
-        "etcd" => (etcd::PARAMETERS, Setup::from_seed(etcd::PARAMETERS, spec, seed)),
-        _ => return Err(BadUsage(format!("--setup {spec} applies to store and etcd only"))),
-    };
+    let table = description.parameters();
+    if table.is_empty() || !description.uses_option("setup") {
+        return Err(BadUsage(format!(
+            "--setup {spec}: the system {} has no parameters of a setup\n\
+             hint: `harness list setups`, or --settings",
+            description.name()
+        )));
+    }
     spec.check(table).map_err(|error| BadUsage(format!("--setup: {error}")))?;
-    Ok(Some(setup))
-}
-
-fn system(name: &str, workload: &Workload) -> Result<&'static SystemEntry, BadUsage> {
-    if let Some((_, feature)) = MISSING_SYSTEMS.iter().find(|(left_out, _)| *left_out == name) {
-        return Err(BadUsage(format!(
-            "this harness was built without the system {name}\n\
-             hint: cargo run -p harness --features {feature} -- --system {name}"
-        )));
-    }
-    let system = systems::system(name)
-        .ok_or_else(|| unknown("system", name, SYSTEMS.iter().map(|entry| entry.name)))?;
-    if !system.interfaces.contains(&workload.interface) {
-        return Err(BadUsage(format!(
-            "the system {name} does not offer the workload {}\n\
-             hint: `harness list systems {name}` prints its workloads",
-            workload.name
-        )));
-    }
-    Ok(system)
+    Ok(Some(processes::adjust(Setup::from_seed(table, spec, seed), workload.interface)))
 }
 
 /// Plans the faults of a scenario.
@@ -432,62 +423,6 @@ fn plan_options(faults: &[&'static FaultKind], args: &RunArgs, seed: u64) -> Pla
     }
 }
 
-/// Reads the adapter file, for the systems that need one.
-fn adapter(args: &RunArgs, workload: &Workload) -> Result<Option<Arc<Adapter>>, BadUsage> {
-    let system = args.system.as_str();
-    let path = match (&args.adapter, is_made(system)) {
-        (None, false) => return Ok(None),
-        (Some(path), true) => path,
-        (None, true) => {
-            let message = format!("--system {system} needs --adapter\nhint: docs/adapters.md");
-            return Err(BadUsage(message));
-        }
-        (Some(_), false) => {
-            return Err(BadUsage(format!(
-                "--adapter with the system {system}\nhint: --system command or external"
-            )));
-        }
-    };
-    let path = &bundled::adapter(path, &args.out)
-        .map_err(|error| BadUsage(format!("write {}: {error}", path.display())))?;
-    let adapter = Adapter::read(path).map_err(|error| BadUsage(error.to_string()))?;
-    let wanted = if adapter.external.is_some() { "external" } else { "command" };
-    if system != wanted {
-        let path = path.display();
-        return Err(BadUsage(format!(
-            "{path} does not describe a system of this kind\nhint: --system {wanted}"
-        )));
-    }
-    let offered: Vec<&str> = match adapter.protocol() {
-        None => adapter.workloads.iter().map(String::as_str).collect(),
-        Some(protocol) => {
-            let entries = systems::SYSTEMS.iter().filter(|entry| !is_made(entry.name));
-            let entry = entries.clone().find(|entry| entry.name == protocol).ok_or_else(|| {
-                unknown("client.protocol", protocol, entries.map(|entry| entry.name))
-            })?;
-            WORKLOADS
-                .iter()
-                .filter(|workload| entry.interfaces.contains(&workload.interface))
-                .map(|workload| workload.name)
-                .collect()
-        }
-    };
-    if !offered.contains(&workload.name) {
-        return Err(BadUsage(format!(
-            "{} does not offer the workload {}\nhint: it offers {}",
-            path.display(),
-            workload.name,
-            offered.join(", ")
-        )));
-    }
-    Ok(Some(Arc::new(adapter)))
-}
-
-/// Whether this system is defined by an adapter file.
-fn is_made(system: &str) -> bool {
-    ["command", "external"].contains(&system)
-}
-
 /// A random seed that is short enough to type.
 pub(crate) fn random_seed() -> u64 {
     use std::hash::{BuildHasher, RandomState};
@@ -500,13 +435,13 @@ mod tests {
     use nemesis::fault::FAULTS;
 
     use super::*;
-    use crate::cli::Cli;
+    use crate::run::RunSpec;
 
     #[test]
     fn a_store_with_few_sessions_has_time_to_expire_them() {
         let limit = |setup| {
-            let given = Cli::try_parse_from(["harness", "--setup", setup]).unwrap();
-            RunOptions::resolve(given.run).unwrap().recovery_limit().as_secs()
+            let given = RunSpec::try_parse_from(["--setup", setup]).unwrap();
+            RunOptions::resolve(given.args).unwrap().recovery_limit().as_secs()
         };
         assert_eq!(["plain", "plain,visitors=5", "sessions=10000/60"].map(limit), [30, 30, 100]);
     }
@@ -514,8 +449,8 @@ mod tests {
     #[test]
     fn fail_fast_is_offered_for_the_promises_of_workloads() {
         let refused = |more: &[&str]| {
-            let given = ["harness", "--fail-fast"].iter().chain(more);
-            let resolved = RunOptions::resolve(Cli::try_parse_from(given).unwrap().run);
+            let given = ["--fail-fast"].iter().chain(more);
+            let resolved = RunOptions::resolve(RunSpec::try_parse_from(given).unwrap().args);
             resolved.err().is_some_and(|error| error.0.starts_with("--fail-fast cannot judge"))
         };
         assert!(!refused(&[]));
@@ -527,8 +462,8 @@ mod tests {
     #[test]
     fn faults_make_a_name_that_a_folder_can_have() {
         let named = |faults: &str| {
-            let cli = Cli::try_parse_from(["harness", "--faults", faults]).unwrap();
-            RunOptions::resolve(cli.run).map(|it| it.fault_names()).map_err(|error| error.0)
+            let given = RunSpec::try_parse_from(["--faults", faults]).unwrap();
+            RunOptions::resolve(given.args).map(|it| it.fault_names()).map_err(|error| error.0)
         };
         let name = |name: &str| Ok(name.to_owned());
         assert_eq!(named("pause,kill"), name("kill+pause"));
@@ -542,8 +477,8 @@ mod tests {
     #[test]
     fn all_faults_are_those_that_the_world_has() {
         let resolve = |faults: &str| {
-            let given = ["harness", "--world", "sealed", "--faults", faults];
-            RunOptions::resolve(Cli::try_parse_from(given).unwrap().run)
+            let given = ["--world", "sealed", "--faults", faults];
+            RunOptions::resolve(RunSpec::try_parse_from(given).unwrap().args)
         };
         let all = resolve("all").unwrap();
         assert_eq!(all.promised_faults(), ["all"]);

@@ -42,12 +42,13 @@ pub(super) async fn check(
             return Some(Check::new(NAME, Verdict::Invalid, summary));
         }
     }
-    if states.is_empty() || nodes.len() == 1 {
+    let failure = system.replica_failure();
+    if (states.is_empty() && failure.is_none()) || nodes.len() == 1 {
         return None;
     }
     let left_out = left_out(nodes.keys().copied(), &states);
     let mut check = compare(&states).unwrap_or_else(|| Check {
-        reason: Some("no two nodes told a state of the same revision".to_owned()),
+        reason: failure.or(Some("no two nodes told a state of the same revision".to_owned())),
         ..Check::new(NAME, Verdict::Unknown, "no states were compared".to_owned())
     });
     if !left_out.is_empty() {
@@ -91,6 +92,12 @@ fn compare(states: &States) -> Option<Check> {
         let Some(key) = keys.find(|&key| expected.keys.get(key) != state.keys.get(key)) else {
             continue;
         };
+        if state.is_digest() {
+            let position = state.revision;
+            let summary =
+                format!("at position {position}, {first} and {node} have different digests");
+            return Some(Check::new(NAME, Verdict::Invalid, summary));
+        }
         let told = |state: &ReplicaState| match state.keys.get(key) {
             Some((revision, hash)) => {
                 format!("was written at revision {revision} (hash {hash:016x})")
@@ -108,7 +115,9 @@ fn compare(states: &States) -> Option<Check> {
     }
     let (_, state) = states.iter().max_by_key(|(_, it)| at(it.revision).count())?;
     let (nodes, keys) = (at(state.revision).count(), counted(state.keys.len() as u64, "key"));
-    let summary = format!("{nodes} nodes have the same {keys} at revision {}", state.revision);
+    let same =
+        if state.is_digest() { "digest at position".into() } else { format!("{keys} at revision") };
+    let summary = format!("{nodes} nodes have the same {same} {}", state.revision);
     (nodes > 1).then(|| Check::new(NAME, Verdict::Valid, summary))
 }
 

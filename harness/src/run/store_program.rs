@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use systems::Adapter;
+
+use super::args::{RunArgs, World};
 use super::cluster::NodeProgram;
-use crate::cli::{RunArgs, World};
 use crate::usage::BadUsage;
 
-/// The name of the system.
-pub(super) const STORE: &str = "store";
 /// Stands for the store in this harness, in place of a path.
 const BUILT_IN: &str = "built-in";
 
@@ -19,11 +19,16 @@ const PROGRAMS: [(&str, &str); 4] =
 const SERVE: &str = "serve";
 const NODE: &str = "node";
 
+/// Whether the nodes of a system are builds of the store, by the program of its upgrades.
+pub(super) fn is_run_by(description: &Adapter) -> bool {
+    description.upgrade_program() == Some(PROGRAMS[0].0)
+}
+
 /// The program that the value of an option names: a file, a folder with one, or `built-in`.
 pub(super) fn find(args: &RunArgs, option: &str, given: &Path) -> Result<NodeProgram, BadUsage> {
     if given == Path::new(BUILT_IN) {
         let path = platform::own_process::own_binary();
-        return Ok(NodeProgram { path, subcommand: Some(NODE) });
+        return Ok(NodeProgram { path, subcommand: NODE });
     }
     let refuse = |reason: &str, hint: &str| {
         BadUsage(format!("{option} {}: {reason}\nhint: {hint}", given.display()))
@@ -40,7 +45,7 @@ pub(super) fn find(args: &RunArgs, option: &str, given: &Path) -> Result<NodePro
     if subcommand == SERVE && args.bug.is_some() {
         return Err(refuse("a server has no planted bugs", "leave --bug out, or name a harness"));
     }
-    Ok(NodeProgram { path, subcommand: Some(subcommand) })
+    Ok(NodeProgram { path, subcommand })
 }
 
 /// The same value of an option, in a form that works from any folder.

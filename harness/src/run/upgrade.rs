@@ -1,89 +1,124 @@
 //! `--upgrade-to`: nodes that a fault restarts come back in another version.
 //!
-//! The evidence comes from the running nodes, before and after the run. Other systems report their
-//! version. Builds of the store report the same one, so a node's version is the checksum of the
-//! file that its process executes.
+//! The evidence comes from the running nodes, before and after the run. Most systems report their
+//! version. For the others, such as the store, a node's version is the checksum of the file that its
+//! process executes.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use platform::{NodeId, ProcessState};
 use ring::digest::{Context, SHA256};
-use systems::{System, UPGRADABLE};
+use systems::{Adapter, System};
 use workloads::checker::{Check, Verdict};
 
-use super::cluster::{Cluster, NodeProgram, NodePrograms};
-use super::store_program::{self, STORE};
-use crate::cli::RunArgs;
+use super::args::RunArgs;
+use super::cluster::{Cluster, NodePrograms, Upgrade};
+use super::store_program;
 use crate::usage::BadUsage;
 
 /// Time limit for a node to tell its version.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of a checksum that are shown.
 const CHECKSUM_BYTES: usize = 6;
 
 /// The versions of the nodes that answered.
-pub(super) type Versions = BTreeMap<NodeId, String>;
+type Versions = BTreeMap<NodeId, String>;
 
 /// The programs that replace the system's usual one.
-pub(super) fn programs(args: &RunArgs) -> Result<NodePrograms, BadUsage> {
-    if args.system != STORE {
-        let upgrade = args.upgrade_to.as_deref().map(|folder| in_folder(&args.system, folder));
-        return Ok(NodePrograms { first: None, upgrade: upgrade.transpose()? });
+pub(super) fn programs(args: &RunArgs, description: &Adapter) -> Result<NodePrograms, BadUsage> {
+    if !store_program::is_run_by(description) {
+        let upgrade = args.upgrade_to.as_deref().map(|folder| folder_of(description, folder));
+        return Ok(NodePrograms {
+            first: None,
+            upgrade: upgrade.transpose()?.map(Upgrade::Folder),
+        });
     }
     let find = |option, given: Option<&Path>| {
         given.map(|given| store_program::find(args, option, given)).transpose()
     };
     Ok(NodePrograms {
         first: find("--programs", args.programs.as_deref())?,
-        upgrade: find("--upgrade-to", args.upgrade_to.as_deref())?,
+        upgrade: find("--upgrade-to", args.upgrade_to.as_deref())?.map(Upgrade::Program),
     })
 }
 
 /// Checks these programs, and makes their paths absolute, so that the scenario of the run works
 /// from any folder.
-pub(super) fn resolve(args: &mut RunArgs) -> Result<(), BadUsage> {
-    let NodePrograms { upgrade, .. } = programs(args)?;
-    if args.system == STORE {
+pub(super) fn resolve(args: &mut RunArgs, description: &Adapter) -> Result<(), BadUsage> {
+    if let Some(Upgrade::Folder(folder)) = programs(args, description)?.upgrade {
+        args.upgrade_to = Some(folder);
+    } else if store_program::is_run_by(description) {
         args.programs = args.programs.as_deref().map(store_program::absolute);
         args.upgrade_to = args.upgrade_to.as_deref().map(store_program::absolute);
-    } else {
-        args.upgrade_to = upgrade.and_then(|program| Some(program.path.parent()?.into()));
     }
     Ok(())
 }
 
-/// The program of another system than the store.
-fn in_folder(system: &str, folder: &Path) -> Result<NodeProgram, BadUsage> {
-    let Some((_, name)) = UPGRADABLE.iter().find(|(upgradable, _)| *upgradable == system) else {
-        let known: Vec<&str> = UPGRADABLE.iter().map(|(system, _)| *system).collect();
-        return Err(BadUsage(format!(
-            "--upgrade-to does not work for the system {system}\nhint: --system {} or {STORE}",
-            known.join(", ")
-        )));
-    };
-    let path = systems::program_in(folder, name).ok_or_else(|| {
+/// The absolute path of a folder that has the program of an upgrade.
+fn folder_of(description: &Adapter, folder: &Path) -> Result<PathBuf, BadUsage> {
+    let name = description.upgrade_program().ok_or_else(|| {
+        BadUsage(format!(
+            "--upgrade-to does not work for the system {}\n\
+             hint: its description needs a section [upgrade]; see docs/adapters.md",
+            description.name()
+        ))
+    })?;
+    let absolute = std::path::absolute(folder).ok();
+    absolute.filter(|folder| systems::program_in(folder, name).is_some()).ok_or_else(|| {
         BadUsage(format!(
             "--upgrade-to {}: there is no program {name}\n\
              hint: the folder of an unpacked package or archive",
             folder.display()
         ))
-    })?;
-    Ok(NodeProgram { path, subcommand: None })
+    })
 }
 
-/// The version of every node that answers.
-pub(super) async fn versions(system: &dyn System, cluster: &Cluster) -> Versions {
-    let nodes = cluster.addresses();
-    if system.name() != STORE {
-        return systems::ask_all(&nodes, PATIENCE, |address| system.running_version(address)).await;
+/// The versions at the start of a run.
+pub(super) struct Before {
+    versions: Versions,
+    /// Whether the nodes reported them; they are checksums otherwise.
+    are_reported: bool,
+}
+
+impl Before {
+    pub(super) async fn read(system: &dyn System, cluster: &Cluster) -> Before {
+        match reported(system, cluster).await {
+            versions if versions.is_empty() => {
+                Before { versions: checksums(system, cluster).await, are_reported: false }
+            }
+            versions => Before { versions, are_reported: true },
+        }
     }
-    let answers = systems::ask_all(&nodes, PATIENCE, |address| system.status(address, PATIENCE));
+
+    /// Compares them with the current ones.
+    pub(super) async fn check(&self, system: &dyn System, cluster: &Cluster) -> Check {
+        let after = if self.are_reported {
+            reported(system, cluster).await
+        } else {
+            checksums(system, cluster).await
+        };
+        let mut check = check(&self.versions, &after, &cluster.upgraded());
+        if let Some(reason) = check.reason.as_mut().filter(|_| !self.are_reported) {
+            *reason += " (the nodes report no version, so their executable files were compared)";
+        }
+        check
+    }
+}
+
+async fn reported(system: &dyn System, cluster: &Cluster) -> Versions {
+    systems::ask_all(&cluster.addresses(), TIMEOUT, |address| system.running_version(address)).await
+}
+
+/// The checksum of every node that answers.
+async fn checksums(system: &dyn System, cluster: &Cluster) -> Versions {
+    let nodes = cluster.addresses();
+    let answers = systems::ask_all(&nodes, TIMEOUT, |address| system.status(address, TIMEOUT));
     let answers = answers.await;
     let mut states = cluster.states();
     states.retain(|(node, _)| answers.contains_key(node));
@@ -129,7 +164,7 @@ fn checksum(mut file: impl Read) -> io::Result<String> {
 
 /// The check `upgrade`: unknown if no node changed its version. `restarted` are the nodes that
 /// were started with the program of `--upgrade-to`.
-pub(super) fn check(before: &Versions, after: &Versions, restarted: &[NodeId]) -> Check {
+fn check(before: &Versions, after: &Versions, restarted: &[NodeId]) -> Check {
     let told = before.iter().map(|(node, old)| match after.get(node) {
         Some(new) if new != old => format!("{node} went from {old} to {new}"),
         Some(_) => format!("{node} stayed at {old}"),

@@ -12,10 +12,11 @@ use report::files;
 use sealed::{Branch, Ended, WorldOptions};
 
 use super::platform::NOTES;
+use crate::run::command_line::EMBEDDED;
 use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
 use crate::run::progress::ProgressPrinter;
-use crate::run::{self, Recorded, node_logs};
+use crate::run::{self, Finished, Recorded, node_logs};
 use report::recorded_run::{self, RecordedRun};
 
 /// Facts about the world, in the folder of the run.
@@ -26,7 +27,7 @@ const MORE_TIME: Duration = Duration::from_secs(600);
 const LAST_WORDS: usize = 12;
 
 /// Makes one run in a sealed world. Must be called while the process has one thread.
-pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<i32> {
+pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Option<Finished>> {
     let notes = NOTES.map(str::to_owned).to_vec();
     let (run_folder, info) = run::begin(options, extras, "platform sealed: --world sealed", notes)?;
     ProgressPrinter::new(options.is_silent(), options.args.time_limit).header(&info);
@@ -39,7 +40,7 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<i3
         seed: options.seed,
         limit: options.args.time_limit
             + options.recovery_limit()
-            + extras.settle.unwrap_or_default()
+            + extras.settle.or(options.description().settle()).unwrap_or_default()
             + MORE_TIME,
         full_log: options.args.full_log,
         // By the plan, because a replay knows only the faults that were drawn.
@@ -53,7 +54,7 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<i3
     files::write_json(&folder.join(WORLD), &ended)?;
     match ended.status {
         exit_code::VALID => {}
-        exit_code::UNKNOWN => return Ok(exit_code::UNKNOWN),
+        exit_code::UNKNOWN => return Ok(None),
         status => anyhow::bail!(
             "the harness inside of the sealed world ended with code {status}:\n{}",
             node_logs::tail(&folder.join(sealed::OUTPUT), LAST_WORDS)
@@ -64,7 +65,7 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<i3
     let node_checks = recorded_run::node_checks(&folder)?;
     let recorded = Recorded { events: Arc::new(events), faults, facts, node_checks };
     let runtime = tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
-    Ok(runtime.block_on(run::conclude(options, &info, recorded, &run_folder)))
+    Ok(Some(runtime.block_on(run::conclude(options, &info, recorded, &run_folder))))
 }
 
 /// The command line of the harness inside. The scenario has all options that matter; others must
@@ -83,12 +84,15 @@ fn arguments(options: &RunOptions) -> anyhow::Result<Vec<OsString>> {
 /// The environment of all programs. Nothing is taken from this process, so that a run can be
 /// repeated from any shell.
 fn environment() -> Vec<(OsString, OsString)> {
-    vec![
+    let mut variables = vec![
         ("PATH".into(), "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".into()),
         ("HOME".into(), sealed::TEMPORARY.into()),
         ("TMPDIR".into(), sealed::TEMPORARY.into()),
         ("LANG".into(), "C.UTF-8".into()),
-    ]
+    ];
+    // It decides which program this one is.
+    variables.extend(std::env::var_os(EMBEDDED).map(|_| (EMBEDDED.into(), "1".into())));
+    variables
 }
 
 fn say(options: &RunOptions, ended: &Ended) {

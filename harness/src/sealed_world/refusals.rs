@@ -4,17 +4,10 @@ use std::path::Path;
 
 use nemesis::fault::FaultKind;
 use report::results::RunInfo;
+use systems::Adapter;
 
-use crate::cli::{RunArgs, World};
+use crate::run::args::{RunArgs, World};
 use crate::usage::BadUsage;
-
-/// Systems that do not work there, each with the reason.
-const REFUSED: &[(&str, &str)] = &[
-    ("external", "its nodes run outside of the world"),
-    ("consul", "its nodes need UDP"),
-    ("galera", "its nodes do not form a cluster there"),
-    ("rabbitmq", "its start takes a million system calls for each virtual second"),
-];
 
 /// Faults of single packets. A sealed world carries the bytes of connections.
 const OF_PACKETS: [&str; 5] = ["duplicate", "reorder", "corrupt", "reset", "half-open"];
@@ -23,9 +16,13 @@ const OF_PACKETS: [&str; 5] = ["duplicate", "reorder", "corrupt", "reset", "half
 const CORRUPT_FILE: &str = "corrupt-file";
 
 /// Refuses what a sealed world does not have, with the reason.
-pub(crate) fn check(args: &RunArgs, faults: &[&'static FaultKind]) -> Result<(), BadUsage> {
+pub(crate) fn check(
+    args: &RunArgs,
+    description: &Adapter,
+    faults: &[&'static FaultKind],
+) -> Result<(), BadUsage> {
     let refuse = |text: String| Err(BadUsage(format!("--world sealed {text}")));
-    check_system(&args.system)?;
+    check_description(description)?;
     if args.hold {
         return refuse(
             "has no --hold: nobody outside can reach the nodes\nhint: --keep-data".to_owned(),
@@ -41,9 +38,14 @@ pub(crate) fn check(args: &RunArgs, faults: &[&'static FaultKind]) -> Result<(),
     Ok(())
 }
 
-/// Refuses a system that does not work in a sealed world.
+/// Refuses a built-in system that does not work in a sealed world.
 pub(crate) fn check_system(system: &str) -> Result<(), BadUsage> {
-    let Some((_, why)) = REFUSED.iter().find(|(name, _)| *name == system) else { return Ok(()) };
+    systems::description(system).map_or(Ok(()), |description| check_description(&description))
+}
+
+fn check_description(description: &Adapter) -> Result<(), BadUsage> {
+    let Some(why) = description.sealed_refusal() else { return Ok(()) };
+    let system = description.name();
     Err(BadUsage(format!(
         "--world sealed does not run the system {system}: {why}\nhint: --world real"
     )))

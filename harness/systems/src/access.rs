@@ -120,13 +120,13 @@ impl TlsFiles {
 }
 
 impl Access {
-    /// The access of a run's clients: that of the adapter file to a cluster that runs already.
+    /// The access of a run's clients: that of the user's description, if it names a protocol.
     pub(crate) fn of(options: &SystemOptions) -> Access {
         match options.adapter.as_deref().filter(|adapter| adapter.protocol().is_some()) {
             Some(adapter) => Access {
                 login: adapter.login(),
                 tls: adapter.tls().cloned(),
-                space: Some(space_of(&options.cluster).into()),
+                space: adapter.external.as_ref().map(|_| space_of(&options.cluster).into()),
             },
             None => Access::default(),
         }

@@ -34,6 +34,18 @@ impl MemberRole {
 /// The members of a group.
 pub type Members = BTreeMap<NodeId, MemberRole>;
 
+/// A task of an operator. A system may have the commands for some of them only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Operator {
+    /// Lists, removes and adds members.
+    Members,
+    /// Transfers the leadership.
+    Transfer,
+    /// Makes a node take a snapshot.
+    Snapshot,
+}
+
 /// An operator command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AdminAction {
@@ -119,6 +131,11 @@ pub trait Admin: Send + Sync {
         _patience: Duration,
     ) -> BoxFuture<'a, Result<Vec<u32>, AdminError>> {
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Whether the system has the commands for this task.
+    fn has_operator(&self, _operator: Operator) -> bool {
+        true
     }
 
     /// Whether members can lose their vote and stay members.

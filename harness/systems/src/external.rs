@@ -6,16 +6,15 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use platform::NodeId;
 use platform::output::note;
-use platform::{NodeCommand, NodeId};
 use workloads::generator::Invocation;
 use workloads::workload::Interface;
 
 use super::access::Access;
-use super::command::FaultCommand;
 use super::{
-    BoxFuture, Client, Completion, NodeContext, NodeStatus, Nodes, System, SystemEntry,
-    SystemOptions, system,
+    BoxFuture, Client, Completion, FaultCommand, NodeContext, NodeStatus, Nodes, System,
+    SystemEntry, SystemOptions, described,
 };
 
 pub(super) const ENTRY: SystemEntry = SystemEntry {
@@ -53,9 +52,12 @@ fn build(options: SystemOptions) -> Box<dyn System> {
     let protocol = adapter.protocol().map(|name| if name == "postgres" { "patroni" } else { name });
     let space = Access::of(&options).space().map(str::to_owned);
     let keys_of = protocol.filter(|name| SHARED.contains(name)).map(|_| options.cluster.clone());
-    let build = protocol.and_then(system).map_or(super::command::build as _, |entry| entry.build);
+    let spoken = match protocol.and_then(crate::protocol::protocol) {
+        Some(protocol) => (protocol.build)(options),
+        None => described::build(adapter.clone(), options),
+    };
     let is_adopted = AtomicBool::new(false);
-    Box::new(External { spoken: build(options), space, keys_of, fault_commands, is_adopted })
+    Box::new(External { spoken, space, keys_of, fault_commands, is_adopted })
 }
 
 impl External {
@@ -90,11 +92,6 @@ impl Nodes for External {
     fn form(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         let nodes = nodes.clone();
         Box::pin(async move { self.adopt(&nodes).await })
-    }
-
-    /// Never executed, because the nodes are running.
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        NodeCommand { argv: Vec::new(), log: context.log.clone() }
     }
 
     fn start_limit(&self) -> Duration {

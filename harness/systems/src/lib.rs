@@ -1,14 +1,20 @@
 //! Systems under test: each knows how to start a node, how to tell whether it serves, and how a
 //! client talks to it.
 //!
-//! The harness knows a system only by its processes and its wire protocol. A new system is one file
-//! and one line in [`SYSTEMS`].
+//! The harness knows a system only by its processes and its wire protocol.
+//!
+//! ```text
+//! description (a TOML file) ──> described ── starts nodes, runs commands
+//!   built in: registry              └─> clients and status: a protocol in Rust, or a client program
+//! ```
 
 mod access;
 mod admin;
 mod background_clients;
 mod command;
 mod consul;
+pub mod described;
+mod description;
 pub mod etcd;
 mod external;
 mod galera;
@@ -25,14 +31,17 @@ mod outcome;
 mod patroni;
 #[cfg(feature = "postgres")]
 mod postgres;
+pub mod protocol;
 mod rabbitmq;
 mod redis;
+mod registry;
 mod replica;
 #[cfg(test)]
 mod replies;
 pub mod seed;
 mod settings;
 pub mod setup;
+pub mod short_command;
 #[cfg(feature = "store")]
 mod store;
 mod watching;
@@ -41,7 +50,7 @@ mod zookeeper;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,17 +61,20 @@ use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
 
 pub use self::background_clients::{BackgroundClients, Findings};
-pub use self::command::{Adapter, AdapterError, FaultCommand};
+pub use self::description::{
+    Adapter, AdapterError, ExternalNodes, FaultCommand, HuntRanges, LogRules,
+};
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
 pub use self::outcome::only_reads;
+pub use self::registry::{description, description_text};
 pub use self::replica::ReplicaState;
 pub use self::settings::{Setting, Settings, SettingsError};
 use crate::setup::Setup;
 
 pub use record::ReadMode;
 
-pub use admin::{Admin, AdminAction, AdminError, MemberChange, MemberRole, Members};
+pub use admin::{Admin, AdminAction, AdminError, MemberChange, MemberRole, Members, Operator};
 
 /// A boxed future, as returned by trait objects.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -311,6 +323,24 @@ pub struct Completion {
     pub error: Option<String>,
 }
 
+impl Completion {
+    /// The operation took effect. The value is its result, or its argument if it has none.
+    pub fn ok(value: impl Into<Value>) -> Completion {
+        Completion { kind: EventKind::Ok, value: value.into(), error: None }
+    }
+
+    /// The operation had no effect and never will.
+    pub fn fail(invocation: &Invocation, error: impl ToString) -> Completion {
+        let value = invocation.value.clone();
+        Completion { kind: EventKind::Fail, value, error: Some(error.to_string()) }
+    }
+
+    /// The operation may have taken effect, or may still.
+    pub fn info(invocation: &Invocation, error: impl ToString) -> Completion {
+        Completion { kind: EventKind::Info, ..Completion::fail(invocation, error) }
+    }
+}
+
 /// Status reported by a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeStatus {
@@ -382,8 +412,34 @@ pub trait Nodes: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// The command that starts a node.
-    fn node_command(&self, context: &NodeContext) -> NodeCommand;
+    /// The command that starts a node. A protocol has none, because a description starts its nodes.
+    fn node_command(&self, context: &NodeContext) -> NodeCommand {
+        NodeCommand { argv: Vec::new(), log: context.log.clone() }
+    }
+
+    /// The values that a protocol gives to the templates of this start, as `protocol.NAME`.
+    fn variables(&self, _context: &NodeContext) -> serde_json::Value {
+        serde_json::Value::Null
+    }
+
+    /// Makes all further starts of a node use the programs in this folder.
+    fn upgrade(&self, _node: NodeId, _programs: &Path) {}
+
+    /// Makes one attempt at the step that sets up started nodes, which need not answer yet. It is
+    /// repeated until it succeeds; the error is one sentence.
+    fn initialize(&self, _: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Whether a node may end with this status at any time, to be started again.
+    fn may_end_with(&self, _status: i32) -> bool {
+        false
+    }
+
+    /// The rules for the logs of nodes, if the system has its own.
+    fn log_rules(&self) -> Option<&LogRules> {
+        None
+    }
 
     /// Exit status of a node after an orderly shutdown, if some versions have another one than 0.
     fn shutdown_status(&self) -> i32 {
@@ -458,6 +514,11 @@ pub trait System: Nodes {
         Box::pin(async { None })
     }
 
+    /// Explains why the last attempt to read a state failed, if a command of the user did.
+    fn replica_failure(&self) -> Option<String> {
+        None
+    }
+
     /// How far the replicas on this node have come, each by the name of its counter, such as `commit`.
     /// After the last heal all nodes must reach the greatest values. None if the node does not answer.
     fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
@@ -467,7 +528,7 @@ pub trait System: Nodes {
         })
     }
 
-    /// The version that a running node reports, for the systems of [`UPGRADABLE`].
+    /// The version that a running node reports, if the system tells it.
     fn running_version(&self, _address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         Box::pin(async { None })
     }

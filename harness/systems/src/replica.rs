@@ -15,6 +15,18 @@ pub struct ReplicaState {
 }
 
 impl ReplicaState {
+    /// A state of which only a digest is known. That stands under the empty key.
+    pub(crate) fn of_digest(revision: u64, digest: &str) -> ReplicaState {
+        let mut state = ReplicaState { revision, ..ReplicaState::default() };
+        state.insert(b"", revision, digest);
+        state
+    }
+
+    /// Whether only a digest of the whole state is known.
+    pub fn is_digest(&self) -> bool {
+        self.keys.len() == 1 && self.keys.contains_key([].as_slice())
+    }
+
     /// Adds a key.
     pub fn insert(&mut self, key: &[u8], revision: u64, value: impl Hash) {
         let mut hasher = DefaultHasher::new();

@@ -70,6 +70,11 @@ impl Settings {
         Ok(Settings(settings))
     }
 
+    /// All names with their values.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        self.0.iter().map(|(&name, &value)| (name, value))
+    }
+
     /// The value of a declared setting; empty for any other name.
     pub fn get(&self, name: &str) -> &'static str {
         self.0.get(name).copied().unwrap_or_default()

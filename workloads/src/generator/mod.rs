@@ -17,6 +17,7 @@ pub mod texts;
 pub mod transactions;
 pub mod unique_ids;
 pub mod watch;
+pub mod weighted;
 
 #[cfg(feature = "testing")]
 pub use synthetic::collection;

@@ -172,3 +172,26 @@ pub struct Workload {
     /// Expected properties with local reads; not empty.
     pub local_expectations: &'static [Expectation],
 }
+
+impl Workload {
+    /// A workload whose operations a description of a system defines, or whose run was recorded.
+    /// Only the description can make its generator; the field [`Workload::generator`] panics.
+    pub fn described(
+        name: &'static str,
+        about: &'static str,
+        required: &'static [&'static str],
+        expectations: &'static [Expectation],
+    ) -> Workload {
+        Workload {
+            name,
+            about,
+            interface: Interface::Register,
+            required,
+            clients_per_key: crate::generator::weighted::CLIENTS_PER_KEY,
+            generator: |_| panic!("the description of the system has this workload's generator"),
+            total: None,
+            expectations,
+            local_expectations: expectations,
+        }
+    }
+}

@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 use serde_json::json;
-use systems::AdminAction;
+use systems::{AdminAction, Operator};
 
 use super::background::Background;
 use super::roster::Roster;
@@ -30,6 +30,8 @@ const KEPT_MAX: usize = 12;
 pub(super) struct AdminLoop {
     /// The kind of fault, for the description.
     pub(super) verb: &'static str,
+    /// The commands that the system must have.
+    pub(super) operator: Operator,
     /// Name of the variant.
     pub(super) variant: &'static str,
     /// Draws the next command, given all nodes and the leader.
@@ -62,7 +64,7 @@ impl Fault for AdminLoop {
         record.description = format!("{} ({})", self.verb, self.variant);
         record.targets = context.nodes.to_vec();
         record.parameters = json!({ "pause_ms": self.pause_ms });
-        context.check_admin()?;
+        context.check_admin(self.operator)?;
         let mut commands = Commands {
             of: self.clone(),
             control: Arc::clone(context.control),

@@ -1,14 +1,12 @@
 //! `command`: faults that are commands in an adapter's file.
 
-use std::io::Read;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use systems::FaultCommand;
+use systems::{FaultCommand, short_command};
 
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind, Requirement};
@@ -34,9 +32,8 @@ external), and for the specific weaknesses of a system.",
 
 /// Time limit of a command.
 const LIMIT: Duration = Duration::from_secs(30);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// Most output of a command that is kept.
-const OUTPUT_BYTES_MAX: u64 = 2_000;
+/// Characters of the output of a command that are kept.
+const OUTPUT_MAX: usize = 2_000;
 
 #[derive(Debug)]
 struct AnyCommand;
@@ -82,7 +79,11 @@ impl ActiveFault for Broken {
 /// Runs a command to its end.
 fn perform(argv: &[String]) -> Observation {
     let command = argv.join(" ");
-    match run(argv) {
+    let finished = short_command::run(argv, LIMIT).map(|finished| {
+        finished.stderr.lines().for_each(platform::output::note);
+        (finished.status, finished.stdout.chars().take(OUTPUT_MAX).collect::<String>())
+    });
+    match finished {
         Ok((Some(0), output)) => {
             let evidence = json!({ "status": 0, "output": output });
             Observation::Confirmed { evidence, summary: format!("`{command}` ended with status 0") }
@@ -97,50 +98,6 @@ fn perform(argv: &[String]) -> Observation {
             Observation::Unconfirmed { reason, evidence: Value::Null }
         }
     }
-}
-
-/// Runs a command. Returns its exit status and the beginning of its output. Ends a command that
-/// exceeds [`LIMIT`].
-fn run(argv: &[String]) -> std::io::Result<(Option<i32>, String)> {
-    let [program, arguments @ ..] = argv else {
-        return Err(std::io::ErrorKind::InvalidInput.into());
-    };
-    let mut child = Command::new(program)
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::inherit())
-        .spawn()?;
-    let stdout = child.stdout.take();
-    let reader = std::thread::spawn(move || {
-        let mut text = Vec::new();
-        if let Some(mut stdout) = stdout {
-            // The rest of the output is read and dropped, so that the command never blocks on a
-            // full pipe.
-            let _ = (&mut stdout).take(OUTPUT_BYTES_MAX).read_to_end(&mut text);
-            let _ = std::io::copy(&mut stdout, &mut std::io::sink());
-        }
-        String::from_utf8_lossy(&text).trim().to_owned()
-    });
-    let began = Instant::now();
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
-        }
-        if began.elapsed() > LIMIT {
-            child.kill()?;
-            child.wait()?;
-            return Err(std::io::ErrorKind::TimedOut.into());
-        }
-        std::thread::sleep(LOOK_AGAIN);
-    };
-    // A process that the command left behind may keep its output open for ever.
-    while !reader.is_finished() && began.elapsed() < LIMIT {
-        std::thread::sleep(LOOK_AGAIN);
-    }
-    let output =
-        if reader.is_finished() { reader.join().unwrap_or_default() } else { String::new() };
-    Ok((status.code(), output))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use platform::{Endpoint, NodeId};
 use serde::{Serialize, Serializer};
-use systems::{AdminAction, MemberChange, MemberRole, Members};
+use systems::{AdminAction, MemberChange, MemberRole, Members, Operator};
 
 use crate::context::{FaultContext, NodeControl};
 
@@ -201,7 +201,7 @@ enum NextStep {
 /// Fails if the system has no such commands, if a node is behind since an earlier fault, or if nodes
 /// know each other by different addresses.
 pub(super) fn check_members_can_change(context: &FaultContext<'_>) -> Result<(), String> {
-    context.check_admin()?;
+    context.check_admin(Operator::Members)?;
     context.check_caught_up()?;
     if context.control.only_replaces_members() && !context.held().is_empty() {
         return Err("this system can only replace one member, while all others run".to_owned());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rand::seq::IndexedRandom;
-use systems::AdminAction;
+use systems::{AdminAction, Operator};
 
 use super::admin_loop::{AdminLoop, another};
 use crate::fault::{Fault, FaultKind};
@@ -30,7 +30,13 @@ operator commands.",
     variants: |_| {
         let commands = |variant, next| {
             let verb = "snapshots";
-            Arc::new(AdminLoop { verb, variant, next, pause_ms: (100, 500) }) as Arc<dyn Fault>
+            Arc::new(AdminLoop {
+                verb,
+                operator: Operator::Snapshot,
+                variant,
+                next,
+                pause_ms: (100, 500),
+            }) as Arc<dyn Fault>
         };
         vec![
             commands("any", |nodes, _, random| {

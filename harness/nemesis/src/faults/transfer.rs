@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use systems::AdminAction;
+use systems::{AdminAction, Operator};
 
 use super::admin_loop::{AdminLoop, another};
 use crate::fault::{Fault, FaultKind};
@@ -29,12 +29,14 @@ commands then fail, which the record counts. Needs the operator commands.",
         vec![
             Arc::new(AdminLoop {
                 verb: "transfer of leadership",
+                operator: Operator::Transfer,
                 variant: "furthest",
                 next: |_, _, _| Some(AdminAction::Transfer { to: None }),
                 pause_ms: PAUSE_MS,
             }) as Arc<dyn Fault>,
             Arc::new(AdminLoop {
                 verb: "transfer of leadership",
+                operator: Operator::Transfer,
                 variant: "anybody",
                 next: |nodes, leader, random| {
                     let to = another(nodes, leader, random)?;

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use serde_json::Value;
 
 use crate::html::{ReportInput, evidence};
-use crate::results::ignores_option;
+use crate::results::{DESCRIPTION, RunInfo};
 use crate::words;
 
 pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
@@ -16,7 +16,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
             dl.facts {
                 (fact("Workload", html! { (run.workload) }))
                 (fact("Faults", html! { @if run.faults.is_empty() { "none" } @else { (run.faults.join(", ")) } }))
-                (fact("System", html! { (run.system) ", " (words::counted(u64::from(run.nodes), "node")) }))
+                (fact("System", html! { (run.system_with_version()) ", " (words::counted(u64::from(run.nodes), "node")) }))
                 @let settings = run.unusual_settings();
                 @if !settings.is_empty() {
                     (fact("Settings", html! { @for setting in &settings { code { (setting) } " " } }))
@@ -51,7 +51,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
             @if !evidence::is_empty(&run.options) {
                 details {
                     summary { "All options" }
-                    (evidence::table(&options_of(&run.system, &run.options, run.seed)))
+                    (evidence::table(&options_of(run)))
                 }
             }
         }
@@ -59,11 +59,11 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
 }
 
 /// The options that apply to this system, with the seed that was drawn if none was given.
-fn options_of(system: &str, options: &Value, seed: u64) -> Value {
-    let mut options = options.clone();
+fn options_of(run: &RunInfo) -> Value {
+    let mut options = run.options.clone();
     if let Value::Object(fields) = &mut options {
-        fields.retain(|name, _| !ignores_option(system, name));
-        fields.insert("seed".to_owned(), seed.into());
+        fields.retain(|name, _| name != DESCRIPTION && !run.ignores(name));
+        fields.insert("seed".to_owned(), run.seed.into());
     }
     options
 }
@@ -121,11 +121,22 @@ mod tests {
     fn what_only_the_store_has_is_not_told_of_others() {
         let options = serde_json::json!({ "nodes": 3, "fsync": "always", "shards": 1 });
         let names = |system| {
-            let shown = options_of(system, &options, 7);
+            let run = RunInfo {
+                system: String::from(system),
+                options: options.clone(),
+                ..crate::fixtures::run(&[])
+            };
+            let shown = options_of(&run);
             shown.as_object().unwrap().keys().cloned().collect::<Vec<_>>()
         };
         assert_eq!(names("store"), ["nodes", "fsync", "shards", "seed"]);
         assert_eq!(names("postgres"), ["nodes", "fsync", "seed"]);
         assert_eq!(names("etcd"), ["nodes", "seed"]);
+        let mut described = RunInfo { options: options.clone(), ..crate::fixtures::run(&[]) };
+        described.options[DESCRIPTION] = serde_json::json!({ "ignores": ["shards"] });
+        assert_eq!(
+            Vec::from_iter(options_of(&described).as_object().unwrap().keys()),
+            ["nodes", "fsync", "seed"]
+        );
     }
 }

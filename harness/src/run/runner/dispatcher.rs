@@ -2,6 +2,7 @@
 //! events.
 
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nemesis::Action;
@@ -13,6 +14,7 @@ use workloads::history::{Event, EventKind, Process};
 use super::fail_fast::FailFast;
 use super::nemesis_thread::NemesisThread;
 use super::worker::{WorkerGone, Workers};
+use crate::run::following::Following;
 use crate::run::proof_of_service::ProofOfService;
 use crate::run::recorder::{HistoryRecorder, Recorder};
 use crate::run::scheduler::{Decision, Scheduler};
@@ -80,6 +82,8 @@ pub struct Dispatcher {
     stop: Stop,
     /// During the recovery: the operations that must still succeed, and the time when all had.
     proof: Option<(ProofOfService, Option<Duration>)>,
+    /// Moves the workers, if they follow the leader.
+    following: Option<Arc<Following>>,
 }
 
 /// Interval of the progress callback.
@@ -96,7 +100,22 @@ impl Dispatcher {
         stop: Stop,
     ) -> Dispatcher {
         let open = options.nodes_of_workers.iter().map(|_| None).collect();
-        Dispatcher { options, scheduler, workers, open, history, schedule, stop, proof: None }
+        Dispatcher {
+            options,
+            scheduler,
+            workers,
+            open,
+            history,
+            schedule,
+            stop,
+            proof: None,
+            following: None,
+        }
+    }
+
+    /// Lets the workers follow the leader.
+    pub(crate) fn follow(&mut self, following: Option<Arc<Following>>) {
+        self.following = following;
     }
 
     /// Runs the main phase until its time limit, or until the user stops it. When it returns, all
@@ -229,6 +248,9 @@ impl Dispatcher {
         invocation: Invocation,
         scheduled: Duration,
     ) -> Result<(), RunnerError> {
+        if let Some(following) = &self.following {
+            self.options.nodes_of_workers[worker] = following.node(worker).to_string();
+        }
         let time = self.now();
         let scheduled = scheduled.as_nanos() as u64;
         let event = Event {
@@ -272,6 +294,9 @@ impl Dispatcher {
             watch.push(event);
         }
         self.scheduler.completed(worker, event, now);
+        if let Some(following) = &self.following {
+            following.completed(worker, event.kind);
+        }
         if let Some((proof, completed @ None)) = &mut self.proof {
             proof.observe(event);
             if proof.is_complete() {

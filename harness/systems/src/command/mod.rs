@@ -1,14 +1,12 @@
-//! Any system, described by an adapter file: it has the command that starts a node, and a client
-//! program in any language. `docs/adapters.md` is the manual.
+//! Client programs in any language, for a system whose protocol the harness does not speak.
+//! `docs/adapters.md` is the manual.
 //!
 //! ```text
-//! adapter.rs   the file
 //! program.rs   the program: one JSON object a line, a request and its reply
 //! messages.rs  what programs write to stderr
 //! status.rs    status requests
 //! ```
 
-mod adapter;
 mod messages;
 mod program;
 mod status;
@@ -17,24 +15,21 @@ mod tests;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use platform::{NodeCommand, NodeId};
+use platform::NodeId;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use workloads::generator::Invocation;
 use workloads::workload::Interface;
 
-pub use self::adapter::{Adapter, AdapterError, FaultCommand};
-use self::messages::Messages;
 use self::program::{Program, ReplyKind, Request, RunContext};
 use self::status::StatusPrograms;
 use super::outcome::{Change, Failure, completion};
 use super::{
-    BoxFuture, Client, Completion, NodeContext, NodeStatus, Nodes, System, SystemEntry,
-    SystemOptions,
+    Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, SystemEntry, SystemOptions,
+    described,
 };
 
 pub(super) const ENTRY: SystemEntry = SystemEntry {
@@ -51,13 +46,12 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
 
 /// Creates the system that the adapter file describes.
 pub(super) fn build(options: SystemOptions) -> Box<dyn System> {
-    let SystemOptions { adapter, workload, cluster, folder, .. } = options;
-    Box::new(AdaptedSystem::new(adapter.unwrap_or_default(), workload, cluster, folder))
+    described::build(options.adapter.clone().unwrap_or_default(), options)
 }
 
-pub(super) struct AdaptedSystem {
-    adapter: Arc<Adapter>,
-    context: RunContext,
+/// The clients and the status of a system, by a client program.
+pub(crate) struct ClientPrograms {
+    context: Arc<RunContext>,
     status: Arc<StatusPrograms>,
 }
 
@@ -67,53 +61,25 @@ const START_LIMIT: Duration = Duration::from_secs(30);
 /// Statuses of each node while a cluster starts, with one to spare.
 const STATUSES_OF_A_START: u32 = 4;
 
-impl AdaptedSystem {
-    /// Messages that programs write to stderr are kept in `folder`, if there is one.
-    pub(super) fn new(
-        adapter: Arc<Adapter>,
-        workload: &'static str,
-        run: String,
-        folder: Option<PathBuf>,
-    ) -> AdaptedSystem {
-        let messages = Messages::new(folder.map(|folder| folder.join(messages::FILE)));
-        let context = RunContext { workload, run, messages };
-        let status = StatusPrograms::new(adapter.clone(), context.clone());
-        AdaptedSystem { adapter, context, status }
+impl ClientPrograms {
+    pub(crate) fn new(adapter: &Adapter, options: &SystemOptions) -> ClientPrograms {
+        let context = Arc::new(RunContext::new(adapter, options));
+        ClientPrograms { status: StatusPrograms::new(context.clone()), context }
     }
 }
 
 /// Starts a client program and waits until it has connected to its node.
-async fn start(
-    adapter: Arc<Adapter>,
-    context: RunContext,
-    name: String,
-    address: SocketAddr,
-) -> io::Result<Program> {
-    let start = Program::start(&adapter, &context, &name, address);
+async fn start(context: Arc<RunContext>, name: String, address: SocketAddr) -> io::Result<Program> {
+    let start = Program::start(&context, &name, address);
     tokio::time::timeout(START_LIMIT, start).await.unwrap_or_else(|_| {
         let reason = format!("the client program did not answer `open` within {START_LIMIT:?}");
         Err(io::Error::new(io::ErrorKind::TimedOut, reason))
     })
 }
 
-impl Nodes for AdaptedSystem {
+impl Nodes for ClientPrograms {
     fn name(&self) -> &'static str {
         ENTRY.name
-    }
-
-    fn prepare(&self, context: &NodeContext) -> std::io::Result<()> {
-        std::fs::create_dir_all(&context.data)?;
-        for (path, text) in self.adapter.files(context) {
-            if !Path::new(&path).exists() {
-                std::fs::write(path, text)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        let argv = self.adapter.node_argv(context).into_iter().map(Into::into).collect();
-        NodeCommand { argv, log: context.log.clone() }
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
@@ -132,18 +98,18 @@ impl Nodes for AdaptedSystem {
 
     /// Enough for several statuses one after the other.
     fn start_limit(&self) -> Duration {
-        super::START_LIMIT.max(self.adapter.status_timeout() * STATUSES_OF_A_START)
-    }
-
-    fn fault_commands(&self) -> &[FaultCommand] {
-        self.adapter.fault_commands()
+        super::START_LIMIT.max(self.context.status_timeout * STATUSES_OF_A_START)
     }
 }
 
-impl System for AdaptedSystem {
+impl System for ClientPrograms {
     fn client(&self, node: NodeId, address: SocketAddr, _interface: Interface) -> Box<dyn Client> {
-        let (adapter, context) = (self.adapter.clone(), self.context.clone());
-        Box::new(AdaptedClient { adapter, context, node, address, state: ClientState::Idle })
+        let context = self.context.clone();
+        Box::new(AdaptedClient { context, node, address, state: ClientState::Idle })
+    }
+
+    fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async move { self.status.reply(address).await?.version })
     }
 
     fn serves(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
@@ -152,8 +118,7 @@ impl System for AdaptedSystem {
 }
 
 struct AdaptedClient {
-    adapter: Arc<Adapter>,
-    context: RunContext,
+    context: Arc<RunContext>,
     node: NodeId,
     address: SocketAddr,
     state: ClientState,
@@ -172,7 +137,7 @@ impl AdaptedClient {
     async fn ready(&mut self) -> Result<(), Failure> {
         if let ClientState::Idle = self.state {
             let name = format!("client of {}", self.node);
-            let start = start(self.adapter.clone(), self.context.clone(), name, self.address);
+            let start = start(self.context.clone(), name, self.address);
             self.state = ClientState::Starts(tokio::spawn(start));
         }
         let ClientState::Starts(start) = &mut self.state else {

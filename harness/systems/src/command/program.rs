@@ -3,18 +3,27 @@
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use workloads::history::{EventKind, Value};
 
-use super::Adapter;
-use super::messages::Messages;
+use super::messages::{self, Messages};
+use crate::described::assertions;
+use crate::description::scope::Scope;
+use crate::{Adapter, SystemOptions};
 
 /// Longest reply.
 const LINE_BYTES_MAX: u64 = 64 << 20;
+
+/// Time for the answer to `status`, unless the description sets another.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request to the client program.
 #[derive(Debug, Serialize)]
@@ -36,12 +45,59 @@ pub(super) enum Request<'a> {
 }
 
 /// The run that the programs are started for.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(super) struct RunContext {
-    pub(super) workload: &'static str,
-    pub(super) run: String,
+    workload: &'static str,
+    run: String,
+    /// The error is the mistake in a template.
+    command: Result<ClientCommand, String>,
+    pub(super) status_timeout: Duration,
     /// Log for their output on stderr.
-    pub(super) messages: Messages,
+    messages: Messages,
+    assertions: Option<PathBuf>,
+    /// Number of programs so far.
+    started: AtomicU64,
+}
+
+#[derive(Debug)]
+struct ClientCommand {
+    argv: Vec<String>,
+    environment: Vec<(String, String)>,
+}
+
+impl RunContext {
+    pub(super) fn new(adapter: &Adapter, options: &SystemOptions) -> RunContext {
+        let scope = Scope::new(adapter).of_run(options);
+        let command = scope.command("client.run", &adapter.client.run).and_then(|argv| {
+            let environment = scope.environment("client.env", &adapter.client.env)?;
+            Ok(ClientCommand { argv, environment })
+        });
+        RunContext {
+            workload: options.workload,
+            run: options.cluster.clone(),
+            command: command.map_err(|mistake| mistake.to_string()),
+            status_timeout: adapter.client.status_timeout.unwrap_or(STATUS_TIMEOUT),
+            messages: Messages::new(options.folder.as_ref().map(|run| run.join(messages::FILE))),
+            assertions: assertions::folder(adapter, options),
+            started: AtomicU64::new(0),
+        }
+    }
+
+    /// The command of one more program.
+    fn command(&self) -> io::Result<Command> {
+        let ClientCommand { argv, environment } =
+            self.command.as_ref().map_err(|mistake| io::Error::other(mistake.clone()))?;
+        let [program, arguments @ ..] = argv.as_slice() else {
+            return Err(io::ErrorKind::InvalidInput.into());
+        };
+        let mut command = Command::new(program);
+        command.args(arguments).envs(environment.iter().cloned());
+        if let Some(folder) = &self.assertions {
+            let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
+            command.envs(assertions::environment(folder, &format!("client-{number}"))?);
+        }
+        Ok(command)
+    }
 }
 
 /// Outcome of a request.
@@ -83,10 +139,23 @@ pub(super) struct Reply {
     pub(super) term: u64,
     /// In a status: the position that the node's own replica has reached.
     pub(super) committed: Option<u64>,
+    /// In a status: the node's wall clock, in nanoseconds since 1970.
+    #[serde(default, deserialize_with = "if_it_fits")]
+    pub(super) wall_clock: Option<i64>,
+    /// In a status: the version of the running node.
+    #[serde(default, deserialize_with = "if_it_fits")]
+    pub(super) version: Option<String>,
 }
 
 fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(field).map(Some)
+}
+
+/// Other fields of a reply are ignored, so a program may use such a name for something else.
+fn if_it_fits<'de, D: Deserializer<'de>, T: DeserializeOwned>(
+    field: D,
+) -> Result<Option<T>, D::Error> {
+    Ok(T::deserialize(serde_json::Value::deserialize(field)?).ok())
 }
 
 /// A running client program. Dropping this value ends it.
@@ -101,29 +170,27 @@ pub(super) struct Program {
 impl Program {
     /// Starts the program, and tells it which node to use. Its messages are shown under `name`.
     pub(super) async fn start(
-        adapter: &Adapter,
         context: &RunContext,
         name: &str,
         address: SocketAddr,
     ) -> io::Result<Program> {
-        let argv = adapter.client_argv();
+        let mut command = context.command()?;
+        let program = command.get_program().display().to_string();
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         let input = OwnedFd::from(theirs.try_clone()?);
-        let [program, arguments @ ..] = argv.as_slice() else {
-            return Err(io::ErrorKind::InvalidInput.into());
-        };
-        let mut child = Command::new(program)
-            .args(arguments)
+        let mut child = command
             .stdin(Stdio::from(input))
             .stdout(Stdio::from(OwnedFd::from(theirs)))
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| io::Error::new(error.kind(), format!("run {program}: {error}")))?;
+        // The command holds the other end of the socket, which would hide the end of the program.
+        drop(command);
         let stderr = child.stderr.take();
         let name = format!("{name} [{}]", child.id());
         let stream = BufReader::new(UnixStream::from_std(ours)?);
-        let RunContext { workload, run, messages } = context;
+        let RunContext { workload, run, messages, .. } = context;
         let messages = messages.clone();
         let mut program = Program { name: name.clone(), messages: messages.clone(), child, stream };
         if let Some(stderr) = stderr {

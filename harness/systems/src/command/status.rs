@@ -2,14 +2,15 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
-use super::program::{Program, ReplyKind, Request, RunContext};
-use super::{Adapter, start};
+use super::program::{Program, Reply, ReplyKind, Request, RunContext};
+use super::start;
 use crate::{NodeStatus, STATUS_PATIENCE};
 
 /// Callers wait for this many times the slowest answer so far.
@@ -17,8 +18,7 @@ const TIMES_SLOWEST: u32 = 4;
 
 /// The programs that report the status of nodes.
 pub(super) struct StatusPrograms {
-    adapter: Arc<Adapter>,
-    context: RunContext,
+    context: Arc<RunContext>,
     /// By the address of the node; locked during a request, and none if no program runs.
     programs: Mutex<HashMap<SocketAddr, Arc<AsyncMutex<Option<Program>>>>>,
     /// Milliseconds of the slowest answer so far.
@@ -28,9 +28,8 @@ pub(super) struct StatusPrograms {
 }
 
 impl StatusPrograms {
-    pub(super) fn new(adapter: Arc<Adapter>, context: RunContext) -> Arc<StatusPrograms> {
+    pub(super) fn new(context: Arc<RunContext>) -> Arc<StatusPrograms> {
         Arc::new(StatusPrograms {
-            adapter,
             context,
             programs: Mutex::default(),
             slowest: AtomicU64::new(0),
@@ -42,23 +41,29 @@ impl StatusPrograms {
     /// not missed, and short for fast ones, so that a silent node delays nothing.
     pub(super) fn patience(&self) -> Duration {
         let slowest = Duration::from_millis(self.slowest.load(Ordering::Relaxed));
-        (slowest * TIMES_SLOWEST).min(self.adapter.status_timeout()).max(STATUS_PATIENCE)
+        (slowest * TIMES_SLOWEST).min(self.context.status_timeout).max(STATUS_PATIENCE)
     }
 
     pub(super) fn failure(&self) -> Option<String> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.failure.lock().clone()
     }
 
     fn note(&self, address: SocketAddr, reason: &str) {
-        let mut failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failure = self.failure.lock();
         *failure = Some(format!("status request to {address}: {reason}"));
     }
 
     /// Asks a node for its status; none if it does not answer. A caller that gives up does not end
     /// the program, which has its own time limit.
     pub(super) async fn ask(self: &Arc<Self>, address: SocketAddr) -> Option<NodeStatus> {
+        let Reply { leads, term, committed, wall_clock, .. } = self.reply(address).await?;
+        Some(NodeStatus { committed, wall_clock, ..NodeStatus::leading(leads, term) })
+    }
+
+    /// The same with the whole reply.
+    pub(super) async fn reply(self: &Arc<Self>, address: SocketAddr) -> Option<Reply> {
         let program = {
-            let mut programs = self.programs.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut programs = self.programs.lock();
             programs.entry(address).or_default().clone()
         };
         let program = program.lock_owned().await;
@@ -76,16 +81,16 @@ impl StatusPrograms {
         self: Arc<Self>,
         mut place: OwnedMutexGuard<Option<Program>>,
         address: SocketAddr,
-    ) -> Result<NodeStatus, String> {
+    ) -> Result<Reply, String> {
         let mut program = match place.take() {
             Some(program) => program,
             None => {
                 let name = format!("status of {address}");
-                let started = start(self.adapter.clone(), self.context.clone(), name, address);
+                let started = start(self.context.clone(), name, address);
                 started.await.map_err(|error| error.to_string())?
             }
         };
-        let (began, limit) = (Instant::now(), self.adapter.status_timeout());
+        let (began, limit) = (Instant::now(), self.context.status_timeout);
         let Ok(reply) = tokio::time::timeout(limit, program.ask(&Request::Status)).await else {
             let reason = format!("no answer to `status` within {limit:?}");
             program.end(&reason);
@@ -98,8 +103,7 @@ impl StatusPrograms {
         self.slowest.fetch_max(took, Ordering::Relaxed);
         *place = Some(program);
         if reply.kind == ReplyKind::Ok {
-            let committed = reply.committed;
-            return Ok(NodeStatus { committed, ..NodeStatus::leading(reply.leads, reply.term) });
+            return Ok(reply);
         }
         let reason = reply.error.as_deref().unwrap_or("gave no error");
         Err(format!("the client program answered without `ok`: {reason}"))

@@ -1,19 +1,18 @@
 //! Client programs that answer slowly, or not at all.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
 
-use super::{AdaptedSystem, Adapter, messages};
-use crate::{Client, Nodes, System};
+use super::{ClientPrograms, messages};
+use crate::{Adapter, Client, Nodes, System, SystemOptions};
 use platform::NodeId;
 
 /// A client program that answers `open` at once, and everything else as `answer` says. The folder
 /// gets its messages.
-fn system(folder: &std::path::Path, answer: &str, timeout: &str) -> AdaptedSystem {
+fn system(folder: &std::path::Path, answer: &str, timeout: &str) -> ClientPrograms {
     let script =
         format!("read line; echo '{{\"type\":\"ok\"}}'; while read line; do {answer}; done");
     std::fs::write(folder.join("client.sh"), script).unwrap();
@@ -23,8 +22,9 @@ fn system(folder: &std::path::Path, answer: &str, timeout: &str) -> AdaptedSyste
     );
     let path = folder.join("adapter.toml");
     std::fs::write(&path, file).unwrap();
-    let adapter = Arc::new(Adapter::read(&path).unwrap());
-    AdaptedSystem::new(adapter, "register", "run".to_owned(), Some(folder.to_path_buf()))
+    let adapter = Adapter::read(&path).unwrap();
+    let options = SystemOptions { folder: Some(folder.to_path_buf()), ..adapter.sample_options() };
+    ClientPrograms::new(&adapter, &options)
 }
 
 fn said(folder: &std::path::Path) -> String {

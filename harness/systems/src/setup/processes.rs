@@ -46,7 +46,11 @@ pub fn is_refusal_of_sessions(error: &str) -> bool {
 
 /// Draws the setup of a run with a workload of this interface.
 pub fn draw(seed: u64, spec: &SetupSpec, interface: Interface) -> Setup {
-    let mut setup = Setup::from_seed(PARAMETERS, spec, seed);
+    adjust(Setup::from_seed(PARAMETERS, spec, seed), interface)
+}
+
+/// Sets the parameters that depend on others or on the workload. A setup of another table stays as it is.
+pub fn adjust(mut setup: Setup, interface: Interface) -> Setup {
     let of_single_keys = [Interface::Register, Interface::SizedRegister, Interface::KeyValue];
     if !of_single_keys.contains(&interface) {
         // Scans, watches and transactions need all keys in one group.

@@ -1,0 +1,207 @@
+//! Runs from a test or another program, and their own clients, workloads and checkers.
+//!
+//! Only a process with one thread can enter a user namespace, and a test has several. So a run is a
+//! child process of the same program, which [`embed!`](crate::embed) turns into the harness before
+//! its `main` begins.
+
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use nix::sys::prctl;
+use nix::sys::signal::{SigHandler, Signal, signal};
+use platform::own_process::own_binary;
+use systems::protocol::Protocol;
+use systems::{System, SystemOptions};
+use workloads::checker::CheckerInfo;
+use workloads::workload::{Interface, Workload};
+
+use crate::launch::guarded;
+use crate::run::command_line::{self, EMBEDDED};
+use crate::run::options::RunOptions;
+use crate::run::{Finished, RunSpec, exit_code_of, start};
+use crate::usage::BadUsage;
+
+/// The variable with the specification of a child process, as JSON.
+const SPEC: &str = "BREAKWATER_SPEC";
+
+/// Whether this program has [`embed!`](crate::embed).
+static IS_EMBEDDED: AtomicBool = AtomicBool::new(false);
+
+/// The clients, workloads and checkers that a program adds to the built-in ones.
+///
+/// `harness/tests/library.rs` has an example of each.
+#[derive(Default)]
+pub struct Registry {
+    protocols: Vec<Protocol>,
+    workloads: Vec<Workload>,
+    checkers: Vec<CheckerInfo>,
+}
+
+impl Registry {
+    /// Adds clients for the workloads of these interfaces. A description chooses them by
+    /// `protocol = "NAME"` in `[client]`. The system needs `name`, `status` and `client` only.
+    pub fn client(
+        mut self,
+        name: &'static str,
+        interfaces: &'static [Interface],
+        build: fn(SystemOptions) -> Box<dyn System>,
+    ) -> Registry {
+        self.protocols.push(Protocol::new(name, interfaces, build));
+        self
+    }
+
+    /// Adds a workload. Its expectations name built-in checkers, or added ones.
+    pub fn workload(mut self, workload: Workload) -> Registry {
+        self.workloads.push(workload);
+        self
+    }
+
+    /// Adds a checker.
+    pub fn checker(mut self, checker: CheckerInfo) -> Registry {
+        self.checkers.push(checker);
+        self
+    }
+
+    /// Adds all to the tables of this process.
+    fn install(self) -> Result<(), BadUsage> {
+        if let Some(name) = self.taken_name() {
+            return Err(BadUsage(format!("the registry adds {name}, which is built in")));
+        }
+        systems::protocol::extend(self.protocols);
+        workloads::registry::extend(self.workloads, self.checkers);
+        Ok(())
+    }
+
+    /// A name that would be hidden by a built-in one.
+    fn taken_name(&self) -> Option<&'static str> {
+        let protocols = self.protocols.iter().map(|protocol| protocol.name);
+        let workloads = self.workloads.iter().map(|workload| workload.name);
+        let is_built_in = |info: &&CheckerInfo| {
+            let property = Some(info.property);
+            info.models.iter().any(|model| workloads::checker::checker(model, property).is_some())
+        };
+        let taken = protocols.filter(|name| systems::protocol::protocol(name).is_some());
+        taken
+            .chain(workloads.filter(|name| workloads::registry::workload(name).is_some()))
+            .chain(self.checkers.iter().filter(is_built_in).map(|info| info.property))
+            .next()
+    }
+}
+
+/// Runs the command line like [`main`](crate::main), with the additions of a registry.
+pub fn main_with(registry: Registry) -> i32 {
+    guarded(|| {
+        registry.install()?;
+        Ok(crate::main())
+    })
+}
+
+/// Lets this program or test file make runs. It stands once, outside of any function, and takes an
+/// optional [`Registry`].
+///
+/// With the variable `BREAKWATER_EMBEDDED=1` the program then is the whole command line of the
+/// harness, `hunt` and `shrink` included. It cannot run the built-in store, whose C++ needs `main`.
+#[macro_export]
+macro_rules! embed {
+    () => {
+        $crate::embed!($crate::Registry::default());
+    };
+    ($registry:expr) => {
+        const _: () = {
+            extern "C" fn before_main() {
+                $crate::library::before_main(|| $registry);
+            }
+            #[used]
+            #[unsafe(link_section = ".init_array")]
+            static BEFORE_MAIN: extern "C" fn() = before_main;
+        };
+    };
+}
+
+#[doc(hidden)]
+pub fn before_main(registry: fn() -> Registry) {
+    IS_EMBEDDED.store(true, Ordering::Relaxed);
+    if std::env::var_os(EMBEDDED).is_none() {
+        return;
+    }
+    // SAFETY: no handler is installed. Rust's runtime does the same before `main`.
+    let _ = unsafe { signal(Signal::SIGPIPE, SigHandler::SigIgn) };
+    std::process::exit(match std::env::var(SPEC) {
+        Ok(spec) => guarded(|| run_for_parent(registry(), &spec)),
+        Err(_) => main_with(registry()),
+    });
+}
+
+/// Makes the run of [`RunSpec::run`], and prints its [`Finished`] as JSON.
+fn run_for_parent(registry: Registry, spec: &str) -> anyhow::Result<i32> {
+    registry.install()?;
+    let RunSpec { args, extras } = serde_json::from_str::<RunSpec>(spec)
+        .map_err(|error| BadUsage(error.to_string()))?
+        .with(|args| {
+            args.quiet = true;
+            args.json = false;
+        });
+    let finished = start::run(RunOptions::resolve(args)?, &extras)?;
+    platform::output::result(&format!("\n{}\n", serde_json::to_string(&finished)?));
+    Ok(exit_code_of(finished))
+}
+
+/// A run that has no verdict.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum NoVerdict {
+    /// The program lacks [`embed!`](crate::embed).
+    #[error(
+        "this program cannot make runs\nhint: add `harness::embed!();` outside of any function"
+    )]
+    NotEmbedded,
+    /// The specification is faulty.
+    #[error(transparent)]
+    Usage(#[from] BadUsage),
+    /// The process of the run could not be started.
+    #[error("start a run: {0}")]
+    Start(#[from] std::io::Error),
+    /// The run was refused, or its nodes did not start.
+    #[error("the run ended with exit code {exit_code} and without a verdict:\n{messages}")]
+    Ended {
+        /// See [`report::exit_code`].
+        exit_code: i32,
+        /// Its stderr.
+        messages: String,
+    },
+}
+
+impl RunSpec {
+    /// Makes the run in a child process, and waits for its results. Any thread may call this, and
+    /// several at the same time. A violation is a result, not an error.
+    pub fn run(&self) -> Result<Finished, NoVerdict> {
+        if !IS_EMBEDDED.load(Ordering::Relaxed) {
+            return Err(NoVerdict::NotEmbedded);
+        }
+        if self.args.runs != 1 || self.args.hold {
+            let reason = "a specification makes one run, without `runs` and `hold`".to_owned();
+            return Err(BadUsage(reason).into());
+        }
+        let program = own_binary();
+        let shown = format!("{EMBEDDED}=1 {}", command_line::quoted(program.as_os_str()));
+        let mut command = Command::new(program);
+        // The arguments make the command that repeats the run.
+        command.args(self.arguments()?).stdin(Stdio::null());
+        command.env(SPEC, serde_json::to_string(self).map_err(std::io::Error::from)?);
+        command.env(EMBEDDED, "1").env(command_line::PROGRAM, shown);
+        // SAFETY: prctl is async-signal-safe.
+        unsafe {
+            command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?));
+        }
+        let output = command.output()?;
+        // A client in Rust may print too.
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        serde_json::from_str(stdout.lines().next_back().unwrap_or_default()).map_err(|_| {
+            NoVerdict::Ended {
+                exit_code: output.status.code().unwrap_or(report::exit_code::HARNESS_FAILURE),
+                messages: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+            }
+        })
+    }
+}

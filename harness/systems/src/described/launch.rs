@@ -1,0 +1,182 @@
+//! Renders a description to the files and the command of one start of a node.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use parking_lot::Mutex;
+use platform::NodeId;
+
+use super::assertions;
+use crate::description::mistake::Mistake;
+use crate::description::scope::{Scope, by_name};
+use crate::description::{Syntax, find_program};
+use crate::ordinary_user::as_ordinary_user;
+use crate::setup::Starts;
+use crate::{Adapter, NodeContext, SystemOptions};
+
+/// The file in a node's folder that shows that its data was migrated.
+const MIGRATED: &str = "migrated";
+
+/// The history of the nodes, as far as their commands depend on it.
+#[derive(Default)]
+pub(super) struct Launcher {
+    starts: Starts,
+    /// The folder with the new programs of each upgraded node.
+    upgrades: Mutex<BTreeMap<NodeId, PathBuf>>,
+}
+
+/// One start of a node.
+pub(super) struct Launch {
+    files: Vec<NodeFile>,
+    pub(super) argv: Vec<OsString>,
+}
+
+struct NodeFile {
+    path: PathBuf,
+    text: String,
+    mode: Option<u32>,
+    rewrite: bool,
+}
+
+impl From<Mistake> for io::Error {
+    fn from(mistake: Mistake) -> io::Error {
+        io::Error::other(mistake.to_string())
+    }
+}
+
+impl Launcher {
+    pub(super) fn upgrade(&self, node: NodeId, programs: &Path) {
+        self.upgrades.lock().insert(node, programs.to_owned());
+    }
+
+    /// Renders the next start of a node. `protocol` has the variables of its protocol.
+    pub(super) fn next(
+        &self,
+        adapter: &Adapter,
+        options: &SystemOptions,
+        context: &NodeContext,
+        protocol: serde_json::Value,
+    ) -> io::Result<Launch> {
+        let starts = self.starts.count(context.node);
+        let is_empty = || context.data.read_dir().map_or(true, |mut files| files.next().is_none());
+        let is_first = starts == 0 || (context.joins && is_empty());
+        let setup = options.setup.as_ref().map(|setup| {
+            let member = usize::from(context.node.0) - 1;
+            let parameters = adapter.parameters().iter();
+            by_name(parameters.map(|known| (known.name, setup.of_node(known, member, starts))))
+        });
+        let upgrade = self.upgrades.lock().get(&context.node).cloned();
+        let scope = Scope::new(adapter)
+            .with_programs(upgrade.as_deref())
+            .of_run(options)
+            .of_start(context, is_first)
+            .with("setup", setup)
+            .with("protocol", protocol);
+
+        let node = &adapter.node;
+        let (field, command) = if !is_first && !node.restart.is_empty() {
+            ("node.restart", &node.restart)
+        } else if context.joins && !node.join.is_empty() {
+            ("node.join", &node.join)
+        } else {
+            ("node.start", &node.start)
+        };
+        let mut argv = scope.command(field, command)?;
+        let mut environment = scope.environment("node.env", &node.env)?;
+        let files = files(adapter, &scope, &context.data)?;
+        let program = argv.first().cloned().unwrap_or_default();
+        // A wrapper would report a missing program as an exit status of the node.
+        let is_found_later = environment.iter().any(|(name, _)| name == "PATH")
+            || files.iter().any(|file| file.path == Path::new(&program));
+        if !adapter.is_built_in() && !is_found_later {
+            find_program(field, &program)?;
+        }
+        if let Some(section) = adapter.upgrade.as_ref().filter(|_| upgrade.is_some()) {
+            let migrate = scope.command("upgrade.migrate", &section.migrate)?;
+            argv = after_migration(migrate, &context.log.with_file_name(MIGRATED), argv);
+        }
+        if let Some(folder) = assertions::folder(adapter, options) {
+            let name = format!("{}-{}", context.node, starts + 1);
+            environment.extend(assertions::environment(&folder, &name)?);
+        }
+        let argv = with_environment(environment, argv).into_iter().map(OsString::from).collect();
+        Ok(Launch { files, argv: if node.ordinary_user { as_ordinary_user(argv) } else { argv } })
+    }
+}
+
+fn files(adapter: &Adapter, scope: &Scope<'_>, data: &Path) -> Result<Vec<NodeFile>, Mistake> {
+    let mut files = Vec::new();
+    for (index, file) in adapter.node.files.iter().enumerate() {
+        let field = format!("node.files[{index}]");
+        if !scope.holds(&field, file.condition.as_deref())? {
+            continue;
+        }
+        let path = PathBuf::from(scope.text(&format!("{field}.path"), &file.path)?);
+        files.push(NodeFile {
+            path: if adapter.format == Syntax::Templates { data.join(path) } else { path },
+            text: scope.text(&format!("{field}.text"), &file.text)?,
+            mode: file.mode,
+            rewrite: file.rewrite,
+        });
+    }
+    Ok(files)
+}
+
+fn with_environment(environment: Vec<(String, String)>, mut argv: Vec<String>) -> Vec<String> {
+    if environment.is_empty() {
+        return argv;
+    }
+    // `env` would take such a program for one more variable.
+    if argv.first().is_some_and(|program| program.contains('=')) {
+        argv.splice(..0, ["sh", "-c", r#"exec "$@""#, "node"].map(str::to_owned));
+    }
+    let variables = environment.into_iter().map(|(name, value)| format!("{name}={value}"));
+    ["env".to_owned()].into_iter().chain(variables).chain(argv).collect()
+}
+
+/// A command that migrates until that has succeeded once, and then starts the node. The migration
+/// is a part of the node, so that it has the node's log and disk, and a fault can interrupt it.
+fn after_migration(migrate: Vec<String>, marker: &Path, start: Vec<String>) -> Vec<String> {
+    if migrate.is_empty() {
+        return start;
+    }
+    let last = migrate.len() + 1;
+    let words: Vec<String> = (2..=last).map(|number| format!("\"${{{number}}}\"")).collect();
+    let script =
+        format!(r#"[ -e "$1" ] || {} || exit; : > "$1"; shift {last}; exec "$@""#, words.join(" "));
+    let shell = ["sh", "-c", &script, "node", &marker.to_string_lossy()].map(str::to_owned);
+    shell.into_iter().chain(migrate).chain(start).collect()
+}
+
+impl Launch {
+    /// Writes the files so that no power loss takes them away.
+    pub(super) fn install(&self) -> io::Result<()> {
+        for file in self.files.iter().filter(|file| file.rewrite || !file.path.exists()) {
+            file.write().map_err(|error| {
+                io::Error::new(error.kind(), format!("write {}: {error}", file.path.display()))
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl NodeFile {
+    fn write(&self) -> io::Result<()> {
+        if let Some(folder) = self.path.parent() {
+            std::fs::create_dir_all(folder)?;
+        }
+        // The file of the last start may be read-only.
+        if self.mode.is_some() && self.path.exists() {
+            std::fs::remove_file(&self.path)?;
+        }
+        let mut file = std::fs::File::create(&self.path)?;
+        if let Some(mode) = self.mode {
+            file.set_permissions(std::fs::Permissions::from_mode(mode))?;
+        }
+        file.write_all(self.text.as_bytes())?;
+        file.sync_all()
+    }
+}

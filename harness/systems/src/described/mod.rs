@@ -1,0 +1,254 @@
+//! A system that runs as its description says. Clients, status and failover are those of its wire:
+//! a protocol in Rust, or a client program.
+//!
+//! ```text
+//! launch.rs      files and arguments of a start
+//! commands.rs    commands for a running cluster
+//! operators.rs   members, leadership and snapshots by such commands
+//! assertions.rs  the files of the Antithesis SDKs
+//! ```
+
+pub mod assertions;
+mod commands;
+mod launch;
+mod operators;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use platform::{NodeCommand, NodeId};
+use workloads::workload::Interface;
+
+use self::commands::{Addresses, Commands};
+use self::launch::{Launch, Launcher};
+use self::operators::CommandOperators;
+use crate::command::{self, ClientPrograms};
+use crate::{
+    Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, FaultCommand, LogRules,
+    NodeContext, NodeStatus, Nodes, ReplicaState, System, SystemOptions,
+};
+
+/// Time limit of one attempt at `cluster.init`.
+const INIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time limits of `replica.digest` and `version.running`, within those of their callers.
+const DIGEST_TIMEOUT: Duration = Duration::from_secs(9);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(9);
+
+/// Creates the system that a description describes.
+pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
+    let wire: Arc<dyn System> = match adapter.wire() {
+        Some(protocol) => Arc::from((protocol.build)(options.clone())),
+        None => Arc::new(ClientPrograms::new(&adapter, &options)),
+    };
+    let has_commands = adapter.operators.commands().iter().any(|(_, command)| !command.is_empty());
+    let commands =
+        Arc::new(Commands { adapter: adapter.clone(), options, nodes: Mutex::default() });
+    let operators = CommandOperators { commands: commands.clone(), wire: wire.clone() };
+    Box::new(Described {
+        adapter,
+        wire,
+        commands,
+        operators: has_commands.then_some(operators),
+        launcher: Launcher::default(),
+        prepared: Mutex::default(),
+        is_initialized: AtomicBool::new(false),
+        replica_failure: Mutex::default(),
+    })
+}
+
+struct Described {
+    adapter: Arc<Adapter>,
+    wire: Arc<dyn System>,
+    commands: Arc<Commands>,
+    operators: Option<CommandOperators>,
+    launcher: Launcher,
+    /// The command of each node that was prepared and not started yet.
+    prepared: Mutex<BTreeMap<NodeId, Vec<OsString>>>,
+    is_initialized: AtomicBool,
+    replica_failure: Mutex<Option<String>>,
+}
+
+impl Described {
+    fn launch(&self, context: &NodeContext) -> io::Result<Launch> {
+        let protocol = self.wire.variables(context);
+        self.launcher.next(&self.adapter, &self.commands.options, context, protocol)
+    }
+
+    async fn digest(&self, address: SocketAddr) -> Result<ReplicaState, String> {
+        let command = &self.adapter.replica.digest;
+        let output = self.commands.ask_node(address, "replica.digest", command, DIGEST_TIMEOUT);
+        let output = output.await?;
+        let parsed = output.split_once(char::is_whitespace).and_then(|(position, digest)| {
+            Some(ReplicaState::of_digest(position.parse().ok()?, digest.trim()))
+        });
+        parsed.ok_or_else(|| {
+            let shown: String = output.chars().take(200).collect();
+            format!("replica.digest printed {shown:?}; expected a number and a digest")
+        })
+    }
+}
+
+impl Nodes for Described {
+    fn name(&self) -> &'static str {
+        if self.adapter.is_built_in() { self.adapter.name() } else { command::ENTRY.name }
+    }
+
+    fn prepare(&self, context: &NodeContext) -> io::Result<()> {
+        std::fs::create_dir_all(&context.data)?;
+        self.wire.prepare(context)?;
+        let launch = self.launch(context)?;
+        launch.install()?;
+        self.prepared.lock().insert(context.node, launch.argv);
+        Ok(())
+    }
+
+    /// Only [`Nodes::prepare`] can report a faulty template; the command is empty then.
+    fn node_command(&self, context: &NodeContext) -> NodeCommand {
+        let prepared = self.prepared.lock().remove(&context.node);
+        let argv = prepared.or_else(|| Some(self.launch(context).ok()?.argv)).unwrap_or_default();
+        NodeCommand { argv, log: context.log.clone() }
+    }
+
+    fn upgrade(&self, node: NodeId, programs: &Path) {
+        self.launcher.upgrade(node, programs);
+    }
+
+    fn initialize(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
+        self.commands.nodes.lock().clone_from(nodes);
+        let scope = self.commands.scope(nodes);
+        Box::pin(async move {
+            let init = &self.adapter.cluster.init;
+            if !init.is_empty() && !self.is_initialized.load(Ordering::Relaxed) {
+                let timeout = self.adapter.node.start_timeout.unwrap_or(INIT_TIMEOUT);
+                Commands::run(scope, "cluster.init", init, timeout).await?;
+                self.is_initialized.store(true, Ordering::Relaxed);
+            }
+            Ok(())
+        })
+    }
+
+    fn is_ready(&self, address: SocketAddr, nodes: usize) -> BoxFuture<'_, bool> {
+        self.wire.is_ready(address, nodes)
+    }
+
+    fn start_limit(&self) -> Duration {
+        self.adapter.node.start_timeout.unwrap_or_else(|| self.wire.start_limit())
+    }
+
+    fn form(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
+        self.wire.form(nodes)
+    }
+
+    fn shutdown_status(&self) -> i32 {
+        self.adapter.exits.shutdown
+    }
+
+    fn gives_up_with(&self, status: i32) -> bool {
+        self.adapter.exits.disk_failure.as_ref().is_none_or(|known| known.contains(&status))
+            || self.may_end_with(status)
+    }
+
+    fn may_end_with(&self, status: i32) -> bool {
+        self.adapter.exits.expected.contains(&status)
+    }
+
+    fn log_rules(&self) -> Option<&LogRules> {
+        Some(self.adapter.log_rules())
+    }
+
+    fn status_patience(&self) -> Duration {
+        self.wire.status_patience()
+    }
+
+    fn status(&self, address: SocketAddr, timeout: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
+        self.wire.status(address, timeout)
+    }
+
+    fn wall_clock(&self, address: SocketAddr) -> BoxFuture<'_, Option<ClockReading>> {
+        self.wire.wall_clock(address)
+    }
+
+    fn status_failure(&self) -> Option<String> {
+        self.wire.status_failure()
+    }
+
+    fn fault_commands(&self) -> &[FaultCommand] {
+        self.adapter.fault_commands()
+    }
+
+    fn admin(&self) -> Option<&dyn Admin> {
+        match &self.operators {
+            Some(operators) => Some(operators),
+            None => self.wire.admin().filter(|_| self.adapter.operators.protocol),
+        }
+    }
+}
+
+impl System for Described {
+    fn background_clients(&self, nodes: &Addresses) -> BackgroundClients {
+        self.wire.background_clients(nodes)
+    }
+
+    fn adopt(&self, nodes: &Addresses) -> BoxFuture<'_, Result<String, String>> {
+        self.wire.adopt(nodes)
+    }
+
+    fn release(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
+        self.wire.release(nodes)
+    }
+
+    fn replica(&self, address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
+        if !self.adapter.has_digest() {
+            return self.wire.replica(address);
+        }
+        Box::pin(async move {
+            let state = self.digest(address).await;
+            state.map_err(|reason| *self.replica_failure.lock() = Some(reason)).ok()
+        })
+    }
+
+    fn replica_failure(&self) -> Option<String> {
+        self.replica_failure.lock().clone()
+    }
+
+    fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
+        self.wire.progress(address)
+    }
+
+    fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        let command = &self.adapter.version.running;
+        if command.is_empty() {
+            return self.wire.running_version(address);
+        }
+        Box::pin(async move {
+            let output =
+                self.commands.ask_node(address, "version.running", command, VERSION_TIMEOUT);
+            let output = output.await.map_err(|reason| tracing::warn!("{reason}")).ok()?;
+            Some(self.adapter.version_in(&output)).filter(|version| !version.is_empty())
+        })
+    }
+
+    fn client(&self, node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {
+        self.wire.client(node, address, interface)
+    }
+
+    /// Where clients follow the leader, the other nodes need not take operations.
+    fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        if self.adapter.follows_leader() && self.adapter.protocol().is_some() {
+            let status = self.wire.status(address, self.wire.status_patience());
+            return Box::pin(async move { status.await.is_some() });
+        }
+        self.wire.serves(node, address)
+    }
+
+    fn refusal(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        self.wire.refusal(node, address)
+    }
+}

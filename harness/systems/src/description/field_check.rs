@@ -1,0 +1,163 @@
+//! Checks that the fields of a description fit together.
+
+use super::Adapter;
+use super::mistake::Mistake;
+use crate::protocol;
+
+/// Options that `hunt` may be given values for.
+const HUNT_OPTIONS: [&str; 12] = [
+    "nodes",
+    "keys",
+    "rate",
+    "concurrency",
+    "operation-timeout",
+    "recovery-limit",
+    "snapshot-entries",
+    "setup",
+    "shards",
+    "fsync",
+    "storage",
+    "read-mode",
+];
+
+fn require(holds: bool, field: &str, reason: &str) -> Result<(), Mistake> {
+    if holds { Ok(()) } else { Err(Mistake::new(field, reason)) }
+}
+
+fn unknown<'a>(field: String, name: &str, known: impl IntoIterator<Item = &'a str>) -> Mistake {
+    let known: Vec<&str> = known.into_iter().collect();
+    Mistake::new(field, format!("unknown name {name:?}; there are {}", known.join(", ")))
+}
+
+pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
+    nodes(adapter)?;
+    client(adapter)?;
+    settings(adapter)?;
+    operators(adapter)?;
+    for (index, fault) in adapter.faults.iter().enumerate() {
+        let is_whole = !fault.install.is_empty() && !fault.heal.is_empty();
+        let reason = format!("the fault {:?} needs install and heal", fault.name);
+        require(is_whole, &format!("fault[{index}]"), &reason)?;
+    }
+    for (name, values) in &adapter.hunt.options {
+        let field = format!("hunt.options.{name}");
+        require(!values.is_empty(), &field, "the list is empty")?;
+        if !HUNT_OPTIONS.contains(&name.as_str()) {
+            return Err(unknown(field, name, HUNT_OPTIONS));
+        }
+    }
+    Ok(())
+}
+
+fn nodes(adapter: &Adapter) -> Result<(), Mistake> {
+    let has_start = !adapter.node.start.is_empty();
+    match &adapter.external {
+        None => require(has_start, "node", "`start` of [node] is missing: the program of a node")?,
+        Some(external) => {
+            require(!external.addresses.is_empty(), "external.addresses", "it names no node")?;
+            require(!has_start, "external", "a file has either [node] or [external], not both")?;
+        }
+    }
+    for (index, file) in adapter.node.files.iter().enumerate() {
+        let is_mode = file.mode.is_none_or(|mode| mode <= 0o777 && mode & 0o400 != 0);
+        let field = format!("node.files[{index}].mode");
+        require(is_mode, &field, "expected permissions in octal, such as 0o600")?;
+    }
+    Ok(())
+}
+
+fn client(adapter: &Adapter) -> Result<(), Mistake> {
+    let client = &adapter.client;
+    let Some(name) = &client.protocol else {
+        let reason = "`run` of [client] is missing: the client program; or name a `protocol`";
+        require(!client.run.is_empty(), "client", reason)?;
+        let login = [&client.user, &client.password, &client.database];
+        require(
+            client.tls.is_none() && login.iter().all(|given| given.is_none()),
+            "client",
+            "user, password, database and tls of [client] belong to `protocol`; a client program \
+             has its own",
+        )?;
+        return require(
+            !adapter.workloads.is_empty() || !adapter.own_workloads.is_empty(),
+            "workloads",
+            "`workloads` is missing: those that the client program understands",
+        );
+    };
+    let reason = "client.run and client.protocol exclude each other";
+    require(client.run.is_empty(), "client.protocol", reason)?;
+    match protocol::protocol(name) {
+        Some(_) => Ok(()),
+        None => Err(unknown("client.protocol".to_owned(), name, protocol::names())),
+    }
+}
+
+fn settings(adapter: &Adapter) -> Result<(), Mistake> {
+    for (name, setting) in &adapter.declared_settings {
+        let setting = setting.get_ref();
+        let field = format!("settings.{name}");
+        let is_name = !name.is_empty() && !name.contains([',', '=', ' ']);
+        require(is_name, &field, "a name has no comma, space or `=`")?;
+        let values: Vec<&str> = setting.values.iter().map(|value| value.0.as_str()).collect();
+        let reason = "the list is empty; its first value is the default";
+        require(!values.is_empty(), &format!("{field}.values"), reason)?;
+        let has_comma = values.iter().any(|value| value.contains(','));
+        require(!has_comma, &format!("{field}.values"), "a comma would separate two settings")?;
+        if let Some(drawn) = setting.hunt.iter().find(|drawn| !values.contains(&drawn.as_str())) {
+            return Err(unknown(format!("{field}.hunt"), drawn, values));
+        }
+    }
+    Ok(())
+}
+
+fn operators(adapter: &Adapter) -> Result<(), Mistake> {
+    let operators = &adapter.operators;
+    let has = |name: &str| {
+        operators.commands().iter().any(|(other, command)| *other == name && !command.is_empty())
+    };
+    if operators.protocol {
+        let reason = "it needs `protocol` of [client]";
+        require(adapter.client.protocol.is_some(), "operators.protocol", reason)?;
+        let has_commands = operators.commands().iter().any(|(_, command)| !command.is_empty());
+        return require(!has_commands, "operators.protocol", "it excludes commands of the file");
+    }
+    let needs = [
+        ("add", "remove"),
+        ("remove", "add"),
+        ("add", "members"),
+        ("promote", "add"),
+        ("demote", "promote"),
+    ];
+    for (name, needed) in needs {
+        let reason = format!("it needs the command `{needed}` too");
+        require(!has(name) || has(needed), &format!("operators.{name}"), &reason)?;
+    }
+    Ok(())
+}
+
+/// Checks the names of workloads, once those of the file itself are known.
+pub(super) fn workloads(adapter: &Adapter) -> Result<(), Mistake> {
+    let possible: Vec<&str> = adapter.possible_workloads().map(|workload| workload.name).collect();
+    let listed = adapter.workloads.iter().enumerate();
+    let listed = listed.map(|(index, name)| (format!("workloads[{index}]"), name));
+    let promised = adapter.promises.keys().map(|name| (format!("promises.{name}"), name));
+    let local = adapter.hunt.local_reads.iter().map(|name| ("hunt.local-reads".to_owned(), name));
+    for (field, name) in listed.chain(promised).chain(local) {
+        // A running cluster offers all workloads of its protocol, whatever the file lists.
+        let is_ignored = adapter.ignores_list() && workloads::registry::workload(name).is_some();
+        if !possible.contains(&name.as_str()) && !is_ignored {
+            return Err(unknown(field, name, possible));
+        }
+    }
+    for (name, property) in &adapter.promises {
+        let Some(workload) = workloads::registry::workload(name) else { continue };
+        let mut models = workload.expectations.iter().map(|expected| expected.model);
+        if !models.any(|model| workloads::registry::checker(model, Some(property)).is_some()) {
+            let reason = format!(
+                "the workload {name} has no property {property:?}; see `harness list models`"
+            );
+            return Err(Mistake::new(format!("promises.{name}"), reason));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,445 @@
+//! The description of a system, also called its adapter file. Built-in systems and those of users
+//! have the same format; `docs/adapters.md` is its manual.
+//!
+//! ```text
+//! text ──> sections ──> field_check, template_check ──> Adapter ──> scope: commands and files
+//!                              └──> mistake: line and field
+//! ```
+//!
+//! A description that was read has no unknown name in any template. Names and settings are
+//! `'static` like those of the built-in tables, so reading one leaks a few hundred bytes.
+
+mod field_check;
+pub(crate) mod mistake;
+mod own_workload;
+mod placeholders;
+pub(crate) mod scope;
+pub(crate) mod sections;
+mod template_check;
+#[cfg(test)]
+mod tests;
+mod version;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use serde::Deserialize;
+use toml::Spanned;
+use workloads::generator::weighted::WeightedGenerator;
+use workloads::generator::{Generator, GeneratorOptions};
+use workloads::history::decode_text;
+use workloads::registry;
+use workloads::workload::Workload;
+
+use self::mistake::Mistake;
+use self::own_workload::{OwnWorkload, WorkloadSection};
+use self::scope::Scope;
+pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
+use crate::access::{Login, Tls};
+use crate::protocol::{self, Protocol};
+use crate::setup::Parameter;
+use crate::{Operator, Setting, SystemEntry};
+
+/// Largest file of a description.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// The description of a system.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Adapter {
+    pub(crate) format: Syntax,
+    name: Option<String>,
+    about: String,
+    /// Names of the workloads that its client supports.
+    pub workloads: Vec<String>,
+    pub(crate) version: sections::Version,
+    #[serde(rename = "settings")]
+    declared_settings: BTreeMap<String, Spanned<sections::Setting>>,
+    #[serde(rename = "refuse")]
+    refusals: Vec<sections::Refusal>,
+    promises: BTreeMap<String, String>,
+    pub(crate) node: sections::Node,
+    /// Replaces `node`: a cluster that is already running.
+    pub external: Option<ExternalNodes>,
+    pub(crate) cluster: sections::Cluster,
+    pub(crate) client: sections::Client,
+    pub(crate) operators: sections::Operators,
+    pub(crate) upgrade: Option<sections::Upgrade>,
+    pub(crate) replica: sections::Replica,
+    logs: LogRules,
+    pub(crate) exits: sections::Exits,
+    hunt: HuntRanges,
+    #[serde(rename = "workload")]
+    own_workloads: BTreeMap<String, WorkloadSection>,
+    #[serde(rename = "fault")]
+    faults: Vec<sections::Fault>,
+    /// The folder of the file; empty for a built-in description.
+    #[serde(skip)]
+    here: PathBuf,
+    #[serde(skip)]
+    facts: Facts,
+    #[serde(skip)]
+    installed_version: OnceLock<String>,
+}
+
+/// The meaning of braces in the strings of a description, by its `format`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "i64")]
+pub(crate) enum Syntax {
+    /// Format 1: `{ip}`.
+    #[default]
+    Placeholders,
+    /// Format 2: `{{ ip }}`, and the rest of Jinja.
+    Templates,
+}
+
+impl TryFrom<i64> for Syntax {
+    type Error = String;
+
+    fn try_from(format: i64) -> Result<Syntax, String> {
+        match format {
+            1 => Ok(Syntax::Placeholders),
+            2 => Ok(Syntax::Templates),
+            _ => Err(format!("this harness knows the formats 1 and 2, not {format}")),
+        }
+    }
+}
+
+/// Values that are derived from the sections.
+#[derive(Debug, Clone, Default)]
+struct Facts {
+    name: &'static str,
+    install: &'static str,
+    least_version: &'static str,
+    settings: &'static [Setting],
+    workloads: Vec<Defined>,
+    /// The variables that templates name.
+    variables: BTreeSet<String>,
+    fault_commands: Vec<FaultCommand>,
+    tls: Option<Tls>,
+}
+
+/// A workload that the description defines.
+#[derive(Clone)]
+struct Defined {
+    workload: &'static Workload,
+    definition: OwnWorkload,
+}
+
+impl std::fmt::Debug for Defined {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.definition.fmt(formatter)
+    }
+}
+
+/// A fault that is injected by commands.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FaultCommand {
+    /// Name of the fault.
+    pub name: String,
+    /// Program and arguments that break something; status 0 confirms that it is broken.
+    pub install: Vec<String>,
+    /// Program and arguments that repair it; status 0 confirms that it is repaired.
+    pub heal: Vec<String>,
+}
+
+/// An invalid adapter file.
+#[derive(Debug, thiserror::Error)]
+pub enum AdapterError {
+    /// The file cannot be read.
+    #[error("read the adapter {path}: {source}")]
+    Read {
+        /// Path of the file.
+        path: String,
+        /// The error of the operating system.
+        source: std::io::Error,
+    },
+    /// The file has invalid content.
+    #[error("{path}: {reason}\nhint: docs/adapters.md has the manual")]
+    Malformed {
+        /// Path of the file.
+        path: String,
+        /// The mistake, with line and column.
+        reason: String,
+    },
+}
+
+fn leak(text: &str) -> &'static str {
+    text.to_owned().leak()
+}
+
+/// Refuses a program that cannot be executed.
+pub(crate) fn find_program(field: &str, program: &str) -> Result<(), Mistake> {
+    platform::find_program(program.as_ref()).map(drop).map_err(|error| {
+        Mistake::new(field, format!("there is no program {program} that can be executed: {error}"))
+    })
+}
+
+impl Adapter {
+    /// Reads a description from a file.
+    pub fn read(path: &Path) -> Result<Adapter, AdapterError> {
+        let origin = path.display().to_string();
+        let failed = |source| AdapterError::Read { path: origin.clone(), source };
+        let mut bytes = Vec::new();
+        let file = std::fs::File::open(path).map_err(failed)?;
+        std::io::copy(&mut std::io::Read::take(file, FILE_BYTES_MAX), &mut bytes)
+            .map_err(failed)?;
+        if bytes.len() as u64 == FILE_BYTES_MAX {
+            return Err(failed(std::io::ErrorKind::FileTooLarge.into()));
+        }
+        let text = decode_text(&bytes).map_err(|error| failed(std::io::Error::other(error)))?;
+        let whole = std::path::absolute(path).map_err(failed)?;
+        Adapter::parse(&text, &origin, whole.parent().unwrap_or(&whole))
+    }
+
+    /// Reads a description from its text. `origin` names it in errors, and its paths are relative
+    /// to the absolute path `here`.
+    pub fn parse(text: &str, origin: &str, here: &Path) -> Result<Adapter, AdapterError> {
+        let malformed = |reason| AdapterError::Malformed { path: origin.to_owned(), reason };
+        let mut adapter: Adapter =
+            toml::from_str(text).map_err(|error| malformed(error.to_string().trim_end().into()))?;
+        adapter.here = here.to_owned();
+        adapter.complete(origin).map_err(|mistake| malformed(mistake.located(text)))?;
+        Ok(adapter)
+    }
+
+    /// Reads a description that is a part of this program.
+    pub(crate) fn built_in(name: &str, text: &str) -> Result<Adapter, AdapterError> {
+        Adapter::parse(text, name, Path::new(""))
+    }
+
+    /// Whether the description is a part of this program.
+    pub fn is_built_in(&self) -> bool {
+        self.here.as_os_str().is_empty()
+    }
+
+    /// Checks the sections, and derives the facts from them.
+    fn complete(&mut self, origin: &str) -> Result<(), Mistake> {
+        field_check::check(self)?;
+        let stem = Path::new(origin).file_stem().unwrap_or_default().to_string_lossy();
+        self.facts.name = leak(self.name.as_deref().unwrap_or(&stem));
+        let install = self.version.install.as_deref();
+        self.facts.install = leak(install.unwrap_or("install it, or mend `command` of [version]"));
+        self.facts.least_version = leak(&self.version.least);
+        for (name, section) in &self.own_workloads {
+            let definition = OwnWorkload::new(name, section, &self.here)?;
+            let workload = Box::leak(Box::new(definition.workload()));
+            self.facts.workloads.push(Defined { workload, definition });
+        }
+        field_check::workloads(self)?;
+        self.inherit();
+        self.facts.settings = self.settings_in_order().leak();
+        self.facts.variables = template_check::check(self)?;
+        self.check_client_program(&self.sample_options())?;
+        let tls = self.client.tls.as_ref().map(|files| files.read(&self.here)).transpose();
+        self.facts.tls = tls.map_err(|reason| Mistake::new("client.tls", reason))?;
+        let scope = Scope::new(self);
+        let render = |(index, fault): (usize, &sections::Fault)| {
+            Ok(FaultCommand {
+                name: fault.name.clone(),
+                install: scope.command(&format!("fault[{index}].install"), &fault.install)?,
+                heal: scope.command(&format!("fault[{index}].heal"), &fault.heal)?,
+            })
+        };
+        self.facts.fault_commands =
+            self.faults.iter().enumerate().map(render).collect::<Result<_, _>>()?;
+        Ok(())
+    }
+
+    /// Takes the settings of clients and the promises from the built-in system of the protocol.
+    fn inherit(&mut self) {
+        let protocol = self.protocol().filter(|_| !self.is_built_in());
+        let Some(model) = protocol.and_then(crate::description) else { return };
+        for (name, setting) in &model.declared_settings {
+            if setting.get_ref().client {
+                self.declared_settings.entry(name.clone()).or_insert_with(|| setting.clone());
+            }
+        }
+        for (workload, property) in &model.promises {
+            self.promises.entry(workload.clone()).or_insert_with(|| property.clone());
+        }
+    }
+
+    /// The settings with their names, in the order of the file.
+    fn declared(&self) -> Vec<(&str, &sections::Setting)> {
+        let mut declared = Vec::from_iter(&self.declared_settings);
+        declared.sort_by_key(|(_, setting)| setting.span().start);
+        declared.into_iter().map(|(name, setting)| (name.as_str(), setting.get_ref())).collect()
+    }
+
+    fn settings_in_order(&self) -> Vec<Setting> {
+        let of_section = |(name, setting): (&str, &sections::Setting)| Setting {
+            name: leak(name),
+            about: leak(&setting.about),
+            values: Vec::from_iter(setting.values.iter().map(|value| leak(&value.0))).leak(),
+        };
+        self.declared().into_iter().map(of_section).collect()
+    }
+
+    /// The name of the system; by default that of its file.
+    pub fn name(&self) -> &'static str {
+        self.facts.name
+    }
+
+    /// The entry of [`SYSTEMS`](crate::SYSTEMS) that runs a file with this description.
+    pub fn entry(&self) -> &'static SystemEntry {
+        if self.external.is_some() { &crate::external::ENTRY } else { &crate::command::ENTRY }
+    }
+
+    /// One sentence about the system; may be empty.
+    pub fn about(&self) -> &str {
+        &self.about
+    }
+
+    /// The protocol whose client is used instead of a program.
+    pub fn protocol(&self) -> Option<&str> {
+        self.client.protocol.as_deref()
+    }
+
+    pub(crate) fn wire(&self) -> Option<&'static Protocol> {
+        protocol::protocol(self.protocol()?)
+    }
+
+    /// The workloads that the client could support.
+    fn possible_workloads(&self) -> impl Iterator<Item = &'static Workload> {
+        let wire = self.wire();
+        let fits = move |workload: &&Workload| {
+            wire.is_none_or(|wire| wire.interfaces.contains(&workload.interface))
+        };
+        registry::all().filter(fits).chain(self.facts.workloads.iter().map(|own| own.workload))
+    }
+
+    /// Whether the system offers all workloads of its protocol.
+    fn ignores_list(&self) -> bool {
+        let is_released_form = self.external.is_some() && self.format == Syntax::Placeholders;
+        self.protocol().is_some() && (self.workloads.is_empty() || is_released_form)
+    }
+
+    /// The workloads that the system offers, with those that the description defines.
+    pub fn offered_workloads(&self) -> Vec<&'static Workload> {
+        let is_offered = |workload: &&Workload| {
+            self.ignores_list()
+                || self.workloads.iter().any(|name| name == workload.name)
+                || self.own_workloads.contains_key(workload.name)
+        };
+        self.possible_workloads().filter(is_offered).collect()
+    }
+
+    /// The generator of a workload, which may be one that the description defines.
+    pub fn generator(&self, workload: &Workload, options: &GeneratorOptions) -> Box<dyn Generator> {
+        match self.facts.workloads.iter().find(|own| own.workload.name == workload.name) {
+            Some(own) => {
+                Box::new(WeightedGenerator::new(options, own.definition.operations.clone()))
+            }
+            None => (workload.generator)(options),
+        }
+    }
+
+    /// The settings that a user may choose.
+    pub fn settings(&self) -> &'static [Setting] {
+        self.facts.settings
+    }
+
+    /// Names of the settings that concern clients, and so apply to clusters that run already.
+    pub fn client_settings(&self) -> Vec<&str> {
+        let of_clients = self.declared().into_iter().filter(|(_, setting)| setting.client);
+        of_clients.map(|(name, _)| name).collect()
+    }
+
+    /// The settings that `hunt` draws, each with the values that it may have.
+    pub fn drawn_settings(&self) -> Vec<(&str, &[String])> {
+        let drawn = self.declared().into_iter().filter(|(_, setting)| !setting.hunt.is_empty());
+        drawn.map(|(name, setting)| (name, setting.hunt.as_slice())).collect()
+    }
+
+    /// The property that the system promises for a workload, in place of the usual one.
+    pub fn promise(&self, workload: &str) -> Option<&str> {
+        self.promises.get(workload).map(String::as_str)
+    }
+
+    /// The options that `hunt` draws.
+    pub fn hunt(&self) -> &HuntRanges {
+        &self.hunt
+    }
+
+    /// Whether a template names this option of a run, such as `snapshot_entries` or `setup`.
+    pub fn uses_option(&self, option: &str) -> bool {
+        let variable = if option == "setup" { option.into() } else { format!("options.{option}") };
+        let is_it = |named: &String| {
+            named
+                .strip_prefix(&variable)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        };
+        self.facts.variables.iter().any(is_it)
+    }
+
+    /// The parameters of `--setup`.
+    pub fn parameters(&self) -> &'static [&'static Parameter] {
+        self.wire().map_or(&[], |wire| wire.parameters)
+    }
+
+    /// The reason why the system does not run in a sealed world.
+    pub fn sealed_refusal(&self) -> Option<&str> {
+        let external = self.external.as_ref().map(|_| "its nodes run outside of the world");
+        external.or(self.node.sealed.as_deref())
+    }
+
+    /// Whether nodes may listen on more ports than the one they are given.
+    pub fn has_own_ports(&self) -> bool {
+        self.external.is_none() && self.node.own_ports.unwrap_or(true)
+    }
+
+    /// Whether the system has the commands for this task of an operator.
+    pub fn has_operator(&self, operator: Operator) -> bool {
+        let command = match operator {
+            Operator::Members => &self.operators.add,
+            Operator::Transfer => &self.operators.transfer,
+            Operator::Snapshot => &self.operators.snapshot,
+        };
+        self.external.is_none() && (self.operators.protocol || !command.is_empty())
+    }
+
+    /// Whether the description has a command that prints the digest of a replica.
+    pub fn has_digest(&self) -> bool {
+        self.external.is_none() && !self.replica.digest.is_empty()
+    }
+
+    /// The program that the folder of `--upgrade-to` must have; none if nodes cannot be upgraded.
+    pub fn upgrade_program(&self) -> Option<&str> {
+        self.upgrade.as_ref().map(|upgrade| upgrade.program.as_str())
+    }
+
+    /// The rules for the logs of nodes.
+    pub fn log_rules(&self) -> &LogRules {
+        &self.logs
+    }
+
+    /// Whether clients move to the leader.
+    pub fn follows_leader(&self) -> bool {
+        self.client.follow_leader
+    }
+
+    /// The default time without operations before the final reads.
+    pub fn settle(&self) -> Option<Duration> {
+        self.client.settle
+    }
+
+    /// User and password for the client of the protocol.
+    pub(crate) fn login(&self) -> Login {
+        let sections::Client { user, password, database, .. } = self.client.clone();
+        Login { user, password, database }
+    }
+
+    /// Encryption for the client of the protocol.
+    pub(crate) fn tls(&self) -> Option<&Tls> {
+        self.facts.tls.as_ref()
+    }
+
+    /// The faults that the file defines.
+    pub fn fault_commands(&self) -> &[FaultCommand] {
+        &self.facts.fault_commands
+    }
+}

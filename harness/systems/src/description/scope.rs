@@ -1,0 +1,291 @@
+//! The variables of templates, and the rendering of texts and commands with them.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashSet};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::{Rest, Serde};
+use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use platform::NodeId;
+use serde::Serialize;
+use serde_json::json;
+
+use super::mistake::Mistake;
+use super::sections::{Argument, Group, Scalar};
+use super::{Adapter, Syntax, placeholders};
+use crate::{NodeContext, Settings, SystemOptions, installed};
+
+/// Most instructions of one template, and most arguments of one command.
+const FUEL: u64 = 1_000_000;
+const ARGUMENTS_MAX: usize = 10_000;
+
+static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut environment = Environment::new();
+    let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
+    environment.set_syntax(syntax.expect("the default delimiters are valid"));
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.set_fuel(Some(FUEL));
+    environment.set_formatter(|output, state, value| match value.kind() {
+        minijinja::value::ValueKind::None => {
+            Err(Error::new(ErrorKind::InvalidOperation, "the expression has no value"))
+        }
+        minijinja::value::ValueKind::Bool => Ok(write!(output, "{}", value.is_true())?),
+        _ => minijinja::escape_formatter(output, state, value),
+    });
+    environment.add_filter("dirname", |path: &str| {
+        Path::new(path).parent().map(text_of).unwrap_or_default()
+    });
+    environment
+});
+
+/// The variables of one place in a description.
+#[derive(Clone)]
+pub(crate) struct Scope<'a> {
+    adapter: &'a Adapter,
+    variables: BTreeMap<String, Value>,
+}
+
+/// A node, as templates see it.
+pub(crate) fn peer(node: NodeId, address: SocketAddr) -> serde_json::Value {
+    json!({
+        "node": node.to_string(),
+        "number": node.0,
+        "ip": address.ip().to_string(),
+        "port": address.port(),
+        "address": address.to_string(),
+    })
+}
+
+fn text_of(path: impl AsRef<Path>) -> String {
+    path.as_ref().display().to_string()
+}
+
+/// Each value under its name, and also with `_` for `-`, which a template would read as a minus.
+pub(crate) fn by_name<'a, T: Clone>(
+    values: impl IntoIterator<Item = (&'a str, T)>,
+) -> BTreeMap<String, T> {
+    let both = |(name, value): (&str, T)| {
+        [(name.replace('-', "_"), value.clone()), (name.to_owned(), value)]
+    };
+    values.into_iter().flat_map(both).collect()
+}
+
+impl<'a> Scope<'a> {
+    /// The variables that do not depend on a run.
+    pub(crate) fn new(adapter: &'a Adapter) -> Scope<'a> {
+        Scope { adapter, variables: BTreeMap::new() }
+            .with("here", text_of(&adapter.here))
+            .with("harness", text_of(platform::own_process::own_binary()))
+            .with_programs(None)
+    }
+
+    pub(crate) fn with(mut self, name: &str, value: impl Serialize) -> Scope<'a> {
+        self.variables.insert(name.to_owned(), Value::from(Serde(value)));
+        self
+    }
+
+    /// Defines `program` and `find`, which prefer the folder of an upgrade.
+    pub(crate) fn with_programs(mut self, upgrade: Option<&Path>) -> Scope<'a> {
+        let here = self.adapter.here.clone();
+        let newer = upgrade.map(Path::to_path_buf);
+        let program = move |name: &str| {
+            let upgraded = newer.as_ref().and_then(|folder| installed::program_in(folder, name));
+            let path = upgraded.unwrap_or_else(|| installed::program(name));
+            let beside = here.join(&path);
+            text_of(if here.is_absolute() && beside.is_file() { beside } else { path })
+        };
+        let newer = upgrade.map(Path::to_path_buf);
+        let find = move |paths: Rest<String>| {
+            let paths: Vec<&str> = paths.iter().map(|path| path.trim_start_matches('/')).collect();
+            let below = |root: &Path| paths.iter().find_map(|path| installed::find_in(root, path));
+            let found = newer.as_deref().and_then(below).or_else(|| installed::find(&paths));
+            found.or_else(|| below(Path::new("/"))).map(text_of)
+        };
+        self.variables.insert("program".to_owned(), Value::from_function(program));
+        self.variables.insert("find".to_owned(), Value::from_function(find));
+        self
+    }
+
+    pub(crate) fn with_settings(self, settings: &Settings) -> Scope<'a> {
+        self.with("settings", by_name(settings.iter()))
+    }
+
+    /// Adds the settings and the options of a run.
+    pub(crate) fn of_run(self, options: &SystemOptions) -> Scope<'a> {
+        let values = json!({
+            "fsync": options.fsync,
+            "storage": options.storage,
+            "shards": options.shards,
+            "snapshot_entries": options.snapshot_entries,
+            "read_mode": options.read_mode,
+            "bug": options.bug,
+            "seed": options.seed,
+            "cluster": options.cluster,
+            "workload": options.workload,
+        });
+        self.with_settings(&options.settings).with("options", values)
+    }
+
+    pub(crate) fn with_peers(self, nodes: &BTreeMap<NodeId, SocketAddr>) -> Scope<'a> {
+        let peers: Vec<_> = nodes.iter().map(|(&node, &address)| peer(node, address)).collect();
+        self.with("peers", peers)
+    }
+
+    /// Adds the name and the address of a node.
+    pub(crate) fn at(self, node: NodeId, address: SocketAddr) -> Scope<'a> {
+        let peer = peer(node, address);
+        let fields = peer.as_object().into_iter().flatten();
+        fields.fold(self, |scope, (name, value)| scope.with(name, value))
+    }
+
+    /// Adds the facts of a start.
+    pub(crate) fn of_start(self, context: &NodeContext, is_first: bool) -> Scope<'a> {
+        let others = context.peers.iter().filter(|(node, _)| **node != context.node);
+        let others: Vec<_> = others.map(|(&node, &address)| peer(node, address)).collect();
+        self.at(context.node, context.listen)
+            .with_peers(&context.peers)
+            .with("others", others)
+            .with("data", text_of(&context.data))
+            .with("folder", context.log.parent().map(text_of))
+            .with("joins", context.joins)
+            .with("first", is_first)
+    }
+
+    /// The value of a variable or a function.
+    pub(super) fn get(&self, name: &str) -> Option<Value> {
+        let global = || ENVIRONMENT.globals().find(|(other, _)| *other == name);
+        self.variables.get(name).cloned().or_else(|| Some(global()?.1))
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.variables.keys().map(String::as_str)
+    }
+
+    fn context(&self) -> Value {
+        Value::from_pairs(self.variables.clone())
+    }
+
+    fn template<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        match self.adapter.format {
+            Syntax::Placeholders => placeholders::to_template(text).into(),
+            Syntax::Templates => text.into(),
+        }
+    }
+
+    /// The variables that a template names, with their attributes: `settings.w`.
+    pub(super) fn named_in_text(&self, text: &str) -> Result<HashSet<String>, String> {
+        let source = self.template(text);
+        let template = ENVIRONMENT.template_from_str(&source).map_err(reason)?;
+        Ok(template.undeclared_variables(true))
+    }
+
+    /// The same of an expression.
+    pub(super) fn named_in_expression(text: &str) -> Result<HashSet<String>, String> {
+        let expression = ENVIRONMENT.compile_expression_owned(text.to_owned()).map_err(reason)?;
+        Ok(expression.undeclared_variables(true))
+    }
+
+    pub(crate) fn text(&self, field: &str, text: &str) -> Result<String, Mistake> {
+        let rendered = ENVIRONMENT.render_str(&self.template(text), self.context());
+        rendered.map_err(|error| Mistake::new(field, reason(error)))
+    }
+
+    fn evaluate(&self, field: &str, text: &str) -> Result<Value, Mistake> {
+        let expression = ENVIRONMENT.compile_expression_owned(text.to_owned());
+        match expression.and_then(|expression| expression.eval(self.context())) {
+            Ok(value) if value.is_undefined() => {
+                Err(Mistake::new(field, format!("`{text}` is not defined")))
+            }
+            value => value.map_err(|error| Mistake::new(field, reason(error))),
+        }
+    }
+
+    /// Whether the `if` of the table `field` holds; a table without one always does.
+    pub(crate) fn holds(&self, field: &str, condition: Option<&str>) -> Result<bool, Mistake> {
+        let Some(condition) = condition else { return Ok(true) };
+        Ok(self.evaluate(&format!("{field}.if"), condition)?.is_true())
+    }
+
+    /// Renders a command. Each template gives one argument, whatever its values hold.
+    pub(crate) fn command(&self, field: &str, words: &[Argument]) -> Result<Vec<String>, Mistake> {
+        let mut argv = Vec::new();
+        self.add_arguments(field, words, &mut argv)?;
+        Ok(argv)
+    }
+
+    pub(crate) fn environment(
+        &self,
+        field: &str,
+        variables: &BTreeMap<String, Scalar>,
+    ) -> Result<Vec<(String, String)>, Mistake> {
+        let render = |(name, value): (&String, &Scalar)| {
+            Ok((name.clone(), self.text(&format!("{field}.{name}"), &value.0)?))
+        };
+        variables.iter().map(render).collect()
+    }
+
+    fn add_arguments(
+        &self,
+        field: &str,
+        words: &[Argument],
+        argv: &mut Vec<String>,
+    ) -> Result<(), Mistake> {
+        for (index, word) in words.iter().enumerate() {
+            let field = format!("{field}[{index}]");
+            match word {
+                _ if argv.len() >= ARGUMENTS_MAX => {
+                    return Err(Mistake::new(field, format!("over {ARGUMENTS_MAX} arguments")));
+                }
+                Argument::One(text) => argv.push(match self.beside_file(text, argv.is_empty()) {
+                    Some(path) => text_of(path),
+                    None => self.text(&field, text)?,
+                }),
+                Argument::Group(group) => self.add_group(&field, group, argv)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn add_group(&self, field: &str, group: &Group, argv: &mut Vec<String>) -> Result<(), Mistake> {
+        let mut add = |scope: &Scope<'_>| {
+            if !scope.holds(field, group.condition.as_deref())? {
+                return Ok(());
+            }
+            scope.add_arguments(&format!("{field}.args"), &group.args, argv)
+        };
+        let Some(each) = &group.each else { return add(self) };
+        let field = format!("{field}.for");
+        let list = self.evaluate(&field, &each.list)?;
+        let mut inner = self.clone();
+        for element in list.try_iter().map_err(|error| Mistake::new(field, reason(error)))? {
+            inner.variables.insert(each.name.clone(), element);
+            add(&inner)?;
+        }
+        Ok(())
+    }
+
+    /// The path that a word names relative to the description, if there is something. Format 1 has
+    /// paths relative to the working directory, so there only a program that is missing is looked for.
+    fn beside_file(&self, word: &str, is_program: bool) -> Option<PathBuf> {
+        let here = &self.adapter.here;
+        let path = here.join(word.strip_prefix("./").unwrap_or(word));
+        let is_missing_program = || is_program && platform::find_program(word.as_ref()).is_err();
+        let is_meant = match self.adapter.format {
+            _ if !here.is_absolute() || word.starts_with('/') || word.contains('{') => false,
+            Syntax::Templates if word.starts_with("./") || word.starts_with("../") => path.exists(),
+            Syntax::Templates if word.contains(['/', '.']) => path.is_file(),
+            Syntax::Templates | Syntax::Placeholders => path.is_file() && is_missing_program(),
+        };
+        is_meant.then_some(path)
+    }
+}
+
+fn reason(error: Error) -> String {
+    let detail = error.detail().map(|detail| format!(": {detail}")).unwrap_or_default();
+    let line = error.line().filter(|&line| line > 1);
+    let line = line.map(|line| format!(" (in line {line} of the text)")).unwrap_or_default();
+    format!("{}{detail}{line}", error.kind())
+}

@@ -1,0 +1,338 @@
+//! The sections of a description, as they stand in its file. `docs/adapters.md` explains each field.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use regex::Regex;
+use serde::de::value::MapAccessDeserializer;
+use serde::{Deserialize, Deserializer, de};
+
+use crate::access::TlsFiles;
+
+/// Limits of durations.
+const DURATION_MIN: Duration = Duration::from_secs(1);
+const DURATION_MAX: Duration = Duration::from_secs(600);
+
+/// A program and its arguments; empty if the file has none.
+pub(crate) type Command = Vec<Argument>;
+
+/// An element of a command.
+#[derive(Debug, Clone)]
+pub(crate) enum Argument {
+    /// A template, which gives exactly one argument.
+    One(String),
+    Group(Group),
+}
+
+/// Arguments under a condition, or for each element of a list.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Group {
+    #[serde(rename = "if")]
+    pub(crate) condition: Option<String>,
+    #[serde(rename = "for")]
+    pub(crate) each: Option<Each>,
+    pub(crate) args: Command,
+}
+
+/// `NAME in EXPRESSION`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Each {
+    pub(crate) name: String,
+    pub(crate) list: String,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Node {
+    pub(crate) start: Command,
+    pub(crate) restart: Command,
+    pub(crate) join: Command,
+    pub(crate) env: BTreeMap<String, Scalar>,
+    pub(crate) files: Vec<File>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) start_timeout: Option<Duration>,
+    pub(crate) ordinary_user: bool,
+    pub(crate) own_ports: Option<bool>,
+    pub(crate) sealed: Option<String>,
+    pub(crate) assertions: Option<bool>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct File {
+    pub(crate) path: String,
+    pub(crate) text: String,
+    #[serde(rename = "if")]
+    pub(crate) condition: Option<String>,
+    pub(crate) mode: Option<u32>,
+    #[serde(default)]
+    pub(crate) rewrite: bool,
+}
+
+/// Nodes that the harness does not run.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ExternalNodes {
+    /// Client addresses, one for each node.
+    pub addresses: Vec<SocketAddr>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Client {
+    pub(crate) run: Command,
+    pub(crate) env: BTreeMap<String, Scalar>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) status_timeout: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) settle: Option<Duration>,
+    pub(crate) follow_leader: bool,
+    pub(crate) protocol: Option<String>,
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<String>,
+    pub(crate) database: Option<String>,
+    pub(crate) tls: Option<TlsFiles>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Version {
+    pub(crate) command: Command,
+    pub(crate) running: Command,
+    pub(crate) pattern: Option<Pattern>,
+    pub(crate) least: String,
+    pub(crate) install: Option<String>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Setting {
+    #[serde(default)]
+    pub(crate) about: String,
+    pub(crate) values: Vec<Scalar>,
+    #[serde(default, deserialize_with = "scalars")]
+    pub(crate) hunt: Vec<String>,
+    #[serde(default)]
+    pub(crate) client: bool,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Refusal {
+    #[serde(rename = "if")]
+    pub(crate) condition: String,
+    pub(crate) reason: String,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Cluster {
+    pub(crate) init: Command,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Operators {
+    pub(crate) protocol: bool,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) timeout: Option<Duration>,
+    pub(crate) members: Command,
+    pub(crate) add: Command,
+    pub(crate) remove: Command,
+    pub(crate) promote: Command,
+    pub(crate) demote: Command,
+    pub(crate) add_before_start: bool,
+    pub(crate) transfer: Command,
+    pub(crate) snapshot: Command,
+}
+
+impl Operators {
+    /// All commands, with their names.
+    pub(crate) fn commands(&self) -> [(&'static str, &Command); 7] {
+        [
+            ("members", &self.members),
+            ("add", &self.add),
+            ("remove", &self.remove),
+            ("promote", &self.promote),
+            ("demote", &self.demote),
+            ("transfer", &self.transfer),
+            ("snapshot", &self.snapshot),
+        ]
+    }
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Upgrade {
+    pub(crate) program: String,
+    #[serde(default)]
+    pub(crate) migrate: Command,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Replica {
+    pub(crate) digest: Command,
+}
+
+/// The rules for the logs of a system, beside those that hold for all systems.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct LogRules {
+    fatal: Vec<Pattern>,
+    expected: Vec<Pattern>,
+    errors: Errors,
+}
+
+/// The time in which a healthy node may log errors.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Errors {
+    #[default]
+    UnderFaults,
+    Never,
+}
+
+impl LogRules {
+    /// Whether this line is always a violation.
+    pub fn is_fatal(&self, line: &str) -> bool {
+        self.fatal.iter().any(|pattern| pattern.0.is_match(line))
+    }
+
+    /// Whether this line is never a violation.
+    pub fn is_expected(&self, line: &str) -> bool {
+        self.expected.iter().any(|pattern| pattern.0.is_match(line))
+    }
+
+    /// Whether the system keeps the level of errors for defects and failed disks.
+    pub fn never_has_errors(&self) -> bool {
+        self.errors == Errors::Never
+    }
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Exits {
+    pub(crate) shutdown: i32,
+    pub(crate) disk_failure: Option<Vec<i32>>,
+    pub(crate) expected: Vec<i32>,
+}
+
+/// The choices that a system gives to `hunt`, beside its settings.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct HuntRanges {
+    /// Values by the long name of an option. A value that stands twice is drawn twice as often.
+    #[serde(deserialize_with = "lists_of_scalars")]
+    pub options: BTreeMap<String, Vec<String>>,
+    /// Workloads that are run with local reads.
+    pub local_reads: Vec<String>,
+    /// Whether the system is the one that the simulation runs.
+    pub simulation: bool,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Fault {
+    pub(crate) name: String,
+    pub(crate) install: Command,
+    pub(crate) heal: Command,
+}
+
+/// A regular expression.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Pattern(pub(crate) Regex);
+
+/// A string, a number or a boolean, as text.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "toml::Value")]
+pub(crate) struct Scalar(pub(crate) String);
+
+impl TryFrom<String> for Pattern {
+    type Error = regex::Error;
+
+    fn try_from(text: String) -> Result<Pattern, regex::Error> {
+        Regex::new(&text).map(Pattern)
+    }
+}
+
+impl TryFrom<toml::Value> for Scalar {
+    type Error = String;
+
+    fn try_from(value: toml::Value) -> Result<Scalar, String> {
+        match value {
+            toml::Value::String(text) => Ok(Scalar(text)),
+            toml::Value::Integer(_) | toml::Value::Float(_) | toml::Value::Boolean(_) => {
+                Ok(Scalar(value.to_string()))
+            }
+            other => Err(format!("expected a string or a number, found {}", other.type_str())),
+        }
+    }
+}
+
+impl TryFrom<String> for Each {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Each, String> {
+        let (name, list) = text
+            .split_once(" in ")
+            .ok_or_else(|| format!("{text:?} is not a loop such as \"peer in others\""))?;
+        Ok(Each { name: name.trim().to_owned(), list: list.to_owned() })
+    }
+}
+
+impl<'de> Deserialize<'de> for Argument {
+    fn deserialize<D: Deserializer<'de>>(element: D) -> Result<Argument, D::Error> {
+        element.deserialize_any(ArgumentVisitor)
+    }
+}
+
+/// Keeps the errors of a group, which an untagged enum would replace by a vague one.
+struct ArgumentVisitor;
+
+impl<'de> de::Visitor<'de> for ArgumentVisitor {
+    type Value = Argument;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an argument in quotes, or a table with `args` and `if` or `for`")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Argument, E> {
+        Ok(Argument::One(text.to_owned()))
+    }
+
+    fn visit_map<A: de::MapAccess<'de>>(self, table: A) -> Result<Argument, A::Error> {
+        Group::deserialize(MapAccessDeserializer::new(table)).map(Argument::Group)
+    }
+}
+
+/// Parses a duration such as `10s`.
+fn duration<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Duration>, D::Error> {
+    let text = String::deserialize(field)?;
+    let parsed = humantime::parse_duration(&text).ok();
+    match parsed.filter(|duration| (DURATION_MIN..=DURATION_MAX).contains(duration)) {
+        Some(duration) => Ok(Some(duration)),
+        None => Err(de::Error::custom(format!("{text:?} is not a time such as 10s, of 1s to 10m"))),
+    }
+}
+
+fn texts(scalars: Vec<Scalar>) -> Vec<String> {
+    scalars.into_iter().map(|scalar| scalar.0).collect()
+}
+
+fn scalars<'de, D: Deserializer<'de>>(field: D) -> Result<Vec<String>, D::Error> {
+    Vec::deserialize(field).map(texts)
+}
+
+fn lists_of_scalars<'de, D: Deserializer<'de>>(
+    field: D,
+) -> Result<BTreeMap<String, Vec<String>>, D::Error> {
+    let lists = BTreeMap::<String, Vec<Scalar>>::deserialize(field)?;
+    Ok(lists.into_iter().map(|(name, list)| (name, texts(list))).collect())
+}

@@ -1,0 +1,211 @@
+//! Checks all templates of a description with made-up nodes, before anything starts.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::net::SocketAddr;
+
+use platform::NodeId;
+
+use super::mistake::Mistake;
+use super::scope::{Scope, by_name, peer};
+use super::sections::{Argument, Scalar};
+use super::{Adapter, Syntax, placeholders};
+use crate::{FsyncMode, NodeContext, ReadMode, Settings, StorageMode, SystemOptions};
+
+/// Variables whose values only a run has. A template that names one is not rendered here.
+const OF_RUNS: [&str; 4] = ["protocol", "setup", "find", "options.bug"];
+
+/// Checks the templates. Returns the variables that they name, such as `options.fsync`.
+pub(super) fn check(adapter: &Adapter) -> Result<BTreeSet<String>, Mistake> {
+    let address = |number: u8| SocketAddr::from(([10, 0, 0, number], 7001));
+    let nodes: BTreeMap<_, _> =
+        (1..=3).map(|number| (NodeId(number.into()), address(number))).collect();
+    let context = NodeContext {
+        node: NodeId(1),
+        listen: address(1),
+        peers: nodes.clone(),
+        data: "/n1/data".into(),
+        log: "/n1/log".into(),
+        joins: false,
+    };
+    let options = adapter.sample_options();
+    let machine = Scope::new(adapter);
+    let run = machine.clone().of_run(&options);
+    let cluster = run.clone().with_peers(&nodes);
+    let running = cluster.clone().at(NodeId(1), address(1));
+    let parameters = adapter.parameters().iter().map(|parameter| (parameter.name, 0));
+    let start = run
+        .clone()
+        .of_start(&context, true)
+        .with("setup", by_name(parameters))
+        .with("protocol", ());
+    let leader = cluster.clone().with("leader", peer(NodeId(1), address(1)));
+    let operator = leader.clone().with("target", peer(NodeId(2), address(2)));
+    let refusal =
+        machine.clone().with_settings(&options.settings).with("nodes", 3).with("version", "1.0");
+
+    let mut checker = Checker { syntax: adapter.format, named: BTreeSet::new() };
+    let node = &adapter.node;
+    checker.command(&start, "node.start", &node.start)?;
+    checker.command(&start, "node.restart", &node.restart)?;
+    checker.command(&start, "node.join", &node.join)?;
+    checker.environment(&start, "node.env", &node.env)?;
+    for (index, file) in node.files.iter().enumerate() {
+        let field = format!("node.files[{index}]");
+        checker.expression(&start, &format!("{field}.if"), file.condition.as_deref())?;
+        checker.word(&start, &format!("{field}.path"), &file.path)?;
+        checker.text(&start, &format!("{field}.text"), &file.text)?;
+    }
+    checker.command(&run, "client.run", &adapter.client.run)?;
+    checker.environment(&run, "client.env", &adapter.client.env)?;
+    checker.command(&machine, "version.command", &adapter.version.command)?;
+    checker.command(&running, "version.running", &adapter.version.running)?;
+    checker.command(&running, "replica.digest", &adapter.replica.digest)?;
+    checker.command(&cluster, "cluster.init", &adapter.cluster.init)?;
+    for (name, command) in adapter.operators.commands() {
+        let scope = if name == "members" { &leader } else { &operator };
+        checker.command(scope, &format!("operators.{name}"), command)?;
+    }
+    if let Some(upgrade) = &adapter.upgrade {
+        checker.command(&start, "upgrade.migrate", &upgrade.migrate)?;
+    }
+    for (index, fault) in adapter.faults.iter().enumerate() {
+        checker.command(&machine, &format!("fault[{index}].install"), &fault.install)?;
+        checker.command(&machine, &format!("fault[{index}].heal"), &fault.heal)?;
+    }
+    for (index, refused) in adapter.refusals.iter().enumerate() {
+        checker.expression(&refusal, &format!("refuse[{index}].if"), Some(&refused.condition))?;
+        checker.text(&refusal, &format!("refuse[{index}].reason"), &refused.reason)?;
+    }
+    Ok(checker.named)
+}
+
+impl Adapter {
+    /// The options of a made-up run, with all defaults.
+    pub(crate) fn sample_options(&self) -> SystemOptions {
+        SystemOptions {
+            cluster: "register-none/20260101T000000Z-1".to_owned(),
+            storage: StorageMode::Rocksdb,
+            fsync: FsyncMode::Always,
+            read_mode: ReadMode::Linearizable,
+            shards: 1,
+            snapshot_entries: crate::SNAPSHOT_ENTRIES,
+            setup: None,
+            bug: None,
+            workload: self.offered_workloads().first().map_or("register", |workload| workload.name),
+            settings: Settings::parse("", self.settings()).unwrap_or_default(),
+            adapter: None,
+            seed: 1,
+            folder: None,
+        }
+    }
+}
+
+struct Checker {
+    syntax: Syntax,
+    named: BTreeSet<String>,
+}
+
+impl Checker {
+    /// Checks the names in all branches, and renders the command as a first start would.
+    fn command(&mut self, scope: &Scope<'_>, field: &str, words: &[Argument]) -> Checked {
+        if self.arguments(scope, field, words)? {
+            scope.command(field, words)?;
+        }
+        Ok(true)
+    }
+
+    fn arguments(&mut self, scope: &Scope<'_>, field: &str, words: &[Argument]) -> Checked {
+        let mut can_render = true;
+        for (index, word) in words.iter().enumerate() {
+            let field = format!("{field}[{index}]");
+            let group = match word {
+                Argument::Group(group) => group,
+                Argument::One(text) => {
+                    can_render &= self.word(scope, &field, text)?;
+                    continue;
+                }
+            };
+            let mut inner = scope.clone();
+            if let Some(each) = &group.each {
+                can_render &= self.expression(scope, &format!("{field}.for"), Some(&each.list))?;
+                inner = inner.with(&each.name, ());
+            }
+            let condition = group.condition.as_deref();
+            can_render &= self.expression(&inner, &format!("{field}.if"), condition)?;
+            can_render &= self.arguments(&inner, &format!("{field}.args"), &group.args)?;
+        }
+        Ok(can_render)
+    }
+
+    fn environment(
+        &mut self,
+        scope: &Scope<'_>,
+        field: &str,
+        variables: &BTreeMap<String, Scalar>,
+    ) -> Checked {
+        for (name, value) in variables {
+            let field = format!("{field}.{name}");
+            if name.is_empty() || name.starts_with('-') || name.contains(['=', '\0']) {
+                return Err(Mistake::new(field, "this is no name of an environment variable"));
+            }
+            self.word(scope, &field, &value.0)?;
+        }
+        Ok(true)
+    }
+
+    /// The text of a file may have braces of its own; those in a word are probably a mistake.
+    fn word(&mut self, scope: &Scope<'_>, field: &str, text: &str) -> Checked {
+        let checked = match self.syntax {
+            Syntax::Placeholders => placeholders::check(text, scope.get("node").is_some()),
+            Syntax::Templates => placeholders::refuse(text),
+        };
+        checked.map_err(|reason| Mistake::new(field, reason))?;
+        self.names(scope, field, scope.named_in_text(text))
+    }
+
+    fn text(&mut self, scope: &Scope<'_>, field: &str, text: &str) -> Checked {
+        if self.names(scope, field, scope.named_in_text(text))? {
+            scope.text(field, text)?;
+        }
+        Ok(true)
+    }
+
+    fn expression(&mut self, scope: &Scope<'_>, field: &str, text: Option<&str>) -> Checked {
+        text.map_or(Ok(true), |text| self.names(scope, field, Scope::named_in_expression(text)))
+    }
+
+    /// Refuses unknown variables, and unknown attributes of those that are tables.
+    fn names(
+        &mut self,
+        scope: &Scope<'_>,
+        field: &str,
+        named: Result<HashSet<String>, String>,
+    ) -> Checked {
+        let named = BTreeSet::from_iter(named.map_err(|reason| Mistake::new(field, reason))?);
+        for path in &named {
+            let mut parts = path.split('.');
+            let name = parts.next().unwrap_or_default();
+            let unknown = |known: Vec<String>| {
+                let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+                Mistake::new(field, format!("unknown variable `{path}`; there are {known}"))
+            };
+            let value =
+                scope.get(name).ok_or_else(|| unknown(scope.names().map(Into::into).collect()))?;
+            let is_table = value.kind() == minijinja::value::ValueKind::Map;
+            let is_missing =
+                |attribute| value.get_attr(attribute).is_ok_and(|found| found.is_undefined());
+            if is_table && parts.next().is_some_and(is_missing) {
+                let keys =
+                    value.try_iter().into_iter().flatten().map(|key| format!("{name}.{key}"));
+                return Err(unknown(keys.filter(|key| !key.contains('-')).collect()));
+            }
+        }
+        let needs_run = |path: &String| OF_RUNS.iter().any(|name| path.starts_with(name));
+        let can_render = !named.iter().any(needs_run);
+        self.named.extend(named);
+        Ok(can_render)
+    }
+}
+
+/// Whether the checked templates can be rendered without a run.
+type Checked = Result<bool, Mistake>;

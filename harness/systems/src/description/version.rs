@@ -1,0 +1,97 @@
+//! The installed version of a described system, and the runs that it cannot make.
+
+use std::io;
+use std::time::Duration;
+
+use super::Adapter;
+use super::mistake::Mistake;
+use super::scope::Scope;
+use crate::{NotInstalled, Settings, SystemOptions, Unsupported, installed, short_command};
+
+/// Time for a program to print its version. A Java program on a busy machine takes seconds.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Adapter {
+    /// The installed version; empty if the description has no command for it.
+    pub fn version(&self) -> Result<String, NotInstalled> {
+        if let Some(known) = self.installed_version.get() {
+            return Ok(known.clone());
+        }
+        let argv = Scope::new(self).command("version.command", &self.version.command);
+        let argv = argv.map_err(|mistake| {
+            NotInstalled::new("find its programs", io::Error::other(mistake.to_string()))
+        })?;
+        if argv.is_empty() {
+            return Ok(String::new());
+        }
+        let failed = |error| NotInstalled::new(format!("run {}", argv.join(" ")), error);
+        let finished = short_command::run(&argv, TIMEOUT).map_err(failed)?;
+        let stderr = finished.stderr.clone();
+        let stdout = finished.success().map_err(|reason| failed(io::Error::other(reason)))?;
+        let version = self.version_in(&format!("{stdout}\n{stderr}"));
+        Ok(self.installed_version.get_or_init(|| version).clone())
+    }
+
+    /// The version in the output of a command: by the pattern, or the first number with a dot, or
+    /// the first line.
+    pub(crate) fn version_in(&self, output: &str) -> String {
+        let found = match &self.version.pattern {
+            Some(pattern) => pattern
+                .0
+                .captures(output)
+                .and_then(|groups| groups.get(1).or(groups.get(0)))
+                .map(|group| group.as_str()),
+            None => output
+                .split_whitespace()
+                .map(|word| word.trim_start_matches(|letter: char| !letter.is_ascii_digit()))
+                .find(|word| word.contains('.')),
+        };
+        found.or_else(|| output.trim().lines().next()).unwrap_or_default().to_owned()
+    }
+
+    /// Whether a run with these settings is possible.
+    pub fn check_run(&self, settings: &Settings, nodes: u16) -> Result<(), Unsupported> {
+        let system = self.name();
+        let installed = self.version().map_err(|missing| Unsupported::NotInstalled {
+            system,
+            missing,
+            install: self.facts.install,
+        })?;
+        if installed::is_older(&installed, self.facts.least_version) {
+            return Err(Unsupported::TooOld { system, least: self.facts.least_version, installed });
+        }
+        let refusal = self.refusal(settings, nodes, &installed);
+        match refusal.unwrap_or_else(|mistake| Some(mistake.to_string())) {
+            Some(reason) => Err(Unsupported::Settings { system, reason }),
+            None => Ok(()),
+        }
+    }
+
+    /// The reason of the first `[[refuse]]` that applies.
+    pub(crate) fn refusal(
+        &self,
+        settings: &Settings,
+        nodes: u16,
+        version: &str,
+    ) -> Result<Option<String>, Mistake> {
+        let scope =
+            Scope::new(self).with_settings(settings).with("nodes", nodes).with("version", version);
+        for (index, refused) in self.refusals.iter().enumerate() {
+            let field = format!("refuse[{index}]");
+            if scope.holds(&field, Some(&refused.condition))? {
+                return scope.text(&format!("{field}.reason"), &refused.reason).map(Some);
+            }
+        }
+        let options = SystemOptions { settings: settings.clone(), ..self.sample_options() };
+        self.check_client_program(&options).map(|()| None)
+    }
+
+    /// Checks that the client program exists, as far as that is possible before a run.
+    pub(super) fn check_client_program(&self, options: &SystemOptions) -> Result<(), Mistake> {
+        let argv = Scope::new(self).of_run(options).command("client.run", &self.client.run)?;
+        match argv.first() {
+            Some(program) => super::find_program("client.run", program),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Runs a command of a description to its end, within a time limit and without a thread.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use nix::poll::{PollFd, PollFlags, poll};
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+
+/// Bytes of each output that are kept. The rest is read and dropped, so that the command never
+/// blocks on a full pipe.
+const OUTPUT_BYTES_MAX: usize = 64 << 10;
+/// Longest wait for output before the process is checked again, in milliseconds.
+const POLL_MS: u8 = 5;
+/// Characters at the end of the output that are shown in an error.
+const SHOWN_MAX: usize = 400;
+
+/// A command that has ended.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Finished {
+    /// Its exit status; none after a signal.
+    pub status: Option<i32>,
+    /// The beginning of its stdout, trimmed.
+    pub stdout: String,
+    /// The beginning of its stderr, trimmed.
+    pub stderr: String,
+}
+
+impl Finished {
+    /// The stdout of a command that succeeded. The error has its status and its last output.
+    pub fn success(self) -> Result<String, String> {
+        let status = match self.status {
+            Some(0) => return Ok(self.stdout),
+            Some(code) => format!("status {code}"),
+            None => "a signal".to_owned(),
+        };
+        let output = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
+        let skipped = output.chars().count().saturating_sub(SHOWN_MAX);
+        let end: String = output.chars().skip(skipped).collect();
+        let colon = if end.is_empty() { "" } else { ": " };
+        Err(format!("ended with {status}{colon}{}", end.replace('\n', " | ")))
+    }
+}
+
+/// One output of a command.
+struct Output {
+    /// None once it has ended.
+    pipe: Option<File>,
+    kept: Vec<u8>,
+}
+
+impl Output {
+    fn new(pipe: Option<impl Into<OwnedFd>>) -> Output {
+        Output { pipe: pipe.map(|pipe| File::from(pipe.into())), kept: Vec::new() }
+    }
+
+    /// Reads once, if the pipe has something within this time. Returns whether it had.
+    fn read(&mut self, wait_ms: u8) -> bool {
+        let Some(pipe) = &mut self.pipe else { return false };
+        if poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)], wait_ms) != Ok(1) {
+            return false;
+        }
+        let mut buffer = [0; 16 << 10];
+        match pipe.read(&mut buffer) {
+            Ok(0) | Err(_) => self.pipe = None,
+            Ok(length) => {
+                let room = OUTPUT_BYTES_MAX - self.kept.len();
+                self.kept.extend(&buffer[..length.min(room)]);
+            }
+        }
+        true
+    }
+
+    /// Reads the rest without waiting, because a process that the command left behind may keep the
+    /// pipe open for ever.
+    fn finish(mut self) -> String {
+        while self.kept.len() < OUTPUT_BYTES_MAX && self.read(0) {}
+        String::from_utf8_lossy(&self.kept).trim().to_owned()
+    }
+}
+
+/// Runs a program with its arguments. After `timeout` it is killed with its process group.
+pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
+    let [program, arguments @ ..] = argv else {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "the command is empty"));
+    };
+    let mut child = Command::new(program)
+        .args(arguments)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .process_group(0)
+        .spawn()?;
+    let mut stdout = Output::new(child.stdout.take());
+    let mut stderr = Output::new(child.stderr.take());
+    let deadline = Instant::now() + timeout;
+    loop {
+        if let Some(status) = child.try_wait()? {
+            let status = status.code();
+            return Ok(Finished { status, stdout: stdout.finish(), stderr: stderr.finish() });
+        }
+        if Instant::now() >= deadline {
+            kill(child)?;
+            let reason = format!("it did not end within {timeout:.1?}");
+            return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
+        }
+        let has_errors = stderr.read(0);
+        if stdout.pipe.is_some() {
+            stdout.read(if has_errors { 0 } else { POLL_MS });
+        } else if !has_errors {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
+fn kill(mut child: Child) -> io::Result<()> {
+    // The child may have left its group, so it gets a signal of its own.
+    let _ = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);
+    child.kill()?;
+    child.wait().map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shell(script: &str, timeout: Duration) -> io::Result<Finished> {
+        run(&["sh".to_owned(), "-c".to_owned(), script.to_owned()], timeout)
+    }
+
+    const LONG: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn a_failure_has_its_status_and_its_last_output() {
+        assert_eq!(shell("echo yes", LONG).unwrap().success().unwrap(), "yes");
+        let failed = shell("echo out; echo a >&2; echo b >&2; exit 3", LONG).unwrap();
+        assert_eq!(failed.success().unwrap_err(), "ended with status 3: a | b");
+    }
+
+    #[test]
+    fn much_output_and_open_pipes_do_not_block() {
+        let finished =
+            shell("head -c 999999 /dev/zero | tee /dev/stderr; cat <&1 &", LONG).unwrap();
+        assert_eq!([finished.stdout.len(), finished.stderr.len()], [OUTPUT_BYTES_MAX; 2]);
+    }
+
+    #[test]
+    fn a_command_that_does_not_end_is_killed() {
+        let error = shell("sleep 100", Duration::from_millis(50)).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+    }
+}
