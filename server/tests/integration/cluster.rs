@@ -272,8 +272,7 @@ impl Cluster {
         node: u64,
         change: impl Fn(ServerConfig) -> ServerConfig,
     ) {
-        let config = ServerConfig { join: true, ..change(self.config(node)) };
-        self.running.insert(node, Server::start(config).await.unwrap());
+        self.restart_with(node, |config| ServerConfig { join: true, ..change(config) }).await;
     }
 
     /// Starts one more node, which is empty and waits to be added.
