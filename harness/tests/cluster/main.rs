@@ -18,6 +18,7 @@ mod bad_input;
 mod bench;
 mod binary;
 mod bugs;
+mod described;
 mod ended;
 mod held;
 mod interrupted;
@@ -41,6 +42,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     again::TESTS,
     valid_runs::TESTS,
     upgrades::TESTS,
+    described::TESTS,
     bugs::TESTS,
     nights::TESTS,
     interrupted::TESTS,
@@ -58,6 +60,7 @@ fn main() {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["liar", switch, number, ip] => liar::node(switch, number, ip),
         ["liar", switch] => liar::client(switch),
+        ["stack", defect] => described::client(defect),
         _ => test(),
     }
 }

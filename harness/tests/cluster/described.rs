@@ -1,0 +1,135 @@
+//! The parts of a description, on a mock (`stack.toml`) whose client is this test program.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{BufRead, Write};
+
+use serde_json::{Value, json};
+
+use crate::TestFn;
+use crate::binary::{Ended, Skipped, TestFolder};
+
+pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("a_described_system_has_operators_and_clients_that_follow_its_leader", operators),
+    ("a_workload_of_a_description_is_judged_by_its_model", own_workload),
+    ("replicas_with_different_digests_are_invalid", digests),
+    ("a_transfer_that_changes_no_leader_is_not_confirmed", idle_transfer),
+    ("a_cluster_whose_init_fails_does_not_start", failed_init),
+];
+
+const MODEL: &str = r#"(.state // []) as $stack
+| if .f == "push" then $stack + [.value]
+  elif .known and $stack[-1] != .result then empty
+  elif .f == "pop" then $stack[:-1]
+  else $stack end"#;
+
+pub(crate) fn client(defect: &str) {
+    let mut address = String::new();
+    for line in std::io::stdin().lock().lines().map_while(Result::ok) {
+        let request: Value = serde_json::from_str(&line).expect("a request is JSON");
+        address = request["address"].as_str().map_or(address, str::to_owned);
+        let ip = address.split(':').next().unwrap_or_default();
+        let leads = fs::read(format!("node-{ip}")).ok() == fs::read("leader").ok();
+        let reply = match request["f"].as_str() {
+            None => json!({ "type": "ok", "leads": leads }),
+            Some(_) if !leads => json!({ "type": "fail", "error": "not the leader" }),
+            Some(f) => json!({ "type": "ok", "value": apply(defect, f, &request) }),
+        };
+        if writeln!(std::io::stdout(), "{reply}").is_err() {
+            return;
+        }
+    }
+}
+
+fn apply(defect: &str, f: &str, request: &Value) -> Value {
+    let lock = File::create("lock").expect("the folder is ours");
+    lock.lock().expect("files can be locked");
+    let path = format!("stack-{}", request["key"]);
+    let stored = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    let mut stack: Vec<Value> = stored.unwrap_or_default();
+    if f == "push" {
+        stack.push(request["value"].clone());
+    }
+    let top = stack.last().cloned().unwrap_or_default();
+    if f == "pop" && defect != "pops-twice" {
+        stack.pop();
+    }
+    fs::write("written", json!(stack).to_string()).expect("the folder is ours");
+    fs::rename("written", path).expect("the folder is ours");
+    top
+}
+
+fn run(dir: &TestFolder, description: &str, code: i32, options: &str) -> Result<Ended, Skipped> {
+    let system = dir.path().join("my system");
+    let program = std::env::current_exe().expect("a running program has a path");
+    fs::create_dir(&system).expect("the folder is ours");
+    fs::write(system.join("stack.toml"), description).expect("the folder is ours");
+    fs::write(system.join("stack.jq"), MODEL).expect("the folder is ours");
+    std::os::unix::fs::symlink(program, system.join("client")).expect("the folder is ours");
+    let options = format!(
+        "--platform=namespaces --workload=stack --nodes=3 --keys=1 --rate=40 --seed=1 {options}"
+    );
+    let arguments = ["--adapter=my system/stack.toml"].into_iter().chain(options.split(' '));
+    dir.expect_run(code, &Vec::from_iter(arguments))
+}
+
+const DESCRIPTION: &str = include_str!("stack.toml");
+const QUIET: &str = "--faults=none --time-limit=2s";
+
+#[track_caller]
+fn assert_says(ended: &Ended, text: &str) {
+    let printed = format!("{}{}", ended.stdout, ended.stderr);
+    assert!(printed.contains(text), "{text:?} in {printed}");
+}
+
+fn operators() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let options = "--faults=transfer,wipe --faults-at-once=1 --interval=3s --time-limit=13s";
+    let ended = run(&dir, DESCRIPTION, 0, options)?;
+    assert_says(&ended, "3 nodes have the same digest at position 7");
+    let run = dir.only_run();
+    assert!(!run.installed("transfer").is_empty() && !run.installed("wipe").is_empty());
+    let history = run.text("history.jsonl");
+    let events = history.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let served = events.filter(|event| event["type"] == "ok");
+    let nodes: BTreeSet<String> = served.map(|event| event["node"].to_string()).collect();
+    assert!(nodes.len() > 1, "{nodes:?}");
+    Ok(())
+}
+
+fn own_workload() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let ended = run(&dir, DESCRIPTION, 1, &format!("{QUIET} --settings=defect=pops-twice"))?;
+    assert_says(&ended, "Invalid  linearizable");
+    fs::remove_dir_all(dir.path().join("my system")).expect("the folder is ours");
+    for command in ["report", "check"] {
+        dir.expect_run(1, &[command, dir.only_run().path()])?;
+    }
+    Ok(())
+}
+
+fn digests() -> Result<(), Skipped> {
+    let options = format!("{QUIET} --settings=defect=diverges");
+    let ended = run(&TestFolder::new(), DESCRIPTION, 1, &options)?;
+    assert_says(&ended, "at position 7, n1 and n2 have different digests");
+    let silent = DESCRIPTION.replace(r#"digest = ["echo""#, r#"digest = ["false""#);
+    let ended = run(&TestFolder::new(), &silent, 2, QUIET)?;
+    assert_says(&ended, "replica.digest ended with status 1");
+    Ok(())
+}
+
+fn idle_transfer() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let options = "--faults=transfer --interval=2s --time-limit=7s --settings=defect=keeps-leader";
+    run(&dir, DESCRIPTION, 2, options)?;
+    assert!(dir.only_run().text("schedule.jsonl").contains("no other node than n1 leads"));
+    Ok(())
+}
+
+fn failed_init() -> Result<(), Skipped> {
+    let impatient = DESCRIPTION.replace("30s", "2s");
+    let ended =
+        run(&TestFolder::new(), &impatient, 255, &format!("{QUIET} --settings=defect=no-init"))?;
+    assert_says(&ended, "cluster.init ended with status 3: no quorum");
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! The library as a program outside of this checkout uses it: runs from ordinary tests, with a
+//! client, a workload and a checker of its own.
+
+#![expect(clippy::unwrap_used, reason = "a test that meets the unexpected should stop there")]
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use harness::cli::World;
+use harness::library::NoVerdict;
+use harness::platform::NodeId;
+use harness::systems::{BoxFuture, Client, Completion, NodeStatus, Nodes, System};
+use harness::workloads::checker::{Check, CheckerInfo, Verdict};
+use harness::workloads::generator::Invocation;
+use harness::workloads::generator::weighted::{Argument, WeightedGenerator, WeightedOperation};
+use harness::workloads::history::{Operation, Outcome};
+use harness::workloads::workload::{Expectation, Interface, Workload};
+use harness::{Finished, Registry, RunSpec};
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+
+harness::embed!(
+    Registry::default()
+        .client("tickets", &[Interface::UniqueIds], |_| Box::new(Tickets))
+        .workload(TAKE_TICKETS)
+        .checker(DISTINCT)
+);
+
+/// A server that answers each connection with the next number.
+const DESCRIPTION: &str = r#"
+format = 2
+client.protocol = "tickets"
+settings.counter.values = ["saved", "forgotten"]
+exits.shutdown = 143
+node.own-ports = false
+node.start = ["python3", "-c", """
+import os, socket
+path = "{{ data }}/{{ settings.counter }}"
+count = os.path.getsize(path) if os.path.exists(path) and path.endswith("saved") else 0
+server = socket.create_server(("{{ ip }}", {{ port }}))
+with open(path, "ab", buffering=0) as file:
+    while True:
+        with server.accept()[0] as client:
+            count += file.write(b".")
+            try:
+                client.sendall(count.to_bytes(8, "big"))
+            except OSError:
+                pass
+"""]
+"#;
+
+struct Tickets;
+struct TicketClient(SocketAddr);
+
+async fn take(address: SocketAddr, timeout: Duration) -> std::io::Result<u64> {
+    let ticket = async { TcpStream::connect(address).await?.read_u64().await };
+    tokio::time::timeout(timeout, ticket).await?
+}
+
+impl Nodes for Tickets {
+    fn name(&self) -> &'static str {
+        "tickets"
+    }
+
+    fn status(&self, address: SocketAddr, timeout: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
+        Box::pin(
+            async move { take(address, timeout).await.ok().map(|_| NodeStatus::leading(true, 0)) },
+        )
+    }
+}
+
+impl System for Tickets {
+    fn client(&self, _: NodeId, address: SocketAddr, _: Interface) -> Box<dyn Client> {
+        Box::new(TicketClient(address))
+    }
+}
+
+impl Client for TicketClient {
+    fn invoke<'a>(
+        &'a mut self,
+        call: &'a Invocation,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Completion> {
+        Box::pin(async move {
+            take(self.0, timeout)
+                .await
+                .map_or_else(|error| Completion::info(call, error), Completion::ok)
+        })
+    }
+}
+
+const EXPECTED: &[Expectation] = &[Expectation { model: "tickets", property: "distinct" }];
+
+const TAKE_TICKETS: Workload = Workload {
+    name: "tickets",
+    about: "Clients take numbers.",
+    interface: Interface::UniqueIds,
+    required: &["take"],
+    clients_per_key: 1,
+    generator: |options| {
+        let take = WeightedOperation::new("take", 1, Argument::OneOf(Vec::new()));
+        Box::new(WeightedGenerator::new(options, vec![take]))
+    },
+    total: None,
+    expectations: EXPECTED,
+    local_expectations: EXPECTED,
+};
+
+const DISTINCT: CheckerInfo = CheckerInfo {
+    models: &["tickets"],
+    property: "distinct",
+    about: "No number is given out twice.",
+    check: |operations, _, _| Ok(distinct(operations)),
+};
+
+fn distinct(operations: &[Operation]) -> Check {
+    let taken = operations.iter().filter(|operation| operation.outcome == Outcome::Ok);
+    let mut seen = BTreeSet::new();
+    match taken
+        .filter_map(|operation| operation.result.as_u64())
+        .find(|&number| !seen.insert(number))
+    {
+        Some(twice) => Check::new("distinct", Verdict::Invalid, format!("{twice} was taken twice")),
+        None => Check::new("distinct", Verdict::Valid, format!("{} numbers differ", seen.len())),
+    }
+}
+
+fn run(
+    folder: &tempfile::TempDir,
+    change: impl FnOnce(RunSpec) -> RunSpec,
+) -> Result<Finished, NoVerdict> {
+    let description = folder.path().join("tickets.toml");
+    std::fs::write(&description, DESCRIPTION).unwrap();
+    let spec = RunSpec::new(description)
+        .workload("tickets")
+        .faults("kill")
+        .nodes(1)
+        .time_limit(Duration::from_secs(8), Duration::from_secs(3))
+        .seed(1)
+        .out(folder.path().join("results"))
+        .with(|args| args.rate = 30.0);
+    change(spec).run()
+}
+
+#[test]
+fn a_correct_server_is_valid() {
+    let folder = tempfile::tempdir().unwrap();
+    let finished = run(&folder, |spec| spec).unwrap();
+    finished.assert_valid();
+    assert!(finished.summary().contains("numbers differ"), "{}", finished.summary());
+    assert!(finished.folder.join("report.html").is_file());
+}
+
+#[test]
+fn a_violation_is_a_result_in_both_worlds() {
+    for world in [World::Real, World::Sealed] {
+        let folder = tempfile::tempdir().unwrap();
+        let forgets =
+            |spec: RunSpec| spec.settings("counter=forgotten").with(|args| args.world = world);
+        let finished = run(&folder, forgets).unwrap();
+        assert_eq!(finished.results.verdict, Verdict::Invalid);
+        assert!(finished.results.checks[0].summary.ends_with("was taken twice"));
+        assert!(
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| finished.assert_valid()))
+                .is_err()
+        );
+    }
+}
+
+#[test]
+fn a_refused_run_is_an_error_with_its_message() {
+    let folder = tempfile::tempdir().unwrap();
+    let error = run(&folder, |spec| spec.faults("meteor")).unwrap_err();
+    assert!(
+        matches!(&error, NoVerdict::Ended { exit_code: 254, messages } if messages.contains("meteor")),
+        "{error}"
+    );
+}
