@@ -7,9 +7,9 @@ use systems::{MISSING_SYSTEMS, SYSTEMS, SystemEntry, system};
 
 use crate::bundled::{BundledScenario, SCENARIOS, scenario};
 use crate::cli::Table;
+use crate::run::subject::DEFAULT_SYSTEM;
 use crate::scenario::Scenario;
 use crate::usage::{BadUsage, unknown};
-use systems::setup::{etcd, processes};
 
 /// Prints a table with one line for each row, or the full description of one row.
 ///
@@ -79,15 +79,18 @@ fn rows(table: Table) -> Vec<(String, String)> {
         Table::Models => check::models(),
         Table::Properties => check::properties(),
         Table::Bugs => bugs(),
-        Table::Setups => {
-            let real = processes::PARAMETERS.iter().map(|parameter| parameter.row("run"));
-            let of_etcd = etcd::PARAMETERS.iter().map(|parameter| parameter.row("etcd"));
-            real.chain(of_etcd).chain(simulated_parts()).collect()
-        }
+        Table::Setups => SYSTEMS.iter().flat_map(parameters).chain(simulated_parts()).collect(),
         Table::Scenarios => {
             SCENARIOS.iter().map(|it| (it.name.to_owned(), about_scenario(it))).collect()
         }
     }
+}
+
+/// The parameters of a system's `--setup`. Those of the default system are listed under `run`.
+fn parameters(system: &SystemEntry) -> Vec<(String, String)> {
+    let owner = if system.name == DEFAULT_SYSTEM { "run" } else { system.name };
+    let description = systems::description(system.name).unwrap_or_default();
+    description.parameters().iter().map(|parameter| parameter.row(owner)).collect()
 }
 
 fn about_scenario(bundled: &BundledScenario) -> String {

@@ -48,8 +48,7 @@ struct External {
 fn build(options: SystemOptions) -> Box<dyn System> {
     let adapter = options.adapter.clone().unwrap_or_default();
     let fault_commands = adapter.fault_commands().to_vec();
-    // The system `patroni` expects a primary on any node, and `postgres` one that the harness chose.
-    let protocol = adapter.protocol().map(|name| if name == "postgres" { "patroni" } else { name });
+    let protocol = adapter.protocol();
     let space = Access::of(&options).space().map(str::to_owned);
     let keys_of = protocol.filter(|name| SHARED.contains(name)).map(|_| options.cluster.clone());
     let spoken = match protocol.and_then(crate::protocol::protocol) {

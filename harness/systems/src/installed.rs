@@ -3,11 +3,14 @@
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{LazyLock, OnceLock};
 
 /// The folder with the programs of another version, if one is used.
-static FOLDER: OnceLock<Option<PathBuf>> = OnceLock::new();
+static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+/// The folder that [`VARIABLE`] names.
+static DEFAULT_FOLDER: LazyLock<Option<PathBuf>> =
+    LazyLock::new(|| Some(absolute(Path::new(&std::env::var_os(VARIABLE)?))));
 /// Whether something was found there.
 static IS_IN_USE: AtomicBool = AtomicBool::new(false);
 /// Names the folder for commands without the option.
@@ -17,10 +20,10 @@ const VARIABLE: &str = "BREAKWATER_PROGRAMS";
 const PLACES: &[&str] = &["", "bin", "sbin", "usr/bin", "usr/sbin"];
 
 /// Uses the programs of another version: those in this folder, which may be the root of an unpacked
-/// package or archive. Programs that it lacks are the installed ones. Must be called before the
-/// folder is first needed; a later call has no effect.
+/// package or archive. Programs that it lacks are the installed ones. Must be called before a
+/// version is first asked for; a second call has no effect.
 pub fn use_programs(folder: &Path) {
-    FOLDER.get_or_init(|| Some(absolute(folder)));
+    FOLDER.get_or_init(|| absolute(folder));
 }
 
 /// The folder with the programs of another version, if something was found there.
@@ -33,8 +36,7 @@ fn absolute(folder: &Path) -> PathBuf {
 }
 
 fn folder() -> Option<&'static Path> {
-    let folder = FOLDER.get_or_init(|| Some(absolute(Path::new(&std::env::var_os(VARIABLE)?))));
-    folder.as_deref()
+    FOLDER.get().or(DEFAULT_FOLDER.as_ref()).map(PathBuf::as_path)
 }
 
 /// The first of these paths that exists in the folder with the programs of another version. A
@@ -71,16 +73,17 @@ pub fn program_in(folder: &Path, name: &str) -> Option<PathBuf> {
     PLACES.iter().map(|place| absolute(folder).join(place).join(name)).find(|path| path.is_file())
 }
 
-/// The same command, whose scripts find the programs of the folder first.
-pub(super) fn with_programs(command: Vec<OsString>) -> Vec<OsString> {
-    let Some(folder) = folder() else { return command };
-    let mut path = OsString::from("PATH=");
-    for place in PLACES {
-        path.push(folder.join(place));
+/// A PATH on which scripts find the programs of another version first.
+pub(super) fn search_path() -> OsString {
+    let mut path = OsString::new();
+    for place in
+        folder().into_iter().flat_map(|folder| PLACES.iter().map(|place| folder.join(place)))
+    {
+        path.push(place);
         path.push(":");
     }
     path.push(std::env::var_os("PATH").unwrap_or_default());
-    ["env".into(), path].into_iter().chain(command).collect()
+    path
 }
 
 /// A program that is not installed, or does not run.
@@ -113,12 +116,14 @@ pub(super) fn version_line(
     Ok(text.lines().next().unwrap_or_default().to_owned())
 }
 
-/// Finds a file that a program needs.
-pub(super) fn installed_file(path: &Path) -> Result<PathBuf, NotInstalled> {
-    match path.metadata() {
-        Ok(_) => Ok(path.to_path_buf()),
-        Err(source) => Err(NotInstalled { what: format!("look for {}", path.display()), source }),
-    }
+/// Refuses a path at which there is nothing, or the name of a program that is not on the PATH.
+pub(super) fn require(needed: &str) -> Result<(), NotInstalled> {
+    let found = if needed.contains('/') {
+        Path::new(needed).metadata().map(drop)
+    } else {
+        platform::find_program(needed.as_ref()).map(drop).map_err(std::io::Error::other)
+    };
+    found.map_err(|source| NotInstalled::new(format!("look for {needed}"), source))
 }
 
 /// Whether a version such as `10.11.19-MariaDB` is older than another one. A version without a number

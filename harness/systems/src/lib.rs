@@ -28,8 +28,6 @@ mod ordinary_user;
 mod other_server;
 mod outcome;
 #[cfg(feature = "postgres")]
-mod patroni;
-#[cfg(feature = "postgres")]
 mod postgres;
 pub mod protocol;
 mod rabbitmq;
@@ -67,7 +65,9 @@ pub use self::description::{
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
 pub use self::outcome::only_reads;
-pub use self::registry::{description, description_text};
+pub use self::registry::{
+    MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, description, description_text, system,
+};
 pub use self::replica::ReplicaState;
 pub use self::settings::{Setting, Settings, SettingsError};
 use crate::setup::Setup;
@@ -194,45 +194,6 @@ impl SystemEntry {
         let system = self.name;
         (self.check)(settings, nodes).map_err(|reason| Unsupported::Settings { system, reason })
     }
-}
-
-/// All systems, by name.
-pub const SYSTEMS: &[SystemEntry] = &[
-    #[cfg(feature = "store")]
-    store::ENTRY,
-    #[cfg(feature = "store")]
-    omnipaxos::ENTRY,
-    etcd::ENTRY,
-    redis::REDIS_SENTINEL,
-    redis::REDIS_CLUSTER,
-    redis::VALKEY_SENTINEL,
-    redis::VALKEY_CLUSTER,
-    nats::ENTRY,
-    rabbitmq::ENTRY,
-    zookeeper::ENTRY,
-    galera::ENTRY,
-    consul::ENTRY,
-    #[cfg(feature = "postgres")]
-    postgres::ENTRY,
-    #[cfg(feature = "postgres")]
-    patroni::ENTRY,
-    command::ENTRY,
-    external::ENTRY,
-];
-
-/// Systems that are missing in this build, each with the cargo feature that adds it.
-pub const MISSING_SYSTEMS: &[(&str, &str)] = if cfg!(feature = "postgres") {
-    &[]
-} else {
-    &[("postgres", "postgres"), ("patroni", "postgres")]
-};
-
-/// Systems whose nodes can change their version during a run, each with the name of its program.
-pub const UPGRADABLE: &[(&str, &str)] = &[("etcd", "etcd"), ("nats", "nats-server")];
-
-/// Finds a system by its name.
-pub fn system(name: &str) -> Option<&'static SystemEntry> {
-    SYSTEMS.iter().find(|entry| entry.name == name)
 }
 
 /// Usual time limit of a status request.

@@ -1,12 +1,13 @@
 //! Protocols: clients, status and failover logic in Rust, which a description names in
 //! `client.protocol`.
 
-use std::sync::{LazyLock, OnceLock};
+use std::net::SocketAddr;
+use std::sync::OnceLock;
 
 use workloads::workload::Interface;
 
 use crate::setup::Parameter;
-use crate::{SYSTEMS, System, SystemOptions};
+use crate::{System, SystemOptions, consul, etcd, galera, nats, rabbitmq, redis, zookeeper};
 
 /// A protocol.
 #[non_exhaustive]
@@ -32,10 +33,29 @@ impl Protocol {
     }
 }
 
-static PROTOCOLS: LazyLock<Vec<Protocol>> = LazyLock::new(|| {
-    let entries = SYSTEMS.iter().filter(|entry| !["command", "external"].contains(&entry.name));
-    entries.map(|entry| Protocol::new(entry.name, entry.interfaces, entry.build)).collect()
-});
+const PROTOCOLS: &[Protocol] = &[
+    #[cfg(feature = "store")]
+    crate::store::PROTOCOL,
+    #[cfg(feature = "store")]
+    crate::omnipaxos::PROTOCOL,
+    etcd::PROTOCOL,
+    redis::PROTOCOL,
+    redis::SENTINEL,
+    redis::CLUSTER,
+    Protocol { name: "valkey-sentinel", ..redis::SENTINEL },
+    Protocol { name: "valkey-cluster", ..redis::CLUSTER },
+    nats::PROTOCOL,
+    rabbitmq::PROTOCOL,
+    zookeeper::PROTOCOL,
+    galera::PROTOCOL,
+    consul::PROTOCOL,
+    #[cfg(feature = "postgres")]
+    crate::postgres::PROTOCOL,
+    #[cfg(feature = "postgres")]
+    crate::postgres::FAILOVER,
+    #[cfg(feature = "postgres")]
+    crate::postgres::PATRONI,
+];
 
 static ADDED: OnceLock<Vec<Protocol>> = OnceLock::new();
 
@@ -57,4 +77,19 @@ pub fn protocol(name: &str) -> Option<&'static Protocol> {
 /// The names of all protocols.
 pub fn names() -> impl Iterator<Item = &'static str> {
     all().map(|protocol| protocol.name)
+}
+
+/// The interfaces of a built-in protocol, for constants. An unknown name fails the compilation.
+pub(crate) const fn interfaces(name: &str) -> &'static [Interface] {
+    let mut index = 0;
+    // Unlike `==`, this comparison is allowed in constants.
+    while !PROTOCOLS[index].name.eq_ignore_ascii_case(name) {
+        index += 1;
+    }
+    PROTOCOLS[index].interfaces
+}
+
+/// The address that a description writes as `{{ ip }}:{{ port + distance }}`.
+pub(crate) fn port_after(address: SocketAddr, distance: u16) -> SocketAddr {
+    SocketAddr::new(address.ip(), address.port().saturating_add(distance))
 }

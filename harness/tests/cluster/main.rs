@@ -25,6 +25,7 @@ mod interrupted;
 mod liar;
 mod lies;
 mod nights;
+mod protocols;
 mod run_folder;
 mod scripts;
 mod sealed;
@@ -43,6 +44,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     valid_runs::TESTS,
     upgrades::TESTS,
     described::TESTS,
+    protocols::TESTS,
     bugs::TESTS,
     nights::TESTS,
     interrupted::TESTS,

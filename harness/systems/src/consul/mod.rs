@@ -6,48 +6,30 @@ pub(super) mod replies;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
-use platform::{NodeCommand, NodeId};
-use serde_json::{Value as Json, json};
+use platform::NodeId;
+use serde_json::Value as Json;
 use workloads::workload::Interface;
 
 use self::client::ConsulClient;
 use crate::access::Access;
-use crate::installed::{NotInstalled, program, version_line};
 use crate::outcome::Change;
-use crate::{
-    BoxFuture, Client, ClockReading, NodeContext, NodeStatus, Nodes, ReadMode, System, SystemEntry,
-    http_date,
-};
+use crate::protocol::Protocol;
+use crate::{BoxFuture, Client, ClockReading, NodeStatus, Nodes, ReadMode, System, http_date};
 
-pub(super) const ENTRY: SystemEntry = SystemEntry {
+pub(super) const PROTOCOL: Protocol = Protocol {
     name: "consul",
-    about: "The key-value store of Consul. Its reads are `consistent`, and with --read-mode local \
-            `stale`, which any server answers alone.",
     interfaces: &[Interface::Register, Interface::KeyValue, Interface::Set],
-    version,
-    install: "put the program consul on the PATH, or name its folder with --programs",
-    least_version: "1.7",
+    parameters: &[],
     build: |options| {
         Box::new(Consul { access: Access::of(&options), read_mode: options.read_mode })
     },
-    ..SystemEntry::PLAIN
 };
 
 struct Consul {
     access: Access,
     read_mode: ReadMode,
-}
-
-fn version() -> Result<String, NotInstalled> {
-    Ok(version_line(program(ENTRY.name), &["version"])?.trim_start_matches("Consul v").to_owned())
-}
-
-/// Beside the log, where no fault of the disk reaches it.
-fn configuration_file(context: &NodeContext) -> PathBuf {
-    context.log.with_file_name("consul.json")
 }
 
 impl Consul {
@@ -64,35 +46,7 @@ impl Consul {
 
 impl Nodes for Consul {
     fn name(&self) -> &'static str {
-        ENTRY.name
-    }
-
-    fn prepare(&self, context: &NodeContext) -> std::io::Result<()> {
-        let configuration = json!({
-            "server": true,
-            "node_name": context.node.to_string(),
-            "data_dir": context.data.to_string_lossy(),
-            "bind_addr": context.listen.ip(),
-            "client_addr": context.listen.ip(),
-            "ports": { "http": context.listen.port(), "dns": -1 },
-            "bootstrap_expect": context.peers.len(),
-            "retry_join": context.peers.values().map(SocketAddr::ip).collect::<Vec<_>>(),
-            "retry_interval": "1s",
-            // The default makes elections five times as slow, and longer than most faults.
-            "performance": { "raft_multiplier": 1 },
-            "disable_update_check": true,
-        });
-        std::fs::write(configuration_file(context), configuration.to_string())
-    }
-
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        let file = configuration_file(context).into();
-        let argv = vec![program(ENTRY.name).into(), "agent".into(), "-config-file".into(), file];
-        NodeCommand { argv, log: context.log.clone() }
-    }
-
-    fn shutdown_status(&self) -> i32 {
-        1
+        PROTOCOL.name
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {

@@ -54,6 +54,8 @@ pub struct Adapter {
     about: String,
     /// Names of the workloads that its client supports.
     pub workloads: Vec<String>,
+    /// Expressions whose values all templates may use.
+    variables: BTreeMap<String, Spanned<String>>,
     pub(crate) version: sections::Version,
     #[serde(rename = "settings")]
     declared_settings: BTreeMap<String, Spanned<sections::Setting>>,
@@ -261,6 +263,14 @@ impl Adapter {
         for (workload, property) in &model.promises {
             self.promises.entry(workload.clone()).or_insert_with(|| property.clone());
         }
+    }
+
+    /// The names and expressions of `[variables]`, in the order of the file.
+    fn own_variables(&self) -> Vec<(&str, &str)> {
+        let mut variables = Vec::from_iter(&self.variables);
+        variables.sort_by_key(|(_, expression)| expression.span().start);
+        let named = variables.into_iter();
+        named.map(|(name, expression)| (name.as_str(), expression.get_ref().as_str())).collect()
     }
 
     /// The settings with their names, in the order of the file.

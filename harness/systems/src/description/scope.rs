@@ -38,6 +38,12 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment.add_filter("dirname", |path: &str| {
         Path::new(path).parent().map(text_of).unwrap_or_default()
     });
+    // Unlike `tojson`, without spaces and without escapes for HTML.
+    environment.add_filter("json", |value: Value| {
+        serde_json::to_string(&value)
+            .map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
+    });
+    environment.add_test("older", |version: &str, than: &str| installed::is_older(version, than));
     environment
 });
 
@@ -79,6 +85,7 @@ impl<'a> Scope<'a> {
         Scope { adapter, variables: BTreeMap::new() }
             .with("here", text_of(&adapter.here))
             .with("harness", text_of(platform::own_process::own_binary()))
+            .with("search_path", installed::search_path().to_string_lossy())
             .with_programs(None)
     }
 
@@ -87,7 +94,8 @@ impl<'a> Scope<'a> {
         self
     }
 
-    /// Defines `program` and `find`, which prefer the folder of an upgrade.
+    /// Defines `program`, `in_programs` and `find`, which prefer the folder of an upgrade, and then
+    /// the variables of the description, which may call them.
     pub(crate) fn with_programs(mut self, upgrade: Option<&Path>) -> Scope<'a> {
         let here = self.adapter.here.clone();
         let newer = upgrade.map(Path::to_path_buf);
@@ -97,15 +105,27 @@ impl<'a> Scope<'a> {
             let beside = here.join(&path);
             text_of(if here.is_absolute() && beside.is_file() { beside } else { path })
         };
-        let newer = upgrade.map(Path::to_path_buf);
-        let find = move |paths: Rest<String>| {
-            let paths: Vec<&str> = paths.iter().map(|path| path.trim_start_matches('/')).collect();
-            let below = |root: &Path| paths.iter().find_map(|path| installed::find_in(root, path));
-            let found = newer.as_deref().and_then(below).or_else(|| installed::find(&paths));
-            found.or_else(|| below(Path::new("/"))).map(text_of)
+        let finder = |is_anywhere: bool| {
+            let newer = upgrade.map(Path::to_path_buf);
+            Value::from_function(move |paths: Rest<String>| {
+                let paths: Vec<&str> =
+                    paths.iter().map(|path| path.trim_start_matches('/')).collect();
+                let below =
+                    |root: &Path| paths.iter().find_map(|path| installed::find_in(root, path));
+                let found = newer.as_deref().and_then(below).or_else(|| installed::find(&paths));
+                found.or_else(|| is_anywhere.then(|| below(Path::new("/")))?).map(text_of)
+            })
         };
         self.variables.insert("program".to_owned(), Value::from_function(program));
-        self.variables.insert("find".to_owned(), Value::from_function(find));
+        self.variables.insert("in_programs".to_owned(), finder(false));
+        self.variables.insert("find".to_owned(), finder(true));
+        for (name, expression) in self.adapter.own_variables() {
+            // Reading a description reports a faulty expression. Here its variable stays undefined.
+            match self.evaluate(name, expression) {
+                Ok(value) => self.variables.insert(name.to_owned(), value),
+                Err(_) => self.variables.remove(name),
+            };
+        }
         self
     }
 
@@ -193,7 +213,7 @@ impl<'a> Scope<'a> {
         rendered.map_err(|error| Mistake::new(field, reason(error)))
     }
 
-    fn evaluate(&self, field: &str, text: &str) -> Result<Value, Mistake> {
+    pub(super) fn evaluate(&self, field: &str, text: &str) -> Result<Value, Mistake> {
         let expression = ENVIRONMENT.compile_expression_owned(text.to_owned());
         match expression.and_then(|expression| expression.eval(self.context())) {
             Ok(value) if value.is_undefined() => {

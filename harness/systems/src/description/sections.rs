@@ -101,6 +101,8 @@ pub(crate) struct Client {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Version {
+    /// Further programs and files that must be installed.
+    pub(crate) needs: Command,
     pub(crate) command: Command,
     pub(crate) running: Command,
     pub(crate) pattern: Option<Pattern>,

@@ -12,7 +12,9 @@ use super::{Adapter, Syntax, placeholders};
 use crate::{FsyncMode, NodeContext, ReadMode, Settings, StorageMode, SystemOptions};
 
 /// Variables whose values only a run has. A template that names one is not rendered here.
-const OF_RUNS: [&str; 4] = ["protocol", "setup", "find", "options.bug"];
+const OF_RUNS: [&str; 5] = ["protocol", "setup", "find", "in_programs", "options.bug"];
+/// Variables that single sections add to those of a run and a node.
+const OF_SECTIONS: [&str; 6] = ["protocol", "setup", "leader", "target", "nodes", "version"];
 
 /// Checks the templates. Returns the variables that they name, such as `options.fsync`.
 pub(super) fn check(adapter: &Adapter) -> Result<BTreeSet<String>, Mistake> {
@@ -43,7 +45,21 @@ pub(super) fn check(adapter: &Adapter) -> Result<BTreeSet<String>, Mistake> {
     let refusal =
         machine.clone().with_settings(&options.settings).with("nodes", 3).with("version", "1.0");
 
-    let mut checker = Checker { syntax: adapter.format, named: BTreeSet::new() };
+    let own = adapter.variables.keys().cloned().collect();
+    let mut checker = Checker { syntax: adapter.format, own, named: BTreeSet::new() };
+    let without_variables = Adapter::default();
+    let taken = Scope::new(&without_variables).of_run(&options).of_start(&context, true);
+    for (name, expression) in adapter.own_variables() {
+        let field = format!("variables.{name}");
+        if taken.get(name).is_some() || OF_SECTIONS.contains(&name) {
+            return Err(Mistake::new(field, "the harness defines a variable of this name"));
+        }
+        checker.expression(&machine, &field, Some(expression))?;
+        machine.evaluate(&field, expression)?;
+        if machine.get(name).is_none() {
+            return Err(Mistake::new(field, "it may use only the variables above it"));
+        }
+    }
     let node = &adapter.node;
     checker.command(&start, "node.start", &node.start)?;
     checker.command(&start, "node.restart", &node.restart)?;
@@ -57,6 +73,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<BTreeSet<String>, Mistake> {
     }
     checker.command(&run, "client.run", &adapter.client.run)?;
     checker.environment(&run, "client.env", &adapter.client.env)?;
+    checker.command(&machine, "version.needs", &adapter.version.needs)?;
     checker.command(&machine, "version.command", &adapter.version.command)?;
     checker.command(&running, "version.running", &adapter.version.running)?;
     checker.command(&running, "replica.digest", &adapter.replica.digest)?;
@@ -102,6 +119,8 @@ impl Adapter {
 
 struct Checker {
     syntax: Syntax,
+    /// The names in `[variables]`, whose values may depend on the installed programs.
+    own: BTreeSet<String>,
     named: BTreeSet<String>,
 }
 
@@ -200,7 +219,10 @@ impl Checker {
                 return Err(unknown(keys.filter(|key| !key.contains('-')).collect()));
             }
         }
-        let needs_run = |path: &String| OF_RUNS.iter().any(|name| path.starts_with(name));
+        let needs_run = |path: &String| {
+            let name = path.split('.').next().unwrap_or_default();
+            self.own.contains(name) || OF_RUNS.iter().any(|name| path.starts_with(name))
+        };
         let can_render = !named.iter().any(needs_run);
         self.named.extend(named);
         Ok(can_render)

@@ -255,3 +255,27 @@ fn a_workload_of_the_file_is_offered_and_its_mistakes_are_named() {
     refused(&workload("{ f = 'push' }").replace("'server.sh'", "'no.jq'"), &["line 20", "no.jq"]);
     refused(&workload("{ f = 'push' }").replace(".jobs", ".queue"), &["built-in workload"]);
 }
+
+#[test]
+fn variables_are_defined_in_order_and_their_mistakes_are_named() {
+    let with = |variables: &str| {
+        format!("{}[variables]\n{variables}", FILE.replace("\"server.sh\"", "\"{{ a | json }}\""))
+    };
+    let trial =
+        Trial::read(with("z = \"in_programs('bin/sh')\"\na = \"{'z': z, 'b': '<'}\"")).unwrap();
+    assert_eq!(trial.start(&*trial.system(""), false)[1], r#"{"z":null,"b":"<"}"#);
+    refused(&with("a = 'z'\nz = '1'"), &["variables.a", "only the variables above it"]);
+    refused(&with("a = 'ip'"), &["variables.a", "unknown variable `ip`"]);
+    refused(&with("a = '1'\ndata = '1'"), &["variables.data", "the harness defines"]);
+}
+
+#[test]
+fn a_version_needs_its_other_programs_and_files() {
+    let version = |needs: &str| {
+        let text = format!("{FILE}[version]\ncommand = ['echo', '1.2']\nneeds = {needs}");
+        Trial::read(text).unwrap().adapter.version().map_err(|missing| missing.to_string())
+    };
+    assert_eq!(version("['sh', '{{ here }}/server.sh']").unwrap(), "1.2");
+    assert!(version("['no-such-program']").unwrap_err().starts_with("look for no-such-program"));
+    assert!(version("['{{ here }}/library.so']").unwrap_err().contains("library.so"));
+}

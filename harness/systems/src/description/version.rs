@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Adapter;
 use super::mistake::Mistake;
 use super::scope::Scope;
+use super::sections::Argument;
 use crate::{NotInstalled, Settings, SystemOptions, Unsupported, installed, short_command};
 
 /// Time for a program to print its version. A Java program on a busy machine takes seconds.
@@ -17,10 +18,16 @@ impl Adapter {
         if let Some(known) = self.installed_version.get() {
             return Ok(known.clone());
         }
-        let argv = Scope::new(self).command("version.command", &self.version.command);
-        let argv = argv.map_err(|mistake| {
-            NotInstalled::new("find its programs", io::Error::other(mistake.to_string()))
-        })?;
+        let scope = Scope::new(self);
+        let render = |field: &str, words: &[Argument]| {
+            scope.command(field, words).map_err(|mistake| {
+                NotInstalled::new("find its programs", io::Error::other(mistake.to_string()))
+            })
+        };
+        for needed in render("version.needs", &self.version.needs)? {
+            installed::require(&needed)?;
+        }
+        let argv = render("version.command", &self.version.command)?;
         if argv.is_empty() {
             return Ok(String::new());
         }

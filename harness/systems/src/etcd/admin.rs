@@ -11,7 +11,6 @@ use platform::NodeId;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 
-use super::nodes::peer_url;
 use super::session::Session;
 use super::wire::cluster_client::ClusterClient;
 use super::wire::kv_client::KvClient;
@@ -22,6 +21,7 @@ use super::wire::{
 };
 use crate::access::Access;
 use crate::outcome::Failure;
+use crate::protocol::port_after;
 use crate::{
     Admin, AdminAction, AdminError, BoxFuture, MemberChange, MemberRole, Members, STATUS_PATIENCE,
     ask_all,
@@ -41,7 +41,7 @@ type Addresses = BTreeMap<NodeId, SocketAddr>;
 
 pub(super) struct Operators {
     /// Entries between two snapshots.
-    pub(super) snapshot_entries: u64,
+    snapshot_entries: u64,
     /// For each member that is silent, the commit index of the leader when that was first seen.
     silent_since: Mutex<BTreeMap<NodeId, u64>>,
 }
@@ -118,6 +118,11 @@ impl Member {
         MaintenanceClient::new(self.channel.clone()).defragment(DefragmentRequest {}).await?;
         Ok(format!("compacted up to revision {revision}, and defragmented {node}"))
     }
+}
+
+/// The address of a member for its peers: the port after that for clients.
+fn peer_url(client: SocketAddr) -> String {
+    format!("http://{}", port_after(client, 1))
 }
 
 fn leader(members: &BTreeMap<NodeId, Member>) -> Result<&Member, Failure> {

@@ -21,20 +21,6 @@ use super::wire::{
     PutRequest, RequestOp, TxnRequest,
 };
 use crate::outcome::{Failure, map};
-use crate::settings::Setting;
-
-pub(super) const ELECTION: Setting = Setting {
-    name: "election",
-    about: "lease: does a client create the key in a transaction, or campaign in etcd's election \
-            service?",
-    values: &["key", "service"],
-};
-pub(super) const RENEWAL: Setting = Setting {
-    name: "renewal",
-    about: "lease: does a holder always send a keep-alive, or does it ask for the time to live and \
-            rely on the answer until less than a second is left?",
-    values: &["always", "late"],
-};
 
 /// Time that a candidate waits for the leaders before it.
 const CAMPAIGN_TIME: Duration = Duration::from_millis(200);
@@ -65,7 +51,7 @@ async fn create(connection: &mut Connection, key: Bytes) -> Result<Value, Failur
     let mut leases = LeaseClient::new(connection.session.channel.clone());
     let granted = leases.lease_grant(connection.session.request(LeaseGrantRequest { ttl })).await;
     let granted = granted.map_err(Failure::without_effect)?.into_inner();
-    let token = match connection.settings.get(ELECTION.name) {
+    let token = match connection.settings.get("election") {
         "service" => campaign(connection, key, granted.id).await?,
         _ => create_if_free(connection, key, granted.id).await?,
     };
@@ -116,7 +102,7 @@ async fn revoke(connection: &mut Connection, lease: i64) -> Result<(), Failure> 
 
 /// Returns the seconds for which the lease is promised to live.
 async fn renew(connection: &Connection, lease: i64) -> Result<i64, Failure> {
-    if connection.settings.get(RENEWAL.name) == "late" {
+    if connection.settings.get("renewal") == "late" {
         let mut leases = LeaseClient::new(connection.session.channel.clone());
         let request = connection.session.request(LeaseTimeToLiveRequest { id: lease });
         let answer = leases.lease_time_to_live(request).await.map_err(Failure::without_effect)?;

@@ -24,19 +24,7 @@ use super::wire::compare::{CompareResult, CompareTarget, TargetUnion};
 use super::wire::lease_client::LeaseClient;
 use super::wire::{Compare, LeaseGrantRequest, LeaseKeepAliveRequest, TxnRequest};
 use crate::outcome::Failure;
-use crate::settings::{Setting, Settings};
-
-pub(super) const KEEP_ALIVE: Setting = Setting {
-    name: "keep-alive",
-    about: "lock-set: does a client keep its lease alive while it waits for the lock and holds it?",
-    values: &["on", "off"],
-};
-pub(super) const GUARD: Setting = Setting {
-    name: "guard",
-    about: "lock-set: is the set written on the condition that the lock's key is still there, \
-            as IsOwner of etcd's client library has it?",
-    values: &["off", "on"],
-};
+use crate::settings::Settings;
 
 /// Lifetime of a lease in seconds: the shortest that etcd grants with its default settings.
 const TTL: i64 = 2;
@@ -53,8 +41,8 @@ struct Locking {
 impl From<&Settings> for Locking {
     fn from(settings: &Settings) -> Locking {
         Locking {
-            keeps_alive: settings.get(KEEP_ALIVE.name) == "on",
-            is_guarded: settings.get(GUARD.name) == "on",
+            keeps_alive: settings.get("keep-alive") == "on",
+            is_guarded: settings.get("guard") == "on",
         }
     }
 }
@@ -173,7 +161,8 @@ mod tests {
 
     #[test]
     fn leases_are_kept_alive_and_writes_not_guarded_unless_it_is_said() {
-        let locking = |text| Locking::from(&Settings::parse(text, &[KEEP_ALIVE, GUARD]).unwrap());
+        let declared = crate::system("etcd").unwrap().settings;
+        let locking = |text| Locking::from(&Settings::parse(text, declared).unwrap());
         let default = locking("");
         assert!(default.keeps_alive && !default.is_guarded);
         let other = locking("keep-alive=off,guard=on");

@@ -1,7 +1,7 @@
-//! etcd as packaged by distributions, with its default settings unless the run has a setup.
+//! The protocol of etcd, which other servers speak too.
 //!
 //! ```text
-//! nodes.rs       how a member starts, and who leads; measurements use it too
+//! nodes.rs       the status of a member, and plain members for measurements
 //! admin.rs       the commands of operators
 //! session.rs     a channel, and the token of a user
 //! client.rs      a worker's connection, and what its errors mean
@@ -32,20 +32,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use platform::{NodeCommand, NodeId};
+use platform::NodeId;
 use workloads::workload::Interface;
 
 use self::client::EtcdClient;
-use self::leases::{ELECTION, RENEWAL};
 pub use self::nodes::{EtcdNodes, version};
 use self::session::Session;
 use self::wire::kv_client::KvClient;
 use super::{
-    Admin, BoxFuture, Client, ClockReading, NodeContext, NodeStatus, Nodes, ReadMode, ReplicaState,
-    SNAPSHOT_ENTRIES, STATUS_PATIENCE, Settings, System, SystemEntry, http_date,
+    Admin, BoxFuture, Client, ClockReading, NodeStatus, Nodes, ReadMode, ReplicaState,
+    STATUS_PATIENCE, Settings, System, http_date,
 };
 use crate::access::Access;
-use crate::setup::{self, Setup, Starts};
+use crate::protocol::Protocol;
+use crate::setup;
 
 /// Generated from `etcd.proto`.
 pub mod wire {
@@ -64,35 +64,19 @@ mod election_wire {
     include!("generated/v3electionpb.rs");
 }
 
-pub(super) const ENTRY: SystemEntry = SystemEntry {
+pub(super) const PROTOCOL: Protocol = Protocol {
     name: "etcd",
-    about: "etcd 3.4 or newer. With --read-mode local its reads are serializable, which it \
-            documents as possibly stale.",
     interfaces: operations::INTERFACES,
-    has_own_ports: true,
-    version,
-    install: "apt-get install etcd-server",
-    least_version: "3.4",
-    settings: &[locks::KEEP_ALIVE, locks::GUARD, watches::PROGRESS, ELECTION, RENEWAL],
-    client_settings: &[
-        locks::KEEP_ALIVE.name,
-        locks::GUARD.name,
-        watches::PROGRESS.name,
-        ELECTION.name,
-        RENEWAL.name,
-    ],
+    parameters: setup::etcd::PARAMETERS,
     build: |options| {
         Box::new(Etcd {
             access: Access::of(&options),
             sessions: Mutex::default(),
             read_mode: options.read_mode,
             operators: admin::Operators::new(options.snapshot_entries),
-            setup: options.setup,
-            starts: Starts::default(),
             settings: Arc::new(options.settings),
         })
     },
-    ..SystemEntry::PLAIN
 };
 
 /// Time limit of a status request that may have to log in.
@@ -104,31 +88,12 @@ struct Etcd {
     sessions: Mutex<BTreeMap<SocketAddr, Session>>,
     read_mode: ReadMode,
     operators: admin::Operators,
-    setup: Option<Setup>,
-    starts: Starts,
     settings: Arc<Settings>,
 }
 
 impl Nodes for Etcd {
     fn name(&self) -> &'static str {
-        ENTRY.name
-    }
-
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        let mut command = EtcdNodes.node_command(context);
-        // Without the option etcd keeps its own default.
-        let entries = self.operators.snapshot_entries;
-        if entries != SNAPSHOT_ENTRIES {
-            command.argv.push(format!("--snapshot-count={entries}").into());
-        }
-        if let Some(setup) = &self.setup {
-            let (member, starts) =
-                (usize::from(context.node.0) - 1, self.starts.count(context.node));
-            command
-                .argv
-                .extend(setup::etcd::arguments(setup, member, starts).into_iter().map(Into::into));
-        }
-        command
+        PROTOCOL.name
     }
 
     fn admin(&self) -> Option<&dyn Admin> {

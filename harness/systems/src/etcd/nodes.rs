@@ -1,24 +1,25 @@
-//! Starts etcd members, and asks them which one leads.
+//! The status of a member, and plain members for measurements.
 
-use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
 use platform::NodeCommand;
+use tonic::Code;
 
 use super::session::Session;
 use super::wire;
+use super::wire::kv_client::KvClient;
 use crate::access::Access;
-use crate::installed::{NotInstalled, program, version_line};
-use crate::{BoxFuture, NodeContext, NodeStatus, Nodes};
+use crate::installed::NotInstalled;
+use crate::{BoxFuture, NodeContext, NodeStatus, Nodes, registry};
 
-/// Name of the program, which must be on the PATH.
-const PROGRAM: &str = "etcd";
+/// The name of the built-in description.
+const NAME: &str = "etcd";
 
 /// The installed version, such as `3.4.23`.
 pub fn version() -> Result<String, NotInstalled> {
-    let line = version_line(program(PROGRAM), &["--version"])?;
-    Ok(line.trim_start_matches("etcd Version:").trim().to_owned())
+    registry::built_in(NAME).version()
 }
 
 /// Nodes of etcd, with its default settings.
@@ -26,34 +27,11 @@ pub struct EtcdNodes;
 
 impl Nodes for EtcdNodes {
     fn name(&self) -> &'static str {
-        "etcd"
+        NAME
     }
 
     fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        let client = format!("http://{}", context.listen);
-        let peer = peer_url(context.listen);
-        let cluster: Vec<String> = context
-            .peers
-            .iter()
-            .map(|(node, &address)| format!("{node}={}", peer_url(address)))
-            .collect();
-        let mut argv: Vec<OsString> = vec![program(PROGRAM).into(), "--data-dir".into()];
-        argv.push(context.data.clone().into());
-        for (option, value) in [
-            ("--name", context.node.to_string()),
-            ("--listen-client-urls", client.clone()),
-            ("--advertise-client-urls", client),
-            ("--listen-peer-urls", peer.clone()),
-            ("--initial-advertise-peer-urls", peer),
-            ("--initial-cluster", cluster.join(",")),
-            ("--initial-cluster-state", if context.joins { "existing" } else { "new" }.to_owned()),
-            ("--logger", "zap".to_owned()),
-            ("--log-outputs", "stderr".to_owned()),
-        ] {
-            argv.push(option.into());
-            argv.push(value.into());
-        }
-        NodeCommand { argv, log: context.log.clone() }
+        registry::with_defaults(NAME).node_command(context)
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
@@ -74,14 +52,19 @@ pub(super) async fn status(access: &Access, address: SocketAddr) -> Option<(Node
 pub(super) async fn status_over(session: &Session) -> Option<(NodeStatus, String)> {
     let mut client = wire::maintenance_client::MaintenanceClient::new(session.channel.clone());
     let request = session.request(wire::StatusRequest {});
-    let status = client.status(request).await.ok()?.into_inner();
-    let leads = status.leader == status.header?.member_id;
+    let status = match client.status(request).await {
+        Err(error) if error.code() == Code::Unimplemented => return status_by_read(session).await,
+        reply => reply.ok()?.into_inner(),
+    };
+    let leads = status.leader == status.header.unwrap_or_default().member_id;
     let committed = Some(status.raft_index);
     Some((NodeStatus { committed, ..NodeStatus::leading(leads, status.raft_term) }, status.version))
 }
 
-/// Address for etcd's peers: the next port, on an address that only this node uses.
-pub(super) fn peer_url(client: SocketAddr) -> String {
-    let port = client.port();
-    format!("http://{}", SocketAddr::new(client.ip(), port.checked_add(1).unwrap_or(port - 1)))
+/// A compatible server without a status call counts as a leader as long as it answers reads.
+async fn status_by_read(session: &Session) -> Option<(NodeStatus, String)> {
+    let key = Bytes::from_static(crate::RECOVERY_KEY.as_bytes());
+    let request = session.request(wire::RangeRequest { key, ..Default::default() });
+    KvClient::new(session.channel.clone()).range(request).await.ok()?;
+    Some((NodeStatus::leading(true, 0), "of unknown version".to_owned()))
 }

@@ -18,15 +18,8 @@ use super::wire::watch_request::RequestUnion;
 use super::wire::{
     WatchCreateRequest, WatchEvent, WatchProgressRequest, WatchRequest, WatchResponse,
 };
-use crate::Setting;
 use crate::outcome::{Failure, map};
 use crate::watching::{self, NOT_OPEN, POLL_TIME, WATCH_TIME};
-
-pub(super) const PROGRESS: Setting = Setting {
-    name: "progress",
-    about: "watch: does a client ask up to which revision it has received everything?",
-    values: &["on", "off"],
-};
 
 /// Time between two questions about the progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
@@ -70,7 +63,7 @@ async fn open(connection: &Connection, asked: &Value) -> Result<Watch, tonic::St
     });
     let creates = repeat(request(RequestUnion::CreateRequest(create)));
     let creates = creates.take(1 + number("others") as usize);
-    let asks = connection.settings.get(PROGRESS.name) == "on";
+    let asks = connection.settings.get("progress") == "on";
     // The stream of requests must not end before the watch.
     let requests = creates.chain(questions.filter(move |_| ready(asks)));
     let mut client = WatchClient::new(connection.session.channel.clone());

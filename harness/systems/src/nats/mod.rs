@@ -4,7 +4,6 @@
 //! leader, or with `--read-mode local` to the replica on the asked node (`allow_direct`).
 //!
 //! ```text
-//! configuration.rs  the settings of a server, and its ports
 //! protocol.rs       the client protocol: requests and replies
 //! jetstream.rs      the API of streams, in such requests
 //! monitoring.rs     what a server tells about itself
@@ -15,7 +14,6 @@
 //! stream was lost, later reads therefore see that its messages are gone.
 
 mod client;
-mod configuration;
 mod jetstream;
 mod monitoring;
 mod protocol;
@@ -27,58 +25,29 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use platform::{NodeCommand, NodeId};
+use platform::NodeId;
 use workloads::workload::Interface;
 
 use self::client::{INTERFACES, NatsClient};
-use self::configuration::{monitor, server_name};
 use self::jetstream::{REPLICAS_MAX, Stream};
 use self::protocol::Connection;
 use super::access::Access;
-use super::installed::{NotInstalled, is_older, program, version_line};
-use super::{
-    BoxFuture, Client, NodeContext, NodeStatus, Nodes, ReadMode, Setting, Settings, System,
-    SystemEntry,
-};
+use super::protocol::{Protocol, port_after};
+use super::{BoxFuture, Client, NodeStatus, Nodes, ReadMode, System};
 
-pub(super) const ENTRY: SystemEntry = SystemEntry {
+pub(super) const PROTOCOL: Protocol = Protocol {
     name: "nats",
-    about: "NATS JetStream 2.9 or newer, a stream with a replica on each node. It documents that \
-            it syncs to disk every one or two minutes only, and that reads may be stale. Sets are \
-            therefore judged without the age of their reads, unless --judge-as linearizable is \
-            given.",
     interfaces: INTERFACES,
-    has_own_ports: true,
-    version,
-    install: "apt-get install nats-server",
-    least_version: "2.9",
-    settings: &[SYNC],
-    check,
-    promises: &[("set", "set-full")],
+    parameters: &[],
     build: |options| {
         Box::new(Nats {
             access: Access::of(&options),
-            cluster: options.cluster,
             read_mode: options.read_mode,
-            syncs_always: options.settings.get(SYNC.name) == "always",
             replicas: AtomicUsize::new(1),
         })
     },
-    ..SystemEntry::PLAIN
 };
 
-/// The option `sync_interval` of JetStream.
-const SYNC: Setting = Setting {
-    name: "sync",
-    about: "When messages are synced to disk (sync_interval): at the interval of the server's \
-            version, or before each acknowledgement, which needs NATS 2.10.",
-    values: &["default", "always"],
-};
-/// The first version with `sync_interval: always`.
-const SYNCS_ALWAYS_SINCE: &str = "2.10";
-
-/// Name of the program, which must be on the PATH.
-const PROGRAM: &str = "nats-server";
 /// Time limit of each request that checks whether a node serves.
 const SERVES_PATIENCE: Duration = Duration::from_secs(2);
 /// Pause between attempts to create the stream.
@@ -86,54 +55,19 @@ const CREATE_INTERVAL: Duration = Duration::from_millis(200);
 
 struct Nats {
     access: Access,
-    cluster: String,
     read_mode: ReadMode,
-    syncs_always: bool,
     /// Number of replicas of the stream: one on each node.
     replicas: AtomicUsize,
 }
 
-/// The installed version, such as `2.9.10`.
-fn version() -> Result<String, NotInstalled> {
-    let line = version_line(program(PROGRAM), &["--version"])?;
-    Ok(line.trim_start_matches("nats-server:").trim().trim_start_matches('v').to_owned())
-}
-
-fn check(settings: &Settings, nodes: u16) -> Result<(), String> {
-    if usize::from(nodes) > REPLICAS_MAX {
-        return Err(format!(
-            "a stream has at most {REPLICAS_MAX} replicas, one for each node\n\
-             hint: --nodes {REPLICAS_MAX}"
-        ));
-    }
-    let installed = version().unwrap_or_default();
-    if settings.get(SYNC.name) == "always" && is_older(&installed, SYNCS_ALWAYS_SINCE) {
-        return Err(format!(
-            "sync=always needs version {SYNCS_ALWAYS_SINCE} or newer, and {installed} is installed"
-        ));
-    }
-    Ok(())
+/// The address of a server's monitoring page.
+fn monitor(client: SocketAddr) -> SocketAddr {
+    port_after(client, 2)
 }
 
 impl Nodes for Nats {
     fn name(&self) -> &'static str {
-        ENTRY.name
-    }
-
-    fn prepare(&self, context: &NodeContext) -> std::io::Result<()> {
-        std::fs::create_dir_all(&context.data)?;
-        let text = configuration::text(context, &self.cluster, self.syncs_always);
-        std::fs::write(configuration::file(&context.data), text)
-    }
-
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        let argv =
-            vec![program(PROGRAM).into(), "-c".into(), configuration::file(&context.data).into()];
-        NodeCommand { argv, log: context.log.clone() }
-    }
-
-    fn shutdown_status(&self) -> i32 {
-        1
+        PROTOCOL.name
     }
 
     /// The leader is the node that leads the stream, or the cluster as long as there is no stream.
@@ -148,7 +82,8 @@ impl Nodes for Nats {
                 Some(stream) => (stream.leader, stream.last_sequence),
                 None => (view.meta_leader, 0),
             };
-            let leads = view.is_alone || leader == Some(server_name(address));
+            // The name of a server is its IP address.
+            let leads = view.is_alone || leader == Some(address.ip().to_string());
             // The position decides between two nodes that believe they lead.
             Some(NodeStatus::leading(leads, reached))
         })
@@ -156,7 +91,7 @@ impl Nodes for Nats {
 
     /// Creates the stream as soon as the nodes have a leader.
     fn form(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
-        self.replicas.store(nodes.len(), Ordering::Relaxed);
+        self.replicas.store(nodes.len().min(REPLICAS_MAX), Ordering::Relaxed);
         let address = nodes.values().next().copied();
         Box::pin(async move {
             let address = address.ok_or("there is no node")?;

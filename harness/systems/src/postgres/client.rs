@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio_postgres::IsolationLevel;
+use tokio_postgres::error::SqlState;
 use workloads::generator::Invocation;
 use workloads::history::EventKind;
 use workloads::workload::Interface;
@@ -18,19 +19,11 @@ use super::operations;
 use super::session::Session;
 use crate::access::Access;
 use crate::outcome::{Change, Failure, answered, is_read};
-use crate::{BoxFuture, Client, Completion, ReadMode, Setting, Settings};
-
-/// Isolation level of transactions on the primary.
-pub(crate) const ISOLATION: Setting = Setting {
-    name: "isolation",
-    about: "The level of transactions on the primary. Repeatable read is snapshot isolation here, \
-            which PostgreSQL documents.",
-    values: &["serializable", "repeatable-read", "read-committed"],
-};
+use crate::{BoxFuture, Client, Completion, ReadMode, Settings};
 
 /// The chosen isolation level.
 pub(crate) fn isolation(settings: &Settings) -> IsolationLevel {
-    match settings.get(ISOLATION.name) {
+    match settings.get("isolation") {
         "repeatable-read" => IsolationLevel::RepeatableRead,
         "read-committed" => IsolationLevel::ReadCommitted,
         _ => IsolationLevel::Serializable,
@@ -105,8 +98,12 @@ impl PostgresClient {
             Some(true) => true,
             Some(false) if may_read => false,
             _ => {
-                let row = open.session.query_typed_one("SELECT pg_is_in_recovery()", &[]).await?;
-                let is_primary = !row.try_get::<_, bool>(0)?;
+                let row = open.session.query_typed_one("SELECT pg_is_in_recovery()", &[]).await;
+                let is_primary = match row {
+                    // A server without the function has no standbys.
+                    Err(error) if error.code() == Some(&SqlState::UNDEFINED_FUNCTION) => true,
+                    row => !row?.try_get::<_, bool>(0)?,
+                };
                 if interface == Interface::WriteOnce {
                     let level = if is_primary { isolation } else { IsolationLevel::RepeatableRead };
                     open.session.batch_execute(set_default(level)).await?;

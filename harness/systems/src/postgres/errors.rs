@@ -28,6 +28,12 @@ fn is_rollback(code: &SqlState) -> bool {
     !is_unknown && matches!(code.code().get(..2), Some("23" | "40"))
 }
 
+/// Whether the server lacks a feature, function or table, or keeps it from this user (classes 0A and
+/// 42).
+pub(super) fn is_unsupported(error: &tokio_postgres::Error) -> bool {
+    error.code().is_some_and(|code| matches!(code.code().get(..2), Some("0A" | "42")))
+}
+
 fn text(error: &tokio_postgres::Error) -> String {
     match error.as_db_error() {
         Some(answer) => format!("{}: {}", answer.code().code(), answer.message()),

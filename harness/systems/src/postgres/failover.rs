@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use platform::NodeId;
 
-use super::server::{conninfo, make_copy_of};
 use super::server_state::{Observer, ServerState};
+use super::standbys::{conninfo, make_copy_of};
 
 /// Interval between checks of all servers.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -43,7 +43,7 @@ pub(super) struct Topology {
 pub(super) struct Member {
     /// Address at which the other servers reach it.
     pub(super) address: SocketAddr,
-    /// See `server::origin_file`.
+    /// See `standbys::origin_file`.
     pub(super) origin: PathBuf,
 }
 

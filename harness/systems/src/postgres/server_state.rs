@@ -2,9 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use tokio_postgres::Row;
+
+use super::errors::is_unsupported;
 use super::session::Session;
 use crate::NodeStatus;
 use crate::access::Access;
@@ -34,6 +38,17 @@ const READ_STATE_AS_ANYBODY: &str = "\
            in_recovery, 0::bigint, 0::bigint, ''
       FROM pg_is_in_recovery() AS in_recovery";
 
+/// The same for a compatible server, which may have roles but not the log of PostgreSQL.
+const READ_ROLE: &str = "\
+    SELECT pg_is_in_recovery(), 0::bigint, 0::bigint, true, 0::bigint, 0::bigint, ''::text";
+
+/// The same for a compatible server without roles: it counts as a primary as long as it answers.
+const READ_NOTHING: &str =
+    "SELECT false, 0::bigint, 0::bigint, false, 0::bigint, 0::bigint, ''::text";
+
+/// The queries for the state, from the one that asks most of a server to the one that asks least.
+const QUERIES: [&str; 4] = [READ_STATE, READ_STATE_AS_ANYBODY, READ_ROLE, READ_NOTHING];
+
 /// Replication state of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServerState {
@@ -59,6 +74,11 @@ impl ServerState {
         NodeStatus { role, ..NodeStatus::leading(!self.is_standby, self.timeline) }
     }
 
+    /// A standby serves while it receives the primary's log.
+    pub(crate) fn serves(&self) -> bool {
+        !self.is_standby || self.is_receiving
+    }
+
     /// Whether all `nodes` servers replicate, and synchronously if requested, as far as this one
     /// shows.
     pub(crate) fn is_ready(&self, nodes: usize, is_synchronous: bool) -> bool {
@@ -72,15 +92,17 @@ impl ServerState {
 }
 
 /// Queries servers, with pooled connections to each.
-#[derive(Default)]
 pub(crate) struct Observer {
     access: Access,
+    /// Index of the first of [`QUERIES`] that no server has refused.
+    query: AtomicUsize,
     idle: Mutex<BTreeMap<SocketAddr, Session>>,
 }
 
 impl Observer {
     pub(crate) fn new(access: Access) -> Observer {
-        Observer { access, idle: Mutex::default() }
+        let query = AtomicUsize::new(usize::from(access.space().is_some()));
+        Observer { access, query, idle: Mutex::default() }
     }
 
     pub(crate) fn access(&self) -> &Access {
@@ -95,9 +117,7 @@ impl Observer {
     ) -> Option<ServerState> {
         let asked = async {
             let session = self.session(address).await.ok()?;
-            let is_own = self.access.space().is_none();
-            let read = if is_own { READ_STATE } else { READ_STATE_AS_ANYBODY };
-            let row = session.query_typed_one(read, &[]).await.ok()?;
+            let row = self.query_state(&session).await?;
             let number = |column: usize| u64::try_from(row.try_get::<_, i64>(column).ok()?).ok();
             let state = ServerState {
                 is_standby: row.try_get(0).ok()?,
@@ -112,6 +132,20 @@ impl Observer {
             Some(state)
         };
         tokio::time::timeout(patience, asked).await.ok()?
+    }
+
+    /// Runs the first query that the server supports.
+    async fn query_state(&self, session: &Session) -> Option<Row> {
+        for (index, query) in QUERIES.iter().enumerate().skip(self.query.load(Ordering::Relaxed)) {
+            match session.query_typed_one(query, &[]).await {
+                Err(error) if is_unsupported(&error) => {}
+                row => {
+                    self.query.fetch_max(index, Ordering::Relaxed);
+                    return row.ok();
+                }
+            }
+        }
+        None
     }
 
     /// Executes a command.

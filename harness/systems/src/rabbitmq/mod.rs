@@ -6,14 +6,12 @@
 //! ```text
 //! wire.rs           frames and methods of AMQP 0-9-1
 //! connection.rs     a connection with one channel
-//! configuration.rs  the files of a node, and how it is started
 //! client.rs         a worker's connection, and what a queue of a workload means here
 //! ```
 //!
 //! Each queue has its own leader. The node that started the cluster is reported as the leader.
 
 mod client;
-mod configuration;
 mod connection;
 #[cfg(test)]
 pub(super) mod replies;
@@ -24,41 +22,19 @@ use std::net::SocketAddr;
 use std::sync::{OnceLock, PoisonError};
 use std::time::Duration;
 
-use platform::{NodeCommand, NodeId};
+use platform::NodeId;
 use workloads::workload::Interface;
 
 use self::client::{INTERFACES, QueueKind, Queues, RabbitClient};
 use self::connection::{Confirmation, Connection, Declaration};
 use super::access::Access;
-use super::installed::{NotInstalled, is_older};
-use super::{
-    BoxFuture, Client, NodeContext, NodeStatus, Nodes, Setting, Settings, System, SystemEntry,
-};
+use super::protocol::Protocol;
+use super::{BoxFuture, Client, NodeStatus, Nodes, Settings, System};
 
-pub(super) const ENTRY: SystemEntry = SystemEntry {
+pub(super) const PROTOCOL: Protocol = Protocol {
     name: "rabbitmq",
-    about: "RabbitMQ 3.8 or newer. It documents that mirrored queues, which 4.0 removed, can lose \
-            confirmed messages when a partition is healed by autoheal, and that quorum queues do \
-            not.",
     interfaces: INTERFACES,
-    has_own_ports: true,
-    version,
-    install: "apt-get install rabbitmq-server",
-    least_version: "3.8",
-    check,
-    settings: &[
-        Setting {
-            name: "queues",
-            about: "Type of the queues: replicated by Raft, or classic with mirrors on all nodes, which \
-                    needs RabbitMQ 3.",
-            values: &["quorum", "mirrored"],
-        },
-        Setting {
-            name: "partition-handling",
-            about: "Reaction of the nodes to a partition, and to its end (cluster_partition_handling).",
-            values: &["ignore", "autoheal", "pause_minority"],
-        },
-    ],
+    parameters: &[],
     build: |options| {
         Box::new(RabbitMq {
             access: Access::of(&options),
@@ -67,11 +43,8 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
             queues: Queues::default(),
         })
     },
-    ..SystemEntry::PLAIN
 };
 
-/// Start limit. Erlang nodes start slowly, and one after the other.
-const START_LIMIT: Duration = Duration::from_secs(180);
 /// Time limit of each request that checks whether a node serves.
 const SERVES_PATIENCE: Duration = Duration::from_secs(2);
 /// Pause between checks whether the nodes have joined.
@@ -88,20 +61,6 @@ struct RabbitMq {
     queues: Queues,
 }
 
-fn version() -> Result<String, NotInstalled> {
-    configuration::version().map_err(|source| NotInstalled::new("run rabbitmq-server", source))
-}
-
-fn check(settings: &Settings, _nodes: u16) -> Result<(), String> {
-    let installed = version().unwrap_or_default();
-    if queues(settings) == QueueKind::Mirrored && !is_older(&installed, "4.0") {
-        return Err(format!(
-            "version {installed} has no mirrored queues\nhint: --settings queues=quorum"
-        ));
-    }
-    Ok(())
-}
-
 fn queues(settings: &Settings) -> QueueKind {
     match settings.get("queues") {
         "mirrored" => QueueKind::Mirrored,
@@ -111,20 +70,7 @@ fn queues(settings: &Settings) -> QueueKind {
 
 impl Nodes for RabbitMq {
     fn name(&self) -> &'static str {
-        ENTRY.name
-    }
-
-    fn prepare(&self, context: &NodeContext) -> std::io::Result<()> {
-        let partition_handling = self.settings.get("partition-handling");
-        configuration::write(context, partition_handling, queues(&self.settings))
-    }
-
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        NodeCommand { argv: configuration::command(context), log: context.log.clone() }
-    }
-
-    fn start_limit(&self) -> Duration {
-        START_LIMIT
+        PROTOCOL.name
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
@@ -149,7 +95,7 @@ impl Nodes for RabbitMq {
             mark.await.map_err(|error| format!("declare a queue: {error}"))?;
             for address in addresses {
                 // The caller limits the time.
-                while !knows_mark(address).await {
+                while !knows_mark(&self.access, address).await {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
             }
@@ -158,8 +104,8 @@ impl Nodes for RabbitMq {
     }
 }
 
-async fn knows_mark(address: SocketAddr) -> bool {
-    match Connection::open(&Access::default(), address).await {
+async fn knows_mark(access: &Access, address: SocketAddr) -> bool {
+    match Connection::open(access, address).await {
         Ok(mut connection) => connection.declare(MARK, &[], Declaration::IfThere).await.is_ok(),
         Err(_) => false,
     }

@@ -8,6 +8,7 @@ use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
 
 use super::resp::{Connection, Reply};
+use super::server::lacks_role;
 use crate::access::Access;
 use crate::outcome::{Change, Failure, answered, is_read};
 use crate::{BoxFuture, Client, Completion, ReadMode};
@@ -20,6 +21,23 @@ pub(super) const INTERFACES: &[Interface] =
 const CAS: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
                    redis.call('SET', KEYS[1], ARGV[2]) return 1 else return 0 end";
 
+/// Beginnings of the errors with which Redis refuses a command before it executes it.
+const REFUSALS: &[&str] = &[
+    "ASK ",
+    "BUSY ",
+    "ERR unknown command",
+    "LOADING ",
+    "MASTERDOWN ",
+    "MISCONF ",
+    "MOVED ",
+    "NOAUTH ",
+    "NOPERM ",
+    "NOREPLICAS ",
+    "OOM ",
+    "READONLY ",
+    "WRONGTYPE ",
+];
+
 /// The deployment that a server belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -27,6 +45,8 @@ pub(super) enum Kind {
     Primary,
     /// A cluster: a server refuses keys of other primaries.
     Cluster,
+    /// Any server that speaks the protocol. It may lack `ROLE`, and have errors of its own.
+    Compatible,
 }
 
 pub(super) struct RedisClient {
@@ -84,12 +104,9 @@ impl RedisClient {
         invocation: &Invocation,
         change: &Change,
     ) -> Result<Value, Failure> {
-        let must_lead = (self.kind, self.read_mode) == (Kind::Primary, ReadMode::Linearizable);
+        let must_lead = self.kind != Kind::Cluster && self.read_mode == ReadMode::Linearizable;
         if must_lead && is_read(invocation) {
-            let role = ask(connection, &["ROLE"]).await?;
-            if role.elements().first().and_then(Reply::text).as_deref() != Some("master") {
-                return Err(Failure::Refused("the server is not the primary"));
-            }
+            self.check_primary(connection).await?;
         }
         let name = invocation.key.as_ref().map_or_else(|| "\"\"".to_owned(), Value::to_string);
         let name = format!("{}{name}", self.access.prefix(':'));
@@ -98,24 +115,24 @@ impl RedisClient {
         change.requested();
         match (self.interface, invocation.f, &invocation.value) {
             (Interface::Set, "add", _) => {
-                ask(connection, &["SADD", &name, &argument]).await?;
+                self.ask(connection, &["SADD", &name, &argument]).await?;
             }
             (Interface::Set, "read", _) => {
-                let found = ask(connection, &["SMEMBERS", &name]).await?;
+                let found = self.ask(connection, &["SMEMBERS", &name]).await?;
                 return Ok(Value::list(found.elements().iter().map(value)));
             }
             (Interface::Counter, "add", _) => {
-                ask(connection, &["INCRBY", &name, &argument]).await?;
+                self.ask(connection, &["INCRBY", &name, &argument]).await?;
             }
             (Interface::Counter, "read", _) => {
-                return match value(&ask(connection, &["GET", &name]).await?) {
+                return match value(&self.ask(connection, &["GET", &name]).await?) {
                     Value::Null => Ok(Value::from(0_u64)),
                     sum => Ok(sum),
                 };
             }
-            (_, "read", _) => return Ok(value(&ask(connection, &["GET", &name]).await?)),
+            (_, "read", _) => return Ok(value(&self.ask(connection, &["GET", &name]).await?)),
             (_, "write", _) => {
-                ask(connection, &["SET", &name, &argument]).await?;
+                self.ask(connection, &["SET", &name, &argument]).await?;
             }
             (_, "cas", Value::List(pair)) if pair.len() == 2 => {
                 let (expected, new) = (pair[0].to_string(), pair[1].to_string());
@@ -123,7 +140,7 @@ impl RedisClient {
                     Value::Null => vec!["SET", &name, &new, "NX"],
                     _ => vec!["EVAL", CAS, "1", &name, &expected, &new],
                 };
-                match ask(connection, &words).await? {
+                match self.ask(connection, &words).await? {
                     Reply::Integer(0) | Reply::String(None) => {
                         return Err(Failure::Refused("the register holds another value"));
                     }
@@ -134,6 +151,34 @@ impl RedisClient {
         }
         Ok(invocation.value.clone())
     }
+
+    /// Refuses a replica. A compatible server without roles answers for its whole cluster.
+    async fn check_primary(&self, connection: &mut Connection) -> Result<(), Failure> {
+        let reply = connection.command(&["ROLE"]).await.map_err(Failure::in_doubt)?;
+        if self.kind == Kind::Compatible && lacks_role(&reply) {
+            return Ok(());
+        }
+        match self.checked(reply)?.elements().first().and_then(Reply::text).as_deref() {
+            Some("master") => Ok(()),
+            _ => Err(Failure::Refused("the server is not the primary")),
+        }
+    }
+
+    async fn ask(&self, connection: &mut Connection, words: &[&str]) -> Result<Reply, Failure> {
+        self.checked(connection.command(words).await.map_err(Failure::in_doubt)?)
+    }
+
+    /// Redis has not executed a command that it answers with an error. Another server may have, for
+    /// instance if its replication timed out.
+    fn checked(&self, reply: Reply) -> Result<Reply, Failure> {
+        let Reply::Error(error) = reply else { return Ok(reply) };
+        let is_refusal = REFUSALS.iter().any(|refusal| error.starts_with(refusal));
+        if is_refusal || self.kind != Kind::Compatible {
+            Err(Failure::without_effect(error))
+        } else {
+            Err(Failure::in_doubt(error))
+        }
+    }
 }
 
 impl Client for RedisClient {
@@ -143,15 +188,6 @@ impl Client for RedisClient {
         timeout: Duration,
     ) -> BoxFuture<'a, Completion> {
         Box::pin(answered(invocation, timeout, |change| self.apply(invocation, change)))
-    }
-}
-
-/// Sends a command. A command that the server answers with an error was not executed.
-async fn ask(connection: &mut Connection, words: &[&str]) -> Result<Reply, Failure> {
-    match connection.command(words).await {
-        Ok(Reply::Error(error)) => Err(Failure::without_effect(error)),
-        Ok(reply) => Ok(reply),
-        Err(error) => Err(Failure::in_doubt(error)),
     }
 }
 

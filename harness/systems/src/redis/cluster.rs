@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use platform::{NodeCommand, NodeId};
+use platform::NodeId;
 use workloads::workload::Interface;
 
 use super::client::{INTERFACES, Kind, RedisClient};
@@ -21,78 +21,31 @@ use super::existing;
 use super::resp::{Connection, Reply};
 use super::server::{self, Role};
 use crate::access::Access;
-use crate::installed::program;
-use crate::{
-    BoxFuture, Client, NodeContext, NodeStatus, Nodes, ReadMode, System, SystemEntry, SystemOptions,
-};
+use crate::protocol::{Protocol, port_after};
+use crate::{BoxFuture, Client, NodeStatus, Nodes, ReadMode, System};
 
-pub(crate) const ENTRY: SystemEntry = SystemEntry {
+pub(crate) const PROTOCOL: Protocol = Protocol {
     name: "redis-cluster",
-    about: "A Redis cluster with asynchronous replicas, of six nodes or more. It documents that \
-            acknowledged writes can be lost when a replica is promoted.",
     interfaces: INTERFACES,
-    has_own_ports: true,
-    version: || server::version(server::REDIS),
-    install: "apt-get install redis-server",
-    least_version: "7.0",
-    check: |_, nodes| {
-        if usize::from(nodes) >= NODES_MIN {
-            return Ok(());
-        }
-        Err(format!(
-            "a cluster needs {NODES_MIN} nodes, a replica for each of three primaries\n\
-             hint: --nodes {NODES_MIN}"
-        ))
+    parameters: &[],
+    build: |options| {
+        Box::new(RedisCluster { access: Access::of(&options), read_mode: options.read_mode })
     },
-    build: |options| build(&options, ENTRY.name, server::REDIS),
-    ..SystemEntry::PLAIN
 };
-
-pub(crate) const VALKEY: SystemEntry = SystemEntry {
-    name: "valkey-cluster",
-    about: "As redis-cluster, with the servers of Valkey.",
-    version: || server::version(server::VALKEY),
-    install: "apt-get install valkey-server",
-    build: |options| build(&options, VALKEY.name, server::VALKEY),
-    ..ENTRY
-};
-
-fn build(options: &SystemOptions, name: &'static str, server: &'static str) -> Box<dyn System> {
-    let (access, read_mode) = (Access::of(options), options.read_mode);
-    Box::new(RedisCluster { name, server, access, read_mode })
-}
 
 /// Number of slots into which the keys are divided.
 const SLOTS: u16 = 16_384;
-/// Time after which an unreachable primary counts as failed, and a primary without a majority stops
-/// serving.
-const NODE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Smallest cluster: with fewer nodes no majority of primaries would be left to promote a replica.
-const NODES_MIN: usize = 6;
 /// Pause between checks whether the nodes have joined.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 struct RedisCluster {
-    name: &'static str,
-    /// Name of the program.
-    server: &'static str,
     access: Access,
     read_mode: ReadMode,
 }
 
 impl Nodes for RedisCluster {
     fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn prepare(&self, context: &NodeContext) -> std::io::Result<()> {
-        std::fs::create_dir_all(&context.data)?;
-        std::fs::write(server::file(&context.data), settings(context))
-    }
-
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        let argv = vec![program(self.server).into(), server::file(&context.data).into()];
-        NodeCommand { argv, log: context.log.clone() }
+        PROTOCOL.name
     }
 
     /// The leader is the node with slots and the highest epoch.
@@ -110,7 +63,7 @@ impl Nodes for RedisCluster {
 
     fn form(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         let addresses: Vec<SocketAddr> = nodes.values().copied().collect();
-        Box::pin(async move { form(&addresses).await })
+        Box::pin(async move { form(&self.access, &addresses).await })
     }
 
     /// The node must know all others and report a complete cluster. A replica must be connected,
@@ -157,8 +110,7 @@ impl System for RedisCluster {
         Box::pin(async move {
             let asked = async {
                 let mut connection = Connection::open(&self.access, address).await.ok()?;
-                let role = server::role(&mut connection).await?;
-                let follows = !matches!(role, Role::Replica { is_connected: false });
+                let follows = server::role(&mut connection).await?.serves();
                 Some(follows && is_whole(&mut connection).await?)
             };
             asked.await.unwrap_or(false)
@@ -206,10 +158,13 @@ async fn is_whole(connection: &mut Connection) -> Option<bool> {
 }
 
 /// Joins separate nodes to one cluster. The caller limits the time.
-async fn form(addresses: &[SocketAddr]) -> Result<(), String> {
+async fn form(access: &Access, addresses: &[SocketAddr]) -> Result<(), String> {
+    if addresses.len() < 2 {
+        return Err("a cluster needs a primary and a replica".to_owned());
+    }
     let mut connections = Vec::with_capacity(addresses.len());
     for &address in addresses {
-        let connection = Connection::open(&Access::default(), address).await;
+        let connection = Connection::open(access, address).await;
         connections.push(connection.map_err(|error| format!("connect to {address}: {error}"))?);
     }
     let primaries = addresses.len() / 2;
@@ -226,7 +181,7 @@ async fn form(addresses: &[SocketAddr]) -> Result<(), String> {
     }
     for &address in &addresses[1..] {
         let (ip, port) = (address.ip().to_string(), address.port().to_string());
-        let bus = bus_port(address).to_string();
+        let bus = port_after(address, 1).port().to_string();
         order(&mut connections[0], &["CLUSTER", "MEET", &ip, &port, &bus]).await?;
     }
     for connection in &mut connections {
@@ -253,24 +208,6 @@ async fn order(connection: &mut Connection, words: &[&str]) -> Result<Reply, Str
 fn slots_of(place: usize, primaries: usize) -> RangeInclusive<u16> {
     let border = |place: usize| (usize::from(SLOTS) * place / primaries) as u16;
     border(place)..=border(place + 1) - 1
-}
-
-/// The port for connections between nodes.
-fn bus_port(client: SocketAddr) -> u16 {
-    let port = client.port();
-    port.checked_add(1).unwrap_or(port - 1)
-}
-
-fn settings(context: &NodeContext) -> String {
-    let (ip, port) = (context.listen.ip(), context.listen.port());
-    let bus = bus_port(context.listen);
-    format!(
-        "{}cluster-enabled yes\ncluster-config-file nodes.conf\ncluster-node-timeout {}\n\
-         cluster-port {bus}\ncluster-announce-ip {ip}\ncluster-announce-port {port}\n\
-         cluster-announce-bus-port {bus}\n",
-        server::settings(context),
-        NODE_TIMEOUT.as_millis()
-    )
 }
 
 #[cfg(test)]

@@ -40,7 +40,9 @@ pub(super) async fn remove(
     for &address in nodes.values() {
         let failed = |error: std::io::Error| format!("remove keys on {address}: {error}");
         let mut connection = Connection::open(access, address).await.map_err(failed)?;
-        if !matches!(server::role(&mut connection).await, Some(Role::Primary { .. })) {
+        let reply = connection.command(&["ROLE"]).await.map_err(failed)?;
+        let is_primary = matches!(server::role_in(&reply), Some(Role::Primary { .. }));
+        if !is_primary && !server::lacks_role(&reply) {
             continue;
         }
         let mut cursor = "0".to_owned();

@@ -1,4 +1,5 @@
-//! Redis and Valkey: a primary with asynchronous replicas and sentinels, or a cluster.
+//! The protocol of Redis and Valkey: for any server that speaks it, for a primary with sentinels, and
+//! for a cluster.
 //!
 //! Every client talks to the server of one node only, so that a run observes the writes that an old
 //! primary acknowledges.
@@ -6,7 +7,8 @@
 //! ```text
 //! resp.rs      the protocol
 //! client.rs    a worker's connection, and what each interface of a workload means here
-//! server.rs    settings that all servers have, and what they say about their role
+//! server.rs    the role that a server reports
+//! compatible.rs  any server that speaks the protocol
 //! sentinel.rs  a primary and replicas, watched by sentinels
 //! existing.rs  servers that run already
 //! cluster.rs   primaries that share the keys, each with replicas
@@ -14,6 +16,7 @@
 
 mod client;
 mod cluster;
+mod compatible;
 mod existing;
 #[cfg(test)]
 pub(super) mod replies;
@@ -21,5 +24,6 @@ mod resp;
 mod sentinel;
 mod server;
 
-pub(super) use self::cluster::{ENTRY as REDIS_CLUSTER, VALKEY as VALKEY_CLUSTER};
-pub(super) use self::sentinel::{ENTRY as REDIS_SENTINEL, VALKEY as VALKEY_SENTINEL};
+pub(super) use self::cluster::PROTOCOL as CLUSTER;
+pub(super) use self::compatible::PROTOCOL;
+pub(super) use self::sentinel::PROTOCOL as SENTINEL;

@@ -22,7 +22,7 @@ const DEPTH_MAX: usize = 8;
 pub(super) enum Reply {
     /// A status, such as `OK`.
     Status(String),
-    /// An error: the command was not executed.
+    /// An error. Redis has not executed the command then.
     Error(String),
     /// A number.
     Integer(i64),

@@ -1,37 +1,7 @@
-//! Settings of all servers, and their roles.
-
-use std::path::{Path, PathBuf};
+//! The roles of servers.
 
 use super::resp::{Connection, Reply};
-use crate::NodeContext;
-use crate::installed::{NotInstalled, program, version_line};
-
-/// The programs of Redis, and of Valkey, which has kept its protocol and settings. Each is a
-/// sentinel too.
-pub(super) const REDIS: &str = "redis-server";
-pub(super) const VALKEY: &str = "valkey-server";
-
-/// The installed version, such as `7.0.15`.
-pub(super) fn version(server: &str) -> Result<String, NotInstalled> {
-    let line = version_line(program(server), &["--version"])?;
-    let number = line.split_whitespace().find_map(|word| word.strip_prefix("v="));
-    Ok(number.unwrap_or(&line).to_owned())
-}
-
-/// Path of the configuration file.
-pub(super) fn file(data: &Path) -> PathBuf {
-    data.join("redis.conf")
-}
-
-/// The most durable settings of a single server: every write is synced before it is acknowledged.
-pub(super) fn settings(context: &NodeContext) -> String {
-    let (ip, port) = (context.listen.ip(), context.listen.port());
-    format!(
-        "port {port}\nbind {ip}\nprotected-mode no\ndir {}\nappendonly yes\nappendfsync always\n\
-         repl-diskless-sync-delay 0\n",
-        context.data.display()
-    )
-}
+use crate::NodeStatus;
 
 /// Role that a server reports.
 pub(super) enum Role {
@@ -49,10 +19,37 @@ pub(super) enum Role {
     },
 }
 
+impl Role {
+    pub(super) fn status(&self) -> NodeStatus {
+        match self {
+            // The offset decides between two nodes that believe they lead.
+            Role::Primary { offset, .. } => NodeStatus::leading(true, *offset),
+            Role::Replica { .. } => NodeStatus::leading(false, 0),
+        }
+    }
+
+    /// A replica accepts no writes; it serves while its link to the primary is up.
+    pub(super) fn serves(&self) -> bool {
+        !matches!(self, Role::Replica { is_connected: false })
+    }
+}
+
 /// Asks a server for its role.
 pub(super) async fn role(connection: &mut Connection) -> Option<Role> {
-    let role = connection.command(&["ROLE"]).await.ok()?;
-    let parts = role.elements();
+    role_in(&connection.command(&["ROLE"]).await.ok()?)
+}
+
+/// Whether this reply to `ROLE` says that the server has no such command. Servers that only refuse
+/// it for now have other codes, such as `NOAUTH` or `BUSY`.
+pub(super) fn lacks_role(reply: &Reply) -> bool {
+    let Reply::Error(error) = reply else { return false };
+    // A server with too many clients says so in reply to any command, and closes the connection.
+    error.starts_with("ERR") && !error.contains("max number of clients")
+}
+
+/// Parses the reply to `ROLE`.
+pub(super) fn role_in(reply: &Reply) -> Option<Role> {
+    let parts = reply.elements();
     Some(match parts.first()?.text()?.as_str() {
         "master" => Role::Primary {
             offset: match parts.get(1)? {

@@ -17,63 +17,40 @@ mod operations;
 mod replica;
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use platform::{NodeCommand, NodeId};
+use platform::NodeId;
 use proto::client::{Client as KvClient, ClientOptions};
+use serde_json::json;
 use workloads::workload::Interface;
 
 use self::admin::Operators;
 use self::client::StoreClient;
 use self::node_ids::NodeIds;
 use super::{
-    Admin, BackgroundClients, BoxFuture, Client, FsyncMode, NodeContext, NodeStatus, Nodes,
-    ReplicaState, StorageMode, System, SystemEntry, SystemOptions,
+    Admin, BackgroundClients, BoxFuture, Client, NodeContext, NodeStatus, Nodes, ReplicaState,
+    System, SystemOptions,
 };
-use crate::setup::{Starts, processes};
+use crate::protocol::Protocol;
+use crate::setup::processes;
 
-pub(super) const ENTRY: SystemEntry = SystemEntry {
+pub(super) const PROTOCOL: Protocol = Protocol {
     name: "store",
-    about: "The Breakwater store: raft-rs and RocksDB, built into this binary.",
     interfaces: operations::INTERFACES,
-    has_own_ports: false,
-    version: || Ok(String::new()),
-    install: "nothing: it is in this binary",
+    parameters: processes::PARAMETERS,
     build: |options| {
-        let added_groups = options.setup.as_ref().map_or(0, |it| it.get(&processes::ADDED_GROUPS));
+        let setup = options.setup.as_ref();
+        let added_groups = setup.map_or(0, |setup| setup.get(&processes::ADDED_GROUPS));
         let ids = Some(NodeIds::default());
         let operators = Operators { groups: options.shards, added_groups, has_learners: true, ids };
-        Box::new(Store { options, operators, starts: Starts::default() })
+        Box::new(Store { options, operators })
     },
-    ..SystemEntry::PLAIN
 };
 
 struct Store {
     options: SystemOptions,
     operators: Operators,
-    starts: Starts,
-}
-
-impl Store {
-    /// The settings that the setup of the run gives to a node at its current start.
-    fn drawn_settings(&self, node: NodeId) -> Vec<String> {
-        let Some(setup) = &self.options.setup else { return Vec::new() };
-        let before = self.starts.count(node);
-        let value = |parameter| setup.of_node(parameter, usize::from(node.0) - 1, before);
-        let mut settings = vec![
-            format!("limits.sessions={}", value(&processes::SESSIONS)),
-            format!("limits.connections={}", value(&processes::CONNECTIONS)),
-            format!("limits.concurrent-requests={}", value(&processes::REQUESTS)),
-            format!("timing.tick=\"{}ms\"", value(&processes::TICK_MS)),
-        ];
-        match value(&processes::SNAPSHOT_ENTRIES) {
-            0 => {}
-            entries => settings.push(format!("snapshot.entries={entries}")),
-        }
-        settings
-    }
 }
 
 /// Reads the status of a node.
@@ -93,66 +70,16 @@ pub(crate) async fn status(address: SocketAddr, patience: Duration) -> Option<No
 
 impl Nodes for Store {
     fn name(&self) -> &'static str {
-        ENTRY.name
+        PROTOCOL.name
     }
 
-    /// The store ends with 74 then, or with 1 if it cannot start.
-    fn gives_up_with(&self, status: i32) -> bool {
-        matches!(status, 1 | 74)
-    }
-
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
+    /// `ids`: the id of each node, as the starting node must know it.
+    fn variables(&self, context: &NodeContext) -> serde_json::Value {
         let ids = self.operators.ids.as_ref();
         let id = |node: NodeId| ids.map_or(node.0.into(), |ids| ids.known_to(context.node, node));
-        let peers: Vec<String> = context
-            .peers
-            .iter()
-            .map(|(node, address)| format!("{}={address}", id(*node)))
-            .collect();
-        let mut argv: Vec<OsString> = Vec::new();
-        argv.push(platform::own_process::own_binary().into());
-        let mut push = |argument: &str| argv.push(argument.into());
-        push("node");
-        push("--node");
-        push(&id(context.node).to_string());
-        // Only the harness can reach the platform's network from outside.
-        push("--insecure-bind");
-        push("--cluster");
-        push(&self.options.cluster);
-        push("--listen");
-        push(&context.listen.to_string());
-        push("--peers");
-        push(&peers.join(","));
-        if context.joins {
-            push("--join");
-        }
-        push("--storage");
-        push(match self.options.storage {
-            StorageMode::Rocksdb => "rocksdb",
-            StorageMode::Memory => "memory",
-        });
-        push("--fsync");
-        push(match self.options.fsync {
-            FsyncMode::Always => "always",
-            FsyncMode::Off => "off",
-        });
-        push("--seed");
-        push(&(self.options.seed.wrapping_add(u64::from(context.node.0))).to_string());
-        push("--shards");
-        push(&self.options.shards.to_string());
-        push("--set");
-        push(&format!("snapshot.entries={}", self.options.snapshot_entries));
-        for setting in self.drawn_settings(context.node) {
-            push("--set");
-            push(&setting);
-        }
-        if let Some(bug) = &self.options.bug {
-            push("--bug");
-            push(bug);
-        }
-        argv.push("--data".into());
-        argv.push(context.data.clone().into());
-        NodeCommand { argv, log: context.log.clone() }
+        let nodes = context.peers.keys().chain([&context.node]);
+        let ids: BTreeMap<String, u64> = nodes.map(|&node| (node.to_string(), id(node))).collect();
+        json!({ "ids": ids })
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {

@@ -1,0 +1,54 @@
+//! Descriptions of a user that name a protocol, with real servers.
+
+use std::fs;
+
+use crate::TestFn;
+use crate::binary::{Ended, Skipped, TestFolder};
+
+pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("a_described_redis_that_syncs_its_writes_is_valid", durable_redis),
+    ("a_described_redis_without_a_log_loses_writes", forgetful_redis),
+];
+
+/// A single server. Like many compatible ones, it has no command `ROLE`.
+const REDIS: &str = r#"format = 2
+[settings.log]
+values = ["yes", "no"]
+[node]
+start = [
+    "redis-server", "--bind", "{{ ip }}", "--port", "{{ port }}", "--protected-mode", "no",
+    "--dir", "{{ data }}", "--save", "", "--appendonly", "{{ settings.log }}",
+    "--appendfsync", "always", "--rename-command", "ROLE", "",
+]
+[client]
+protocol = "redis"
+"#;
+
+const KILL: &str = r#"format = 1
+options = { workload = "set", nodes = 1, keys = 1, rate = 50, time-limit = "6s", seed = "1" }
+step = [{ at = "2s", for = "1s", fault = "kill" }]
+"#;
+
+fn run_redis(dir: &TestFolder, settings: &str, code: i32) -> Result<Ended, Skipped> {
+    let redis = systems::system("redis-sentinel").expect("a built-in system");
+    redis.check_version().map_err(|missing| Skipped(missing.to_string()))?;
+    fs::write(dir.path().join("redis.toml"), REDIS).expect("the folder is ours");
+    fs::write(dir.path().join("kill.toml"), KILL).expect("the folder is ours");
+    let files = ["--adapter=redis.toml", "--scenario=kill.toml"];
+    dir.expect_run(code, &[files[0], files[1], "--platform=namespaces", "--settings", settings])
+}
+
+fn durable_redis() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    run_redis(&dir, "log=yes", 0)?;
+    assert_eq!(dir.only_run().installed("kill").len(), 1);
+    Ok(())
+}
+
+fn forgetful_redis() -> Result<(), Skipped> {
+    let ended = run_redis(&TestFolder::new(), "log=no", 1)?;
+    let lost =
+        |line: &str| line.contains("Invalid") && line.contains("set-full") && line.contains("lost");
+    assert!(ended.stdout.lines().any(lost), "{}", ended.stdout);
+    Ok(())
+}
