@@ -97,7 +97,7 @@ impl RunInfo {
     }
 
     /// The name of the system, with its version if that is known.
-    pub(crate) fn system_with_version(&self) -> String {
+    pub fn system_with_version(&self) -> String {
         let recorded = |field: &str| self.options[DESCRIPTION][field].as_str();
         let name = recorded("name").unwrap_or(&self.system);
         format!("{name} {}", recorded("version").unwrap_or_default()).trim_end().to_owned()

@@ -40,7 +40,7 @@ impl ProgressPrinter {
         output::note(&format!(
             "workload {}, {faults}, system {}, {}, seed {}",
             info.workload,
-            info.system,
+            info.system_with_version(),
             workloads::plural::counted(u64::from(info.nodes), "node"),
             info.seed
         ));
