@@ -15,6 +15,8 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("replicas_with_different_digests_are_invalid", digests),
     ("a_transfer_that_changes_no_leader_is_not_confirmed", idle_transfer),
     ("a_cluster_whose_init_fails_does_not_start", failed_init),
+    ("a_node_may_end_with_the_statuses_of_its_description_only", expected_exit),
+    ("a_described_system_is_upgraded", upgrade),
 ];
 
 const MODEL: &str = r#"(.state // []) as $stack
@@ -131,5 +133,28 @@ fn failed_init() -> Result<(), Skipped> {
     let ended =
         run(&TestFolder::new(), &impatient, 255, &format!("{QUIET} --settings=defect=no-init"))?;
     assert_says(&ended, "cluster.init ended with status 3: no quorum");
+    Ok(())
+}
+
+fn expected_exit() -> Result<(), Skipped> {
+    let ends_once = r#"[ -e ended ] || [ $NODE != n2 ] || { until [ -e lock ]; do sleep 0.1; done; touch ended; exit 75; }; exec sleep"#;
+    let description = DESCRIPTION.replace("exec sleep", ends_once);
+    let ended = run(&TestFolder::new(), &description, 1, QUIET)?;
+    assert_says(&ended, "n2 ended by itself with status 75");
+    let description = description.replace("[exits]", "[exits]\nexpected = [75]");
+    run(&TestFolder::new(), &description, 0, QUIET).map(drop)
+}
+
+fn upgrade() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    for version in ["1.0", "2.0"] {
+        fs::create_dir(dir.path().join(version)).expect("the folder is ours");
+        fs::write(dir.path().join(version).join("release"), version).expect("the folder is ours");
+    }
+    let description = DESCRIPTION
+        .replace("exec sleep", r#"cp "{{ program("release") }}" $NODE; exec sleep"#)
+        + "[upgrade]\nprogram = 'release'\n[version]\nrunning = ['cat', '{{ node }}']";
+    let options = "--faults=restart --interval=2s --time-limit=7s --programs=1.0 --upgrade-to=2.0";
+    assert_says(&run(&dir, &description, 0, options)?, "went from 1.0 to 2.0");
     Ok(())
 }

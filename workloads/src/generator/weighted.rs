@@ -59,7 +59,8 @@ impl WeightedOperation {
 #[derive(Debug)]
 pub struct WeightedGenerator {
     operations: Vec<WeightedOperation>,
-    keys: KeyGroups,
+    /// None if there is one object, without a key.
+    keys: Option<KeyGroups>,
     values: Values,
 }
 
@@ -84,14 +85,24 @@ impl WeightedGenerator {
         let keys = KeyGroups::new(options, CLIENTS_PER_KEY);
         let rng = ChaCha8Rng::seed_from_u64(options.seed);
         let values = Values { rng, last_unique: 0, recent: vec![VecDeque::new(); keys.len()] };
-        Self { operations, keys, values }
+        Self { operations, keys: Some(keys), values }
+    }
+
+    /// The same generator for one object, whose operations have no key.
+    pub fn without_keys(self) -> Self {
+        Self { keys: None, ..self }
     }
 }
 
 impl Values {
-    fn invocation(&mut self, operation: &WeightedOperation, group: usize, key: u64) -> Invocation {
+    fn invocation(
+        &mut self,
+        operation: &WeightedOperation,
+        group: usize,
+        key: Option<u64>,
+    ) -> Invocation {
         let value = self.draw(&operation.argument, group);
-        Invocation { f: operation.f, key: Some(key.into()), value }
+        Invocation { f: operation.f, key: key.map(Value::from), value }
     }
 
     fn draw(&mut self, argument: &Argument, group: usize) -> Value {
@@ -120,8 +131,8 @@ impl Values {
 
 impl Generator for WeightedGenerator {
     fn next(&mut self, worker: usize) -> Invocation {
-        let group = self.keys.group(worker);
-        if self.keys.use_key(group) {
+        let group = self.keys.as_ref().map_or(0, |keys| keys.group(worker));
+        if self.keys.as_mut().is_some_and(|keys| keys.use_key(group)) {
             self.values.recent[group].clear();
         }
         let weights = || self.operations.iter().map(|operation| u64::from(operation.weight));
@@ -131,15 +142,16 @@ impl Generator for WeightedGenerator {
             Some(*sum)
         });
         let operation = &self.operations[sums.take_while(|&sum| sum <= drawn).count()];
-        self.values.invocation(operation, group, self.keys.key(group))
+        self.values.invocation(operation, group, self.keys.as_ref().map(|keys| keys.key(group)))
     }
 
     fn observe(&mut self, _worker: usize, _completion: &Event) {}
 
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        let group = self.keys.group(worker);
+        let group = self.keys.as_ref().map_or(0, |keys| keys.group(worker));
+        let recent = self.keys.as_ref().map(|keys| keys.recent(group).map(Some).collect());
         let mut invocations = Vec::new();
-        for key in self.keys.recent(group) {
+        for key in recent.unwrap_or_else(|| vec![None]) {
             for operation in self.operations.iter().filter(|operation| operation.is_final) {
                 invocations.push(self.values.invocation(operation, group, key));
             }
@@ -176,5 +188,8 @@ mod tests {
         assert!((180..240).contains(&pushed), "{pushed}");
         let last = generator.final_operations(0);
         assert_eq!(last, [Invocation { f: "size", key: Some(0_u64.into()), value: Value::Null }]);
+        let mut generator = generator.without_keys();
+        assert!((0..400).all(|_| generator.next(0).key.is_none()));
+        assert_eq!(generator.final_operations(0), [Invocation { key: None, ..last[0].clone() }]);
     }
 }

@@ -27,7 +27,6 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use toml::Spanned;
-use workloads::generator::weighted::WeightedGenerator;
 use workloads::generator::{Generator, GeneratorOptions};
 use workloads::history::decode_text;
 use workloads::registry;
@@ -116,24 +115,11 @@ struct Facts {
     install: &'static str,
     least_version: &'static str,
     settings: &'static [Setting],
-    workloads: Vec<Defined>,
+    workloads: Vec<OwnWorkload>,
     /// The variables that templates name.
     variables: BTreeSet<String>,
     fault_commands: Vec<FaultCommand>,
     tls: Option<Tls>,
-}
-
-/// A workload that the description defines.
-#[derive(Clone)]
-struct Defined {
-    workload: &'static Workload,
-    definition: OwnWorkload,
-}
-
-impl std::fmt::Debug for Defined {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.definition.fmt(formatter)
-    }
 }
 
 /// A fault that is injected by commands.
@@ -227,9 +213,7 @@ impl Adapter {
         self.facts.install = leak(install.unwrap_or("install it, or mend `command` of [version]"));
         self.facts.least_version = leak(&self.version.least);
         for (name, section) in &self.own_workloads {
-            let definition = OwnWorkload::new(name, section, &self.here)?;
-            let workload = Box::leak(Box::new(definition.workload()));
-            self.facts.workloads.push(Defined { workload, definition });
+            self.facts.workloads.push(OwnWorkload::new(name, section, &self.here)?);
         }
         field_check::workloads(self)?;
         self.inherit();
@@ -341,9 +325,7 @@ impl Adapter {
     /// The generator of a workload, which may be one that the description defines.
     pub fn generator(&self, workload: &Workload, options: &GeneratorOptions) -> Box<dyn Generator> {
         match self.facts.workloads.iter().find(|own| own.workload.name == workload.name) {
-            Some(own) => {
-                Box::new(WeightedGenerator::new(options, own.definition.operations.clone()))
-            }
+            Some(own) => Box::new(own.generator(options)),
             None => (workload.generator)(options),
         }
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Deserialize;
-use workloads::generator::weighted::{Argument, WeightedOperation};
+use workloads::generator::GeneratorOptions;
+use workloads::generator::weighted::{Argument, WeightedGenerator, WeightedOperation};
 use workloads::history::Value;
 use workloads::registry;
 use workloads::workload::{Expectation, Workload};
@@ -14,13 +15,16 @@ use super::mistake::Mistake;
 
 /// The section `[workload.NAME]`.
 #[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct WorkloadSection {
     #[serde(default)]
     about: String,
     /// A file, or the name of a built-in model.
     model: String,
     property: Option<String>,
+    /// Whether operations have no key.
+    #[serde(default)]
+    one_object: bool,
     operations: Vec<OperationSection>,
 }
 
@@ -38,13 +42,17 @@ struct OperationSection {
 }
 
 /// A workload of a description.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct OwnWorkload {
-    pub(super) name: &'static str,
-    about: &'static str,
-    required: &'static [&'static str],
-    expected: &'static [Expectation],
-    pub(super) operations: Vec<WeightedOperation>,
+    pub(super) workload: &'static Workload,
+    operations: Vec<WeightedOperation>,
+    is_one_object: bool,
+}
+
+impl std::fmt::Debug for OwnWorkload {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(self.workload.name)
+    }
 }
 
 impl OwnWorkload {
@@ -85,17 +93,16 @@ impl OwnWorkload {
         }
         let expected = expectation(section, here)
             .map_err(|reason| Mistake::new(format!("{field}.model"), reason))?;
-        Ok(OwnWorkload {
-            name: leak(name),
-            about: leak(&section.about),
-            required: Vec::from_iter(required.iter().map(|operation| leak(&operation.f))).leak(),
-            expected: vec![expected].leak(),
-            operations,
-        })
+        let required = Vec::from_iter(required.iter().map(|operation| leak(&operation.f))).leak();
+        let workload =
+            Workload::described(leak(name), leak(&section.about), required, vec![expected].leak());
+        let workload = Box::leak(Box::new(workload));
+        Ok(OwnWorkload { workload, operations, is_one_object: section.one_object })
     }
 
-    pub(super) fn workload(&self) -> Workload {
-        Workload::described(self.name, self.about, self.required, self.expected)
+    pub(super) fn generator(&self, options: &GeneratorOptions) -> WeightedGenerator {
+        let generator = WeightedGenerator::new(options, self.operations.clone());
+        if self.is_one_object { generator.without_keys() } else { generator }
     }
 }
 
