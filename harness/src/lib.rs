@@ -51,20 +51,16 @@ pub mod host;
 mod invocation;
 pub mod launch;
 pub mod library;
-#[cfg(feature = "simulation")]
-pub mod model_check;
-#[cfg(feature = "simulation")]
+#[cfg(feature = "store")]
 mod planted;
 mod released;
 pub mod run;
 pub mod scenario;
 mod sealed_world;
-#[cfg(feature = "simulation")]
-pub mod simulation;
 pub mod usage;
-#[cfg(feature = "simulation")]
-pub mod worlds;
 
+#[cfg(feature = "simulation")]
+pub use ::simulation::{self, model_check, worlds};
 pub use launch::main;
 pub use library::{Registry, main_with};
 #[doc(hidden)]

@@ -1,29 +1,6 @@
-//! Nodes with a planted bug, or with none.
-
-use std::sync::Arc;
-use std::time::Duration;
-
-use planted_bugs::Bug;
-use server::layers::{Layers, NoLayers};
-use server::types::NodeId;
-
-/// The layers of a simulated or model-checked node, whose clock ticks at this interval.
-#[cfg(feature = "planted-bugs")]
-pub(crate) fn layers(bug: Option<Bug>, node: NodeId, tick: Duration) -> Arc<dyn Layers> {
-    match bug {
-        Some(bug) => Arc::new(planted_bugs::Planted::new(bug, node, tick)),
-        None => Arc::new(NoLayers),
-    }
-}
-
-/// No layers: a build without planted bugs refuses `--bug`.
-#[cfg(not(feature = "planted-bugs"))]
-pub(crate) fn layers(_bug: Option<Bug>, _node: NodeId, _tick: Duration) -> Arc<dyn Layers> {
-    Arc::new(NoLayers)
-}
+//! A real node with a planted bug, or with none.
 
 /// Runs a real node, and returns the exit code of the process.
-#[cfg(feature = "store")]
 pub(crate) fn run_node(args: server::cli::ServeArgs) -> i32 {
     #[cfg(feature = "planted-bugs")]
     return planted_bugs::run(args);

@@ -18,6 +18,14 @@ pub fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>)
     BadUsage(format!("unknown {what} {name:?}\nhint: {hint}"))
 }
 
+/// The error for `--bug` in a build without planted bugs.
+pub fn no_planted_bugs(name: &str) -> BadUsage {
+    BadUsage(format!(
+        "--bug {name}: this build has no planted bugs\n\
+         hint: cargo run -p harness --features planted-bugs -- --bug {name}"
+    ))
+}
+
 /// Longest duration. A longer one is a typing error, and might exceed the range of a clock.
 const DURATION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
@@ -56,6 +64,14 @@ mod tests {
         assert!(duration("31days").is_err());
         assert!(duration("999999999999999999s").is_err());
         assert!(duration("5").is_err());
+    }
+
+    #[test]
+    fn a_build_without_planted_bugs_names_the_feature() {
+        let BadUsage(message) = no_planted_bugs("local-reads");
+        for part in ["no planted bugs", "hint: cargo run", "planted-bugs"] {
+            assert!(message.contains(part), "{message}");
+        }
     }
 
     #[test]

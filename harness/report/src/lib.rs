@@ -9,7 +9,7 @@
 //! recorded_run: reads the files again
 //! ```
 //!
-//! Invariants: all modules except `files` and `recorded_run` are pure; renderers return text or write to a `Write`.
+//! Invariants: all modules except `files`, `recorded_run` and `shell` are pure; renderers return text or write to a `Write`.
 //! Reports only show data that is also in the files beside them. Colour alone never carries
 //! meaning. The caller runs the checkers and passes their results in.
 
@@ -33,6 +33,7 @@ pub mod own_workload;
 pub mod recorded_run;
 pub mod results;
 mod run_checks;
+pub mod shell;
 pub mod shown;
 pub mod terminal;
 pub mod words;

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 fn source(repository: &Path, module: &str) -> PathBuf {
     let roots = [
         ("integration/", "server/tests/integration/"),
-        ("simulation", "harness/tests/simulation"),
-        ("model_check", "harness/tests/model_check"),
+        ("simulation", "harness/simulation/tests/simulation"),
+        ("model_check", "harness/simulation/tests/model_check"),
         ("cluster/", "harness/tests/cluster/"),
         ("client/", "proto/src/client/"),
         ("", "server/src/"),

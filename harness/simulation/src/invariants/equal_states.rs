@@ -7,7 +7,7 @@ use std::hash::{Hash, Hasher};
 use server::types::{LogIndex, NodeId};
 
 use super::violation::{InvariantViolation, ensure};
-use crate::simulation::trace::StableHasher;
+use crate::trace::StableHasher;
 
 /// The first state seen at each index. Only the ends of batches are checked, which differ between
 /// nodes.

@@ -8,7 +8,7 @@ use super::violation::{InvariantViolation, ensure};
 
 /// Promises to lease holders, and the actual ends of leases (virtual microseconds).
 #[derive(Debug, Default)]
-pub(in crate::simulation) struct LeaseKept {
+pub(crate) struct LeaseKept {
     /// Time until which the holder of each lease relies on it.
     until: BTreeMap<u64, u64>,
     /// Time at which the lease ended on the first replica.
@@ -17,31 +17,19 @@ pub(in crate::simulation) struct LeaseKept {
 
 impl LeaseKept {
     /// A holder learns that its lease lives until `until`.
-    pub(in crate::simulation) fn promised(
-        &mut self,
-        lease: u64,
-        until: u64,
-    ) -> Result<(), InvariantViolation> {
+    pub(crate) fn promised(&mut self, lease: u64, until: u64) -> Result<(), InvariantViolation> {
         let promise = self.until.entry(lease).or_default();
         *promise = until.max(*promise);
         self.ended.get(&lease).map_or(Ok(()), |ended| self.check(lease, *ended))
     }
 
     /// A holder learns that its lease has ended.
-    pub(in crate::simulation) fn refused(
-        &self,
-        lease: u64,
-        now: u64,
-    ) -> Result<(), InvariantViolation> {
+    pub(crate) fn refused(&self, lease: u64, now: u64) -> Result<(), InvariantViolation> {
         self.check(lease, now)
     }
 
     /// A replica applies the end of a lease.
-    pub(in crate::simulation) fn ended(
-        &mut self,
-        lease: u64,
-        now: u64,
-    ) -> Result<(), InvariantViolation> {
+    pub(crate) fn ended(&mut self, lease: u64, now: u64) -> Result<(), InvariantViolation> {
         let ended = *self.ended.entry(lease).or_insert(now);
         self.check(lease, ended)
     }

@@ -170,7 +170,7 @@ impl Plan {
 
     fn parse(text: &str) -> Result<Plan, String> {
         let plan: Plan = toml::from_str(text).map_err(|error| error.to_string())?;
-        let nodes = plan.setup.fixed.get(super::NODES.name).into_iter().flatten();
+        let nodes = plan.setup.fixed.get(super::setup::NODES.name).into_iter().flatten();
         let problem = if plan.format != FORMAT {
             format!("its format {} is not known", plan.format)
         } else if plan.rules.len().max(plan.messages.len()) > RULES_MAX {

@@ -7,7 +7,7 @@ use server::replica::CommittedEntry;
 use server::types::NodeId;
 
 use super::violation::{InvariantViolation, ensure};
-use crate::simulation::trace::StableHasher;
+use crate::trace::StableHasher;
 
 /// The command that was first applied at each index.
 #[derive(Debug, Default)]

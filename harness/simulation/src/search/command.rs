@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
+use check::usage::{BadUsage, duration};
 use clap::Args;
 use planted_bugs::Bug;
 use platform::{cpu, output};
@@ -17,7 +18,6 @@ use super::super::report::{Violation, code};
 use super::super::world::{PlannedRun, run, run_plan};
 use super::found::command_with_bug;
 use super::{Attempt, Search};
-use crate::usage::{BadUsage, duration};
 use crate::worlds::{bug, seeds};
 
 /// With `--random`, the search with seed N simulates the seeds from N times this number on.

@@ -3,13 +3,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use check::usage::{BadUsage, duration, no_planted_bugs, unknown};
 use clap::Args;
-use planted_bugs::Bug;
+use planted_bugs::{BUGS, Bug};
+use systems::setup::SetupSpec;
 
 use crate::model_check::{Limits, ModelCheckCommand, model_check_command};
-use crate::simulation::{Checks, NODES, PARAMETERS, SimulateCommand, simulate};
-use crate::usage::{BadUsage, check_bug};
-use systems::setup::SetupSpec;
+use crate::setup::NODES;
+use crate::{Checks, PARAMETERS, SimulateCommand, simulate};
 
 /// Options of `simulate`.
 #[derive(Debug, Args)]
@@ -46,7 +47,7 @@ pub struct ModelCheckArgs {
     #[arg(long, default_value_t = 60)]
     pub depth: usize,
     /// Time after which an exploration ends
-    #[arg(long, default_value = "10m", value_parser = crate::usage::duration, value_name = "TIME")]
+    #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
     /// Plant a defect in the store; see `list bugs`
     #[arg(long, value_name = "NAME")]
@@ -89,9 +90,14 @@ fn threads() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-pub(crate) fn bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
-    check_bug(name)?;
-    Ok(name.and_then(Bug::from_name))
+/// The value of `--bug`. Refuses it in a build without planted bugs, and unknown bugs.
+pub fn bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
+    let Some(name) = name else { return Ok(None) };
+    if !cfg!(feature = "planted-bugs") {
+        return Err(no_planted_bugs(name));
+    }
+    let names = BUGS.iter().map(|bug| bug.name());
+    Bug::from_name(name).map(Some).ok_or_else(|| unknown("bug", name, names))
 }
 
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {

@@ -9,7 +9,7 @@ use super::violation::{InvariantViolation, ensure};
 
 /// The changes that one watch has reported since it began.
 #[derive(Debug, Default)]
-pub(in crate::simulation) struct WatchedWhole {
+pub(crate) struct WatchedWhole {
     last: u64,
     /// The revision of each key's last change; 0 if the key was deleted.
     keys: BTreeMap<Bytes, u64>,
@@ -18,10 +18,7 @@ pub(in crate::simulation) struct WatchedWhole {
 impl WatchedWhole {
     /// Checks the next reported change. Each change contains the previous revision of its key, so a
     /// gap is noticed.
-    pub(in crate::simulation) fn reported(
-        &mut self,
-        event: &ChangeEvent,
-    ) -> Result<(), InvariantViolation> {
+    pub(crate) fn reported(&mut self, event: &ChangeEvent) -> Result<(), InvariantViolation> {
         let ChangeEvent { revision, key, now, previous } = event;
         ensure(*revision >= self.last, "watched-whole", || {
             format!("a watch reports revision {revision} after {}", self.last)

@@ -1,6 +1,7 @@
 //! The simulated world: virtual time, the event queue, and the state that events change.
 
 use std::collections::{BTreeMap, BinaryHeap};
+use std::path::Path;
 use std::time::Duration;
 
 use planted_bugs::Bug;
@@ -128,6 +129,11 @@ pub(super) struct PlannedRun {
     pub(super) events: u64,
     /// The last faults and changes of roles and members; empty without the text of the trace.
     pub(super) last_events: Vec<String>,
+}
+
+/// Runs the plan in this file, which the guided search wrote. The report has the whole trace.
+pub fn run_plan_file(path: &Path, bug: Option<Bug>) -> Result<SimulationReport, String> {
+    Ok(run_plan(&Plan::read(path)?, bug, TraceMode::Text).report)
 }
 
 /// Runs one simulation whose faults follow a plan.

@@ -8,16 +8,16 @@ use super::violation::{InvariantViolation, ensure};
 /// Sessions with an acknowledged keep-alive. A run is shorter than the time for which a keep-alive
 /// counts.
 #[derive(Debug, Default)]
-pub(in crate::simulation) struct SessionKept(BTreeSet<u64>);
+pub(crate) struct SessionKept(BTreeSet<u64>);
 
 impl SessionKept {
     /// A client learns that its session is kept.
-    pub(in crate::simulation) fn promised(&mut self, session: u64) {
+    pub(crate) fn promised(&mut self, session: u64) {
         self.0.insert(session);
     }
 
     /// A client learns that its session is not open.
-    pub(in crate::simulation) fn refused(&self, session: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn refused(&self, session: u64) -> Result<(), InvariantViolation> {
         ensure(!self.0.contains(&session), "session-kept", || {
             format!("session {session} ended, although its client sent a keep-alive")
         })

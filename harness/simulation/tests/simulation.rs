@@ -3,7 +3,9 @@
 use std::process::Command;
 use std::time::Duration;
 
-use harness::simulation::{Counter, FaultIntensity, SimulationOptions, TraceMode, run, run_seeds};
+use simulation::{
+    Counter, FaultIntensity, SimulationOptions, TraceMode, run, run_plan_file, run_seeds,
+};
 use systems::setup::SetupSpec;
 
 /// Environment variable of the second process in the test that compares two processes.
@@ -69,12 +71,10 @@ fn damaged_files_and_torn_writes_are_repaired() {
 #[track_caller]
 fn valid_plan(name: &str) -> String {
     let plan = format!("{}/tests/plans/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
-    let output = command.args(["explore", "--trace", "--plan", &plan]).output().expect("it starts");
-    let trace = String::from_utf8_lossy(&output.stdout).into_owned();
-    let end = trace.rfind("trace hash").map_or("", |start| &trace[start..]);
-    assert!(output.status.success(), "{end}{}", String::from_utf8_lossy(&output.stderr));
-    trace
+    let report = run_plan_file(plan.as_ref(), None).expect("it is a plan");
+    assert_eq!(report.violation, None);
+    assert!(report.coverage.completed() > 0, "no operation was answered");
+    report.trace.expect("the report has the trace")
 }
 
 #[track_caller]
@@ -155,8 +155,8 @@ fn print_child(line: &str) {
 }
 
 mod planted {
-    use harness::simulation::{Checks, SimulationOptions, Violation, run};
     use planted_bugs::Bug;
+    use simulation::{Checks, SimulationOptions, Violation, run};
 
     /// Checks that the clients' histories reveal the bug within `seeds` seeds.
     #[track_caller]
@@ -278,30 +278,5 @@ mod planted {
     #[test]
     fn read_before_apply_is_found_in_the_history() {
         is_found(Bug::ReadBeforeApply, 300);
-    }
-
-    #[test]
-    #[ignore = "full size: .ci/full"]
-    fn the_guided_search_finds_rare_bugs_and_its_plans_repeat_them() {
-        let explore = |arguments: &[&str]| {
-            let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_harness"));
-            let output = command.arg("explore").args(arguments).output().expect("it starts");
-            (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
-        };
-        for bug in [Bug::TermFromLog, Bug::ChangeClearsVote, Bug::InstallClearsVote].map(Bug::name)
-        {
-            let folder = tempfile::tempdir().unwrap();
-            let out = folder.path().to_str().unwrap();
-            let (code, found) = explore(&["--bug", bug, "--budget", "5m", "--out", out]);
-            assert_eq!(code, Some(1), "{bug}: {found}");
-
-            let mut files = std::fs::read_dir(folder.path().join("explore")).unwrap();
-            let plan = files.next().expect("the plan was written").unwrap().path();
-            let plan = plan.to_str().unwrap();
-            let (code, again) = explore(&["--plan", plan, "--bug", bug]);
-            let violation = found.lines().nth(1).unwrap();
-            assert!(code == Some(1) && again.contains(violation), "{found}\n{again}");
-            assert_eq!(explore(&["--plan", plan]).0, Some(0), "the plan is valid without {bug}");
-        }
     }
 }

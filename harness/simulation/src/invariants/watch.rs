@@ -16,24 +16,24 @@ use super::monotonic::Monotonic;
 use super::one_vote_a_term::OneVoteATerm;
 use super::state_machine_safety::StateMachineSafety;
 use super::violation::InvariantViolation;
-use crate::simulation::log_digest::LogDigest;
+use crate::log_digest::LogDigest;
 
 /// A node after a step, as the invariants see it.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::simulation) struct NodeView<'a> {
-    pub(in crate::simulation) id: NodeId,
-    pub(in crate::simulation) role: Role,
-    pub(in crate::simulation) term: Term,
-    pub(in crate::simulation) committed: LogIndex,
-    pub(in crate::simulation) applied: LogIndex,
-    pub(in crate::simulation) log: &'a LogDigest,
+pub(crate) struct NodeView<'a> {
+    pub(crate) id: NodeId,
+    pub(crate) role: Role,
+    pub(crate) term: Term,
+    pub(crate) committed: LogIndex,
+    pub(crate) applied: LogIndex,
+    pub(crate) log: &'a LogDigest,
     /// Whether it was not a leader before the step.
-    pub(in crate::simulation) newly_elected: bool,
+    pub(crate) newly_elected: bool,
 }
 
 /// All invariants, with their memory.
 #[derive(Debug)]
-pub(in crate::simulation) struct Watch {
+pub(crate) struct Watch {
     election_safety: ElectionSafety,
     one_vote_a_term: OneVoteATerm,
     log_matching: LogMatching,
@@ -44,7 +44,7 @@ pub(in crate::simulation) struct Watch {
 }
 
 impl Watch {
-    pub(in crate::simulation) fn new(nodes: usize) -> Watch {
+    pub(crate) fn new(nodes: usize) -> Watch {
         Watch {
             election_safety: ElectionSafety::default(),
             one_vote_a_term: OneVoteATerm::default(),
@@ -57,10 +57,7 @@ impl Watch {
     }
 
     /// A node took a step.
-    pub(in crate::simulation) fn stepped(
-        &mut self,
-        view: NodeView<'_>,
-    ) -> Result<(), InvariantViolation> {
+    pub(crate) fn stepped(&mut self, view: NodeView<'_>) -> Result<(), InvariantViolation> {
         let NodeView { id, term, committed, log, .. } = view;
         self.of(id).step(id, term, committed, view.applied)?;
         if view.role == Role::Leader {
@@ -74,16 +71,12 @@ impl Watch {
     }
 
     /// A node started a new process.
-    pub(in crate::simulation) fn restarted(
-        &mut self,
-        id: NodeId,
-        term: Term,
-    ) -> Result<(), InvariantViolation> {
+    pub(crate) fn restarted(&mut self, id: NodeId, term: Term) -> Result<(), InvariantViolation> {
         self.of(id).restarted(id, term)
     }
 
     /// A node's log was changed from `first` on.
-    pub(in crate::simulation) fn appended(
+    pub(crate) fn appended(
         &mut self,
         id: NodeId,
         log: &LogDigest,
@@ -93,10 +86,7 @@ impl Watch {
     }
 
     /// A message leaves its node.
-    pub(in crate::simulation) fn sent(
-        &mut self,
-        message: &Message,
-    ) -> Result<(), InvariantViolation> {
+    pub(crate) fn sent(&mut self, message: &Message) -> Result<(), InvariantViolation> {
         let (from, term) = (NodeId(message.from), Term(message.term));
         match message.get_msg_type() {
             // Pre-votes name a term that no node has entered yet (thesis §9.6).
@@ -116,7 +106,7 @@ impl Watch {
     }
 
     /// A node applies an entry.
-    pub(in crate::simulation) fn applies(
+    pub(crate) fn applies(
         &mut self,
         id: NodeId,
         entry: &CommittedEntry,
@@ -125,7 +115,7 @@ impl Watch {
     }
 
     /// A node has this state as of `index`.
-    pub(in crate::simulation) fn has_state(
+    pub(crate) fn has_state(
         &mut self,
         id: NodeId,
         index: LogIndex,
@@ -135,13 +125,13 @@ impl Watch {
     }
 
     /// A node lost all its data. It is removed from the group before it starts again.
-    pub(in crate::simulation) fn wiped(&mut self, id: NodeId) {
+    pub(crate) fn wiped(&mut self, id: NodeId) {
         *self.of(id) = Monotonic::default();
         self.one_vote_a_term.forget(id);
     }
 
     /// A client learns that the entry at `index` of `log` took effect.
-    pub(in crate::simulation) fn acknowledged<'a>(
+    pub(crate) fn acknowledged<'a>(
         &self,
         index: LogIndex,
         log: &LogDigest,

@@ -1,4 +1,4 @@
-//! Tests of the search on a store without a bug. `harness/tests/simulation.rs` has those with bugs.
+//! Tests of the search on a store without a bug. `harness/tests/explore.rs` has those with bugs.
 
 use super::super::plan::{Action, Rule};
 use super::super::signal::{Condition, Facts, ReplicaEvent, Signal};

@@ -28,7 +28,7 @@ use super::streams::stream;
 use super::world::{PlannedRun, run_plan};
 
 pub use command::{ExploreArgs, explore};
-pub(crate) use found::Found;
+pub use found::Found;
 
 /// Share of the plans that are drawn anew, and share of the others that are branches.
 const NEW_PLANS: f64 = 0.25;
@@ -57,7 +57,7 @@ impl<T> Attempt<T> {
 }
 
 /// The state of a search.
-pub(crate) struct Search {
+pub struct Search {
     rng: ChaCha8Rng,
     bug: Option<Bug>,
     /// For each feature the number of runs that had it.
@@ -85,13 +85,14 @@ impl Parent {
 }
 
 impl Search {
-    pub(crate) fn new(seed: u64, bug: Option<Bug>) -> Search {
+    /// A search that has made no run yet.
+    pub fn new(seed: u64, bug: Option<Bug>) -> Search {
         let rng = stream(seed, "search");
         Search { rng, bug, runs_with: vec![0; Feature::COUNT], corpus: Vec::new() }
     }
 
     /// Makes one run. Returns its violation, if it has one.
-    pub(crate) fn step(&mut self) -> Option<Found> {
+    pub fn step(&mut self) -> Option<Found> {
         self.attempt().violation()
     }
 

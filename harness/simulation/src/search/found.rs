@@ -3,32 +3,32 @@
 use std::path::Path;
 
 use planted_bugs::Bug;
-use report::files;
+use report::{files, shell};
 
 use super::super::options::TraceMode;
 use super::super::plan::Plan;
 use super::super::report::Violation;
 use super::super::setup::PARAMETERS;
 use super::super::world::run_plan;
-use crate::run::command_line;
 
 /// A violation with the inputs of its run.
-pub(crate) struct Found {
+pub struct Found {
     pub(super) plan: Plan,
     pub(super) bug: Option<Bug>,
-    pub(crate) violation: Violation,
+    /// The check that failed.
+    pub violation: Violation,
 }
 
 impl Found {
     /// Runs the plan in this file. Returns its violation, if it has one.
-    pub(crate) fn of_file(path: &Path, bug: Option<Bug>) -> Result<Option<Found>, String> {
+    pub fn of_file(path: &Path, bug: Option<Bug>) -> Result<Option<Found>, String> {
         let plan = Plan::read(path)?;
         let violation = run_plan(&plan, bug, TraceMode::Hash).report.violation;
         Ok(violation.map(|violation| Found { plan, bug, violation }))
     }
 
     /// Removes each rule without which the same check still fails.
-    pub(crate) fn shorten(&mut self) {
+    pub fn shorten(&mut self) {
         let is_implied = |name: &str, values: &[u64]| {
             PARAMETERS.iter().any(|it| it.name == name && it.plain == values && values.len() == 1)
         };
@@ -51,13 +51,13 @@ impl Found {
     }
 
     /// Whether another run of the plan has the same violation.
-    pub(crate) fn repeats(&self) -> bool {
+    pub fn repeats(&self) -> bool {
         let again = run_plan(&self.plan, self.bug, TraceMode::Hash).report.violation;
         again.as_ref() == Some(&self.violation)
     }
 
     /// Writes the plan to a file in this folder. Returns the command that repeats the run.
-    pub(crate) fn write(&self, folder: &Path) -> Result<String, files::WriteError> {
+    pub fn write(&self, folder: &Path) -> Result<String, files::WriteError> {
         let (name, text) =
             (format!("{}-{}", self.violation.check(), self.plan.seed), self.plan.to_toml());
         let mut path = folder.join(format!("{name}.toml"));
@@ -68,18 +68,18 @@ impl Found {
             path = folder.join(format!("{name}-{number}.toml"));
         }
         files::write_atomically(&path, text.as_bytes())?;
-        let path = command_line::quoted(path.as_os_str());
+        let path = shell::quoted(path.as_os_str());
         Ok(command_with_bug(&format!("explore --plan {path}"), self.bug))
     }
 
     /// The last faults and changes of roles before the violation, from a repetition of the run.
-    pub(crate) fn last_events(&self) -> Vec<String> {
+    pub fn last_events(&self) -> Vec<String> {
         run_plan(&self.plan, self.bug, TraceMode::Text).last_events
     }
 
     /// A made-up violation. The plans of all examples have one seed, and differ in their length.
-    #[cfg(test)]
-    pub(crate) fn example(faults_ms: u16) -> Found {
+    #[doc(hidden)]
+    pub fn example(faults_ms: u16) -> Found {
         let (setup, rules, messages) = (systems::setup::SetupSpec::plain(), Vec::new(), Vec::new());
         let plan = Plan { format: 1, seed: 7, setup, faults_ms, think_ms: 50, rules, messages };
         let violation = Violation::Liveness { summary: "no client was served".to_owned() };
@@ -90,5 +90,6 @@ impl Found {
 /// The command line with these arguments, and with the option that plants the bug.
 pub(super) fn command_with_bug(arguments: &str, bug: Option<Bug>) -> String {
     let bug = bug.map_or_else(String::new, |bug| format!(" --bug {}", bug.name()));
-    command_line::with_arguments(&[format!("{arguments}{bug}")])
+    let features: &[&str] = if cfg!(feature = "planted-bugs") { &["planted-bugs"] } else { &[] };
+    format!("{} {arguments}{bug}", shell::program(features))
 }

@@ -11,7 +11,8 @@
 //!
 //! The setup of the cluster is drawn from the seed (`setup`). A run may have a plan instead of the
 //! random nemesis: rules that inject faults at signals of the replicas (`plan`, `steering`). The
-//! guided search makes such plans (`search`).
+//! guided search makes such plans (`search`). [`model_check`] explores every interleaving of a small
+//! cluster instead, and [`worlds`] has the subcommands.
 //!
 //! A run has a safety phase, in which the nemesis acts, and a liveness phase: all faults are
 //! healed, and the cluster must elect a leader and serve every client within a time limit.
@@ -35,6 +36,7 @@ mod judge;
 mod keeper;
 mod lease_holder;
 mod log_digest;
+pub mod model_check;
 mod nemesis;
 mod network;
 mod node;
@@ -43,6 +45,7 @@ mod observe;
 mod operator;
 mod options;
 mod plan;
+mod planted;
 mod replacement;
 mod report;
 mod requests;
@@ -59,14 +62,16 @@ mod trace;
 mod visitors;
 mod watcher;
 mod world;
+pub mod worlds;
 
 pub use self::report::{SimulationReport, Violation};
 pub use command::{SimulateCommand, simulate};
 pub use coverage::{Counter, Coverage};
 pub use invariants::InvariantViolation;
 pub use options::{Checks, FaultIntensity, SimulationOptions, TraceMode};
-pub use search::{ExploreArgs, explore};
-pub(crate) use search::{Found, Search};
+pub use search::{ExploreArgs, Found, Search, explore};
 pub use seeds::{Finding, SeedsSummary, first_violation, run_seeds};
-pub(crate) use setup::{NODES, PARAMETERS};
-pub use world::run;
+pub use world::{run, run_plan_file};
+
+/// The setup parameters of a simulated cluster.
+pub static PARAMETERS: &[&systems::setup::Parameter] = setup::PARAMETERS;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use server::types::{NodeId, Term};
 
 use super::violation::{InvariantViolation, ensure};
-use crate::simulation::log_digest::{EntryDigest, LogDigest};
+use crate::log_digest::{EntryDigest, LogDigest};
 
 /// The last committed index of each term, with the digest there.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use server::membership::Configuration;
 use server::types::{LogIndex, NodeId};
 
 use super::violation::{InvariantViolation, ensure};
-use crate::simulation::log_digest::LogDigest;
+use crate::log_digest::LogDigest;
 
 /// Checks an acknowledged entry. `acknowledging` is the log of the replica that acknowledges it, in
 /// this configuration. `durable` has the synced logs of all nodes; for one that lost its disk also

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness::model_check::{Limits, Memory, ModelOptions, SCOPES, model_check};
+use simulation::model_check::{Limits, Memory, ModelOptions, SCOPES, model_check};
 
 /// Limits of about fifteen seconds of two cores for each scope.
 const LIMITS: Limits =
@@ -69,8 +69,8 @@ fn nodes_with_one_fingerprint_behave_alike() {
 }
 
 mod planted {
-    use harness::model_check::{SCOPES, model_check};
     use planted_bugs::Bug;
+    use simulation::model_check::{SCOPES, model_check};
 
     use super::LIMITS;
 

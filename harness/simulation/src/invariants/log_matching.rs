@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use server::types::NodeId;
 
 use super::violation::{InvariantViolation, ensure};
-use crate::simulation::log_digest::LogDigest;
+use crate::log_digest::LogDigest;
 
 /// The first prefix seen for each (index, term).
 #[derive(Debug, Default)]
