@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use platform::disk::Disk;
 use platform::{NodeId, Platform, PlatformError, ProcessState};
 use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator};
@@ -250,7 +251,7 @@ impl FaultContext<'_> {
 
     /// The nodes that must catch up before a fault takes another copy.
     pub(super) fn behind(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.behind.lock().unwrap_or_else(PoisonError::into_inner)
+        self.behind.lock()
     }
 
     /// Fails if the system has no operator commands.

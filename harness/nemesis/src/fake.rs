@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use platform::{
     Endpoint, Fabric, Link, NodeCommand, NodeId, Platform, PlatformError, ProbeResult,
     ProcessControl, ProcessState,
@@ -64,11 +65,11 @@ impl FakeCluster {
     }
 
     pub(super) fn members(&self) -> MutexGuard<'_, Members> {
-        self.members.lock().unwrap()
+        self.members.lock()
     }
 
     fn members_of(&self, group: u32) -> MutexGuard<'_, Members> {
-        if group == ADDED_GROUP { self.added_group.lock().unwrap() } else { self.members() }
+        if group == ADDED_GROUP { self.added_group.lock() } else { self.members() }
     }
 
     pub(super) fn all_run(&self) -> bool {
@@ -81,7 +82,7 @@ impl FakeCluster {
     }
 
     fn states(&self) -> MutexGuard<'_, BTreeMap<NodeId, ProcessState>> {
-        self.states.lock().unwrap()
+        self.states.lock()
     }
 
     fn run(&self, node: NodeId) -> ProcessState {
@@ -143,13 +144,13 @@ impl NodeControl for FakeCluster {
     }
 
     fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
-        self.wiped.lock().unwrap().remove(&node);
+        self.wiped.lock().remove(&node);
         Ok(self.run(node))
     }
 
     fn wipe(&self, node: NodeId) -> Result<u64, PlatformError> {
         assert!(matches!(self.state(node), ProcessState::Gone { .. }), "{node} uses its data");
-        self.wiped.lock().unwrap().insert(node);
+        self.wiped.lock().insert(node);
         Ok(4_096)
     }
 
@@ -192,7 +193,7 @@ impl NodeControl for FakeCluster {
                 match change {
                     MemberChange::Demote { node } => members.insert(node, MemberRole::Learner),
                     MemberChange::Promote { node } | MemberChange::Add { node, .. } => {
-                        assert!(!self.wiped.lock().unwrap().contains(&node), "{node} is empty");
+                        assert!(!self.wiped.lock().contains(&node), "{node} is empty");
                         members.insert(node, MemberRole::Voter)
                     }
                     MemberChange::Remove { node } => members.remove(&node),

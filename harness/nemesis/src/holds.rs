@@ -1,8 +1,8 @@
 //! The nodes that faults hold. No other fault may touch a node while it is held.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use platform::NodeId;
 
 /// The held nodes, by the index of their fault in the plan.
@@ -47,7 +47,7 @@ impl Holds {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, Vec<NodeId>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,9 +1,10 @@
 //! Injects and heals planned faults, and records the evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::{Mutex, MutexGuard};
 use platform::{NodeId, Platform};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -185,7 +186,7 @@ impl Injector {
     }
 
     fn active(&self) -> MutexGuard<'_, BTreeMap<usize, Active>> {
-        self.active.lock().unwrap_or_else(PoisonError::into_inner)
+        self.active.lock()
     }
 
     pub(super) fn context(&self, index: usize) -> FaultContext<'_> {

@@ -10,8 +10,9 @@
 //! Invariant: the effects of a claim end with the claim, and no other effects do.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use platform::{Fabric, Link, LinkConditions, Platform, PlatformError};
 
 /// The network between the nodes, shared by all faults.
@@ -48,7 +49,7 @@ impl Network {
 
     /// A new claim, without effects.
     pub(super) fn claim(self: &Arc<Network>) -> NetworkClaim {
-        let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut claims = self.claims.lock();
         claims.next += 1;
         let owner = claims.next;
         NetworkClaim { network: Arc::clone(self), owner }
@@ -56,7 +57,7 @@ impl Network {
 
     /// Whether a fault cuts any link.
     pub(super) fn has_cuts(&self) -> bool {
-        let claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        let claims = self.claims.lock();
         claims.by_owner.values().any(|effects| !effects.cut.is_empty())
     }
 
@@ -68,7 +69,7 @@ impl Network {
         change: impl FnOnce(&mut LinkEffects),
     ) -> Result<(), PlatformError> {
         // Locked until the fabric has applied it, so that the last change is the one in force.
-        let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut claims = self.claims.lock();
         let before = (claims.cuts(), claims.conditions());
         change(claims.by_owner.entry(owner).or_default());
         if claims.by_owner[&owner].is_empty() {
@@ -136,7 +137,7 @@ impl NetworkClaim {
 
     /// The links that no other claim affects. Only their probes tell about this claim.
     pub(super) fn alone_on(&self, links: impl IntoIterator<Item = Link>) -> Vec<Link> {
-        let claims = self.network.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        let claims = self.network.claims.lock();
         let others: Vec<&LinkEffects> = claims
             .by_owner
             .iter()
@@ -186,7 +187,7 @@ mod tests {
         }
 
         fn cut(&self, links: &BTreeSet<Link>) -> Result<(), PlatformError> {
-            self.cut.lock().unwrap().clone_from(links);
+            self.cut.lock().clone_from(links);
             Ok(())
         }
 
@@ -203,7 +204,7 @@ mod tests {
             conditions: &BTreeMap<Link, LinkConditions>,
             _: u64,
         ) -> Result<(), PlatformError> {
-            self.conditions.lock().unwrap().clone_from(conditions);
+            self.conditions.lock().clone_from(conditions);
             Ok(())
         }
     }
@@ -243,13 +244,13 @@ mod tests {
         second.cut(&BTreeSet::from([LINK, OTHER])).unwrap();
         let slow = LinkConditions { delay: Duration::from_millis(5), ..LinkConditions::NONE };
         first.shape(&BTreeMap::from([(OTHER, slow)]), 1).unwrap();
-        assert_eq!(*told.cut.lock().unwrap(), BTreeSet::from([LINK, OTHER]));
+        assert_eq!(*told.cut.lock(), BTreeSet::from([LINK, OTHER]));
         assert_eq!(first.alone_on([LINK, OTHER]), vec![]);
         drop(second);
-        assert_eq!(*told.cut.lock().unwrap(), BTreeSet::from([LINK]));
-        assert_eq!(*told.conditions.lock().unwrap(), BTreeMap::from([(OTHER, slow)]));
+        assert_eq!(*told.cut.lock(), BTreeSet::from([LINK]));
+        assert_eq!(*told.conditions.lock(), BTreeMap::from([(OTHER, slow)]));
         assert_eq!(first.alone_on([LINK, OTHER]), vec![LINK, OTHER]);
         first.release().unwrap();
-        assert!(told.cut.lock().unwrap().is_empty() && told.conditions.lock().unwrap().is_empty());
+        assert!(told.cut.lock().is_empty() && told.conditions.lock().is_empty());
     }
 }

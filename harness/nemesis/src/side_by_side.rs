@@ -10,9 +10,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::ScopedJoinHandle;
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::footprint::LENGTH_MIN;
 use crate::injector::{Action, Injector};
@@ -140,7 +141,7 @@ impl Injector {
         let footprint = planned.fault.footprint(self.nodes.len());
         let links = footprint.changes_links.then_some(&turns.links);
         let turn = links.or(footprint.changes_members().then_some(&turns.members))?;
-        Some(turn.lock().unwrap_or_else(PoisonError::into_inner))
+        Some(turn.lock())
     }
 }
 

@@ -7,11 +7,11 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use parking_lot::Mutex;
 use workloads::checker::transitions::{Call, Transitions};
 use workloads::history::Value;
 
@@ -90,7 +90,7 @@ fn flaw_of_script(path: &Path) -> Option<String> {
 
 impl Transitions for Program {
     fn next(&self, state: &Value, call: &Call) -> Result<Vec<Value>, String> {
-        let mut pipes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pipes = self.0.lock();
         let mut question =
             serde_json::to_vec(&Question::new(state, call)).map_err(|error| error.to_string())?;
         question.push(b'\n');

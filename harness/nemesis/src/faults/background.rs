@@ -1,8 +1,10 @@
 //! A thread that repeats a fault's steps until the fault is healed.
 
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 /// Tells the thread to stop.
 #[derive(Debug, Default)]
@@ -14,9 +16,9 @@ pub(super) struct StopFlag {
 impl StopFlag {
     /// Waits for `patience`, or until the thread must stop. Returns whether it must stop.
     pub(super) fn wait(&self, patience: Duration) -> bool {
-        let asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
-        let waited = self.changed.wait_timeout_while(asked, patience, |asked| !*asked);
-        *waited.unwrap_or_else(PoisonError::into_inner).0
+        let mut asked = self.asked.lock();
+        self.changed.wait_while_for(&mut asked, |asked| !*asked, patience);
+        *asked
     }
 
     /// Waits until the condition holds, `patience` at most. Returns whether it holds.
@@ -38,7 +40,7 @@ impl StopFlag {
     }
 
     fn ask(&self) {
-        *self.asked.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.asked.lock() = true;
         self.changed.notify_all();
     }
 }

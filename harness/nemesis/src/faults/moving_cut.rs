@@ -1,11 +1,12 @@
 //! A cut that changes while the fault lasts: a background thread applies one step after the other.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use platform::Link;
 use serde_json::json;
 
@@ -77,7 +78,7 @@ impl Mover {
                 Ok(()) | Err(RecvTimeoutError::Disconnected) => return,
             }
             let changed = self.claim.cut(&step.links);
-            let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut progress = self.progress.lock();
             match changed {
                 Ok(()) => progress.steps += 1,
                 Err(error) => {
@@ -119,7 +120,7 @@ impl ActiveFault for MovingCut {
         let MovingCut { stop, claim, touched, dropped_before, progress } = *self;
         drop(stop);
         let seen = heal_cut(&claim, &touched, dropped_before, context, record);
-        let progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let progress = progress.lock();
         record.parameters["steps"] = json!(progress.steps);
         record.parameters["links"] = json!(link_names(&touched));
         match (&progress.problem, seen) {

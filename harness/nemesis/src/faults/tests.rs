@@ -83,7 +83,7 @@ fn acts_and_is_undone(plan: &[PlannedFault]) {
         assert!(cluster.all_run(), "{name:?}");
         assert!(cluster.members().values().all(|role| role.votes()), "{name:?}");
         assert_eq!(cluster.members().len(), 5, "{name:?}");
-        assert!(cluster.wiped.lock().unwrap().is_empty(), "{name:?}");
+        assert!(cluster.wiped.lock().is_empty(), "{name:?}");
     }
 }
 
@@ -152,7 +152,7 @@ fn no_majority_is_ever_wiped_or_out() {
         let record = only(injector.perform(Action::Install(index)));
         assert_eq!(record.outcome, FaultOutcome::Skipped, "{record:#?}");
     }
-    assert_eq!(cluster.wiped.lock().unwrap().len(), 2);
+    assert_eq!(cluster.wiped.lock().len(), 2);
     drop(injector);
     assert!(cluster.all_run() && cluster.members().contains_key(&NodeId(5)));
 }
@@ -163,7 +163,7 @@ fn a_member_leaves_an_added_group_too_unless_that_group_needs_it() {
     plan.retain(|it| it.fault.variant() == "shrink, leader");
     for (voters, during) in [(3, 2), (2, 2)] {
         let cluster = Arc::new(FakeCluster::new(5));
-        let added = || cluster.added_group.lock().unwrap();
+        let added = || cluster.added_group.lock();
         added().extend((1..=voters).map(|node| (NodeId(node), MemberRole::Voter)));
         let mut injector = cluster.injector(plan.clone());
         let record = only(injector.perform(Action::Install(0)));
@@ -179,7 +179,7 @@ fn a_member_leaves_an_added_group_too_unless_that_group_needs_it() {
 fn an_added_group_gets_the_repeated_commands_too() {
     for fault in planned(&[&TRANSFER, &SNAPSHOT]) {
         let cluster = Arc::new(FakeCluster::new(5));
-        cluster.added_group.lock().unwrap().insert(NodeId(1), MemberRole::Leader);
+        cluster.added_group.lock().insert(NodeId(1), MemberRole::Leader);
         let record = only(cluster.injector(vec![fault]).perform(Action::Install(0)));
         assert_eq!(record.evidence["install"]["succeeded"], 2, "{record:#?}");
     }

@@ -6,9 +6,9 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
+use parking_lot::Mutex;
 
 use super::{ClockSetting, SetClock, image, real_time};
 use crate::PlatformError;
@@ -79,7 +79,7 @@ impl ClockPage {
 
     /// Changes the setting. Readers wait while it is being written.
     pub(crate) fn set(&self, setting: ClockSetting) -> SetClock {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         // SAFETY: mapped and aligned for as long as self lives; the kernel has filled it with
         // zeros, which are valid.
         let shared = unsafe { self.shared.as_ref() };
@@ -99,7 +99,7 @@ impl ClockPage {
 
     /// The latest setting.
     pub(crate) fn current(&self) -> SetClock {
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.current.lock()
     }
 }
 

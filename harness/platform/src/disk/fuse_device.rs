@@ -2,7 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::device::Device;
 use super::mount::Mounted;
@@ -33,7 +35,7 @@ impl FuseDevice {
     }
 
     fn mounted(&self) -> MutexGuard<'_, Option<Mounted>> {
-        self.mounted.lock().unwrap_or_else(PoisonError::into_inner)
+        self.mounted.lock()
     }
 }
 

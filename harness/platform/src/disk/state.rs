@@ -14,7 +14,7 @@ use std::ffi::OsString;
 use std::fs::{File, FileType};
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use disk::{
@@ -22,6 +22,7 @@ use disk::{
 };
 use fuser::ReplyEmpty;
 use nix::errno::Errno;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -79,7 +80,7 @@ impl Shared {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Simulates a power loss. No file may be open, and the kernel must have dropped its caches.
@@ -148,9 +149,7 @@ impl Shared {
         let mut state = self.lock();
         while !state.is_ending {
             let wait = state.answer_due(Instant::now());
-            let wait = wait.unwrap_or(Duration::MAX);
-            let waited = self.changed.wait_timeout(state, wait);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut state, wait.unwrap_or(Duration::MAX));
         }
         // The kernel returns an error for each dropped reply.
         state.late.clear();

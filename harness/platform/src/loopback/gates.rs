@@ -1,8 +1,8 @@
 //! The open and cut links, as all proxies see them.
 
 use std::collections::BTreeSet;
-use std::sync::{PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::Link;
@@ -22,14 +22,14 @@ impl Gates {
 
     /// Closes these links and opens all others. Waits for every write in progress.
     pub(super) fn replace(&self, links: &BTreeSet<Link>) {
-        *self.cut.write().unwrap_or_else(PoisonError::into_inner) = links.clone();
+        *self.cut.write() = links.clone();
         self.changed.send_replace(());
     }
 
     /// Runs a step that does not block, while the link is guaranteed to stay open. None if it is
     /// cut.
     pub(super) fn while_open<T>(&self, link: Link, step: impl FnOnce() -> T) -> Option<T> {
-        let cut = self.cut.read().unwrap_or_else(PoisonError::into_inner);
+        let cut = self.cut.read();
         (!cut.contains(&link)).then(step)
     }
 
@@ -43,7 +43,7 @@ impl Gates {
     }
 
     fn is_cut(&self, links: &[Link]) -> bool {
-        let cut = self.cut.read().unwrap_or_else(PoisonError::into_inner);
+        let cut = self.cut.read();
         links.iter().any(|link| cut.contains(link))
     }
 }

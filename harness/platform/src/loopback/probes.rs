@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpListener as StdListener, TcpStream as StdStream};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
@@ -52,7 +53,7 @@ impl Probes {
         links: &[Link],
         patience: Duration,
     ) -> Result<Vec<ProbeResult>, PlatformError> {
-        let mut round = self.round.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut round = self.round.lock();
         *round += 1;
         self.arrivals.begin(*round, links);
         let deadline = Instant::now() + patience;
@@ -80,14 +81,14 @@ impl Probes {
 impl Arrivals {
     fn begin(&self, round: u64, links: &[Link]) {
         let counts = links.iter().map(|&link| (link, 0)).collect();
-        *self.counts.lock().unwrap_or_else(PoisonError::into_inner) = (round, counts);
+        *self.counts.lock() = (round, counts);
     }
 
     /// Counts a probe. Bytes held back by a cut arrive after it; they belong to an earlier round
     /// and do not count.
     fn count(&self, frame: &[u8; FRAME]) {
         let (sent_round, link) = decode(frame);
-        let mut current = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.counts.lock();
         if current.0 == sent_round
             && let Some(count) = current.1.get_mut(&link)
         {
@@ -97,15 +98,11 @@ impl Arrivals {
     }
 
     fn wait(&self, deadline: Instant) -> BTreeMap<Link, u32> {
-        let current = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
-        let left = deadline.saturating_duration_since(Instant::now());
+        let mut current = self.counts.lock();
         let missing = |current: &mut (u64, BTreeMap<Link, u32>)| {
             current.1.values().any(|&count| count < PROBES)
         };
-        let (current, _) = self
-            .changed
-            .wait_timeout_while(current, left, missing)
-            .unwrap_or_else(PoisonError::into_inner);
+        self.changed.wait_while_until(&mut current, missing, deadline);
         current.1.clone()
     }
 

@@ -23,6 +23,7 @@ use nix::sys::prctl;
 use nix::sys::signal::{self, SaFlags, SigAction, SigHandler, SigSet, SigmaskHow, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork, getegid, geteuid, pipe2, setpgid};
+use procfs::process::Process;
 
 use super::netlink::Route;
 use crate::PlatformError;
@@ -148,10 +149,11 @@ pub(crate) fn furnish() -> Result<(), PlatformError> {
 
 /// The pid of this process according to /proc, which still shows the outer namespaces.
 fn outside_pid() -> Result<i32, PlatformError> {
-    let error = |error| PlatformError::os("read /proc/self", error);
-    let link = std::fs::read_link("/proc/self").map_err(error)?;
-    let pid = link.to_str().and_then(|pid| pid.parse().ok());
-    pid.ok_or_else(|| error(io::Error::other(format!("{} is no pid", link.display()))))
+    own_process().map(|process| process.pid)
+}
+
+fn own_process() -> Result<Process, PlatformError> {
+    Process::myself().map_err(|error| PlatformError::os("read /proc/self", io::Error::other(error)))
 }
 
 fn os(what: &str, errno: Errno) -> PlatformError {
@@ -167,14 +169,10 @@ fn has_capabilities() -> Result<bool, PlatformError> {
     const CAP_NET_ADMIN: u32 = 12;
     const CAP_SYS_ADMIN: u32 = 21;
     const NEEDED: u64 = 1 << CAP_NET_ADMIN | 1 << CAP_SYS_ADMIN;
-    let status = std::fs::read_to_string("/proc/self/status")
-        .map_err(|error| PlatformError::os("read /proc/self/status", error))?;
-    let effective = status
-        .lines()
-        .find_map(|line| line.strip_prefix("CapEff:"))
-        .and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok())
-        .unwrap_or(0);
-    Ok(effective & NEEDED == NEEDED)
+    let status = own_process()?
+        .status()
+        .map_err(|error| PlatformError::os("read /proc/self/status", io::Error::other(error)))?;
+    Ok(status.capeff & NEEDED == NEEDED)
 }
 
 /// Makes the inner process end with the outer one, and installs signal handlers.

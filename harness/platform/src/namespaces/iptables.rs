@@ -12,10 +12,11 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 
 use super::prober::Prober;
 use super::topology::{Topology, enter_network};
@@ -88,7 +89,7 @@ impl Fabric for Iptables {
     }
 
     fn cut(&self, links: &BTreeSet<Link>) -> Result<(), PlatformError> {
-        let mut current = self.cut.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.cut.lock();
         // Updated rule by rule, so that a change that failed half-way can still be healed.
         let (added, removed): (Vec<Link>, Vec<Link>) = (
             links.difference(&current).copied().collect(),

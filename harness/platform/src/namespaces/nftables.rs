@@ -17,8 +17,10 @@
 //! between two packets. Talks to the kernel directly; the program `nft` is not needed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::netlink::{ACK, APPEND, CREATE, DUMP, Message, Socket, attributes};
 use super::prober::Prober;
@@ -124,11 +126,11 @@ impl Nftables {
     }
 
     fn socket(&self) -> MutexGuard<'_, Socket> {
-        self.socket.lock().unwrap_or_else(PoisonError::into_inner)
+        self.socket.lock()
     }
 
     fn links(&self) -> MutexGuard<'_, Links> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
+        self.links.lock()
     }
 
     fn replace(

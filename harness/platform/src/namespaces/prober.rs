@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, poll};
+use parking_lot::Mutex;
 
 use super::topology::Topology;
 use crate::NodeId;
@@ -90,7 +91,7 @@ impl Prober {
         train: PacketTrain,
         until: Until,
     ) -> Result<Vec<LinkMeasurement>, PlatformError> {
-        let mut round = self.round.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut round = self.round.lock();
         *round += 1;
         let mut arrivals: BTreeMap<Link, Arrivals> =
             links.iter().map(|&link| (link, Arrivals::default())).collect();

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::spawner::Spawner;
 use super::stub::{Isolation, Stub, StubPlan};
@@ -91,7 +91,7 @@ impl NodeProcesses {
     fn slot(&self, node: NodeId) -> Result<MutexGuard<'_, Slot>, PlatformError> {
         let slot = self.slots.get(&node);
         let slot = slot.ok_or_else(|| PlatformError::Unsupported(format!("there is no {node}")))?;
-        Ok(slot.lock().unwrap_or_else(PoisonError::into_inner))
+        Ok(slot.lock())
     }
 
     fn isolation(&self, node: NodeId) -> Result<Isolation, PlatformError> {
@@ -242,7 +242,7 @@ impl ProcessControl for NodeProcesses {
 impl Drop for NodeProcesses {
     fn drop(&mut self) {
         for (&node, slot) in &self.slots {
-            let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut slot = slot.lock();
             // A node that cannot be killed now ends with the harness, when its pipe closes.
             let _ = self.kill_locked(node, &mut slot);
         }

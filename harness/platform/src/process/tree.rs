@@ -3,8 +3,9 @@
 //! daemonising.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
+
+use procfs::process::{Process, all_processes};
 
 /// State letters of /proc: `R`, `S`, `D`, `T`, `Z`, ...
 type State = u8;
@@ -12,14 +13,9 @@ type State = u8;
 /// Every descendant of `root`, with its parent.
 pub(crate) fn descendants(root: i32) -> io::Result<BTreeMap<i32, i32>> {
     let mut children: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
-    for entry in fs::read_dir("/proc")? {
-        let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse().ok()) else {
-            continue;
-        };
-        // A process that has ended since the directory was read is not an error.
-        if let Some((_, parent)) = read_stat(&format!("/proc/{pid}/stat")) {
-            children.entry(parent).or_default().push(pid);
-        }
+    // A process that has ended since the directory was read is not an error.
+    for stat in all_processes().map_err(io::Error::other)?.flat_map(|process| process?.stat()) {
+        children.entry(stat.ppid).or_default().push(stat.pid);
     }
     let mut found = BTreeMap::new();
     let mut frontier = vec![root];
@@ -35,17 +31,13 @@ pub(crate) fn descendants(root: i32) -> io::Result<BTreeMap<i32, i32>> {
 
 /// The state of every thread of a process; empty if it is gone.
 fn thread_states(pid: i32) -> Vec<State> {
-    let Ok(tasks) = fs::read_dir(format!("/proc/{pid}/task")) else { return Vec::new() };
-    tasks
-        .flatten()
-        .filter_map(|task| read_stat(&format!("{}/stat", task.path().display())))
-        .map(|(state, _)| state)
-        .collect()
+    let tasks = Process::new(pid).and_then(|process| process.tasks()).into_iter().flatten();
+    tasks.flat_map(|task| task?.stat()).map(|stat| stat.state as State).collect()
 }
 
 /// The state of a process; none if it is gone.
 pub(crate) fn state(pid: i32) -> Option<u8> {
-    read_stat(&format!("/proc/{pid}/stat")).map(|(state, _)| state)
+    Some(Process::new(pid).ok()?.stat().ok()?.state as State)
 }
 
 /// Whether every thread of every process is stopped or has ended.
@@ -74,33 +66,12 @@ fn is_halted(state: State) -> bool {
 
 /// The pid of a process in its innermost pid namespace.
 pub(crate) fn innermost_pid(pid: i32) -> Option<i32> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
-    line.split_whitespace().last()?.parse().ok()
-}
-
-fn read_stat(path: &str) -> Option<(State, i32)> {
-    parse_stat(&fs::read(path).ok()?)
-}
-
-/// Parses state and parent. The name before them may contain spaces and parentheses.
-fn parse_stat(stat: &[u8]) -> Option<(State, i32)> {
-    let name_end = stat.iter().rposition(|&byte| byte == b')')?;
-    let rest = std::str::from_utf8(stat.get(name_end + 1..)?).ok()?;
-    let mut fields = rest.split_whitespace();
-    let state = *fields.next()?.as_bytes().first()?;
-    Some((state, fields.next()?.parse().ok()?))
+    Process::new(pid).ok()?.status().ok()?.nspid?.pop()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_name_with_parentheses_is_skipped() {
-        assert_eq!(parse_stat(b"12 (a) b (c)) S 7 12 12 0"), Some((b'S', 7)));
-        assert_eq!(parse_stat(b"12 (a"), None);
-    }
 
     #[test]
     fn this_process_is_below_its_parent_and_runs() {

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::eventfd::{EfdFlags, EventFd};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::offload::{Checksums, set_checksums};
 use super::port::{FRAME_MAX, Port};
@@ -127,7 +128,7 @@ impl Drop for Switch {
 
 impl Shared {
     fn shaper(&self) -> MutexGuard<'_, Shaper> {
-        self.shaper.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shaper.lock()
     }
 
     fn wake(&self) {
