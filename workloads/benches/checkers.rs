@@ -9,7 +9,7 @@ use divan::counter::{BytesCount, ItemsCount};
 use divan::{Bencher, black_box};
 use workloads::checker::linearizable::Unlimited;
 use workloads::checker::online::Online;
-use workloads::checker::{CheckOptions, checker};
+use workloads::checker::{CheckOptions, Verdict, checker};
 use workloads::history::edn::EdnWriter;
 use workloads::history::jsonl::write_event;
 use workloads::history::{
@@ -105,6 +105,39 @@ mod judge {
     fn invalid(bencher: Bencher<'_, '_>, (model, violation): (&str, &str)) {
         judge(bencher, model, Some(violation));
     }
+}
+
+/// Judges reads, writes and compare-and-sets of five values on one key, which need the general
+/// search.
+#[divan::bench(args = [200, 1_000, 5_000])]
+fn search(bencher: Bencher<'_, '_>, operations: usize) {
+    /// A history stays valid if different values are made equal.
+    fn one_of_five(value: &Value) -> Value {
+        match value.as_list() {
+            Some([old, new]) => Value::from([one_of_five(old), one_of_five(new)]),
+            _ => value.as_u64().map_or(Value::Null, |number| Value::from(number % 5)),
+        }
+    }
+    let options = SyntheticOptions {
+        operations,
+        concurrency: 10,
+        crash_rate: 0.01,
+        keys: 1,
+        at: 0.5,
+        seed: 1,
+    };
+    let model = synthetic("cas-register").expect("the model is known");
+    let mut history = generate(model, None, &options).expect("nothing is planted").0;
+    for operation in &mut history {
+        operation.invoked = one_of_five(&operation.invoked);
+        operation.result = one_of_five(&operation.result);
+    }
+    let info = checker("cas-register", None).expect("the model has a checker");
+    let options = CheckOptions::default();
+    bencher.counter(ItemsCount::new(history.len())).bench(|| {
+        let check = (info.check)(&history, &options, &Unlimited).expect("the operations fit");
+        assert_eq!(check.verdict, Verdict::Valid);
+    });
 }
 
 /// Checks the events of a run one by one, as they arrive.
