@@ -6,9 +6,10 @@ use std::ffi::OsString;
 
 use clap::{Args, CommandFactory, FromArgMatches, Subcommand};
 
-use crate::cli::{Cli, RunArgs};
+use crate::cli::{Cli, Command, RunArgs};
 use crate::commands::archive::{self, PruneArgs, SiteArgs};
 use crate::commands::hunt::{HuntArgs, HuntExtras};
+use crate::commands::rerun::RerunExtras;
 use crate::commands::suite::{SuiteArgs, SuiteExtras};
 use crate::run::extras::RunExtras;
 
@@ -19,6 +20,7 @@ pub(crate) enum Invocation {
     Run(Box<RunArgs>, RunExtras),
     Suite(SuiteArgs, SuiteExtras),
     Hunt(HuntArgs, HuntExtras),
+    Rerun(Box<Command>, RerunExtras),
     Private(PrivateCommand),
 }
 
@@ -51,6 +53,10 @@ impl Invocation {
                 HuntArgs::from_arg_matches(own)?,
                 HuntExtras::from_arg_matches(own)?,
             ),
+            Some((name, own)) if RerunExtras::COMMANDS.contains(&name) => Invocation::Rerun(
+                Box::new(Command::from_arg_matches(&matches)?),
+                RerunExtras::from_arg_matches(own)?,
+            ),
             Some((name, _)) if PrivateCommand::has_subcommand(name) => {
                 Invocation::Private(PrivateCommand::from_arg_matches(&matches)?)
             }
@@ -68,6 +74,7 @@ pub(crate) fn command() -> clap::Command {
     PrivateCommand::augment_subcommands(RunExtras::augment_args(Cli::command()))
         .mut_subcommand("suite", SuiteExtras::augment_args)
         .mut_subcommand("hunt", HuntExtras::augment_args)
+        .mut_subcommands(RerunExtras::add_to)
 }
 
 #[cfg(test)]

@@ -55,6 +55,7 @@ pub fn main() -> i32 {
         Invocation::Hunt(args, extras) => {
             return guarded(|| commands::hunt::run_with(&args, &extras));
         }
+        Invocation::Rerun(command, extras) => return guarded(|| extras.run(&command)),
         Invocation::Private(command) => return guarded(|| command.run()),
     };
     #[cfg(feature = "store")]
@@ -101,16 +102,6 @@ fn perform(cli: Cli) -> i32 {
         Some(Command::Report { run }) => (commands::report::report(&run), exit_code::BAD_USAGE),
         Some(Command::Compare(args)) => (commands::compare::compare(&args), exit_code::BAD_USAGE),
         Some(Command::Serve(args)) => (serve(args), exit_code::BAD_USAGE),
-        Some(Command::Replay(args)) => {
-            (commands::replay::replay(&args).map_err(Into::into), exit_code::BAD_USAGE)
-        }
-        Some(Command::Shrink(args)) => {
-            (commands::shrink::shrink(&args).map_err(Into::into), exit_code::BAD_USAGE)
-        }
-        Some(Command::Why(args)) => usage_or_failure(commands::why::run(&args)),
-        Some(Command::CrashPoints(args)) => {
-            (commands::crash_points::crash_points(&args), exit_code::BAD_USAGE)
-        }
         Some(Command::Exec { run, command }) => {
             (commands::exec::exec(&run, &command), exit_code::BAD_USAGE)
         }
@@ -123,10 +114,15 @@ fn perform(cli: Cli) -> i32 {
             (shown.map_err(Into::into), exit_code::BAD_USAGE)
         }
         Some(Command::Doctor) => (doctor(), exit_code::HARNESS_FAILURE),
-        Some(Command::SealedCheck(args)) => {
-            (commands::sealed_check::run(&args), exit_code::HARNESS_FAILURE)
-        }
-        Some(Command::Suite(_) | Command::Hunt(_)) => {
+        Some(Command::SealedCheck(args)) => usage_or_failure(commands::sealed_check::run(&args)),
+        Some(
+            Command::Suite(_)
+            | Command::Hunt(_)
+            | Command::Replay(_)
+            | Command::Shrink(_)
+            | Command::Why(_)
+            | Command::CrashPoints(_),
+        ) => {
             unreachable!("they are parsed with their extras")
         }
         Some(Command::Findings(args)) => usage_or_failure(commands::findings::run(&args)),

@@ -13,6 +13,7 @@ pub mod list;
 pub mod partial;
 pub mod replay;
 pub mod report;
+pub(crate) mod rerun;
 pub mod sealed_check;
 pub mod serve;
 pub mod shrink;

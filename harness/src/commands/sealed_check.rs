@@ -2,7 +2,6 @@
 //! compares every system call.
 
 use std::ffi::OsString;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,10 +12,15 @@ use clap::Args;
 use platform::output;
 use report::{exit_code, words};
 
-use crate::run::child_runs::{ChildRuns, code};
-use crate::run::scenario_run::{Faults, Outcome};
+use crate::run::child_runs::ChildRuns;
+use crate::run::outcome::{Faults, Outcome};
+use crate::run::pool::{Output, Pool, Request, cores, empty_folder};
+use crate::run::subject::Subject;
 use crate::sealed_world::repetition;
 use crate::usage::duration;
+
+/// Lines of stderr that are shown for a run that failed.
+const STDERR_LINES: usize = 30;
 
 /// Options of `sealed-check`.
 #[derive(Debug, Args)]
@@ -24,6 +28,9 @@ pub struct SealedCheckArgs {
     /// System under test; see `list systems`
     #[arg(long, default_value = "store")]
     system: String,
+    /// TOML file that describes your system; see docs/adapters.md
+    #[arg(long, value_name = "FILE")]
+    adapter: Option<PathBuf>,
     /// Operations of the clients; see `list workloads`
     #[arg(long, default_value = "register")]
     workload: String,
@@ -51,7 +58,7 @@ pub struct SealedCheckArgs {
     /// Start no threads that keep the cores busy, for machines that have other work
     #[arg(long)]
     no_load: bool,
-    /// Further options of the runs, such as `-- --adapter FILE`
+    /// Further options of the runs, such as `-- --rate 50`
     #[arg(last = true, value_name = "OPTIONS")]
     more: Vec<OsString>,
 }
@@ -62,7 +69,7 @@ struct Load(Arc<AtomicBool>);
 impl Load {
     fn start() -> Load {
         let ended = Arc::new(AtomicBool::new(false));
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+        for _ in 0..cores() {
             let ended = ended.clone();
             std::thread::spawn(move || while !ended.load(Ordering::Relaxed) {});
         }
@@ -109,37 +116,35 @@ impl Pairs {
 /// Makes the pairs. The exit code is 1 if the runs of a pair differ, and 2 if a pair is undecided or
 /// was not made. Must be called while the process has one thread.
 pub fn run(args: &SealedCheckArgs) -> anyhow::Result<i32> {
+    // Without `--adapter` the runs check the system, which may get its adapter after `--`.
+    let resolve = |adapter| Subject::resolve(&args.system, Some(adapter), &args.out);
+    let subject = args.adapter.as_deref().map(resolve).transpose()?;
+    let system = subject.as_ref().map_or(args.system.as_str(), |subject| subject.entry.name);
+    let adapter = subject.as_ref().and_then(|subject| subject.adapter.as_deref());
     let runs = ChildRuns::prepare()?;
+    let mut pool = Pool::new(&runs, 2);
     let _load = (!args.no_load).then(Load::start);
     let mut hashes = Vec::new();
     let mut pairs = Pairs::default();
-    'seeds: for seed in (args.seed..).take(args.pairs as usize) {
-        let out = args.out.join(format!("{}-{seed}", args.system));
-        if out.exists() {
-            std::fs::remove_dir_all(&out).with_context(|| format!("delete {}", out.display()))?;
-        }
+    for seed in (args.seed..).take(args.pairs as usize) {
+        let out = args.out.join(format!("{system}-{seed}"));
+        empty_folder(&out)?;
         let folders = [out.join("first"), out.join("second")];
-        let mut children = Vec::new();
         for folder in &folders {
-            std::fs::create_dir_all(folder)
-                .with_context(|| format!("create {}", folder.display()))?;
-            let output = folder.join("output.txt");
-            let output =
-                (File::create(&output)?.into(), File::options().append(true).open(&output)?.into());
-            children.push(runs.start(arguments(args, seed, folder), Some(output))?);
+            let arguments = arguments(args, system, adapter, seed);
+            pool.start((), Request { arguments, output: Output::Folder(folder.clone()) })?;
         }
         let mut outcomes = Vec::new();
-        for (child, folder) in children.into_iter().zip(&folders) {
-            let (status, interrupted) = runs.supervise(child)?;
-            if interrupted {
-                break 'seeds;
+        while let Some(((), run)) = pool.next_in_order(|| Ok(None))? {
+            let has_failed =
+                matches!(run.exit_code, exit_code::BAD_USAGE | exit_code::HARNESS_FAILURE);
+            if has_failed && !run.interrupted {
+                anyhow::bail!("a run failed:\n{}", run.stderr_tail(STDERR_LINES));
             }
-            if let exit_code::BAD_USAGE | exit_code::HARNESS_FAILURE = code(status) {
-                let text = std::fs::read_to_string(folder.join("output.txt")).unwrap_or_default();
-                anyhow::bail!("a run failed:\n{}", text.trim_end());
-            }
-            let run = folder.join("latest");
-            outcomes.push(Outcome::read(code(status), Some(run.as_path()), Faults::Optional));
+            outcomes.push(run.outcome(Faults::Optional));
+        }
+        if pool.is_stopped() {
+            break;
         }
         let [first, second] = folders.map(|folder| folder.join("latest"));
         let found = repetition::compare(&first, &second)?;
@@ -168,19 +173,25 @@ pub fn run(args: &SealedCheckArgs) -> anyhow::Result<i32> {
     Ok(pairs.exit_code(args.pairs))
 }
 
-fn arguments(args: &SealedCheckArgs, seed: u64, out: &Path) -> Vec<OsString> {
+fn arguments(
+    args: &SealedCheckArgs,
+    system: &str,
+    adapter: Option<&Path>,
+    seed: u64,
+) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = vec![
         "--world=sealed".into(),
         "--full-log".into(),
-        format!("--system={}", args.system).into(),
+        format!("--system={system}").into(),
         format!("--workload={}", args.workload).into(),
         format!("--faults={}", args.faults).into(),
         format!("--nodes={}", args.nodes).into(),
         format!("--time-limit={}", humantime::format_duration(args.time_limit)).into(),
         format!("--seed={seed}").into(),
-        "--out".into(),
-        out.into(),
     ];
+    if let Some(adapter) = adapter {
+        arguments.extend(["--adapter".into(), adapter.into()]);
+    }
     arguments.extend(args.more.iter().cloned());
     if args.leak {
         arguments.push("--leak-clock".into());

@@ -21,12 +21,12 @@ use report::exit_code;
 
 use super::command_line;
 
-/// Signals that stop a run. They are blocked, and received by [`ChildRuns::wait`] together with
-/// SIGCHLD.
+/// Signals that stop a run. They are blocked, and received by [`ChildRuns::wait_until`] together
+/// with SIGCHLD.
 const PASSED_ON: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
 
-/// Starts runs and waits for them. As long as this value exists, only [`ChildRuns::wait`] receives
-/// signals.
+/// Starts the runs of pools and waits for them. As long as this value exists, only
+/// [`ChildRuns::wait_until`] receives signals.
 pub(crate) struct ChildRuns {
     own: PathBuf,
     waited: SigSet,
@@ -36,7 +36,7 @@ pub(crate) struct ChildRuns {
 
 /// The reason why a wait ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WaitEnd {
+pub(super) enum WaitEnd {
     /// A run may have ended.
     ChildEnded,
     /// This process was asked to stop.
@@ -53,7 +53,7 @@ impl ChildRuns {
     }
 
     /// Starts a run with these arguments, and redirects its output to `output`, if given.
-    pub(crate) fn start(
+    pub(super) fn start(
         &self,
         arguments: impl IntoIterator<Item = OsString>,
         output: Option<(Stdio, Stdio)>,
@@ -78,27 +78,8 @@ impl ChildRuns {
         command.spawn()
     }
 
-    /// Waits for a run and passes signals on to it. Also returns whether there was a signal.
-    pub(crate) fn supervise(&self, mut child: Child) -> io::Result<(ExitStatus, bool)> {
-        let mut interrupted = false;
-        loop {
-            if let Some(status) = child.try_wait()? {
-                return Ok((status, interrupted));
-            }
-            if let WaitEnd::Stop(signal) = self.wait()? {
-                interrupted = true;
-                pass_on(&child, signal);
-            }
-        }
-    }
-
-    /// Waits until a run may have ended, or a signal arrives.
-    pub(crate) fn wait(&self) -> io::Result<WaitEnd> {
-        self.wait_until(None)
-    }
-
-    /// Like [`Self::wait`], but also returns [`WaitEnd::ChildEnded`] at the deadline.
-    pub(crate) fn wait_until(&self, deadline: Option<Instant>) -> io::Result<WaitEnd> {
+    /// Waits until a run may have ended, a signal arrives, or the deadline has passed.
+    pub(super) fn wait_until(&self, deadline: Option<Instant>) -> io::Result<WaitEnd> {
         loop {
             let left = deadline.map(|it| TimeSpec::from(it.duration_since(Instant::now())));
             let left = left.as_ref().map_or(ptr::null(), |it| ptr::from_ref(it.as_ref()));
@@ -116,13 +97,13 @@ impl ChildRuns {
 }
 
 /// Passes a signal on to a run. If the run has ended, the next wait notices.
-pub(crate) fn pass_on(child: &Child, signal: Signal) {
+pub(super) fn pass_on(child: &Child, signal: Signal) {
     let _ = kill(Pid::from_raw(child.id().cast_signed()), signal);
 }
 
 /// The exit code of a run. A run that was ended by a signal was stopped from outside, or counts as
 /// a harness failure.
-pub(crate) fn code(status: ExitStatus) -> i32 {
+pub(super) fn code(status: ExitStatus) -> i32 {
     match (status.code(), status.signal()) {
         (Some(code), _) => code,
         (None, Some(libc::SIGINT | libc::SIGTERM | libc::SIGHUP)) => exit_code::INTERRUPTED_TWICE,

@@ -26,6 +26,7 @@ mod liar;
 mod lies;
 mod nights;
 mod protocols;
+mod reruns;
 mod run_folder;
 mod scripts;
 mod sealed;
@@ -54,6 +55,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     bad_input::TESTS,
     scripts::TESTS,
     bench::TESTS,
+    reruns::TESTS,
     sealed::TESTS,
 ];
 

@@ -29,7 +29,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
 ];
 
 /// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
-const LOSS: &str = r#"
+pub(crate) const LOSS: &str = r#"
 format = 1
 options = { world = "sealed", workload = "set", fsync = "off", nodes = 3, time-limit = "6s", rate = 30, seed = "7" }
 step = [
@@ -65,7 +65,11 @@ fn skip_if_forbidden(stderr: &str) -> Result<(), Skipped> {
 }
 
 /// Runs a scenario that must end with this code.
-fn run_scenario(dir: &TestFolder, scenario: &str, code: i32) -> Result<RunFolder, Skipped> {
+pub(crate) fn run_scenario(
+    dir: &TestFolder,
+    scenario: &str,
+    code: i32,
+) -> Result<RunFolder, Skipped> {
     fs::write(dir.path().join("given.toml"), scenario).expect("the folder is ours");
     let ended = dir.run(&["--scenario", "given.toml"]);
     skip_if_forbidden(&ended.stderr)?;

@@ -1,21 +1,25 @@
 //! The subcommand `crash-points`.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
 use nemesis::faults::Moment;
+use nix::sys::signal::Signal;
 use platform::output;
 use report::{exit_code, recorded_run, words};
 use sealed::orders::{Crashed, Milestone};
 use workloads::plural::counted;
 
 use super::moments;
+use crate::commands::rerun::{Rerun, STDERR_LINES};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
-use crate::run::scenario_run::{self, Faults, Outcome, ScenarioRun};
+use crate::run::outcome::{Faults, Outcome};
+use crate::run::pool::{ChildRun, Pool, Request, empty_folder};
 use crate::scenario::{Scenario, Step};
 use crate::usage::duration;
 
@@ -104,52 +108,58 @@ impl Tried {
     }
 }
 
-/// The search, with its results so far.
-struct Search<'a> {
-    runs: &'a ChildRuns,
+/// The inputs that all runs of a search share.
+struct Search {
     scenario: Scenario,
     fault: &'static str,
     length: Duration,
     folder: PathBuf,
 }
 
-impl Search<'_> {
-    /// Makes the run with a crash at this moment, in a folder of its own.
-    fn run(&self, moment: Moment) -> anyhow::Result<(ScenarioRun, PathBuf)> {
-        let text = moment.to_string();
-        let out = self.folder.join(match text.split_once(", ") {
+impl Search {
+    /// The folder for the run with a crash at this moment.
+    fn out(&self, moment: Moment) -> PathBuf {
+        self.folder.join(match moment.to_string().split_once(", ") {
             // The rest of the text, such as `after answer 17 of n2`.
             Some((_, call)) if moment.number != NEVER => call.replace(' ', "-"),
             _ => "without".to_owned(),
-        });
-        if out.exists() {
-            std::fs::remove_dir_all(&out).with_context(|| format!("delete {}", out.display()))?;
-        }
-        std::fs::create_dir_all(&out).with_context(|| format!("create {}", out.display()))?;
+        })
+    }
+
+    /// Writes the scenario with a crash at this moment.
+    fn request(&self, moment: Moment) -> io::Result<Request> {
+        let out = self.out(moment);
+        empty_folder(&out)?;
         let step = Step {
             at: START,
             length: self.length,
             fault: self.fault.to_owned(),
-            variant: Some(text),
+            variant: Some(moment.to_string()),
             seed: None,
         };
         let mut scenario = self.scenario.clone();
         scenario.about = format!("A {} at an exact moment: {moment}.", self.fault);
         scenario.steps = vec![step];
         let path = out.join("scenario.toml");
-        scenario.write(&path)?;
-        let run = scenario_run::make(self.runs, &path, &out).context("make a run")?;
+        scenario.write(&path).map_err(io::Error::other)?;
+        Ok(Request::scenario(&path, &out))
+    }
+
+    /// Fails if the harness could not make the run of this moment.
+    fn check(&self, moment: Moment, run: &ChildRun) -> anyhow::Result<()> {
         if matches!(run.exit_code, exit_code::BAD_USAGE | exit_code::HARNESS_FAILURE) {
-            bail!("the run in {} failed:\n{}", out.display(), run.last_words);
+            let stderr = run.stderr_tail(STDERR_LINES);
+            bail!("the run in {} failed:\n{stderr}", self.out(moment).display());
         }
-        Ok((run, out))
+        Ok(())
     }
 
     /// Makes the run without a crash, and counts the calls of its nodes. None if it is undecided.
-    fn count(&self) -> anyhow::Result<Option<BTreeMap<u16, [u64; 2]>>> {
+    fn count(&self, pool: &mut Pool<Moment>) -> anyhow::Result<Option<BTreeMap<u16, [u64; 2]>>> {
         let (on_all, is_after, milestone) = (true, true, Milestone::Sync);
         let never = Moment { on_all, is_after, milestone, number: NEVER, node: 1 };
-        let (run, out) = self.run(never)?;
+        let run = pool.one(never, self.request(never)?).context("make a run")?;
+        self.check(never, &run)?;
         if run.interrupted {
             return Ok(None);
         }
@@ -166,12 +176,12 @@ impl Search<'_> {
                 bail!("the run is {outcome} without a crash\nhint: `harness shrink` for such runs");
             }
         }
-        let folder = run.folder.context("the run left no folder")?;
-        let faults = recorded_run::faults(&folder)?;
+        let folder = run.folder.as_ref().context("the run left no folder")?;
+        let faults = recorded_run::faults(folder)?;
         let record = faults.first().context("the run has no record of its fault")?;
         let crashed: Crashed = serde_json::from_value(record.evidence["heal"].clone())
             .with_context(|| format!("no calls were counted: {:?}", record.reason))?;
-        remove(&out);
+        run.remove();
         Ok(Some(crashed.passed.into_iter().filter(|(node, _)| *node > 0).collect()))
     }
 }
@@ -179,20 +189,24 @@ impl Search<'_> {
 /// Tries the moments of a run. Returns the exit code: invalid if there are findings, unknown if no
 /// moment was tried or one is undecided. Must be called while the process has one thread.
 pub fn crash_points(args: &CrashPointsArgs) -> anyhow::Result<i32> {
+    crash_points_with(args, &Rerun::default())
+}
+
+pub(crate) fn crash_points_with(args: &CrashPointsArgs, rerun: &Rerun) -> anyhow::Result<i32> {
     let began = Instant::now();
     crate::sealed_world::check_run(&args.run, &recorded_run::info(&args.run)?)?;
-    let scenario = Scenario::read(&args.run.join("scenario.toml"))?;
+    let scenario = rerun.applied_to(Scenario::read(&args.run.join("scenario.toml"))?);
     let limit = scenario.options.get("time-limit").context("the run has no time limit")?;
     let runs = ChildRuns::prepare()?;
+    let mut pool = Pool::new(&runs, rerun.jobs(&scenario));
     let search = Search {
-        runs: &runs,
         scenario,
         fault: args.crash.fault(),
         // In the second half the nodes serve again, and show what they have lost.
         length: (duration(&limit).map_err(anyhow::Error::msg)? / 2).saturating_sub(START),
         folder: std::path::absolute(&args.run)?.join("crash-points"),
     };
-    let Some(passed) = search.count()? else { return Ok(exit_code::UNKNOWN) };
+    let Some(passed) = search.count(&mut pool)? else { return Ok(exit_code::UNKNOWN) };
     let moments = moments::all(&passed, args.nodes == Crashing::All);
     let sum = |milestone: Milestone| {
         passed.values().map(|counts| counts[milestone as usize]).sum::<u64>()
@@ -205,31 +219,35 @@ pub fn crash_points(args: &CrashPointsArgs) -> anyhow::Result<i32> {
     ));
     let mut tried = Tried::default();
     let mut longest = Duration::ZERO;
-    for &moment in &moments {
-        let started = Instant::now();
-        if tried.findings.len() >= args.findings as usize || began.elapsed() + longest > args.budget
-        {
-            break;
-        }
-        let (run, out) = search.run(moment)?;
+    let mut waiting = moments.iter();
+    while tried.findings.len() < args.findings as usize {
+        let request = || match waiting.next() {
+            Some(&moment) if began.elapsed() + longest <= args.budget => {
+                Ok(Some((moment, search.request(moment)?)))
+            }
+            Some(_) | None => Ok(None),
+        };
+        let Some((moment, run)) = pool.next_in_order(request).context("make a run")? else { break };
+        search.check(moment, &run)?;
         if run.interrupted {
             break;
         }
-        longest = longest.max(started.elapsed());
+        longest = longest.max(run.took);
         let outcome = run.outcome(Faults::Required);
         output::note(&format!("{}: {moment}: {outcome}", tried.count() + 1));
         match outcome {
             Outcome::Valid => {
                 tried.valid += 1;
-                remove(&out);
+                run.remove();
             }
             Outcome::Undecided(_) => tried.undecided += 1,
             Outcome::Invalid(_) | Outcome::NotRecovered => {
-                let scenario = out.join("scenario.toml");
+                let scenario = search.out(moment).join("scenario.toml");
                 tried.findings.push(Finding { moment, why: outcome.to_string(), scenario });
             }
         }
     }
+    pool.cancel(Signal::SIGKILL)?;
     output::result(&told(args, &tried, moments.len() as u64, began.elapsed()));
     Ok(tried.exit_code())
 }
@@ -261,12 +279,6 @@ fn told(args: &CrashPointsArgs, tried: &Tried, all: u64, took: Duration) -> Stri
         ));
     }
     text
-}
-
-/// Valid runs need no folder.
-fn remove(folder: &Path) {
-    // The user may delete what cannot be deleted here.
-    let _ = std::fs::remove_dir_all(folder);
 }
 
 #[cfg(test)]

@@ -11,4 +11,5 @@
 mod command;
 mod moments;
 
+pub(super) use command::crash_points_with;
 pub use command::{CrashKind, CrashPointsArgs, Crashing, crash_points};

@@ -9,7 +9,7 @@ use workloads::checker::{Anomaly, Check, Verdict};
 
 use super::table::{Expected, Row};
 use crate::commands::suite::RunRecord;
-use crate::run::scenario_run::{Faults, Outcome};
+use crate::run::outcome::{Faults, Outcome};
 
 /// Version of `findings.json`.
 const FORMAT: u32 = 1;

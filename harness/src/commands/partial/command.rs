@@ -13,7 +13,7 @@ use super::measure::{Cell, Effect};
 use super::page;
 use crate::commands::suite::{Case, End, Job, Limits, RunRecord, SEEDS, SuiteFolder, execute};
 use crate::run::child_runs::ChildRuns;
-use crate::run::scenario_run::{Faults, Outcome};
+use crate::run::outcome::{Faults, Outcome};
 use crate::usage::{BadUsage, unknown};
 
 /// Version of `partial.json`.

@@ -8,9 +8,10 @@ use platform::output;
 use report::exit_code;
 
 use super::differences::{RunOutcome, differences};
-use crate::cli::World;
+use crate::commands::rerun::{self, Rerun, STDERR_LINES};
 use crate::run::child_runs::ChildRuns;
-use crate::run::scenario_run::{self, Faults, Outcome};
+use crate::run::outcome::{Faults, Outcome};
+use crate::run::pool::{Pool, Request};
 use crate::scenario::{Scenario, ScenarioError};
 use crate::sealed_world::repetition;
 use report::recorded_run::{self, ReadRunError};
@@ -52,49 +53,60 @@ pub enum ReplayError {
 /// Repeats a run, and prints the differences. Returns the worst exit code of the new runs, and
 /// at least unknown if it was stopped. Must be called while the process has one thread.
 pub fn replay(args: &ReplayArgs) -> Result<i32, ReplayError> {
+    replay_with(args, &Rerun::default())
+}
+
+pub(crate) fn replay_with(args: &ReplayArgs, rerun: &Rerun) -> Result<i32, ReplayError> {
     let info = recorded_run::info(&args.run)?;
     let path = args.run.join("scenario.toml");
-    Scenario::read(&path)?;
+    let scenario = rerun.applied_to(Scenario::read(&path)?);
     let before = recorded_run::results(&args.run)?;
     let before_faults = recorded_run::faults(&args.run)?;
     let runs = ChildRuns::prepare()?;
     output::note(&format!("replaying {}", info.run));
-    let is_sealed = info.world == World::Sealed.to_string();
-    if is_sealed {
+    // The adapter and its path are inputs of a sealed world.
+    let must_repeat = rerun::is_sealed(&scenario) && !rerun.replaces_adapter();
+    if must_repeat {
         repetition::warn_of_changes(&args.run);
     }
-    let original = Outcome::read(before.exit_code, Some(args.run.as_path()), Faults::Required);
+    let original = Outcome::new(before.exit_code, Some(&before), Faults::Required);
     let mut outcomes = Vec::new();
     let mut codes = Vec::new();
-    for _ in 0..args.times {
-        let out = new_folder(&args.run)?;
-        let run = scenario_run::make(&runs, &path, &out)?;
-        let outcome = run.outcome(Faults::Required);
-        let Some(folder) = run.folder.filter(|folder| folder.join("results.json").exists()) else {
-            let (exit_code, last_words) = (run.exit_code, run.last_words);
-            return Err(ReplayError::NoResults { exit_code, last_words });
+    let mut requests = (0..args.times).map(|_| {
+        let mut request = Request::scenario(&path, &new_folder(&args.run)?);
+        request.arguments.extend(rerun.arguments());
+        Ok(((), request))
+    });
+    let mut pool = Pool::new(&runs, rerun.jobs(&scenario));
+    while let Some(((), run)) = pool.next_in_order(|| requests.next().transpose())? {
+        let (Some(folder), Some(now)) = (&run.folder, &run.results) else {
+            pool.cancel(rerun::cancel_signal(&scenario))?;
+            let last_words = run.stderr_tail(STDERR_LINES);
+            return Err(ReplayError::NoResults { exit_code: run.exit_code, last_words });
         };
-        let now = recorded_run::results(&folder)?;
-        let now_faults = recorded_run::faults(&folder)?;
+        let now_faults = recorded_run::faults(folder)?;
         let lines = differences(
             &RunOutcome { results: &before, faults: &before_faults },
-            &RunOutcome { results: &now, faults: &now_faults },
+            &RunOutcome { results: now, faults: &now_faults },
         );
-        output::result(&format!("{}\nreport         {}\n", lines.join("\n"), report(&folder)));
+        output::result(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
         codes.push(run.exit_code);
-        outcomes.push(outcome);
+        outcomes.push(run.outcome(Faults::Required));
         if run.interrupted {
             output::result("stopped        this repetition is incomplete\n");
-            codes.push(exit_code::UNKNOWN);
             break;
         }
-        if is_sealed {
-            let repetition = repetition::compare(&args.run, &folder)?;
+        if must_repeat {
+            let repetition = repetition::compare(&args.run, folder)?;
             output::result(&format!("{}\n", repetition.lines.join("\n")));
             if !repetition.is_exact {
                 codes.push(exit_code::HARNESS_FAILURE);
             }
         }
+    }
+    pool.cancel(rerun::cancel_signal(&scenario))?;
+    if pool.is_stopped() {
+        codes.push(exit_code::UNKNOWN);
     }
     if args.times > 1 {
         output::result(&format!("reproduction   {}\n", reproduction(&original, &outcomes)));

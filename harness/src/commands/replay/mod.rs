@@ -9,4 +9,5 @@
 mod command;
 mod differences;
 
+pub(super) use command::replay_with;
 pub use command::{ReplayArgs, ReplayError, replay};

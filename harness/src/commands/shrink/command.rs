@@ -12,11 +12,11 @@ use report::results::Results;
 use workloads::checker::CounterexampleOperation;
 use workloads::plural::counted;
 
-use super::minimise::minimise;
 use super::oracle::{Broken, Limits, Reproduction, Runs};
+use crate::commands::rerun::Rerun;
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
-use crate::run::scenario_run::failed_checks;
+use crate::run::outcome::failed_checks;
 use crate::scenario::{Scenario, ScenarioError};
 use crate::usage::duration;
 use report::recorded_run::{self, ReadRunError};
@@ -99,17 +99,25 @@ impl Searched {
 /// Shrinks a run. Returns the exit code: unknown if the result did not fail again, or no candidate
 /// could be decided. Must be called while the process has one thread.
 pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
+    shrink_with(args, &Rerun::default())
+}
+
+pub(crate) fn shrink_with(args: &ShrinkArgs, rerun: &Rerun) -> Result<i32, ShrinkError> {
     let began = Instant::now();
     recorded_run::info(&args.run)?;
-    let scenario = Scenario::read(&args.run.join("scenario.toml"))?;
+    let scenario = rerun.applied_to(Scenario::read(&args.run.join("scenario.toml"))?);
     let results = recorded_run::results(&args.run)?;
     let checks = failed_checks(&results);
     if results.exit_code != exit_code::INVALID || checks.is_empty() {
         return Err(ShrinkError::NotInvalid(args.run.clone()));
     }
     let runs = ChildRuns::prepare()?;
-    let limits =
-        |share: f64| Limits { tries: args.tries, deadline: began + args.budget.mul_f64(share) };
+    let jobs = rerun.jobs(&scenario);
+    let limits = |share: f64| Limits {
+        jobs,
+        tries: args.tries,
+        deadline: began + args.budget.mul_f64(share),
+    };
     let folder = args.run.join("shrink");
     let mut oracle =
         Runs::new(&runs, folder.join("candidates"), limits(1.0 - KEPT), checks.clone());
@@ -119,7 +127,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
         scenario.options.get("nodes").unwrap_or_default(),
         checks.join(", ")
     ));
-    minimise(scenario.clone(), failed_at(&results), &mut oracle);
+    oracle.search(&scenario, failed_at(&results));
     let smallest = oracle.smallest.take().unwrap_or_else(|| scenario.clone());
     let stopped = matches!(oracle.broken, Some(Broken::Stopped));
     let made = oracle.made();

@@ -13,10 +13,14 @@
 //!
 //! In a sealed world a candidate always ends in the same way, so each try has another seed. The result
 //! is exactly the last scenario that failed, with its seed, and therefore fails every time.
+//!
+//! Free cores run the tries and candidates that come next if the current try does not fail. They are
+//! dropped otherwise, so the result of a sealed run does not depend on the number of jobs.
 
 mod command;
 mod ddmin;
 mod minimise;
 mod oracle;
 
+pub(super) use command::shrink_with;
 pub use command::{ShrinkArgs, ShrinkError, shrink};

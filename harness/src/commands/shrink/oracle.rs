@@ -1,4 +1,4 @@
-//! Tests whether a scenario fails, by running it.
+//! Tests whether candidates fail, by running them.
 
 use std::collections::HashMap;
 use std::io;
@@ -7,18 +7,23 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 
-use super::minimise::Oracle;
-use crate::cli::World;
+use super::minimise::{Oracle, minimise};
+use crate::commands::rerun::{cancel_signal, is_sealed};
 use crate::run::child_runs::ChildRuns;
-use crate::run::scenario_run::{self, Faults, Outcome};
+use crate::run::outcome::{Faults, Outcome};
+use crate::run::pool::{Pool, Request, empty_folder};
 use crate::scenario::Scenario;
 
 /// Duration of a run besides its time limit: start, last operations, judging.
 const OVERHEAD: Duration = Duration::from_secs(12);
+/// Most candidates that are prepared at once.
+const OPEN_MAX: usize = 64;
 
 /// The budget.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
+    /// Number of concurrent runs.
+    pub(super) jobs: usize,
     /// Number of runs before a candidate is rejected.
     pub(super) tries: u32,
     /// Time after which no run is started.
@@ -46,14 +51,17 @@ impl Reproduction {
 
 /// Runs candidates in child processes.
 pub(super) struct Runs<'a> {
-    runs: &'a ChildRuns,
+    /// Each run has its scenario as its tag.
+    pool: Pool<'a, Scenario>,
     /// Folder for candidates and their runs.
     folder: PathBuf,
     limits: Limits,
     /// The checks of which one must fail, so that it is the same failure.
     checks: Vec<String>,
     answers: HashMap<String, bool>,
+    /// Numbers of runs that were counted, and that were started. Cancelled runs are in neither.
     made: u32,
+    started: u32,
     /// Number of candidates that failed, or were valid in every try.
     pub(super) decided: u32,
     /// Number of the other candidates. Nothing shows that what they left out is needed.
@@ -62,6 +70,8 @@ pub(super) struct Runs<'a> {
     pub(super) smallest: Option<Scenario>,
     /// Duration of the last run.
     took: Duration,
+    /// Whether a run was not started because it would end after the deadline.
+    is_late: bool,
     /// The reason why no further runs are made, if there is one.
     pub(super) broken: Option<Broken>,
 }
@@ -86,16 +96,18 @@ impl<'a> Runs<'a> {
     ) -> Runs<'a> {
         let answers = HashMap::new();
         Runs {
-            runs,
+            pool: Pool::new(runs, limits.jobs),
             folder,
             limits,
             checks,
             answers,
             made: 0,
+            started: 0,
             decided: 0,
             undecided: 0,
             smallest: None,
             took: Duration::ZERO,
+            is_late: false,
             broken: None,
         }
     }
@@ -107,72 +119,160 @@ impl<'a> Runs<'a> {
 
     /// Runs a candidate `times` times, or until no run can be made.
     pub(super) fn rate(&mut self, candidate: &Scenario, times: u32) -> Reproduction {
-        let outcomes: Vec<Outcome> = (0..times).map_while(|_| self.run(candidate)).collect();
+        let mut waiting = std::iter::repeat_n(candidate, times as usize).cloned();
+        let ended = (0..times).map_while(|_| self.next(&mut waiting));
+        let outcomes: Vec<Outcome> = ended.map(|(_, outcome)| outcome).collect();
+        self.cancel(candidate);
         Reproduction::count(&outcomes, &self.checks)
     }
 
-    /// Runs a candidate until it fails. Returns the outcomes of its runs.
-    fn search(&mut self, candidate: &Scenario) -> Vec<Outcome> {
-        let last_seed = self.smallest.as_ref().unwrap_or(candidate).options.get("seed");
-        let last_seed: u64 = last_seed.and_then(|seed| seed.parse().ok()).unwrap_or_default();
-        let mut candidate = candidate.clone();
-        let mut outcomes = Vec::new();
-        for made in 0..self.limits.tries {
-            if is_sealed(&candidate) {
-                candidate.options.set("seed", last_seed.wrapping_add(made.into()).to_string());
+    /// Runs the candidates of [`minimise`], until none is left or no run can be made.
+    pub(super) fn search(&mut self, start: &Scenario, failed_at: Option<Duration>) {
+        while self.broken.is_none() {
+            let open = Forecast::open(&self.answers, start, failed_at);
+            let Some((_, first)) = open.first() else { break };
+            let seed = self.smallest.as_ref().unwrap_or(first).options.get("seed");
+            let seed: u64 = seed.and_then(|seed| seed.parse().ok()).unwrap_or_default();
+            let tries = 0..u64::from(self.limits.tries);
+            let mut waiting = open.iter().flat_map(|(_, candidate)| {
+                tries.clone().map(move |number| with_seed(candidate, seed.wrapping_add(number)))
+            });
+            for (what, candidate) in &open {
+                if self.fails(what, candidate, &mut waiting) || self.broken.is_some() {
+                    break;
+                }
             }
-            let Some(outcome) = self.run(&candidate) else { break };
-            let fails = outcome.fails_any(&self.checks);
+            self.cancel(start);
+        }
+    }
+
+    /// Whether a try of the candidate fails. Its tries are the next runs of the pool, and then of
+    /// `waiting`.
+    fn fails(
+        &mut self,
+        what: &str,
+        candidate: &Scenario,
+        waiting: &mut impl Iterator<Item = Scenario>,
+    ) -> bool {
+        let mut outcomes = Vec::new();
+        let mut fails = false;
+        while !fails && outcomes.len() < self.limits.tries as usize {
+            let Some((tried, outcome)) = self.next(waiting) else { return false };
+            fails = outcome.fails_any(&self.checks);
             outcomes.push(outcome);
             if fails {
-                self.smallest = Some(candidate);
-                break;
+                self.smallest = Some(tried);
             }
         }
-        outcomes
+        self.answers.insert(candidate.text(), fails);
+        let Reproduction { runs, undecided, .. } = Reproduction::count(&outcomes, &self.checks);
+        let mut details = workloads::plural::counted(runs as u64, "run");
+        let verdict = if fails || undecided == 0 {
+            self.decided += 1;
+            if fails { "fails still " } else { "did not fail" }
+        } else {
+            self.undecided += 1;
+            if let Some(outcome) = outcomes.iter().find(|outcome| **outcome != Outcome::Valid) {
+                details.push_str(&format!("; one is {outcome}"));
+            }
+            "undecided   "
+        };
+        output::note(&format!("{verdict}  {what} ({details})"));
+        fails
     }
 
-    /// Runs a candidate once. None if it was not run to its end.
-    fn run(&mut self, candidate: &Scenario) -> Option<Outcome> {
-        let began = Instant::now();
-        let expected = if is_sealed(candidate) { self.took } else { expected(candidate) };
-        if began + expected > self.limits.deadline {
-            self.broken = Some(Broken::OutOfTime);
-            return None;
-        }
-        self.made += 1;
-        let run = self.one(candidate);
-        self.took = began.elapsed();
-        match run {
-            Ok(None) => {
-                self.broken = Some(Broken::Stopped);
-                None
+    /// Waits for the next run. None if it was not run to its end, and `broken` has the reason.
+    fn next(
+        &mut self,
+        waiting: &mut impl Iterator<Item = Scenario>,
+    ) -> Option<(Scenario, Outcome)> {
+        let request = || {
+            let Some(candidate) = waiting.next() else { return Ok(None) };
+            let expected = if is_sealed(&candidate) { self.took } else { expected(&candidate) };
+            // No later run may take the place of one that was left out.
+            self.is_late |= Instant::now() + expected > self.limits.deadline;
+            if self.is_late {
+                return Ok(None);
             }
-            Ok(Some(outcome)) => Some(outcome),
-            Err(error) => {
-                self.broken = Some(Broken::Failed(error));
-                None
+            self.started += 1;
+            let out = self.folder.join(format!("{:03}", self.started));
+            empty_folder(&out)?;
+            let path = out.join("candidate.toml");
+            candidate.write(&path).map_err(io::Error::other)?;
+            Ok(Some((candidate, Request::scenario(&path, &out))))
+        };
+        self.broken = Some(match self.pool.next_in_order(request) {
+            Ok(Some((candidate, run))) => {
+                self.made += 1;
+                self.took = run.took;
+                let outcome = run.outcome(Faults::Required);
+                // To save space, runs that did not fail are deleted; of the others only the node
+                // data is.
+                match &run.folder {
+                    Some(folder) if outcome.fails_any(&self.checks) => remove_data(folder),
+                    Some(_) | None => run.remove(),
+                }
+                if !run.interrupted {
+                    return Some((candidate, outcome));
+                }
+                Broken::Stopped
             }
-        }
+            Ok(None) if self.pool.is_stopped() => Broken::Stopped,
+            Ok(None) => Broken::OutOfTime,
+            Err(error) => Broken::Failed(error),
+        });
+        None
     }
 
-    /// Makes a run. None if the user stopped it.
-    fn one(&self, candidate: &Scenario) -> io::Result<Option<Outcome>> {
-        let out = self.folder.join(format!("{:03}", self.made));
-        std::fs::create_dir_all(&out)?;
-        let path = out.join("candidate.toml");
-        candidate.write(&path).map_err(io::Error::other)?;
-        let run = scenario_run::make(self.runs, &path, &out)?;
-        let outcome = run.outcome(Faults::Required);
-        // To save space, runs that did not fail are deleted; of the others only the node data is.
-        match &run.folder {
-            Some(folder) if outcome.fails_any(&self.checks) => remove_data(folder),
-            Some(_) | None => {
-                let _ = std::fs::remove_dir_all(&out);
-            }
+    /// Ends the runs that were started ahead and are not needed.
+    fn cancel(&mut self, scenario: &Scenario) {
+        self.started = self.made;
+        self.is_late = false;
+        if let Err(error) = self.pool.cancel(cancel_signal(scenario)) {
+            self.broken = Some(Broken::Failed(error));
         }
-        Ok((!run.interrupted).then_some(outcome))
     }
+}
+
+/// An oracle that knows the answers so far, and assumes that no other candidate fails.
+struct Forecast<'a> {
+    answers: &'a HashMap<String, bool>,
+    open: Vec<(String, Scenario)>,
+}
+
+impl Forecast<'_> {
+    /// The next candidates without an answer, each with its description.
+    fn open(
+        answers: &HashMap<String, bool>,
+        start: &Scenario,
+        failed_at: Option<Duration>,
+    ) -> Vec<(String, Scenario)> {
+        let mut forecast = Forecast { answers, open: Vec::new() };
+        minimise(start.clone(), failed_at, &mut forecast);
+        forecast.open
+    }
+}
+
+impl Oracle for Forecast<'_> {
+    fn fails(&mut self, what: &str, candidate: &Scenario) -> bool {
+        if self.open.len() == OPEN_MAX {
+            return false;
+        }
+        let known = self.answers.get(&candidate.text()).copied();
+        if known.is_none() && self.open.iter().all(|(_, other)| other != candidate) {
+            self.open.push((what.to_owned(), candidate.clone()));
+        }
+        known.unwrap_or(false)
+    }
+}
+
+/// A try of a candidate. Only in a sealed world does it need a seed of its own to differ.
+fn with_seed(candidate: &Scenario, seed: u64) -> Scenario {
+    let mut tried = candidate.clone();
+    if is_sealed(candidate) {
+        tried.options.set("seed", seed.to_string());
+    }
+    tried
 }
 
 /// Removes the nodes' data directories, which are large.
@@ -182,41 +282,6 @@ fn remove_data(folder: &Path) {
         // If the data cannot be deleted, the user finds it in the folder.
         let _ = std::fs::remove_dir_all(node.path().join("data"));
     }
-}
-
-impl Oracle for Runs<'_> {
-    fn fails(&mut self, what: &str, candidate: &Scenario) -> bool {
-        if self.broken.is_some() {
-            return false;
-        }
-        let text = candidate.text();
-        if let Some(&known) = self.answers.get(&text) {
-            return known;
-        }
-        let outcomes = self.search(candidate);
-        let Reproduction { runs, failed, undecided } = Reproduction::count(&outcomes, &self.checks);
-        let fails = failed > 0;
-        if fails || self.broken.is_none() {
-            self.answers.insert(text, fails);
-            let mut details = workloads::plural::counted(runs as u64, "run");
-            let verdict = if fails || undecided == 0 {
-                self.decided += 1;
-                if fails { "fails still " } else { "did not fail" }
-            } else {
-                self.undecided += 1;
-                if let Some(outcome) = outcomes.iter().find(|outcome| **outcome != Outcome::Valid) {
-                    details.push_str(&format!("; one is {outcome}"));
-                }
-                "undecided   "
-            };
-            output::note(&format!("{verdict}  {what} ({details})"));
-        }
-        fails
-    }
-}
-
-fn is_sealed(scenario: &Scenario) -> bool {
-    scenario.options.get("world") == Some(World::Sealed.to_string())
 }
 
 /// Expected duration of a run in real time.
@@ -229,6 +294,47 @@ fn expected(candidate: &Scenario) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::{Options, Step};
+
+    /// Fails if it has the steps at 20 s and at 70 s. Notes the candidates, each once.
+    struct TwoSteps(Vec<Scenario>);
+
+    impl Oracle for TwoSteps {
+        fn fails(&mut self, _: &str, candidate: &Scenario) -> bool {
+            if !self.0.contains(candidate) {
+                self.0.push(candidate.clone());
+            }
+            [20, 70].iter().all(|at| candidate.steps.iter().any(|step| step.at.as_secs() == *at))
+        }
+    }
+
+    #[test]
+    fn forecasts_lead_to_the_candidates_of_a_sequential_search() {
+        let step = |number: u64| Step {
+            at: Duration::from_secs(10 * number),
+            length: Duration::from_secs(4),
+            fault: "kill".to_owned(),
+            variant: None,
+            seed: None,
+        };
+        let start = Scenario::new(String::new(), Options::default(), (1..50).map(step).collect());
+        let mut sequential = TwoSteps(Vec::new());
+        assert_eq!(minimise(start.clone(), None, &mut sequential).steps.len(), 2);
+
+        let mut in_rounds = TwoSteps(Vec::new());
+        let mut answers = HashMap::new();
+        assert_eq!(Forecast::open(&answers, &start, None).len(), OPEN_MAX);
+        while let open @ [_, ..] = &Forecast::open(&answers, &start, None)[..] {
+            for (what, candidate) in open {
+                let fails = in_rounds.fails(what, candidate);
+                answers.insert(candidate.text(), fails);
+                if fails {
+                    break;
+                }
+            }
+        }
+        assert_eq!(in_rounds.0, sequential.0);
+    }
 
     #[test]
     fn a_run_that_is_neither_valid_nor_the_same_failure_is_undecided() {

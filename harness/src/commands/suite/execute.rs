@@ -2,10 +2,8 @@
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Child;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
@@ -14,16 +12,18 @@ use report::{exit_code, words};
 
 use super::outcome::{Ended, outcome};
 use super::record::{Case, RunRecord, ending};
-use crate::run::child_runs::{ChildRuns, WaitEnd, code, pass_on};
+use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
+use crate::run::pool::{ChildRun, Output, Pool, Request};
 
 /// Duration of a run besides its time limit: start, last operations, judging.
 const OVERHEAD: Duration = Duration::from_secs(12);
 /// Signals for a late run, each with its time after the deadline in grace periods. Between them the
 /// run has time to heal its faults, to wait for the recovery and to judge its history.
 const LATE_SIGNALS: [(u32, Signal); 2] = [(1, Signal::SIGTERM), (4, Signal::SIGKILL)];
-/// Number of bytes of the last output that are kept for a run without results.
-const LAST_WORDS: usize = 2_000;
+/// Most lines and bytes of the end of stderr that are kept for a run without results.
+const STDERR_LINES: usize = 3;
+const STDERR_BYTES: usize = 2_000;
 
 /// A run to make.
 #[derive(Debug, Clone)]
@@ -63,10 +63,8 @@ impl Limits {
 
 struct Running {
     job: Job,
-    child: Child,
     out: PathBuf,
     started: String,
-    began: Instant,
 }
 
 /// The end of the runs.
@@ -88,56 +86,42 @@ pub(crate) fn execute(
     mut done: impl FnMut(RunRecord) -> io::Result<()>,
 ) -> io::Result<End> {
     let mut waiting: VecDeque<Job> = jobs.into();
-    let mut running: Vec<Running> = Vec::new();
-    let mut end = End::Finished;
+    let mut pool = Pool::new(runs, limits.side_by_side);
     let mut late_signals = limits.late_signals().peekable();
     loop {
-        while end == End::Finished && running.len() < limits.side_by_side {
+        while pool.has_room() {
             if waiting.is_empty() && limits.deadline.is_some() {
                 waiting = more().into();
             }
             let Some(job) = next_in_time(&mut waiting, limits.deadline) else { break };
-            running.push(start(runs, root, job)?);
+            let out = root.join("runs").join(&job.slot);
+            let request =
+                Request { arguments: job.arguments(), output: Output::Folder(out.clone()) };
+            let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+            pool.start(Running { job, out, started }, request)?;
         }
-        if running.is_empty() {
-            return Ok(end);
+        if pool.is_empty() {
+            return Ok(if pool.is_stopped() { End::Stopped } else { End::Finished });
         }
         if let Some((_, signal)) = late_signals.next_if(|&(time, _)| time <= Instant::now()) {
-            for Running { job, child, .. } in &running {
+            for Running { job, .. } in pool.running() {
                 let name = format!("{}, seed {}", job.case.id, job.seed);
                 output::note(&format!("the budget is used up: sending {signal} to the run {name}"));
-                pass_on(child, signal);
             }
+            pool.signal(signal);
         }
-        match runs.wait_until(late_signals.peek().map(|&(time, _)| time))? {
-            WaitEnd::ChildEnded => {}
-            WaitEnd::Stop(signal) => {
-                end = End::Stopped;
-                for run in &running {
-                    pass_on(&run.child, signal);
-                }
+        pool.wait(late_signals.peek().map(|&(time, _)| time))?;
+        while let Some((running, run)) = pool.take_ended() {
+            if run.exit_code == exit_code::INTERRUPTED_TWICE && pool.is_stopped() {
+                continue;
             }
-        }
-        let mut position = 0;
-        while position < running.len() {
-            match running[position].child.try_wait()? {
-                None => position += 1,
-                Some(status) => {
-                    let run = running.swap_remove(position);
-                    let job = run.job.clone();
-                    let code = code(status);
-                    let ended = finish(root, run, code);
-                    if code == exit_code::INTERRUPTED_TWICE && end == End::Stopped {
-                        continue;
-                    }
-                    tell(&ended);
-                    done(ended)?;
-                    if code == exit_code::INVALID && !job.repetition {
-                        // At once, while the conditions on the machine are similar.
-                        waiting.extend_front_rev(job.repetitions(limits.reruns));
-                    }
-                }
+            if run.exit_code == exit_code::INVALID && !running.job.repetition {
+                // At once, while the conditions on the machine are similar.
+                waiting.extend_front_rev(running.job.repetitions(limits.reruns));
             }
+            let record = finish(root, running, run);
+            tell(&record);
+            done(record)?;
         }
     }
 }
@@ -185,37 +169,20 @@ pub(super) fn expected(case: &Case) -> Duration {
     limit.unwrap_or(Duration::from_secs(60)) + OVERHEAD
 }
 
-fn start(runs: &ChildRuns, root: &Path, job: Job) -> io::Result<Running> {
-    let out = root.join("runs").join(&job.slot);
-    std::fs::create_dir_all(&out)?;
-    let stdout = File::create(out.join("stdout.txt"))?;
-    let stderr = File::create(out.join("stderr.txt"))?;
-    let mut arguments = job.arguments();
-    arguments.push("--out".into());
-    arguments.push(out.clone().into());
-    let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-    let child = runs.start(arguments, Some((stdout.into(), stderr.into())))?;
-    Ok(Running { job, child, out, started, began: Instant::now() })
-}
-
-fn finish(root: &Path, run: Running, exit_code: i32) -> RunRecord {
-    let words = std::fs::read(run.out.join("stderr.txt")).unwrap_or_default();
-    let words = String::from_utf8_lossy(&words[words.len().saturating_sub(LAST_WORDS)..]);
-    let last_words = words.lines().rev().take(3).collect::<Vec<_>>();
-    let last_words = last_words.into_iter().rev().collect::<Vec<_>>().join(" ");
+fn finish(root: &Path, Running { job, out, started }: Running, run: ChildRun) -> RunRecord {
+    let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
+    let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
     let arguments: Vec<String> =
-        run.job.arguments().iter().map(|word| command_line::quoted(word)).collect();
+        job.arguments().iter().map(|word| command_line::quoted(word)).collect();
     let ended = Ended {
         command: command_line::with_arguments(&arguments),
-        case: run.job.case.id,
-        seed: run.job.seed,
-        repetition: run.job.repetition,
-        started: run.started,
-        seconds: run.began.elapsed().as_secs_f64(),
-        exit_code,
-        last_words,
+        case: job.case.id,
+        seed: job.seed,
+        repetition: job.repetition,
+        started,
+        last_words: stderr[kept_from..].to_owned(),
     };
-    outcome(root, &run.out, ended)
+    outcome(root, &out, run, ended)
 }
 
 fn tell(run: &RunRecord) {

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use nemesis::record::FaultOutcome;
-use report::exit_code;
 use report::numbers::{LatencyRow, LatencyScope, longest_recovery};
-use report::results::{Results, RunInfo};
+use report::{exit_code, recorded_run};
 
 use super::record::RunRecord;
 use crate::run::command_line;
+use crate::run::pool::ChildRun;
 
 /// Facts about a run that are not in its files.
 #[derive(Debug)]
@@ -19,24 +19,21 @@ pub(super) struct Ended {
     pub(super) seed: u64,
     pub(super) repetition: bool,
     pub(super) started: String,
-    pub(super) seconds: f64,
-    pub(super) exit_code: i32,
     /// The last output on stderr, for a run without results.
     pub(super) last_words: String,
 }
 
 /// Reads the results of the run that wrote to `out`, which is a separate folder in `root`.
-pub(super) fn outcome(root: &Path, out: &Path, ended: Ended) -> RunRecord {
-    let folder = std::fs::canonicalize(out.join("latest")).ok();
-    let results: Option<Results> = folder.as_deref().and_then(|it| read(&it.join("results.json")));
-    let info: Option<RunInfo> = folder.as_deref().and_then(|it| read(&it.join("run.json")));
+pub(super) fn outcome(root: &Path, out: &Path, run: ChildRun, ended: Ended) -> RunRecord {
+    let ChildRun { folder, results, .. } = run;
+    let info = folder.as_deref().and_then(|folder| recorded_run::info(folder).ok());
     let mut record = RunRecord {
         case: ended.case,
         seed: ended.seed,
         repetition: ended.repetition,
         started: ended.started,
-        seconds: ended.seconds,
-        exit_code: ended.exit_code,
+        seconds: run.took.as_secs_f64(),
+        exit_code: run.exit_code,
         folder: folder.and_then(|folder| relative(root, &folder)),
         command: info.map_or(ended.command, |info| without_out(&info.command, out)),
         summary: ended.last_words,
@@ -73,10 +70,6 @@ pub(super) fn outcome(root: &Path, out: &Path, ended: Ended) -> RunRecord {
 /// Removes the suite's folder from the command, so that a repetition writes to the default one.
 fn without_out(command: &str, out: &Path) -> String {
     command.replace(&format!(" --out {}", command_line::quoted(out.as_os_str())), "")
-}
-
-fn read<T: serde::de::DeserializeOwned>(path: &Path) -> Option<T> {
-    serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
 fn relative(root: &Path, folder: &Path) -> Option<String> {

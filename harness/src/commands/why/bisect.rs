@@ -14,19 +14,17 @@ pub(super) struct Bounds {
 
 /// Bisects the time up to `end`. `is_avoidable` returns none to end the search with the bounds so
 /// far, of which there are none before its first answer.
-pub(super) fn bisect<E>(
+pub(super) fn bisect(
     end: u64,
-    mut is_avoidable: impl FnMut(u64) -> Result<Option<bool>, E>,
-) -> Result<Option<Bounds>, E> {
-    match is_avoidable(0)? {
-        None => return Ok(None),
-        Some(false) => return Ok(Some(Bounds { avoidable: None, certain: Some(0) })),
-        Some(true) => {}
+    mut is_avoidable: impl FnMut(u64) -> Option<bool>,
+) -> Option<Bounds> {
+    if !is_avoidable(0)? {
+        return Some(Bounds { avoidable: None, certain: Some(0) });
     }
     let (mut avoidable, mut certain) = (0, end);
     while certain - avoidable > PRECISION {
         let middle = avoidable.midpoint(certain);
-        match is_avoidable(middle)? {
+        match is_avoidable(middle) {
             Some(true) => avoidable = middle,
             Some(false) => certain = middle,
             None => break,
@@ -34,7 +32,7 @@ pub(super) fn bisect<E>(
     }
     // The end itself is never tried.
     let certain = (certain < end).then_some(certain);
-    Ok(Some(Bounds { avoidable: Some(avoidable), certain }))
+    Some(Bounds { avoidable: Some(avoidable), certain })
 }
 
 #[cfg(test)]
@@ -45,7 +43,7 @@ mod tests {
 
     fn search(moment: u64, answers: usize) -> Option<Bounds> {
         let mut left = 0..answers;
-        bisect(END, |at| Ok::<_, ()>(left.next().map(|_| at < moment))).unwrap()
+        bisect(END, |at| left.next().map(|_| at < moment))
     }
 
     #[test]

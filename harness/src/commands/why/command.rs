@@ -1,19 +1,24 @@
 //! The subcommand `why`.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::Args;
+use nix::sys::signal::Signal;
 use platform::output;
 use report::recorded_run::{self, RecordedRun};
 use report::{exit_code, files, node_log, words};
 use systems::seed::stream;
 
-use super::bisect::bisect;
+use super::bisect::{Bounds, bisect};
 use super::events;
+use crate::commands::rerun::{Rerun, STDERR_LINES};
 use crate::run::child_runs::ChildRuns;
-use crate::run::scenario_run::{self, Faults, Outcome, failed_checks};
+use crate::run::outcome::{Faults, Outcome, failed_checks};
+use crate::run::pool::{ChildRun, Pool, Request, empty_folder};
+use crate::scenario::Scenario;
 use crate::sealed_world::{self, repetition};
 use crate::usage::{BadUsage, duration};
 
@@ -32,8 +37,12 @@ pub struct WhyArgs {
 
 /// Makes the futures of a run.
 struct Futures<'a> {
-    args: &'a WhyArgs,
-    runs: ChildRuns,
+    /// The folder of the run.
+    folder: &'a Path,
+    /// Number of futures of a moment.
+    count: u32,
+    /// Each run has its folder as its tag.
+    pool: Pool<'a, PathBuf>,
     original: &'a RecordedRun,
     /// The checks that the run failed.
     checks: &'a [String],
@@ -43,16 +52,72 @@ struct Futures<'a> {
 }
 
 impl Futures<'_> {
-    /// Whether a future of this moment avoids the violation; none if the search must end.
-    fn is_avoidable(&mut self, at: u64) -> anyhow::Result<Option<bool>> {
+    /// Bisects the run. None if the futures of its start gave no answer.
+    fn search(&mut self) -> anyhow::Result<Option<Bounds>> {
+        let began = self.original.facts.began_at.context("the run has no start time")?;
+        let mut answers = BTreeMap::new();
+        loop {
+            // The moments that are still to be tried, if none of them has a valid future.
+            let mut open = Vec::new();
+            let bounds = bisect(self.original.facts.end, |at| {
+                answers.get(&at).copied().unwrap_or_else(|| {
+                    open.push(at);
+                    Some(false)
+                })
+            });
+            if open.is_empty() {
+                return Ok(bounds);
+            }
+            let mut requests = self.requests(began, &open).into_iter();
+            for at in open {
+                let answer = self.is_avoidable(at, &mut requests)?;
+                answers.insert(at, answer);
+                if answer != Some(false) {
+                    break;
+                }
+            }
+            self.pool.cancel(Signal::SIGKILL)?;
+        }
+    }
+
+    /// All futures of these moments, each with its folder.
+    fn requests(&self, began: u64, moments: &[u64]) -> Vec<(PathBuf, Request)> {
+        let future = |at: u64, number: u32| {
+            let out = self.folder.join("why").join(format!("{at}-{number}"));
+            let seed = stream(self.original.info.seed, &format!("future {number}"));
+            let branch = ["--branch".to_owned(), (began + at).to_string(), seed.to_string()];
+            let mut request = Request::scenario(&self.folder.join("scenario.toml"), &out);
+            request.arguments.extend(branch.map(Into::into));
+            (out, request)
+        };
+        let futures = |&at| (0..self.count).map(move |number| future(at, number));
+        moments.iter().flat_map(futures).collect()
+    }
+
+    /// Whether a future of this moment avoids the violation; none if the search must end. Its
+    /// futures are the next runs of the pool, and then of `requests`.
+    fn is_avoidable(
+        &mut self,
+        at: u64,
+        requests: &mut impl Iterator<Item = (PathBuf, Request)>,
+    ) -> anyhow::Result<Option<bool>> {
         let mut outcomes = Vec::new();
-        for number in 0..self.args.futures {
-            if Instant::now() >= self.deadline {
-                output::note("the budget is used up");
+        for _ in 0..self.count {
+            let request = || match requests.next() {
+                Some((out, request)) if Instant::now() < self.deadline => {
+                    empty_folder(&out).map(|()| Some((out, request)))
+                }
+                Some(_) | None => Ok(None),
+            };
+            let ended = self.pool.next_in_order(request)?;
+            if self.pool.is_stopped() {
                 return Ok(None);
             }
-            let out = self.args.run.join("why").join(format!("{at}-{number}"));
-            let Some(outcome) = self.make(at, number, &out)? else { return Ok(None) };
+            let Some((out, run)) = ended else {
+                output::note("the budget is used up");
+                return Ok(None);
+            };
+            let outcome = self.outcome(at, &out, &run)?;
             let is_valid = outcome == Outcome::Valid;
             if !is_valid && !outcome.fails_any(self.checks) {
                 output::note(&format!("{:>10}  a future is {outcome}", words::moment(at)));
@@ -64,7 +129,7 @@ impl Futures<'_> {
                 }
                 break;
             }
-            std::fs::remove_dir_all(out)?;
+            run.remove();
         }
         let is_avoidable = avoidability(&outcomes, self.checks);
         let answer = match is_avoidable {
@@ -76,31 +141,25 @@ impl Futures<'_> {
         Ok(is_avoidable)
     }
 
-    /// Makes one future, and returns its outcome; none if the user stopped it.
-    fn make(&self, at: u64, number: u32, out: &Path) -> anyhow::Result<Option<Outcome>> {
-        std::fs::create_dir_all(out).with_context(|| format!("create {}", out.display()))?;
-        let began = self.original.facts.began_at.context("the run has no start time")?;
-        let seed = stream(self.original.info.seed, &format!("future {number}"));
-        let branch = ["--branch".to_owned(), (began + at).to_string(), seed.to_string()];
-        let scenario = self.args.run.join("scenario.toml");
-        let run = scenario_run::make_with(&self.runs, &scenario, out, &branch)?;
-        if run.interrupted {
-            return Ok(None);
-        }
-        // A future ends the faults, so those that were still planned never act.
-        let outcome = run.outcome(Faults::Optional);
-        let Some(folder) = run.folder.filter(|folder| folder.join("results.json").exists()) else {
-            bail!("the run in {} failed:\n{}", out.display(), run.last_words);
-        };
+    /// The outcome of a future. Fails if the future does not repeat the run up to its moment.
+    fn outcome(&self, at: u64, out: &Path, run: &ChildRun) -> anyhow::Result<Outcome> {
+        let folder = folder_with_results(out, run)?;
         let past = self.original.events.partition_point(|event| event.time < at);
-        if !RecordedRun::read(&folder)?.events.starts_with(&self.original.events[..past]) {
+        if !RecordedRun::read(folder)?.events.starts_with(&self.original.events[..past]) {
             bail!(
                 "the run does not repeat up to {}\nhint: `harness replay` names the first difference",
                 words::moment(at)
             );
         }
-        Ok(Some(outcome))
+        // A future ends the faults, so those that were still planned never act.
+        Ok(run.outcome(Faults::Optional))
     }
+}
+
+fn folder_with_results<'a>(out: &Path, run: &'a ChildRun) -> anyhow::Result<&'a Path> {
+    run.folder.as_deref().filter(|_| run.results.is_some()).with_context(|| {
+        format!("the run in {} failed:\n{}", out.display(), run.stderr_tail(STDERR_LINES))
+    })
 }
 
 /// Whether the futures of a moment show that the violation of these checks could be avoided. None if
@@ -116,35 +175,60 @@ fn avoidability(futures: &[Outcome], checks: &[String]) -> Option<bool> {
 /// Finds the moment, and prints the events around it. The exit code is unknown if no moment was found
 /// whose futures all have the violation. Must be called while the process has one thread.
 pub fn run(args: &WhyArgs) -> anyhow::Result<i32> {
-    let original = RecordedRun::read(&args.run).map_err(|error| BadUsage(error.to_string()))?;
-    sealed_world::check_run(&args.run, &original.info)?;
-    let results = recorded_run::results(&args.run).map_err(|error| BadUsage(error.to_string()))?;
+    run_with(args, &Rerun::default())
+}
+
+pub(crate) fn run_with(args: &WhyArgs, rerun: &Rerun) -> anyhow::Result<i32> {
+    let deadline = Instant::now() + args.budget;
+    let info = recorded_run::info(&args.run).map_err(|error| BadUsage(error.to_string()))?;
+    sealed_world::check_run(&args.run, &info)?;
+    let path = args.run.join("scenario.toml");
+    let scenario = Scenario::read(&path).map_err(|error| BadUsage(error.to_string()))?;
+    let runs = ChildRuns::prepare()?;
+    let mut pool = Pool::new(&runs, rerun.jobs(&scenario));
+    let mut folder = args.run.clone();
+    if rerun.replaces_adapter() {
+        // The adapter is an input of the world, so its futures need a run of their own to repeat.
+        let out = args.run.join("why").join("with-adapter");
+        empty_folder(&out)?;
+        let mut request = Request::scenario(&path, &out);
+        request.arguments.extend(rerun.arguments());
+        let run = pool.one(out.clone(), request)?;
+        if run.interrupted {
+            return Ok(exit_code::UNKNOWN);
+        }
+        folder = folder_with_results(&out, &run)?.to_owned();
+        output::note(&format!("with this adapter the run is {}", run.outcome(Faults::Required)));
+    }
+    let original = RecordedRun::read(&folder).map_err(|error| BadUsage(error.to_string()))?;
+    let results = recorded_run::results(&folder).map_err(|error| BadUsage(error.to_string()))?;
     let checks = failed_checks(&results);
     if checks.is_empty() {
-        let run = args.run.display();
+        let run = folder.display();
         bail!(BadUsage(format!("{run} is not invalid: there is no violation to explain")));
     }
-    repetition::warn_of_changes(&args.run);
+    repetition::warn_of_changes(&folder);
     let mut futures = Futures {
-        args,
-        runs: ChildRuns::prepare()?,
+        folder: &folder,
+        count: args.futures,
+        pool,
         original: &original,
         checks: &checks,
-        deadline: Instant::now() + args.budget,
+        deadline,
         avoided: None,
     };
-    let Some(bounds) = bisect(original.facts.end, |at| futures.is_avoidable(at))? else {
+    let Some(bounds) = futures.search()? else {
         output::result("unknown: the futures of the start of the run gave no answer\n");
         return Ok(exit_code::UNKNOWN);
     };
-    let logs = node_log::of_run(&args.run, &original.facts);
+    let logs = node_log::of_run(&folder, &original.facts);
     let mut text = events::explain(&original, &results, &logs, bounds, args.futures);
-    if let Some(avoided) = futures.avoided {
+    if let Some(avoided) = &futures.avoided {
         let report = avoided.join("latest/report.html");
         text += &format!("\nlast future without the violation: {}\n", report.display());
     }
     output::result(&format!("\n{text}"));
-    files::write_atomically(&args.run.join("why.txt"), text.as_bytes())?;
+    files::write_atomically(&folder.join("why.txt"), text.as_bytes())?;
     Ok(if bounds.certain.is_some() { exit_code::VALID } else { exit_code::UNKNOWN })
 }
 

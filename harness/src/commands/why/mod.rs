@@ -11,9 +11,13 @@
 //! and messages get another order. A valid future proves that the violation could still be avoided.
 //! Invalid ones are a sample, and prove nothing about futures that were not tried. A future that is
 //! undecided, or fails in another way, counts for neither side.
+//!
+//! Free cores run the futures that come next if the current ones are all invalid. They are dropped
+//! otherwise, so the result does not depend on the number of jobs.
 
 mod bisect;
 mod command;
 mod events;
 
+pub(super) use command::run_with;
 pub use command::{WhyArgs, run};

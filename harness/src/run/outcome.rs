@@ -1,35 +1,12 @@
-//! Runs a scenario in a child process, and classifies the outcome of a child run.
+//! Classifies the outcome of a child run.
 
-use std::ffi::OsString;
 use std::fmt;
-use std::fs::File;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use report::numbers::RecoveryOutcome;
 use report::results::Results;
 use report::{exit_code, recorded_run};
 use workloads::checker::{Check, Verdict};
-
-use crate::run::child_runs::{ChildRuns, code};
-
-/// A run that has ended.
-#[derive(Debug)]
-pub(crate) struct ScenarioRun {
-    pub(crate) exit_code: i32,
-    /// Its folder, if it created one.
-    pub(crate) folder: Option<PathBuf>,
-    /// Whether this process was asked to stop meanwhile.
-    pub(crate) interrupted: bool,
-    /// The last lines that it wrote to stderr.
-    pub(crate) last_words: String,
-}
-
-impl ScenarioRun {
-    pub(crate) fn outcome(&self, faults: Faults) -> Outcome {
-        Outcome::read(self.exit_code, self.folder.as_deref(), faults)
-    }
-}
 
 /// What a child run shows about the system.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +40,7 @@ impl Outcome {
         Outcome::new(code, results.as_ref(), faults)
     }
 
-    fn new(code: i32, results: Option<&Results>, faults: Faults) -> Outcome {
+    pub(crate) fn new(code: i32, results: Option<&Results>, faults: Faults) -> Outcome {
         let has_verdict = matches!(
             code,
             exit_code::VALID | exit_code::INVALID | exit_code::UNKNOWN | exit_code::NOT_RECOVERED
@@ -119,39 +96,6 @@ impl fmt::Display for Outcome {
 pub(crate) fn failed_checks(results: &Results) -> Vec<String> {
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     invalid.map(|check| check.name.clone()).collect()
-}
-
-/// Number of lines that are kept.
-const LAST_WORDS: usize = 4;
-
-/// Runs the scenario, with results in the existing, empty folder `out`.
-pub(crate) fn make(runs: &ChildRuns, scenario: &Path, out: &Path) -> io::Result<ScenarioRun> {
-    make_with(runs, scenario, out, &[])
-}
-
-/// The same with further arguments.
-pub(crate) fn make_with(
-    runs: &ChildRuns,
-    scenario: &Path,
-    out: &Path,
-    more: &[String],
-) -> io::Result<ScenarioRun> {
-    let stderr = out.join("stderr.txt");
-    let output = (File::create(out.join("stdout.txt"))?.into(), File::create(&stderr)?.into());
-    let arguments: [OsString; 4] =
-        ["--scenario".into(), scenario.into(), "--out".into(), out.into()];
-    let arguments = arguments.into_iter().chain(more.iter().map(OsString::from));
-    let child = runs.start(arguments, Some(output))?;
-    let (status, interrupted) = runs.supervise(child)?;
-    let words = std::fs::read(&stderr).unwrap_or_default();
-    let words = String::from_utf8_lossy(&words).into_owned();
-    let lines: Vec<&str> = words.lines().collect();
-    Ok(ScenarioRun {
-        exit_code: code(status),
-        folder: std::fs::canonicalize(out.join("latest")).ok(),
-        interrupted,
-        last_words: lines[lines.len().saturating_sub(LAST_WORDS)..].join("\n"),
-    })
 }
 
 #[cfg(test)]

@@ -1,0 +1,102 @@
+//! `--jobs` and `--adapter` of the commands that run a recorded run again.
+
+use std::fs;
+
+use nix::sys::signal::{Signal, kill};
+
+use crate::TestFn;
+use crate::binary::{Skipped, TestFolder};
+use crate::run_folder::RunFolder;
+use crate::sealed::{LOSS, run_scenario};
+
+pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("reruns::jobs_do_not_change_why", || jobs_do_not_change(LOSS, "why --futures 2", 0)),
+    ("reruns::jobs_do_not_change_shrink", || jobs_do_not_change(LOSS, "shrink --times 2", 0)),
+    ("reruns::jobs_do_not_change_crash_points", || jobs_do_not_change(UNSYNCED, "crash-points", 1)),
+    ("reruns::an_adapter_that_moved_is_replaced", an_adapter_that_moved_is_replaced),
+    ("reruns::no_run_outlives_its_search", no_run_outlives_its_search),
+];
+
+/// The store syncs nothing here, so a power loss would lose elements.
+const UNSYNCED: &str = r#"
+format = 1
+options = { world = "sealed", workload = "set", fsync = "off", nodes = 3, time-limit = "2s", rate = 30, seed = "7" }
+"#;
+
+/// The followers of this system give stale reads.
+const STALE: &str = r#"
+format = 1
+options = { world = "sealed", system = "command", adapter = "first/adapter.toml", nodes = 2, keys = 1, time-limit = "2s", rate = 100, seed = "7" }
+step = [{ at = "500ms", for = "1s", fault = "partition", variant = "one, both" }]
+"#;
+
+/// The names in the folder of a command, which has a folder for each run that it keeps.
+fn kept(run: &RunFolder, command: &str) -> Vec<String> {
+    let folder = if command == "shrink" { "shrink/candidates" } else { command };
+    let entries = fs::read_dir(format!("{}/{folder}", run.path())).expect("runs are kept");
+    let mut names: Vec<String> =
+        entries.flatten().map(|entry| entry.file_name().display().to_string()).collect();
+    names.sort();
+    names
+}
+
+fn jobs_do_not_change(scenario: &str, command: &str, code: i32) -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, scenario, i32::from(scenario == LOSS))?;
+    let words: Vec<&str> = command.split(' ').collect();
+    let [one, three] = ["1", "3"].map(|jobs| {
+        let ended = dir.run(&[&words[..], &[run.path(), "--jobs", jobs]].concat());
+        ended.assert_code(code);
+        // The duration of the search is the only part that may differ.
+        let lines = ended.stdout.lines().map(|line| line.split(" moments in ").next());
+        (lines.flatten().collect::<Vec<_>>().join("\n"), ended.stderr, kept(&run, words[0]))
+    });
+    assert_eq!(one, three);
+    dir.assert_nothing_runs();
+    Ok(())
+}
+
+fn an_adapter_that_moved_is_replaced() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/adapter");
+    let first = dir.path().join("first");
+    fs::create_dir(&first).expect("the folder is ours");
+    for file in ["adapter.toml", "client.py", "store.py"] {
+        fs::copy(format!("{example}/{file}"), first.join(file)).expect("the example has this file");
+    }
+    let run = run_scenario(&dir, STALE, 1)?;
+    fs::rename(first, dir.path().join("second")).expect("the folder is ours");
+    dir.run(&["replay", run.path()]).assert_code(254);
+
+    let moved = "--adapter=second/adapter.toml";
+    let replayed = dir.run(&["replay", run.path(), moved]);
+    replayed.assert_code(1);
+    assert!(replayed.stdout.contains("the same: invalid"), "{}", replayed.stdout);
+    let explained = dir.run(&["why", run.path(), moved, "--budget=0s"]);
+    explained.assert_code(2);
+    assert!(explained.stderr.contains("the run is invalid by"), "{}", explained.stderr);
+    dir.run(&["shrink", run.path(), moved, "--tries=1", "--times=1"]).assert_code(0);
+    assert!(run.text("shrunk.toml").contains("/second/adapter.toml"));
+    let pair = ["--pairs=1", "--nodes=1", "--faults=none", "--time-limit=1s", "--no-load"];
+    dir.run(&[&["sealed-check", moved], &pair[..]].concat()).assert_code(0);
+
+    let absent = dir.run(&["crash-points", run.path(), "--adapter=absent.toml"]);
+    absent.assert_code(254);
+    assert!(absent.stderr.contains("absent.toml"), "{}", absent.stderr);
+    Ok(())
+}
+
+fn no_run_outlives_its_search() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, UNSYNCED, 0)?;
+    for (signal, code) in [(Signal::SIGINT, Some(1)), (Signal::SIGKILL, None)] {
+        let mut search = dir.start(&["crash-points", run.path(), "--jobs=3", "--findings=1000"]);
+        search.await_stderr("invalid by");
+        kill(search.pid(), signal).expect("it runs");
+        let ended = search.wait();
+        assert_eq!(ended.code(), code, "{ended:?}");
+        assert!(ended.stderr.lines().count() < 40, "it went on: {}", ended.stderr);
+        dir.assert_nothing_runs();
+    }
+    Ok(())
+}
