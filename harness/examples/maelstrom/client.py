@@ -1,0 +1,148 @@
+"""The client program for Maelstrom programs: it turns each operation into their requests."""
+
+import json
+import socket
+import sys
+from typing import Any
+
+Json = dict[str, Any]
+
+# Below the harness's --operation-timeout, after which it would end this program.
+TIMEOUT_S = 1.5
+KEY_DOES_NOT_EXIST = 20
+# Errors after which a request surely had no effect.
+DEFINITE_ERRORS = (1, 10, 11, 12, 14, 20, 21, 22, 30)
+POLLS_MAX = 1000
+
+
+class ReplyError(Exception):
+    def __init__(self, reply: Json) -> None:
+        super().__init__(f"{reply.get('type')} {reply.get('code')}: {reply.get('text')}")
+        self.code = reply.get("code")
+
+
+class Connection:
+    """A connection to the bridge of a node."""
+
+    def __init__(self, address: str) -> None:
+        host, port = address.split(":")
+        with socket.create_connection((host, int(port)), TIMEOUT_S) as stream:
+            self.stream = stream.makefile("rw")
+        self.last_id = 0
+        print("client", file=self.stream, flush=True)
+        if not self.receive()["ready"]:
+            raise ConnectionError("the program has not answered `init` or `topology`")
+
+    def receive(self) -> Json:
+        line = self.stream.readline()
+        if not line.endswith("\n"):
+            raise ConnectionError("the node closed the connection")
+        body: Json = json.loads(line)
+        return body
+
+    def call(self, kind: str, **fields: Any) -> Json:
+        self.last_id += 1
+        request = {"type": kind, "msg_id": self.last_id, **fields}
+        print(json.dumps(request), file=self.stream, flush=True)
+        while (reply := self.receive()).get("in_reply_to") != self.last_id:
+            pass
+        if reply.get("type") != f"{kind}_ok":
+            raise ReplyError(reply)
+        return reply
+
+
+def lin_kv(node: Connection, function: str, key: int, value: Any) -> Any:
+    if function == "read":
+        try:
+            return node.call("read", key=key)["value"]
+        except ReplyError as error:
+            if error.code == KEY_DOES_NOT_EXIST:
+                return None
+            raise
+    fields = {"from": value[0], "to": value[1]} if function == "cas" else {"value": value}
+    node.call(function, key=key, **fields)
+    return value
+
+
+def poll(node: Connection, positions: dict[str, int], key: str) -> list[Any]:
+    """Returns all messages after those that this client has reported."""
+    if key not in positions:
+        committed = node.call("list_committed_offsets", keys=[key])["offsets"]
+        positions[key] = committed.get(key) or 0
+    elif positions[key] > 0:
+        # Only messages that are in the history are committed, or others would seem to be lost.
+        node.call("commit_offsets", offsets={key: positions[key] - 1})
+    position = positions[key]
+    messages = []
+    for _ in range(POLLS_MAX):
+        batch = node.call("poll", offsets={key: position})["msgs"].get(key)
+        if not batch:
+            break
+        messages += batch
+        position = batch[-1][0] + 1
+    positions[key] = position
+    return messages
+
+
+def kafka(node: Connection, positions: dict[str, int], step: list[Any]) -> list[Any]:
+    if step[0] == "poll":
+        return ["poll", {key: poll(node, positions, key) for key in step[1]}]
+    _, key, message = step
+    return ["send", key, [node.call("send", key=str(key), msg=message)["offset"], message]]
+
+
+def invoke(node: Connection, workload: str, positions: dict[str, int], request: Json) -> Any:
+    """Carries out an operation, and returns the value of its completion."""
+    function = request["f"]
+    value = request["value"]
+    if workload in ("register", "cas-register"):
+        return lin_kv(node, function, request["key"], value)
+    if workload == "log":
+        return [kafka(node, positions, step) for step in value]
+    if function == "txn":
+        return node.call("txn", txn=value)["txn"]
+    if function == "generate":
+        return node.call("generate")["id"]
+    if function == "echo":
+        return node.call("echo", echo=value)["echo"]
+    if function != "add":
+        return node.call("read")["messages" if workload == "broadcast" else "value"]
+    if workload == "broadcast":
+        node.call("broadcast", message=value)
+    elif workload == "g-set":
+        node.call("add", element=value)
+    else:
+        node.call("add", delta=value)
+    return value
+
+
+def main() -> None:
+    opening = json.loads(sys.stdin.readline())
+    print(json.dumps({"type": "ok"}), flush=True)
+    node = None
+    positions: dict[str, int] = {}
+    for line in sys.stdin:
+        request = json.loads(line)
+        may_have_acted = False
+        reply: Json
+        try:
+            node = node or Connection(opening["address"])
+            if request["op"] == "status":
+                # Maelstrom knows no leader. Each status needs a new greeting of the bridge.
+                reply = {"type": "ok", "leads": True}
+                node = None
+            else:
+                may_have_acted = request["f"] not in ("read", "final-read", "poll")
+                value = invoke(node, opening["workload"], positions, request)
+                reply = {"type": "ok", "value": value}
+        except ReplyError as error:
+            is_in_doubt = may_have_acted and error.code not in DEFINITE_ERRORS
+            reply = {"type": "info" if is_in_doubt else "fail", "error": str(error)}
+        except OSError as error:
+            node = None
+            reply = {"type": "info" if may_have_acted else "fail", "error": str(error)}
+        print(json.dumps(reply), flush=True)
+
+
+if __name__ == "__main__":
+    main()
