@@ -2,12 +2,14 @@
 # The environment and the helpers of the scripts in this folder. They source it in the project's root.
 
 CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/breakwater-target}"
+# .ci/setup installs programs from PyPI and conda-forge here.
+BREAKWATER_TOOLS="${BREAKWATER_TOOLS:-$HOME/.cache/breakwater-tools}"
 # A skipped test is a failure.
 BREAKWATER_NO_SKIP=1
 if ! command -v cargo >/dev/null 2>&1; then
     PATH="${CARGO_HOME:-$HOME/.cargo}/bin:$PATH"
 fi
-export CARGO_TARGET_DIR BREAKWATER_NO_SKIP PATH
+export CARGO_TARGET_DIR BREAKWATER_TOOLS BREAKWATER_NO_SKIP PATH
 
 # RocksDB is compiled again if the path of its compiler script changes. So the script of the checkout
 # that filled the target folder stays in use while it equals ours.

@@ -20,6 +20,7 @@ mod binary;
 mod bugs;
 mod described;
 mod ended;
+mod examples;
 mod held;
 mod interrupted;
 mod liar;
@@ -54,6 +55,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     answers::TESTS,
     bad_input::TESTS,
     scripts::TESTS,
+    examples::TESTS,
     bench::TESTS,
     reruns::TESTS,
     sealed::TESTS,
@@ -70,11 +72,13 @@ fn main() {
 }
 
 fn test() {
-    let trials = TABLES.iter().copied().flatten().map(|&(name, test)| {
+    let trial = |&(name, test): &(&str, TestFn)| {
         suite::trial(name, move || match test() {
             Ok(()) => Outcome::Passed,
             Err(binary::Skipped(reason)) => Outcome::Skipped(reason),
         })
-    });
-    common::run_side_by_side(lies::trials().chain(trials).collect())
+    };
+    let trials = TABLES.iter().copied().flatten().map(trial);
+    let ignored = examples::FULL_TESTS.iter().map(|test| trial(test).with_ignored_flag(true));
+    common::run_side_by_side(lies::trials().chain(trials).chain(ignored).collect())
 }
