@@ -16,6 +16,7 @@ import shutil
 import signal
 import socket
 import sys
+import time
 from collections import deque
 from typing import Any
 
@@ -55,14 +56,18 @@ class Link:
     def __init__(self, address: tuple[str, int]) -> None:
         self.address = address
         self.transport: asyncio.WriteTransport | None = None
+        self.has_tcp_timeout = True
         # Nodes do not start at the same time, which must not lose their first messages.
         self.early: deque[Json] = deque(maxlen=EARLY_MESSAGES_MAX)
 
     def send(self, message: Json) -> None:
-        if self.transport:
+        if not self.transport:
+            self.early.append(message)
+        elif self.has_tcp_timeout:
             write(self.transport, message)
         else:
-            self.early.append(message)
+            deadline = time.monotonic() + DELIVERY_TIMEOUT_MS / 1000
+            write(self.transport, message | {"deadline": deadline})
 
     async def keep_connected(self) -> None:
         while True:
@@ -76,6 +81,11 @@ class Link:
         with contextlib.closing(writer):
             stream = writer.get_extra_info("socket")
             stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, DELIVERY_TIMEOUT_MS)
+            # A sealed world ignores the option, so there the receiver drops late messages. In the
+            # real world that would also drop those of a receiver that is only slow.
+            self.has_tcp_timeout = (
+                stream.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) > 0
+            )
             writer.write(b"node\n")
             self.transport = writer.transport
             while self.early:
@@ -137,8 +147,10 @@ class Bridge:
                 write(writer.transport, {"ready": self.is_ready})
             while (line := await reader.readline()).endswith(b"\n"):
                 received = json.loads(line)
-                wrapped = {"src": client, "dest": self.node, "body": received}
-                self.route(wrapped if is_client else received)
+                if is_client:
+                    self.route({"src": client, "dest": self.node, "body": received})
+                elif time.monotonic() < received.pop("deadline", math.inf):
+                    self.route(received)
         self.clients.pop(client, None)
 
     async def run(self, workload: str) -> None:
