@@ -7,6 +7,7 @@ use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
 
+use crate::assertions::Assertions;
 use crate::exit_code;
 use crate::numbers::{LatencyScope, RecoveryOutcome};
 use crate::operations::TimedOperation;
@@ -27,7 +28,8 @@ pub fn analyze(
     analyze_with_logs(None, run, facts, events, faults, checks)
 }
 
-/// Like [`analyze`]. The summary of a violation also uses the node logs in the folder of the run.
+/// Like [`analyze`], and adds the check of the assertions in the folder of the run. The summary of a
+/// violation also uses the node logs there.
 pub fn analyze_with_logs(
     folder: Option<&Path>,
     run: &RunInfo,
@@ -44,6 +46,8 @@ pub fn analyze_with_logs(
     if checks.is_empty() {
         checks.push(run_checks::nothing_judged());
     }
+    let assertions = folder.map(Assertions::read).unwrap_or_default();
+    checks.extend(assertions.check());
     checks.push(run_checks::faults(run, &fault_counts, faults));
     checks.extend(run_checks::exercised_under_fault(run, faults, &windows, &operations));
     checks.extend(run_checks::crash(run, facts, folder.map(node_log::counts)));
@@ -75,6 +79,7 @@ pub fn analyze_with_logs(
     };
     results.exit_code = code(&results, facts);
     results.summary = summary(folder, run, facts, events, faults, &results);
+    results.summary.extend(assertions.unevaluated().map(|sentence| format!(" {sentence}.")));
     results
 }
 

@@ -58,10 +58,12 @@ fn check_case(check: &Check) -> TestCase {
         }
         Verdict::Invalid => {
             let mut status = non_success(NonSuccessKind::Failure, "invalid", &check.summary);
-            let explanation = check.counterexamples.first().map(|it| &it.explanation);
-            let explanation = explanation.or(check.anomalies.first().map(|it| &it.explanation));
-            if let Some(explanation) = explanation {
-                status.set_description(explanation.join("\n"));
+            let explanations: Vec<String> = match check.counterexamples.first() {
+                Some(counterexample) => vec![counterexample.explanation.join("\n")],
+                None => shown::anomalies(&check).map(|one| one.explanation.join("\n")).collect(),
+            };
+            if !explanations.is_empty() {
+                status.set_description(explanations.join("\n\n"));
             }
             status
         }

@@ -9,11 +9,13 @@
 //! recorded_run: reads the files again
 //! ```
 //!
-//! Invariants: all modules except `files`, `recorded_run` and `shell` are pure; renderers return text or write to a `Write`.
+//! Invariants: all modules except `files`, `recorded_run`, `shell` and the readers of logs and
+//! assertions are pure; renderers return text or write to a `Write`.
 //! Reports only show data that is also in the files beside them. Colour alone never carries
 //! meaning. The caller runs the checkers and passes their results in.
 
 pub mod analysis;
+pub mod assertions;
 mod background;
 pub mod coverage;
 pub mod exit_code;

@@ -4,15 +4,24 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use record::output::one_line;
-use workloads::checker::Check;
+use workloads::checker::{Anomaly, Check};
 use workloads::history::Value;
 
-use crate::words;
+use crate::{assertions, words};
 
 /// Longest value in characters that is shown in full.
 const VALUE_MAX: usize = 200;
 /// Longest text in characters, however many values it has.
 const TEXT_MAX: usize = 2_000;
+
+/// Most violated assertions that are explained outside of the report.
+const ASSERTIONS_MAX: usize = 10;
+
+/// The anomalies that a terminal and JUnit explain. One is enough for a history, but each assertion
+/// is a property of its own.
+pub(crate) fn anomalies(check: &Check) -> impl Iterator<Item = &Anomaly> {
+    check.anomalies.iter().take(if check.name == assertions::NAME { ASSERTIONS_MAX } else { 1 })
+}
 
 /// A text with shortened values, on one line.
 pub fn line(text: &str) -> String {

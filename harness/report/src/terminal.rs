@@ -63,9 +63,11 @@ pub fn summary(
         if let Some(counterexample) = check.counterexamples.first() {
             lines.extend(counterexample_lines(check, counterexample, colour));
             lines.push(String::new());
-        } else if let Some(anomaly) = check.anomalies.first() {
-            lines.extend(anomaly_lines(check, anomaly, colour));
-            lines.push(String::new());
+        } else {
+            for anomaly in shown::anomalies(check) {
+                lines.extend(anomaly_lines(check, anomaly, colour));
+                lines.push(String::new());
+            }
         }
     }
     let mut line = |name: &str, text: String| lines.push(format!("{name:<11} {text}"));

@@ -1,0 +1,83 @@
+//! The check `assertions`. Pure.
+
+use workloads::checker::{Anomaly, Check, Verdict};
+
+use super::{Assertion, Assertions, Kind, NAME, Violation};
+use crate::words;
+
+/// Most violated assertions that the summary names, and most programs that an explanation names.
+const NAMED_MAX: usize = 5;
+
+impl Assertions {
+    /// The check, with an anomaly for each violated assertion. None if no assertion was evaluated,
+    /// so that the other checks decide such a run.
+    pub fn check(&self) -> Option<Check> {
+        let evaluated = self.iter().filter(|assertion| assertion.is_evaluated).count();
+        let evaluated = words::counted(evaluated as u64, "evaluated assertion");
+        let violations = self
+            .iter()
+            .filter_map(|assertion| Some((assertion, assertion.violation.as_ref()?)))
+            .collect::<Vec<_>>();
+        if !violations.is_empty() {
+            let named = violations
+                .iter()
+                .map(|(assertion, first)| format!("{} on {}", assertion.name, first.program));
+            let summary = format!("{} of {evaluated} failed: {}", violations.len(), list(named));
+            let anomalies =
+                violations.iter().map(|(assertion, first)| anomaly(assertion, first)).collect();
+            return Some(Check { anomalies, ..Check::new(NAME, Verdict::Invalid, summary) });
+        }
+        let mut summary = format!("no violation in {evaluated}");
+        let missed = self.iter().filter(|assertion| assertion.is_reached() == Some(false)).count();
+        if missed > 0 {
+            summary += &format!("; this run did not reach {missed}");
+        }
+        if self.torn > 0 {
+            summary += &format!("; left out {}", words::counted(self.torn, "unfinished last line"));
+        }
+        if let Some(unread) = &self.unread {
+            let reason = Some(format!("unread output may hide one: {unread}"));
+            return Some(Check { reason, ..Check::new(NAME, Verdict::Unknown, summary) });
+        }
+        self.has_evaluations().then(|| Check::new(NAME, Verdict::Valid, summary))
+    }
+
+    /// A sentence for a run whose programs declared assertions and evaluated none.
+    pub fn unevaluated(&self) -> Option<String> {
+        let declared = words::counted(self.all.len() as u64, "assertion");
+        (!self.all.is_empty() && !self.has_evaluations())
+            .then(|| format!("The programs declared {declared} and evaluated none"))
+    }
+
+    fn has_evaluations(&self) -> bool {
+        self.iter().any(|assertion| assertion.is_evaluated)
+    }
+}
+
+fn anomaly(assertion: &Assertion, violation: &Violation) -> Anomaly {
+    let event = if assertion.kind == Kind::Unreachable { "was reached" } else { "was false" };
+    let mut explanation = vec![format!("{} {event} on {}.", assertion.name, violation.program)];
+    if !assertion.location.is_empty() {
+        explanation.push(format!("Location: {}", assertion.location));
+    }
+    explanation.extend(violation.details.iter().map(|detail| format!("Detail: {detail}")));
+    if !violation.other_programs.is_empty() {
+        let others = list(violation.other_programs.iter().cloned());
+        explanation.push(format!("It also {event} on {others}."));
+    }
+    Anomaly {
+        kind: assertion.name.clone(),
+        key: None,
+        operations: Vec::new(),
+        edges: Vec::new(),
+        wrong: Vec::new(),
+        explanation,
+    }
+}
+
+fn list(items: impl ExactSizeIterator<Item = String>) -> String {
+    let more = items.len().saturating_sub(NAMED_MAX);
+    let mut named: Vec<String> = items.take(NAMED_MAX).collect();
+    named.extend((more > 0).then(|| format!("{more} more")));
+    words::list(&named)
+}
