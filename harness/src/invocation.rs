@@ -4,11 +4,14 @@
 
 use std::ffi::OsString;
 
+use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Subcommand};
 
 use crate::cli::{Cli, Command, RunArgs};
 use crate::commands::archive::{self, PruneArgs, SiteArgs};
+use crate::commands::findings::{FindingsArgs, FindingsExtras};
 use crate::commands::hunt::{HuntArgs, HuntExtras};
+use crate::commands::partial::{PartialArgs, PartialExtras};
 use crate::commands::rerun::RerunExtras;
 use crate::commands::suite::{SuiteArgs, SuiteExtras};
 use crate::run::extras::RunExtras;
@@ -20,6 +23,8 @@ pub(crate) enum Invocation {
     Run(Box<RunArgs>, RunExtras),
     Suite(SuiteArgs, SuiteExtras),
     Hunt(HuntArgs, HuntExtras),
+    Findings(FindingsArgs, FindingsExtras),
+    Partial(PartialArgs, PartialExtras),
     Rerun(Box<Command>, RerunExtras),
     Private(PrivateCommand),
 }
@@ -53,6 +58,18 @@ impl Invocation {
                 HuntArgs::from_arg_matches(own)?,
                 HuntExtras::from_arg_matches(own)?,
             ),
+            Some(("findings", own)) => Invocation::Findings(
+                FindingsArgs::from_arg_matches(own)?,
+                FindingsExtras::from_arg_matches(own)?,
+            ),
+            Some(("partial", own)) => {
+                let mut args = PartialArgs::from_arg_matches(own)?;
+                let is_default = own.value_source("systems") == Some(ValueSource::DefaultValue);
+                if is_default && own.contains_id("adapter") {
+                    args.systems.clear();
+                }
+                Invocation::Partial(args, PartialExtras::from_arg_matches(own)?)
+            }
             Some((name, own)) if RerunExtras::COMMANDS.contains(&name) => Invocation::Rerun(
                 Box::new(Command::from_arg_matches(&matches)?),
                 RerunExtras::from_arg_matches(own)?,
@@ -74,6 +91,8 @@ pub(crate) fn command() -> clap::Command {
     PrivateCommand::augment_subcommands(RunExtras::augment_args(Cli::command()))
         .mut_subcommand("suite", SuiteExtras::augment_args)
         .mut_subcommand("hunt", HuntExtras::augment_args)
+        .mut_subcommand("findings", FindingsExtras::augment_args)
+        .mut_subcommand("partial", PartialExtras::augment_args)
         .mut_subcommands(RerunExtras::add_to)
 }
 

@@ -55,6 +55,12 @@ pub fn main() -> i32 {
         Invocation::Hunt(args, extras) => {
             return guarded(|| commands::hunt::run_with(&args, &extras));
         }
+        Invocation::Findings(args, extras) => {
+            return guarded(|| commands::findings::run_with(&args, &extras));
+        }
+        Invocation::Partial(args, extras) => {
+            return guarded(|| commands::partial::run_with(&args, &extras));
+        }
         Invocation::Rerun(command, extras) => return guarded(|| extras.run(&command)),
         Invocation::Private(command) => return guarded(|| command.run()),
     };
@@ -125,8 +131,9 @@ fn perform(cli: Cli) -> i32 {
         ) => {
             unreachable!("they are parsed with their extras")
         }
-        Some(Command::Findings(args)) => usage_or_failure(commands::findings::run(&args)),
-        Some(Command::Partial(args)) => usage_or_failure(commands::partial::run(&args)),
+        Some(Command::Findings(_) | Command::Partial(_)) => {
+            unreachable!("they are parsed with their extras")
+        }
         #[cfg(feature = "simulation")]
         Some(Command::Explore(args)) => usage_or_failure(crate::simulation::explore(&args)),
         #[cfg(feature = "simulation")]

@@ -18,7 +18,17 @@ pub(crate) enum Outcome {
     /// No check is invalid, but the system did not serve again.
     NotRecovered,
     /// It shows nothing, for this reason.
-    Undecided(String),
+    Undecided(Reason),
+}
+
+/// The reason why a run shows nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// It could not be made, and ended with this exit code.
+    NoVerdict(i32),
+    Stopped,
+    /// A check is unknown: its name and its reason.
+    Check(String),
 }
 
 /// Whether a run needs evidence about its faults to be valid.
@@ -47,13 +57,13 @@ impl Outcome {
         );
         let Some(results) = results.filter(|results| has_verdict && results.exit_code == code)
         else {
-            return Outcome::Undecided(format!("no verdict, exit code {code}"));
+            return Outcome::Undecided(Reason::NoVerdict(code));
         };
         if code == exit_code::INVALID {
             return Outcome::Invalid(failed_checks(results));
         }
         if results.facts.interrupted {
-            return Outcome::Undecided("stopped before its end".to_owned());
+            return Outcome::Undecided(Reason::Stopped);
         }
         // The exit code does not tell: an unknown check takes precedence there.
         if results.recovery.outcome == RecoveryOutcome::NotRecovered {
@@ -66,10 +76,15 @@ impl Outcome {
         match required.find(|check| check.verdict != Verdict::Valid) {
             Some(check) => {
                 let reason = check.reason.as_deref().unwrap_or(&check.summary);
-                Outcome::Undecided(format!("{}: {reason}", check.name))
+                Outcome::Undecided(Reason::Check(format!("{}: {reason}", check.name)))
             }
             None => Outcome::Valid,
         }
+    }
+
+    /// Whether the run could not be made.
+    pub(crate) fn is_failure(&self) -> bool {
+        matches!(self, Outcome::Undecided(Reason::NoVerdict(_)))
     }
 
     /// Whether one of these checks is invalid. Any other failure is a different defect.
@@ -87,7 +102,11 @@ impl fmt::Display for Outcome {
             Outcome::Valid => write!(f, "valid"),
             Outcome::Invalid(checks) => write!(f, "invalid by {}", checks.join(", ")),
             Outcome::NotRecovered => write!(f, "not serving again"),
-            Outcome::Undecided(reason) => write!(f, "undecided ({reason})"),
+            Outcome::Undecided(Reason::NoVerdict(code)) => {
+                write!(f, "undecided (no verdict, exit code {code})")
+            }
+            Outcome::Undecided(Reason::Stopped) => write!(f, "undecided (stopped before its end)"),
+            Outcome::Undecided(Reason::Check(check)) => write!(f, "undecided ({check})"),
         }
     }
 }

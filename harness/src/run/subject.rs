@@ -30,9 +30,14 @@ impl Subject {
         out: &Path,
     ) -> Result<Subject, BadUsage> {
         match adapter {
-            Some(path) => Subject::of_file(system, path, out),
+            Some(path) => Subject::read(system, path, out),
             None => Subject::built_in(system),
         }
+    }
+
+    /// The system that this file describes.
+    pub(crate) fn of_file(path: &Path, out: &Path) -> Result<Subject, BadUsage> {
+        Subject::read(DEFAULT_SYSTEM, path, out)
     }
 
     fn built_in(name: &str) -> Result<Subject, BadUsage> {
@@ -43,7 +48,7 @@ impl Subject {
         Ok(Subject { entry, description, adapter: None })
     }
 
-    fn of_file(system: &str, given: &Path, out: &Path) -> Result<Subject, BadUsage> {
+    fn read(system: &str, given: &Path, out: &Path) -> Result<Subject, BadUsage> {
         let shown = given.display();
         let path = bundled::adapter(given, out)
             .map_err(|error| BadUsage(format!("write {shown}: {error}")))?;

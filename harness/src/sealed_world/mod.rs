@@ -17,4 +17,4 @@ pub(crate) mod repetition;
 
 pub(crate) use inside::{is_inside, run as run_inside};
 pub(crate) use outside::run;
-pub(crate) use refusals::{check, check_run, check_system, missing};
+pub(crate) use refusals::{check, check_run, missing};

@@ -38,11 +38,6 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// Refuses a built-in system that does not work in a sealed world.
-pub(crate) fn check_system(system: &str) -> Result<(), BadUsage> {
-    systems::description(system).map_or(Ok(()), |description| check_description(&description))
-}
-
 fn check_description(description: &Adapter) -> Result<(), BadUsage> {
     let Some(why) = description.sealed_refusal() else { return Ok(()) };
     let system = description.name();

@@ -66,7 +66,7 @@ pub use self::installed::{NotInstalled, program_in, programs_in_use, use_program
 pub use self::other_server::OtherServer;
 pub use self::outcome::only_reads;
 pub use self::registry::{
-    MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, description, description_text, system,
+    COMPARED, MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, description, description_text, system,
 };
 pub use self::replica::ReplicaState;
 pub use self::settings::{Setting, Settings, SettingsError};

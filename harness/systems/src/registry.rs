@@ -15,6 +15,9 @@ pub const MISSING_SYSTEMS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "
 /// Systems whose nodes can change their version during a run, each with the name of its program.
 pub const UPGRADABLE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/upgradable.rs"));
 
+/// The systems that `partial` compares by default, separated by commas.
+pub const COMPARED: &str = "store,etcd,omnipaxos";
+
 /// The name and the text of each description.
 const TEXTS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/texts.rs"));
 

@@ -14,6 +14,7 @@ mod common;
 
 mod again;
 mod answers;
+mod assertions;
 mod bad_input;
 mod bench;
 mod binary;
@@ -53,6 +54,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     ended::TESTS,
     held::TESTS,
     answers::TESTS,
+    assertions::TESTS,
     bad_input::TESTS,
     scripts::TESTS,
     examples::TESTS,

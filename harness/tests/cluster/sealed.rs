@@ -57,7 +57,7 @@ seed = \"7\"
 ";
 
 /// Skips a test on machines that do not allow a sealed world.
-fn skip_if_forbidden(stderr: &str) -> Result<(), Skipped> {
+pub(crate) fn skip_if_forbidden(stderr: &str) -> Result<(), Skipped> {
     match stderr.contains("hint: a sealed world needs") {
         true => Err(Skipped(stderr.lines().last().unwrap_or_default().to_owned())),
         false => Ok(()),

@@ -5,16 +5,17 @@ use std::path::PathBuf;
 use clap::Args;
 use platform::output;
 use report::{exit_code, files};
-use systems::{Settings, system};
 
 use super::page;
 use super::record::{FindingsRecord, RowRecord, Status};
 use super::table::{Expected, Row, rows};
 use crate::cli::World;
-use crate::commands::suite::{End, Job, Limits, SEEDS, SuiteFolder, SuiteRunFolder, execute};
+use crate::commands::suite::{
+    End, Job, Limits, SEEDS, SuiteFolder, SuiteRunFolder, execute, refusal,
+};
 use crate::run::child_runs::ChildRuns;
-use crate::sealed_world;
-use crate::usage::unknown;
+use crate::run::subject::Subject;
+use crate::usage::{BadUsage, unknown};
 use systems::seed::stream;
 
 /// Name of the folder in the results directory.
@@ -43,9 +44,22 @@ pub struct FindingsArgs {
     pub list: bool,
 }
 
+// Further options of `findings`; see `invocation`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct FindingsExtras {
+    /// Run rows on the system that this file describes: those of --only, or else those of the
+    /// built-in system with its name or its protocol
+    #[arg(long, value_name = "FILE")]
+    adapter: Option<PathBuf>,
+}
+
 /// Reproduces the findings and writes their page. Returns 0 if every row that could run was as
 /// expected, 1 if one was not, and unknown if none could run or one is undecided.
 pub fn run(args: &FindingsArgs) -> anyhow::Result<i32> {
+    run_with(args, &FindingsExtras::default())
+}
+
+pub(crate) fn run_with(args: &FindingsArgs, extras: &FindingsExtras) -> anyhow::Result<i32> {
     let all = rows()?;
     for name in &args.only {
         if !all.iter().any(|row| row.is_meant(std::slice::from_ref(name))) {
@@ -53,8 +67,11 @@ pub fn run(args: &FindingsArgs) -> anyhow::Result<i32> {
             return Err(unknown("finding", name, known).into());
         }
     }
-    let meant = all.into_iter().filter(|row| row.is_meant(&args.only));
-    let meant: Vec<Row> = meant.map(|row| row.in_world(args.world)).collect();
+    let meant = match &extras.adapter {
+        Some(path) => rows_on(&Subject::of_file(path, &args.out)?, all, &args.only)?,
+        None => all.into_iter().filter(|row| row.is_meant(&args.only)).collect(),
+    };
+    let meant: Vec<Row> = meant.into_iter().map(|row| row.in_world(args.world)).collect();
     if args.list {
         output::result(&listing(&meant)?);
         return Ok(exit_code::VALID);
@@ -87,6 +104,24 @@ pub fn run(args: &FindingsArgs) -> anyhow::Result<i32> {
     save(&run_folder, &record)?;
     output::result(&summary(&record, &run_folder, end));
     Ok(record.exit_code())
+}
+
+/// The rows for a user's system, moved to it.
+fn rows_on(subject: &Subject, all: Vec<Row>, only: &[String]) -> Result<Vec<Row>, BadUsage> {
+    let mut names = [Some(subject.name()), subject.description.protocol()].into_iter().flatten();
+    let like = names.find(|name| all.iter().any(|row| row.system == *name));
+    let only = match (only, like) {
+        ([], Some(like)) => vec![like.to_owned()],
+        ([], None) => {
+            return Err(BadUsage(format!(
+                "no row is about a system with the name or the protocol of {}\n\
+                 hint: --only NAME chooses rows of `harness findings --list`",
+                subject.name()
+            )));
+        }
+        (only, _) => only.to_vec(),
+    };
+    Ok(all.into_iter().filter(|row| row.is_meant(&only)).map(|row| row.on(subject)).collect())
 }
 
 /// Makes the runs of one row: all of them, or until the anomaly is found.
@@ -125,14 +160,10 @@ fn make_runs(
 
 /// The reason why a row cannot run on this machine, if there is one.
 fn cannot_run(row: &Row) -> Option<String> {
-    let Some(entry) = system(&row.system) else {
+    if systems::system(&row.system).is_none() {
         return Some(format!("{} is not built in; `harness list systems`", row.system));
-    };
-    if let (true, Err(refusal)) = (row.is_sealed(), sealed_world::check_system(entry.name)) {
-        return Some(refusal.0.replace('\n', "; "));
     }
-    let settings = Settings::parse(&row.settings, entry.settings).ok()?;
-    entry.check_run(&settings, row.nodes()).err().map(|error| error.to_string().replace('\n', "; "))
+    refusal(&row.case().ok()?).unwrap_or_else(|BadUsage(reason)| Some(reason))
 }
 
 fn save(run_folder: &SuiteRunFolder, record: &FindingsRecord) -> Result<(), files::WriteError> {
@@ -210,6 +241,26 @@ mod tests {
     fn what_is_not_built_in_is_skipped_with_the_reason() {
         let row = Row { system: "abacus".to_owned(), ..rows().unwrap().remove(0) };
         assert!(cannot_run(&row).unwrap().starts_with("abacus is not built in"));
+    }
+
+    #[test]
+    fn a_description_gets_the_rows_of_its_protocol_or_the_chosen_ones() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("my fork.toml");
+        let rows_for = |client: &str, only: &[String]| {
+            let text =
+                "format = 2\nname = 'fork'\nworkloads = ['register']\n[node]\nstart = ['true']";
+            std::fs::write(&path, format!("{text}\n[client]\n{client}")).unwrap();
+            rows_on(&Subject::of_file(&path, folder.path()).unwrap(), rows().unwrap(), only)
+        };
+        let of_protocol = rows_for("protocol = 'etcd'", &[]).unwrap();
+        assert!(of_protocol.iter().all(|row| row.name.starts_with("etcd-")));
+        let command = of_protocol[0].command().unwrap();
+        assert!(command.contains(&format!(" --adapter '{}'", path.display())), "{command}");
+        assert_eq!(cannot_run(&of_protocol[1]), None);
+        assert!(cannot_run(&of_protocol[2]).unwrap().contains("the workload append"));
+        assert!(rows_for("run = ['true']", &[]).unwrap_err().0.contains("--only"));
+        assert_eq!(rows_for("run = ['true']", &["etcd-register".to_owned()]).unwrap().len(), 1);
     }
 
     #[test]

@@ -17,4 +17,5 @@ mod record;
 mod table;
 
 pub use command::{FindingsArgs, run};
+pub(crate) use command::{FindingsExtras, run_with};
 pub use table::TableError;

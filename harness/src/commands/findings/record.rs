@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn an_undecided_run_neither_confirms_nor_contradicts_a_row() {
-        let undecided = || Outcome::Undecided(String::new());
+        let undecided = || Outcome::Undecided(crate::run::outcome::Reason::Stopped);
         let control = |outcomes: &[Outcome]| status(Expected::Valid, outcomes, false);
         assert_eq!(control(&[Outcome::Valid]), Status::AsExpected);
         assert_eq!(control(&[Outcome::Valid, undecided()]), Status::Undecided);

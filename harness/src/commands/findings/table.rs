@@ -1,20 +1,17 @@
 //! The table of findings: `findings.toml`.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use toml::Value;
 
 use crate::cli::World;
 use crate::commands::suite::{Case, arguments};
-use crate::scenario::Scenario;
+use crate::run::command_line::quoted;
+use crate::run::subject::Subject;
 
 /// The built-in table.
 const TABLE: &str = include_str!("findings.toml");
-
-/// Number of nodes of a run without the option.
-const NODES: u16 = 5;
 
 /// An invalid table. It is part of the harness, so this is a defect of the harness.
 #[derive(Debug, thiserror::Error)]
@@ -145,8 +142,12 @@ impl Row {
         self
     }
 
-    pub(super) fn is_sealed(&self) -> bool {
-        self.options.get("world") == Some(&Value::String(World::Sealed.to_string()))
+    /// The same row on a user's system.
+    pub(super) fn on(mut self, subject: &Subject) -> Row {
+        self.system = subject.entry.name.to_owned();
+        let adapter = subject.adapter.iter().map(|path| path.display().to_string());
+        self.options.extend(adapter.map(|path| ("adapter".to_owned(), Value::String(path))));
+        self
     }
 
     /// The run as a case of a suite.
@@ -173,18 +174,9 @@ impl Row {
         let mut words = vec![format!("--workload={}", self.workload)];
         words.extend(case.faults_argument());
         let words = case.arguments[..1].iter().chain(&words).chain(&case.arguments[1..]);
-        let words: Vec<String> = words.map(|word| word.replacen('=', " ", 1)).collect();
+        let words: Vec<String> =
+            words.flat_map(|word| word.splitn(2, '=')).map(|word| quoted(word.as_ref())).collect();
         Ok(format!("harness {}", words.join(" ")))
-    }
-
-    /// Number of nodes of the run: an option of the row or of its scenario.
-    pub(super) fn nodes(&self) -> u16 {
-        let own = self.options.get("nodes").and_then(Value::as_integer);
-        let of_scenario = || {
-            let path = self.options.get("scenario")?.as_str()?;
-            Scenario::read(Path::new(path)).ok()?.options.get("nodes")?.parse().ok()
-        };
-        own.or_else(of_scenario).and_then(|nodes| u16::try_from(nodes).ok()).unwrap_or(NODES)
     }
 
     /// Whether `--only` selects the row, by its name or its system.

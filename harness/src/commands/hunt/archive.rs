@@ -28,9 +28,9 @@ pub(super) fn plans(search: &Path) -> anyhow::Result<Vec<PathBuf>> {
 /// Removes the oldest searches of each system. A search keeps no valid runs.
 pub(crate) fn prune(folder: &SuiteFolder, args: &PruneArgs) -> anyhow::Result<Pruned> {
     let mut pruned = Pruned::default();
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    let mut counts: BTreeMap<(String, Option<PathBuf>), usize> = BTreeMap::new();
     for (name, state) in searches(folder) {
-        let count = counts.entry(state.system).or_default();
+        let count = counts.entry((state.system, state.adapter)).or_default();
         *count += 1;
         if *count > args.keep.get() {
             remove_folder(&folder.run(&name).path)?;

@@ -1,27 +1,30 @@
 //! The subcommand `hunt`: its options, and the plan that follows from them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use platform::output;
 use report::exit_code;
-use systems::{SystemEntry, system};
 
 use super::archive::searches;
 use super::driver::Hunt;
+use super::preflight;
 use super::search::Plan;
+use super::space::Space;
 use super::state::State;
 use crate::cli::World;
-use crate::commands::suite::SuiteFolder;
+use crate::commands::suite::{SuiteFolder, system_arguments};
+use crate::run::child_runs::ChildRuns;
 use crate::run::options::random_seed;
-use crate::sealed_world;
-use crate::usage::{BadUsage, check_bug, duration, unknown};
+use crate::run::pool::cores;
+use crate::run::subject::{DEFAULT_SYSTEM, Subject};
+use crate::usage::{BadUsage, check_bug, duration};
 
 /// Name of the folder in the results directory.
 const GROUP: &str = "hunt";
 /// Shorter runs have no room for the longest interval between faults that is drawn.
-const SHORT_RUN: Duration = Duration::from_secs(12);
+const SHORT_RUN: Duration = Duration::from_secs(14);
 /// Most cores that are used without `--side-by-side`.
 const CORES_MAX: usize = 8;
 /// Time after the budget at which runs are stopped.
@@ -31,7 +34,7 @@ const GRACE: Duration = Duration::from_secs(30);
 #[derive(Debug, Args)]
 pub struct HuntArgs {
     /// The system under test; see `list systems`
-    #[arg(long, default_value = "store", value_name = "NAME")]
+    #[arg(long, default_value = DEFAULT_SYSTEM, value_name = "NAME")]
     pub system: String,
     /// Time for the search
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
@@ -65,6 +68,12 @@ pub struct HuntArgs {
 // Further options of `hunt`; see `invocation`.
 #[derive(Debug, Default, Args)]
 pub(crate) struct HuntExtras {
+    /// TOML file that describes your system; see docs/adapters.md
+    #[arg(long, value_name = "FILE")]
+    adapter: Option<PathBuf>,
+    /// Settings that all runs have, NAME=VALUE separated by commas; the search draws the others
+    #[arg(long, value_name = "SETTINGS", conflicts_with = "continued")]
+    settings: Option<String>,
     /// Start with all that the latest search of this system in --out has learned, if there is one,
     /// and try its findings first; they count only if they occur again
     #[arg(long, conflicts_with_all = ["continued", "seed"])]
@@ -82,61 +91,110 @@ pub fn run(args: &HuntArgs) -> anyhow::Result<i32> {
 
 pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i32> {
     let results = SuiteFolder::new(&args.out, GROUP)?;
-    let state = if let Some(folder) = &args.continued {
-        State::read(folder)?
-    } else if extras.from_latest
-        && let Some((name, latest)) = searches(&results).find(|(_, state)| {
-            state.system == args.system && state.exit_code() != exit_code::UNKNOWN
-        })
-    {
-        output::note(&format!("starting from the search {name}"));
-        latest.successor(name, args.bug.clone())
-    } else {
-        State::new(args.system.clone(), args.bug.clone(), args.seed.unwrap_or_else(random_seed))
+    let (subject, state) = match &args.continued {
+        Some(folder) => continued(folder, extras.adapter.as_deref(), &args.out)?,
+        None => begin(args, extras, &results)?,
     };
-    let plan = plan(args, &state)?;
+    let mut plan = plan(args, &subject, &state)?;
+    preflight::check(&plan)?;
     let folder = if let Some(folder) = &args.continued {
         std::path::absolute(folder)?
     } else {
         let today = jiff::Timestamp::now().strftime("%Y-%m-%d").to_string();
         results.create(&today)?.path
     };
+    let runs = ChildRuns::prepare()?;
+    // The descriptions of built-in systems state what these runs would show.
+    let found = match subject.adapter {
+        Some(_) => preflight::run(&runs, &folder, &mut plan)?,
+        None => Some(Vec::new()),
+    };
+    let Some(found) = found else { return Ok(exit_code::UNKNOWN) };
+    if plan.side_by_side == 0 {
+        plan.side_by_side = plan.places_on(cores().min(CORES_MAX));
+    }
     let grace = extras.grace.unwrap_or(GRACE);
-    Hunt::new(folder, state, plan).run(args.budget, grace, args.findings.map(usize::from))
+    Hunt::new(folder, state, plan).run(
+        &runs,
+        found,
+        args.budget,
+        grace,
+        args.findings.map(usize::from),
+    )
 }
 
-fn plan(args: &HuntArgs, state: &State) -> anyhow::Result<Plan> {
-    let system = usable_system(&state.system)?;
-    check_bug(state.bug.as_deref())?;
-    let world = match (sealed_world::check_system(system.name), args.world) {
-        (Ok(()), world) => world,
-        (Err(refusal), Some(World::Sealed)) => return Err(refusal.into()),
-        (Err(_), _) => Some(World::Real),
+/// The system and the state of a new search.
+fn begin(
+    args: &HuntArgs,
+    extras: &HuntExtras,
+    results: &SuiteFolder,
+) -> Result<(Subject, State), BadUsage> {
+    let subject = Subject::resolve(&args.system, extras.adapter.as_deref(), &args.out)?;
+    let seed = args.seed.unwrap_or_else(random_seed);
+    let mut state = State::new(subject.name().to_owned(), args.bug.clone(), seed);
+    state.adapter = subject.adapter.as_deref().map(canonical);
+    state.settings = extras.settings.clone().unwrap_or_default();
+    if extras.from_latest
+        && let Some((name, latest)) = searches(results).find(|(_, earlier)| {
+            earlier.has_system_of(&state) && earlier.exit_code() != exit_code::UNKNOWN
+        })
+    {
+        output::note(&format!("starting from the search {name}"));
+        state = latest.successor(name, args.bug.clone());
+    }
+    Ok((subject, state))
+}
+
+/// The system and the state of the search in this folder. `given` may be the new place of its
+/// description.
+fn continued(
+    folder: &Path,
+    given: Option<&Path>,
+    out: &Path,
+) -> Result<(Subject, State), BadUsage> {
+    let mut state = State::read(folder)?;
+    let subject = match given.or(state.adapter.as_deref()) {
+        Some(path) => Subject::of_file(path, out)?,
+        None => Subject::resolve(&state.system, None, out)?,
     };
-    let mut arguments = vec![format!("--system={}", system.name)];
+    let adapter = subject.adapter.as_deref().map(canonical);
+    let has_moved = state.adapter.as_ref().is_some_and(|path| !path.exists());
+    if subject.name() != state.system || adapter != state.adapter && !has_moved {
+        let source = |path: &Option<PathBuf>| {
+            path.as_ref().map_or("built in".to_owned(), |path| path.display().to_string())
+        };
+        return Err(BadUsage(format!(
+            "{} is a search of {} ({}), not of {} ({})\n\
+             hint: leave out --continue to start a new search",
+            folder.display(),
+            state.system,
+            source(&state.adapter),
+            subject.name(),
+            source(&adapter),
+        )));
+    }
+    state.adapter = adapter;
+    Ok((subject, state))
+}
+
+/// The one path of a file, whichever way leads to it.
+fn canonical(path: &Path) -> PathBuf {
+    std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
+}
+
+fn plan(args: &HuntArgs, subject: &Subject, state: &State) -> Result<Plan, BadUsage> {
+    check_bug(state.bug.as_deref())?;
+    let mut space = Space::new(subject, &state.settings)?;
+    let only_real = subject.description.sealed_refusal().map(|_| World::Real);
+    let mut arguments = system_arguments(subject);
     arguments.extend(state.bug.iter().map(|bug| format!("--bug={bug}")));
     let limit = args.time_limit;
     if !limit.is_zero() {
-        arguments.push(format!("--time-limit={}", humantime::format_duration(limit)));
+        let text = humantime::format_duration(limit).to_string();
+        arguments.push(format!("--time-limit={text}"));
         arguments.extend((limit < SHORT_RUN).then(|| "--interval=2s".to_owned()));
+        space.fix("time-limit", text);
     }
     let side_by_side = args.side_by_side.into();
-    let mut plan = Plan { seed: state.seed, system, world, side_by_side, arguments };
-    if side_by_side == 0 {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from).min(CORES_MAX);
-        plan.side_by_side = plan.places_on(cores);
-    }
-    Ok(plan)
-}
-
-fn usable_system(name: &str) -> Result<&'static SystemEntry, BadUsage> {
-    let known = || systems::SYSTEMS.iter().map(|entry| entry.name);
-    let entry = system(name).ok_or_else(|| unknown("system", name, known()))?;
-    entry.check_version().map_err(|reason| BadUsage(reason.to_string()))?;
-    if entry.interfaces.is_empty() {
-        return Err(BadUsage(format!(
-            "the system {name} has no workloads of its own\nhint: `harness --adapter FILE`"
-        )));
-    }
-    Ok(entry)
+    Ok(Plan { seed: state.seed, space, world: args.world.or(only_real), side_by_side, arguments })
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::trial::Trial;
 
-/// Number of runs after which a fault that was always skipped is not tried again.
+/// Number of runs after which a fault whose effect was never confirmed is not tried again.
 const SKIPS_MAX: u32 = 3;
 const ELECTION: &str = "a change of the leader";
 pub(super) const INSTALLATION: &str = "the installation of a snapshot";
@@ -20,7 +20,7 @@ pub(super) const INSTALLATION: &str = "the installation of a snapshot";
 pub(super) struct Coverage {
     /// For each kind of fault the workloads, faults and events that it met.
     met: BTreeMap<String, BTreeSet<String>>,
-    /// For each kind the number of runs in which it was skipped, and the last reason.
+    /// For each kind the number of runs in which it was skipped or not seen to act, and the last reason.
     skipped: BTreeMap<String, (u32, String)>,
 }
 
@@ -42,8 +42,8 @@ impl Coverage {
         installed: &[(u64, NodeId)],
     ) {
         let with = |outcome| faults.iter().filter(move |fault| fault.outcome == outcome);
-        let skipped: BTreeMap<_, _> =
-            with(FaultOutcome::Skipped).map(|it| (&it.kind, it)).collect();
+        let unconfirmed = with(FaultOutcome::Indeterminate).chain(with(FaultOutcome::Skipped));
+        let skipped: BTreeMap<_, _> = unconfirmed.map(|fault| (&fault.kind, fault)).collect();
         for (kind, fault) in skipped {
             let (runs, reason) = self.skipped.entry(kind.clone()).or_default();
             (*runs, *reason) = (*runs + 1, fault.reason.clone().unwrap_or_default());

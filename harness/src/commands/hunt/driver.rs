@@ -1,26 +1,32 @@
 //! Makes the runs and the simulations of a search, and records their results.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use platform::output;
+use report::assertions::Assertions;
 use report::recorded_run::RecordedRun;
-use report::{exit_code, files, node_log, words};
+use report::{files, node_log, words};
 
 use super::behaviour::behaviour;
 use super::finding::Finding;
 use super::findings::Novelty;
-use super::search::{Plan, Search};
+use super::search::{Plan, REACHED, Search};
 use super::state::State;
 use super::trial::Trial;
 use super::{page, summary};
-use crate::commands::suite::{Job, Limits, RunRecord, execute};
+use crate::commands::suite::{Job, Limits, RunRecord, execute, expected};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
+use crate::run::outcome::{Faults, Outcome};
 
 pub(super) const INDEX: &str = "index.html";
+/// The search ends after so many runs in a row that could not be made.
+const FAILURES_MAX: u32 = 8;
+/// Most assertions that the last lines name; the page has all.
+const GOALS_SHOWN: usize = 10;
 
 /// A search that is running.
 pub(super) struct Hunt {
@@ -31,6 +37,8 @@ pub(super) struct Hunt {
     /// The simulation shares them with the runs.
     shared: Mutex<(State, Search)>,
     has_ended: AtomicBool,
+    /// Number of the latest runs that could not be made.
+    failures: AtomicU32,
 }
 
 impl Hunt {
@@ -41,17 +49,20 @@ impl Hunt {
             earlier: state.seconds,
             shared: Mutex::new((state, Search::new(plan))),
             has_ended: AtomicBool::new(false),
+            failures: AtomicU32::new(0),
         }
     }
 
     /// Searches until the budget is used up or there are enough findings. Returns the exit code.
+    /// `found` are the violations of the preflight.
     pub(super) fn run(
         &self,
+        runs: &ChildRuns,
+        found: Vec<Finding>,
         budget: Duration,
         grace: Duration,
         enough: Option<usize>,
     ) -> anyhow::Result<i32> {
-        let runs = ChildRuns::prepare()?;
         let side_by_side = self.lock().1.plan.side_by_side;
         let deadline = Some(self.began + budget);
         let limits = Limits { side_by_side, deadline, grace: Some(grace), reruns: 0 };
@@ -59,6 +70,7 @@ impl Hunt {
             let state = &self.lock().0;
             [state.inherited_findings(), &state.findings.0].concat()
         };
+        add_findings(&mut self.lock().0, &self.folder, found);
         let made = std::thread::scope(|scope| {
             #[cfg(feature = "simulation")]
             if self.lock().1.plan.simulates() {
@@ -73,8 +85,8 @@ impl Hunt {
             }
             #[cfg(not(feature = "simulation"))]
             let _ = scope;
-            let more = || Vec::from_iter(self.next(enough));
-            let made = execute(&runs, &self.folder, self.retries(), limits, more, |run| {
+            let more = || Vec::from_iter(self.next(budget, enough));
+            let made = execute(runs, &self.folder, self.retries(), limits, more, |run| {
                 self.learn(&run);
                 self.save().map_err(std::io::Error::other)
             });
@@ -103,23 +115,34 @@ impl Hunt {
         shared
     }
 
-    fn next(&self, enough: Option<usize>) -> Option<Job> {
+    fn next(&self, budget: Duration, enough: Option<usize>) -> Option<Job> {
+        if self.failures.load(Ordering::Relaxed) >= FAILURES_MAX {
+            return None;
+        }
         let (state, search) = &mut *self.lock();
         let wants_more = enough.is_none_or(|enough| state.findings.0.len() < enough);
         let State { corpus, findings, .. } = state;
         let repetition = search.next_repetition(corpus, findings);
-        repetition.or_else(|| wants_more.then(|| search.next(corpus, findings)))
+        let job = repetition.or_else(|| wants_more.then(|| search.next(corpus, findings)))?;
+        let Some(start) = search.plan.space.slow_start else { return Some(job) };
+        (self.began.elapsed() + start + expected(&job.case) <= budget).then_some(job)
     }
 
     /// Learns from a run, and removes its folder unless a person will want to read it.
     fn learn(&self, run: &RunRecord) {
         let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
-        let found = Finding::of_run(&self.folder, run);
-        let trial = self.count(run, found.is_some());
+        let outcome = Outcome::read(run.exit_code, folder.as_deref(), Faults::Required);
+        let found = run.folder.as_ref().map_or_else(Vec::new, |folder| {
+            Finding::of_run(&self.folder, folder, &run.command, run.seed, &outcome)
+        });
+        let trial = self.count(run, &outcome, &found);
         let is_needed = match (&folder, trial) {
-            (Some(folder), Some(trial)) => self.learn_from_trial(run, folder, trial, found),
+            (Some(folder), Some(trial)) if !outcome.is_failure() => {
+                let is_unexplained = found.is_empty() && outcome == Outcome::NotRecovered;
+                self.learn_from_trial(run, folder, trial, found) || is_unexplained
+            }
             _ if run.repetition => {
-                self.lock().0.findings.add_repetition(run.seed, found.as_ref());
+                self.lock().0.findings.add_repetition(run.seed, &found);
                 false
             }
             _ => true,
@@ -131,49 +154,50 @@ impl Hunt {
     }
 
     /// Counts a run. Returns its trial, unless it is a repetition.
-    fn count(&self, run: &RunRecord, has_finding: bool) -> Option<Trial> {
+    fn count(&self, run: &RunRecord, outcome: &Outcome, found: &[Finding]) -> Option<Trial> {
         let (state, search) = &mut *self.lock();
-        let has_failed = !(exit_code::VALID..=exit_code::NOT_RECOVERED).contains(&run.exit_code);
         state.runs += 1;
-        state.failed += u64::from(has_failed);
-        // A run that did not recover is no finding if a fault was never healed, and proves nothing.
-        let is_decided = run.exit_code == exit_code::VALID || has_finding;
-        state.unknown += u64::from(!has_failed && !is_decided);
-        if has_failed && search.gives_up_sealed_world(run.seed) {
-            output::note("the first sealed run failed; all further runs are real");
+        if outcome.is_failure() {
+            state.failed += 1;
+            if self.failures.fetch_add(1, Ordering::Relaxed) + 1 == FAILURES_MAX {
+                output::note(&format!("the search ends: {FAILURES_MAX} runs in a row failed"));
+            }
+        } else {
+            // A run that did not recover is no finding if a fault was never healed, and proves nothing.
+            state.unknown += u64::from(*outcome != Outcome::Valid && found.is_empty());
+            self.failures.store(0, Ordering::Relaxed);
         }
-        search.ended(run.seed)
+        let trial = search.ended(run.seed)?;
+        if search.gives_up_sealed_world(&trial, outcome.is_failure()) {
+            output::note("sealed runs fail; all further runs are real");
+        }
+        Some(trial)
     }
 
-    /// Records the violation and the behaviour of a run. Returns whether its folder is needed.
+    /// Records the violations and the behaviour of a run. Returns whether its folder is needed.
     fn learn_from_trial(
         &self,
         run: &RunRecord,
         folder: &Path,
-        mut trial: Trial,
-        found: Option<Finding>,
+        trial: Trial,
+        found: Vec<Finding>,
     ) -> bool {
         let Ok(read) = RecordedRun::read(folder) else { return true };
         let mut seen = behaviour(folder, &read);
         seen.extend(found.iter().flat_map(Finding::symptoms).map(|it| format!("violation {it}")));
+        let assertions = Assertions::read(folder);
         let installed = node_log::snapshots_installed(folder, &read.facts);
-        let found = found.map(|found| found.of_trial(trial.clone(), !installed.is_empty()));
         // Variations have other seeds, and keep the setup that this one drew.
-        trial.options.extend(read.info.setup.clone().map(|it| ("setup".to_owned(), it)));
+        let mut parent = trial.clone();
+        parent.options.extend(read.info.setup.clone().map(|it| ("setup".to_owned(), it)));
 
         let state = &mut self.lock().0;
+        seen.extend(state.goals.add(&assertions).iter().map(|name| format!("{REACHED}{name}")));
         state.corpus.coverage.add(&read.info.workload, &read.faults, &read.facts.roles, &installed);
-        let new = state.corpus.learn(trial, seen, run.seconds);
+        let new = state.corpus.learn(parent, seen, run.seconds);
         state.novelties.extend((new > 0).then_some((state.seconds, new)));
-        match found.map(|found| state.findings.add(found, state.seconds)) {
-            Some(Novelty::Finding(text) | Novelty::Symptom(text)) => {
-                let report = folder.join("report.html");
-                output::result(&format!("{text}  report  {}\n", report.display()));
-                true
-            }
-            Some(novelty) => novelty == Novelty::Example,
-            None => !matches!(run.exit_code, exit_code::VALID | exit_code::UNKNOWN),
-        }
+        let of_trial = |found: Finding| found.of_trial(trial.clone(), !installed.is_empty());
+        add_findings(state, &self.folder, found.into_iter().map(of_trial).collect())
     }
 
     /// Writes the files of the search, so that an interrupted one loses only its last runs.
@@ -194,12 +218,13 @@ impl Hunt {
             "\nruns        {}\n\
             behaviours  {}, new in each tenth of the time: {}\n\
             not reached {} of {} kinds of fault, and {missing} combinations of the others\n\
-            findings    {}\n{}results     {}\nindex       {}\ncontinue    {}\n",
+            {}findings    {}\n{}results     {}\nindex       {}\ncontinue    {}\n",
             state.effort(),
             words::count(state.corpus.behaviours.len() as u64),
             state.curve().map(|new| new.to_string()).join(" "),
             never.len(),
             gaps.len(),
+            goal_lines(state),
             state.findings.0.len(),
             state.findings.summary(),
             self.folder.display(),
@@ -245,4 +270,32 @@ impl Hunt {
         }
         Ok(())
     }
+}
+
+/// Adds the violations of a run, and prints the new ones. Returns whether its folder is needed.
+fn add_findings(state: &mut State, root: &Path, found: Vec<Finding>) -> bool {
+    let mut is_needed = false;
+    for found in found {
+        let report = root.join(found.folder.as_deref().unwrap_or_default()).join("report.html");
+        let novelty = state.findings.add(found, state.seconds);
+        if let Novelty::Finding(text) | Novelty::Symptom(text) = &novelty {
+            output::result(&format!("{text}  report  {}\n", report.display()));
+        }
+        is_needed |= novelty != Novelty::None;
+    }
+    is_needed
+}
+
+/// The lines about assertions; empty if the programs have none.
+fn goal_lines(state: &State) -> String {
+    let Some(totals) = state.goals.totals() else { return String::new() };
+    let mut text = format!("assertions  {totals}\n");
+    let never_reached = state.goals.never_reached();
+    text.extend(
+        never_reached.iter().take(GOALS_SHOWN).map(|goal| format!("  not reached: {goal}\n")),
+    );
+    if never_reached.len() > GOALS_SHOWN {
+        text += &format!("  and {} more in the index\n", never_reached.len() - GOALS_SHOWN);
+    }
+    text
 }

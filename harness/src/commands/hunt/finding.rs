@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use report::{exit_code, recorded_run, terminal, words};
+use report::results::Results;
+use report::{assertions, recorded_run, terminal, words};
 use serde::{Deserialize, Serialize};
-use workloads::checker::{Check, Verdict, checker};
+use workloads::checker::{Anomaly, Check, Verdict, checker};
 
 use super::behaviour::shape;
 use super::coverage::INSTALLATION;
 use super::trial::Trial;
 use crate::cli::World;
-use crate::commands::suite::RunRecord;
+use crate::run::outcome::Outcome;
 #[cfg(feature = "simulation")]
 use crate::simulation::{Found, Violation};
 
@@ -19,6 +20,10 @@ use crate::simulation::{Found, Violation};
 const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
 /// The promise of a run that did not recover.
 const RECOVERY: &str = "After the last fault, every node serves clients again and catches up.";
+/// The promise of a workload with a model of the user.
+const OWN_MODEL: &str = "The model of the workload explains every result.";
+/// The promise of an assertion.
+const ASSERTED: &str = "The assertions inside the nodes and the client programs hold.";
 /// Anomalies of watches, each before its possible consequences. An early progress notification, for
 /// example, makes changes seem to be missing, and a missing change makes a previous value seem wrong.
 const CAUSES: [&str; 6] = ["bookmarkable", "unique", "ordered", "filter", "reliable", "resumable"];
@@ -70,47 +75,79 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    /// The violation of a run, if it has one.
-    pub(super) fn of_run(root: &Path, run: &RunRecord) -> Option<Finding> {
-        let has_one = matches!(run.exit_code, exit_code::INVALID | exit_code::NOT_RECOVERED);
-        let folder = root.join(run.folder.as_ref().filter(|_| has_one)?);
-        let results = recorded_run::results(&folder).ok()?;
+    /// The violations of a run: one for each assertion, and one for all other checks. `folder` is
+    /// that of the run in `root`, and `command` repeats it.
+    pub(super) fn of_run(
+        root: &Path,
+        folder: &str,
+        command: &str,
+        seed: u64,
+        outcome: &Outcome,
+    ) -> Vec<Finding> {
+        if !matches!(outcome, Outcome::Invalid(_) | Outcome::NotRecovered) {
+            return Vec::new();
+        }
         let of_run = Finding {
-            command: run.command.clone(),
-            folder: run.folder.clone(),
-            seed: run.seed,
+            command: command.to_owned(),
+            folder: Some(folder.to_owned()),
+            seed,
             ..Finding::default()
         };
-        let Some(check) = results.checks.iter().find(|it| it.verdict == Verdict::Invalid) else {
-            // A cluster need not recover while an operator has not brought a node back.
-            let faults = recorded_run::faults(&folder).ok()?;
-            if faults.iter().any(|it| it.installed_time.is_some() && it.healed_time.is_none()) {
-                return None;
-            }
-            let (kind, summary) = ("recovery".to_owned(), results.recovery.summary);
-            return Some(Finding { kind, promise: RECOVERY.to_owned(), summary, ..of_run });
-        };
+        let folder = root.join(folder);
+        let Ok(mut results) = recorded_run::results(&folder) else { return Vec::new() };
+        let asserted = results.checks.extract_if(.., |check| check.name == assertions::NAME);
+        let asserted = asserted.flat_map(|check| check.anomalies);
+        let mut findings: Vec<Finding> =
+            asserted.map(|anomaly| of_run.clone().of_assertion(anomaly)).collect();
+        if *outcome == Outcome::NotRecovered {
+            findings.extend(of_run.of_recovery(&folder, results));
+        } else {
+            findings.extend(of_run.of_checks(&folder, &results));
+        }
+        findings
+    }
+
+    fn of_assertion(self, anomaly: Anomaly) -> Finding {
+        let kind = format!("{}: {}", assertions::NAME, anomaly.kind);
+        let promise = ASSERTED.to_owned();
+        Finding { summary: kind.clone(), kind, promise, explanation: anomaly.explanation, ..self }
+    }
+
+    fn of_recovery(self, folder: &Path, results: Results) -> Option<Finding> {
+        // A cluster need not recover while an operator has not brought a node back.
+        let faults = recorded_run::faults(folder).ok()?;
+        if faults.iter().any(|it| it.installed_time.is_some() && it.healed_time.is_none()) {
+            return None;
+        }
+        let (kind, summary) = ("recovery".to_owned(), results.recovery.summary);
+        Some(Finding { kind, promise: RECOVERY.to_owned(), summary, ..self })
+    }
+
+    /// The first invalid check, with the others as further violations.
+    fn of_checks(self, folder: &Path, results: &Results) -> Option<Finding> {
+        let check = results.checks.iter().find(|it| it.verdict == Verdict::Invalid)?;
         let rank = |kind: &str| CAUSES.iter().position(|it| *it == kind).unwrap_or(CAUSES.len());
         let cause = check.anomalies.iter().min_by_key(|it| rank(&it.kind));
         let anomaly = cause.map(|it| (&it.operations[..], &it.explanation[..]));
         let other =
             check.counterexamples.first().map(|it| (&it.operations[..], &it.explanation[..]));
         let (operations, explanation) = anomaly.or(other).unwrap_or_default();
-        let expected = ::check::promise::expectations_of_run(&folder).unwrap_or_default();
+        let expected = ::check::promise::expectations_of_run(folder).unwrap_or_default();
         let expected = expected.iter().find(|it| it.property == check.name);
         let cause = cause.filter(|_| expected.is_some_and(|it| it.model == "watch"));
         let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
+        let unnamed = if expected.is_some() { OWN_MODEL } else { HEALTHY_NODES };
         let mut finding = Finding {
             kind: kind(check),
             anomalies: match cause {
                 Some(cause) => BTreeSet::from([cause.kind.clone()]),
                 None => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
             },
-            promise: checker.map_or(HEALTHY_NODES, |it| it.about).to_owned(),
+            promise: checker.map_or(unnamed, |it| it.about).to_owned(),
             summary: format!("{}: {}", check.name, cause.map_or(&check.summary, |it| &it.kind)),
             operations: operations.iter().map(terminal::operation_line).collect(),
             explanation: explanation.to_vec(),
-            ..of_run
+            ..self
         };
         let invalid = results.checks.iter().filter(|it| it.verdict == Verdict::Invalid);
         let mut others: BTreeSet<String> = invalid
@@ -119,7 +156,7 @@ impl Finding {
         for own in finding.own_symptoms() {
             others.remove(&own);
         }
-        finding.also = others.into_iter().zip(run.folder.iter().cloned().cycle()).collect();
+        finding.also = others.into_iter().zip(finding.folder.iter().cloned().cycle()).collect();
         Some(finding)
     }
 
@@ -169,19 +206,24 @@ impl Finding {
             && conditions.iter().all(|&it| it == INSTALLATION || choices.contains(it))
     }
 
-    /// The trial, the seed and the number of its next repetition, if one is due.
-    pub(super) fn start_repetition(&mut self) -> Option<(&Trial, u64, u32)> {
+    /// The number of its next repetition, if one is due.
+    pub(super) fn start_repetition(&mut self) -> Option<u32> {
         let is_open = self.confirmed < CONFIRMATIONS && self.repeated < REPETITIONS_MAX;
-        let trial = self.trial.as_ref().filter(|_| is_open && !self.is_being_repeated)?;
-        self.is_being_repeated = true;
-        Some((trial, self.seed, self.repeated + 1))
+        let is_due = is_open && !self.is_being_repeated && self.trial.is_some();
+        self.is_being_repeated |= is_due;
+        is_due.then_some(self.repeated + 1)
     }
 
-    /// Counts a repetition, with the violation that it had.
-    pub(super) fn end_repetition(&mut self, found: Option<&Finding>) {
+    /// Whether the run with this seed is its example. Several findings can share one.
+    pub(super) fn has_run(&self, seed: u64) -> bool {
+        self.seed == seed && self.trial.is_some()
+    }
+
+    /// Counts a repetition, with the violations that it had.
+    pub(super) fn end_repetition(&mut self, found: &[Finding]) {
         self.is_being_repeated = false;
         self.repeated += 1;
-        self.confirmed += u32::from(found.is_some_and(|found| self.is_like(found)));
+        self.confirmed += u32::from(found.iter().any(|found| self.is_like(found)));
     }
 
     /// The names of its own violations.

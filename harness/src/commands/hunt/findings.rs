@@ -76,12 +76,19 @@ impl Findings {
 
     /// The trial, the seed and the number of a repetition that is due.
     pub(super) fn start_repetition(&mut self) -> Option<(&Trial, u64, u32)> {
-        self.0.iter_mut().find_map(Finding::start_repetition)
+        let (position, number) = (0..)
+            .zip(&mut self.0)
+            .find_map(|(position, known)| Some((position, known.start_repetition()?)))?;
+        let seed = self.0[position].seed;
+        for known in self.0.iter_mut().filter(|known| known.has_run(seed)) {
+            known.start_repetition();
+        }
+        Some((self.0[position].trial()?, seed, number))
     }
 
-    /// Counts a repetition of the run with this seed, with the violation that it had.
-    pub(super) fn add_repetition(&mut self, seed: u64, found: Option<&Finding>) {
-        if let Some(known) = self.0.iter_mut().find(|known| known.seed == seed) {
+    /// Counts a repetition of the run with this seed, with the violations that it had.
+    pub(super) fn add_repetition(&mut self, seed: u64, found: &[Finding]) {
+        for known in self.0.iter_mut().filter(|known| known.seed == seed) {
             known.end_repetition(found);
         }
     }
@@ -124,8 +131,8 @@ mod tests {
         assert!(matches!(add("linearizable", &[]), Novelty::Finding(_)));
         let later = [(); 3].map(|()| add("linearizable", &[]));
         assert_eq!(later, [Novelty::Example, Novelty::Example, Novelty::None]);
-        findings.add_repetition(0, Some(&finding("append", &["G0"], &[])));
-        findings.add_repetition(0, None);
+        findings.add_repetition(0, &[finding("append", &["G0"], &[])]);
+        findings.add_repetition(0, &[]);
         assert!(findings.summary().starts_with("  append (in 2 runs, and in 1 of 2 repetitions)"));
     }
 
@@ -146,7 +153,7 @@ mod tests {
         findings = serde_json::from_str(&serde_json::to_string(&findings).unwrap()).unwrap();
         let repeat = |findings: &mut Findings, found: Option<Finding>| {
             while let Some((_, seed, _)) = findings.start_repetition() {
-                findings.add_repetition(seed, found.as_ref());
+                findings.add_repetition(seed, found.as_slice());
             }
             (findings.0[0].seed, findings.0[0].frequency())
         };

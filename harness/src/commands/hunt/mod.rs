@@ -7,6 +7,7 @@
 //! simulated clusters of the store, one after the other ────────────> Findings <───┘
 //! ```
 //!
+//! The description of the system gives all choices (`space`); no name of a system matters.
 //! Runs that show nothing new are forgotten. Combinations that no run has reached are preferred
 //! (`coverage`). Violations of one kind are one finding. The `State` is written after each run, and
 //! a later command can continue from it.
@@ -18,8 +19,11 @@ mod coverage;
 mod driver;
 mod finding;
 mod findings;
+mod goals;
 mod page;
+mod preflight;
 mod search;
+mod space;
 mod state;
 mod summary;
 mod sweep;

@@ -16,6 +16,16 @@ pub(super) fn render(state: &State, gaps: &[Gap]) -> String {
     let body = html! {
         header.hero { p.run { "Breakwater hunt" } h1 { (title) } p.summary { "Runs: " (runs) "." } }
         @for (number, found) in (1..).zip(&findings.0) { (finding(number, found)) }
+        @if let Some(totals) = state.goals.totals() {
+            section #assertions {
+                h2 { "Assertions " span.muted { (totals) } }
+                @let never_reached = state.goals.never_reached();
+                @if !never_reached.is_empty() {
+                    p { "No run reached these, or made their condition true:" }
+                    ul { @for assertion in &never_reached { li { (assertion) } } }
+                }
+            }
+        }
         section #progress {
             h2 { "New behaviours over time" }
             p { "If the last parts have none, more time will hardly help." }

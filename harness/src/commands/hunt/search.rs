@@ -5,23 +5,21 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use nemesis::fault::{FAULTS, FaultKind};
+use nemesis::fault::fault_kind;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use serde::{Deserialize, Serialize};
-use systems::SystemEntry;
-use workloads::registry::WORKLOADS;
 
 use super::coverage::{Coverage, Gap};
 use super::finding::Finding;
 use super::findings::Findings;
+use super::space::Space;
 use super::sweep::{SweepRun, sweep};
 use super::trial::{Course, Ranges, Trial};
 use crate::cli::World;
 use crate::commands::suite::{Job, SEEDS, complete_seed, staged_seed};
-use crate::sealed_world;
 
 /// Workloads that found most of the known defects come first, and are drawn more often.
 const FIRST: [&str; 7] = ["revisions", "watch", "append", "lock", "lease", "kv-append", "set-full"];
@@ -35,11 +33,17 @@ const REAL_EVERY: u64 = 10;
 const NEAR_FINDINGS: f64 = 0.4;
 /// Share of the runs that avoid known findings. The others can show a defect with the same conditions.
 const AVOIDING: f64 = 0.7;
+/// A newly reached assertion counts like so many other behaviours: the user has named it.
+const ASSERTION_WEIGHT: usize = 25;
+/// The beginning of the behaviours that are assertions.
+pub(super) const REACHED: &str = "assertion ";
+/// The sealed world is given up after so many failed runs in a row, or if the first one fails.
+const SEALED_FAILURES_MAX: u32 = 3;
 
 /// The inputs of a search.
 pub(super) struct Plan {
     pub(super) seed: u64,
-    pub(super) system: &'static SystemEntry,
+    pub(super) space: Space,
     /// The world of all runs; none for both.
     pub(super) world: Option<World>,
     pub(super) side_by_side: usize,
@@ -50,12 +54,14 @@ pub(super) struct Plan {
 impl Plan {
     /// Whether simulated clusters are searched beside the runs.
     pub(super) fn simulates(&self) -> bool {
-        cfg!(feature = "simulation") && self.system.name == "store"
+        cfg!(feature = "simulation") && self.space.description.hunt().simulation
     }
 
     /// Number of runs at a time for so many cores.
     pub(super) fn places_on(&self, cores: usize) -> usize {
         match self.world {
+            // Its runs would meet in one cluster.
+            _ if self.space.description.external.is_some() => 1,
             Some(_) => cores,
             // A real run of the store needs less than half of a core, and the sweep takes two places.
             None if self.simulates() => 2 * cores + 1,
@@ -114,19 +120,18 @@ pub(super) struct Search {
     sweep: Vec<SweepRun>,
     /// The seeds of the sweep's runs that have not ended.
     sweeping: BTreeSet<u64>,
-    /// Whether a sealed run has ended.
-    had_sealed_run: bool,
+    /// Number of sealed runs in a row that may still fail.
+    sealed_attempts: u32,
 }
 
 impl Search {
     pub(super) fn new(plan: Plan) -> Search {
-        let offered = WORKLOADS.iter().filter(|it| plan.system.interfaces.contains(&it.interface));
-        let mut workloads: Vec<&str> = offered.map(|workload| workload.name).collect();
+        let mut workloads = plan.space.workloads.clone();
         let rank = |name: &&str| FIRST.iter().position(|first| first == name);
         workloads.sort_by_key(|name| rank(name).unwrap_or(FIRST.len()));
-        let sweep = sweep(plan.seed, &workloads, &faults(World::Real));
+        let sweep = sweep(plan.seed, &workloads, &plan.space.faults(World::Real));
         let (started, sweeping) = Default::default();
-        Search { plan, workloads, started, sweep, sweeping, had_sealed_run: false }
+        Search { plan, workloads, started, sweep, sweeping, sealed_attempts: 1 }
     }
 
     /// The next run that confirms a finding, if one is due.
@@ -136,10 +141,10 @@ impl Search {
         Some(Job { repetition: true, slot: format!("{}-again-{number}", job.slot), ..job })
     }
 
-    /// The run of a finding of an earlier search, unless it was simulated or in another world.
+    /// The run of a finding of an earlier search, unless it was simulated or is not possible now.
     pub(super) fn retry(&mut self, corpus: &Corpus, finding: &Finding) -> Option<Job> {
         let fits = |trial: &&Trial| self.plan.world.is_none_or(|world| trial.is_in(world));
-        let trial = finding.trial().filter(fits)?;
+        let trial = finding.trial().filter(fits).filter(|trial| self.plan.space.allows(trial))?;
         self.started.insert(finding.seed, trial.clone());
         Some(self.job(corpus, trial, finding.seed))
     }
@@ -156,13 +161,15 @@ impl Search {
         let swept = self.sweep.get(corpus.swept).filter(|_| sweeps);
         let mut trial = match swept {
             Some(SweepRun { workload, faults, course }) => {
-                let system = self.plan.system.name;
+                let space = &self.plan.space;
                 let course = *course;
-                let ranges = Ranges { system, world, workload, faults, due: &[], course };
+                let ranges = Ranges { space, world, workload, faults, due: &[], course };
                 Trial::draw(&mut rng, &ranges)
             }
             None => self.draw(corpus, findings, world, untried, &mut rng),
         };
+        let nodes = self.plan.space.nodes(&trial.options);
+        trial.faults.retain(|name| fault_kind(name).is_ok_and(|kind| kind.nodes_min <= nodes));
         let drawn = rng.random_range(0..SEEDS);
         let seed = loop {
             let case = trial.case(&self.plan.arguments);
@@ -197,9 +204,11 @@ impl Search {
         untried: Option<&str>,
         rng: &mut ChaCha8Rng,
     ) -> Trial {
-        let mut faults = faults(world);
+        let space = &self.plan.space;
+        let mut faults = space.faults(world);
         faults.retain(|kind| corpus.coverage.is_usable(kind));
-        let near = findings.0.iter().filter_map(|it| Some((it, it.trial()?))).choose(rng);
+        let near = findings.0.iter().filter_map(|it| Some((it, it.trial()?)));
+        let near = near.filter(|(_, trial)| space.allows(trial)).choose(rng);
         let near = near.filter(|_| untried.is_none() && rng.random_bool(NEAR_FINDINGS));
         let given = untried.or(near.map(|(_, trial)| trial.workload.as_str()));
         let workload = given.unwrap_or_else(|| self.workload(rng));
@@ -207,8 +216,8 @@ impl Search {
             Some(_) => Course::Short,
             None => Course::draw(rng, workload, faults.contains(&"snapshot")),
         };
-        let (system, due) = (self.plan.system.name, corpus.due(&faults));
-        let ranges = Ranges { system, world, workload, faults: &faults, due: &due, course };
+        let due = corpus.due(&faults);
+        let ranges = Ranges { space, world, workload, faults: &faults, due: &due, course };
         let varies = given.is_none() && course != Course::Staged && rng.random_bool(0.5);
         let parent = varies.then(|| corpus.parent(&ranges, rng)).flatten();
         let avoids = rng.random_bool(AVOIDING);
@@ -251,39 +260,42 @@ impl Search {
         self.workloads[..among].choose(rng).expect("a system has workloads")
     }
 
-    /// Makes only real runs from now on, if the failed run with this seed was the first sealed one.
-    /// Returns whether it was. Must be called before `ended`.
-    pub(super) fn gives_up_sealed_world(&mut self, seed: u64) -> bool {
-        let is_sealed = self.started.get(&seed).is_some_and(|it| it.is_in(World::Sealed));
-        let gives_up = is_sealed && !self.had_sealed_run && self.plan.world.is_none();
-        if gives_up {
+    /// Counts a sealed run. Returns whether its failure ends the use of that world.
+    pub(super) fn gives_up_sealed_world(&mut self, trial: &Trial, has_failed: bool) -> bool {
+        if !trial.is_in(World::Sealed) || self.plan.world.is_some() {
+            return false;
+        }
+        self.sealed_attempts =
+            if has_failed { self.sealed_attempts - 1 } else { SEALED_FAILURES_MAX };
+        if self.sealed_attempts == 0 {
             self.plan.world = Some(World::Real);
         }
-        gives_up
+        self.sealed_attempts == 0
     }
 
     /// Notes the end of the run with this seed, and returns its trial.
     pub(super) fn ended(&mut self, seed: u64) -> Option<Trial> {
         let trial = self.started.remove(&seed)?;
         self.sweeping.remove(&seed);
-        self.had_sealed_run |= trial.is_in(World::Sealed);
         Some(trial)
     }
 
     /// The combinations that no run has reached.
     pub(super) fn gaps(&self, corpus: &Corpus) -> Vec<Gap> {
-        corpus.coverage.gaps(&faults(World::Real), &self.workloads)
+        corpus.coverage.gaps(&self.plan.space.faults(World::Real), &self.workloads)
     }
 }
 
 impl Corpus {
     /// Learns from a run that took so many seconds. Returns the number of behaviours that were new.
     pub(super) fn learn(&mut self, trial: Trial, behaviour: BTreeSet<String>, took: f64) -> usize {
-        let before = self.behaviours.len();
-        self.behaviours.extend(behaviour);
-        let novelty = self.behaviours.len() - before;
+        let new: Vec<String> = behaviour.difference(&self.behaviours).cloned().collect();
+        let novelty = new.len();
+        let worth = |text: &String| if text.starts_with(REACHED) { ASSERTION_WEIGHT } else { 1 };
+        let worth: usize = new.iter().map(worth).sum();
+        self.behaviours.extend(new);
         if novelty > 0 {
-            self.parents.push(Parent { trial, weight: (novelty as f64 / took.max(1.0)).sqrt() });
+            self.parents.push(Parent { trial, weight: (worth as f64 / took.max(1.0)).sqrt() });
         }
         novelty
     }
@@ -300,6 +312,7 @@ impl Corpus {
         let fits = |Parent { trial, .. }: &Parent| {
             trial.is_in(ranges.world)
                 && trial.faults.iter().all(|kind| ranges.faults.contains(&kind.as_str()))
+                && ranges.space.allows(trial)
         };
         let all: f64 = self.parents.iter().filter(|it| fits(it)).map(|it| it.weight).sum();
         let mut left = rng.random::<f64>() * all;
@@ -312,212 +325,5 @@ impl Corpus {
     }
 }
 
-/// The kinds of fault that a world has.
-fn faults(world: World) -> Vec<&'static str> {
-    let has = |kind: &FaultKind| world == World::Real || sealed_world::missing(kind).is_none();
-    FAULTS.iter().filter(|kind| !kind.needs_adapter() && has(kind)).map(|it| it.name).collect()
-}
-
 #[cfg(test)]
-mod tests {
-    use std::collections::VecDeque;
-
-    use super::super::finding::Finding;
-    use super::super::trial::STRONG;
-    use super::*;
-
-    static NONE: Findings = Findings(Vec::new());
-
-    fn search(world: Option<World>, side_by_side: usize) -> Search {
-        let system = systems::system("etcd").unwrap();
-        Search::new(Plan { seed: 1, system, world, side_by_side, arguments: Vec::new() })
-    }
-
-    fn has(job: &Job, argument: &str) -> bool {
-        job.case.arguments.iter().any(|it| it == argument)
-    }
-
-    #[test]
-    fn every_workload_comes_once_and_then_variations_of_new_behaviour() {
-        let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
-        let workloads = search.workloads.clone();
-        let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus, &NONE)).collect();
-        assert!(first.iter().map(|job| &job.case.workload).eq(&workloads));
-        assert!(first.iter().all(|job| has(job, "--time-limit=11s")));
-        assert_eq!(workloads[0], "revisions", "the one that finds most");
-
-        for (job, new) in first.iter().zip([1, 0]) {
-            let trial = search.ended(job.seed).unwrap();
-            assert_eq!(corpus.learn(trial, BTreeSet::from(["a".to_owned()]), 5.0), new);
-        }
-        let later: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &NONE)).collect();
-        let like =
-            |old: &Job| later.iter().filter(|job| job.case.faults == old.case.faults).count();
-        assert!((8..60).contains(&like(&first[0])));
-        assert_eq!(like(&first[1]), 0);
-    }
-
-    #[test]
-    fn the_first_runs_have_every_kind_of_fault() {
-        for seed in 0..50 {
-            let system = systems::system("store").unwrap();
-            let mut search = Search::new(Plan { seed, system, ..search(None, 4).plan });
-            let (mut corpus, mut missing) = (Corpus::default(), faults(World::Real));
-            let mut running = VecDeque::new();
-            for _ in 0..30 {
-                let job = search.next(&mut corpus, &NONE);
-                missing.retain(|kind| !job.case.faults.split(',').any(|it| it == *kind));
-                running.push_back(job.seed);
-                if running.len() == 4 {
-                    search.ended(running.pop_front().unwrap());
-                }
-            }
-            assert_eq!(missing, [""; 0], "seed {seed}");
-        }
-    }
-
-    #[test]
-    fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
-        let system = systems::system("store").unwrap();
-        let mut search = Search::new(Plan { system, ..search(Some(World::Real), 3).plan });
-        let (mut corpus, mut running) = (Corpus::default(), VecDeque::new());
-        let (mut pairs, mut alone) = (BTreeSet::new(), BTreeSet::new());
-        for _ in 0..55 {
-            let Job { case, seed, .. } = search.next(&mut corpus, &NONE);
-            pairs.extend(case.faults.split(',').map(|kind| format!("{} {kind}", case.workload)));
-            alone.insert(case.faults);
-            assert!(search.sweeping.len() <= 2);
-            running.push_back(seed);
-            if running.len() == 3 {
-                search.ended(running.pop_front().unwrap());
-            }
-        }
-        for kind in faults(World::Real).iter().filter(|kind| !STRONG.contains(kind)) {
-            assert!(pairs.contains(&format!("kv-append {kind}")), "{kind}");
-            assert!(pairs.contains(&format!("mixed-sizes {kind}")), "{kind}");
-        }
-        assert!(STRONG.iter().all(|kind| alone.contains(*kind)));
-        for workload in &search.workloads {
-            assert!(pairs.iter().any(|it| it.starts_with(&format!("{workload} "))), "{workload}");
-        }
-    }
-
-    #[test]
-    fn the_first_runs_have_the_staged_variants() {
-        for seed in 0..10 {
-            let system = systems::system("store").unwrap();
-            let plan = Plan { seed, system, ..search(Some(World::Real), 6).plan };
-            let mut search = Search::new(plan);
-            let mut corpus = Corpus::default();
-            for kind in ["corrupt-file", "membership", "corrupt-file"] {
-                let Job { case, seed, .. } = search.next(&mut corpus, &NONE);
-                assert_eq!(case.faults, kind);
-                assert_eq!(staged_seed(&case, seed), Some(seed));
-            }
-        }
-    }
-
-    #[test]
-    fn only_the_store_is_searched_with_local_reads() {
-        for (name, expected) in [("store", 3), ("etcd", 0)] {
-            let system = systems::system(name).unwrap();
-            let mut search = Search::new(Plan { system, ..search(None, 1).plan });
-            let mut corpus = Corpus::default();
-            let first = (0..search.workloads.len()).map(|_| search.next(&mut corpus, &NONE));
-            assert_eq!(first.filter(|job| has(job, "--read-mode=local")).count(), expected);
-        }
-    }
-
-    #[test]
-    fn sealed_runs_have_no_faults_of_packets() {
-        let (mut search, mut corpus) = (search(None, 1), Corpus::default());
-        let jobs = (0..400).map(|_| search.next(&mut corpus, &NONE));
-        let of_packets: Vec<_> = jobs.filter(|job| job.case.faults.contains("reset")).collect();
-        assert!(!of_packets.is_empty() && of_packets.iter().all(|job| has(job, "--world=real")));
-    }
-
-    #[test]
-    fn runs_near_a_finding_avoid_its_condition() {
-        let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
-        let (mut findings, mut of_bank, mut with_finding) = (Findings::default(), 0, 0);
-        for _ in 0..1_000 {
-            let job = search.next(&mut corpus, &findings);
-            let trial = search.ended(job.seed).unwrap();
-            of_bank += u32::from(trial.workload == "bank");
-            if trial.workload == "bank" && has(&job, "--keys=1") {
-                with_finding += 1;
-                findings.add(Finding::default().of_trial(trial, false), 1.0);
-            }
-        }
-        assert!(of_bank > 250, "{of_bank}");
-        assert!(with_finding < of_bank / 3, "{with_finding} of {of_bank}");
-        assert_eq!(findings.0[0].conditions(), ["--keys=1", "--workload=bank", "--world=sealed"]);
-    }
-
-    #[test]
-    fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
-        let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
-        let faults = ["reset", "slow-disk", "client-pause"].map(str::to_owned).into();
-        let options = [("world".to_owned(), "real".to_owned())].into();
-        let real = Trial { workload: "bank".to_owned(), faults, options };
-        let mut findings = Findings::default();
-        findings.add(Finding::default().of_trial(real, false), 1.0);
-        findings.add_repetition(0, None);
-        let jobs: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &findings)).collect();
-        assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
-        assert!(jobs.iter().filter(|job| job.case.faults == "slow-disk,client-pause").count() > 15);
-    }
-
-    #[test]
-    fn every_run_about_leases_changes_the_leader() {
-        let (mut search, mut corpus) = (search(None, 1), Corpus::default());
-        let mut about_leases = 0;
-        for number in 0..300 {
-            let job = search.next(&mut corpus, &NONE);
-            corpus.learn(
-                search.ended(job.seed).unwrap(),
-                BTreeSet::from([number.to_string()]),
-                1.0,
-            );
-            about_leases += u32::from(job.case.workload == "lease");
-            assert!(job.case.workload != "lease" || job.case.faults.starts_with("transfer,"));
-        }
-        assert!(about_leases > 10);
-    }
-
-    #[test]
-    fn half_of_the_places_have_real_runs() {
-        let (mut search, mut corpus) = (search(None, 4), Corpus::default());
-        let jobs: Vec<Job> = (0..4).map(|_| search.next(&mut corpus, &NONE)).collect();
-        assert_eq!(jobs.iter().filter(|job| has(job, "--world=real")).count(), 2);
-        for job in jobs {
-            search.ended(job.seed);
-            let next = search.next(&mut corpus, &NONE);
-            assert_eq!(has(&next, "--world=real"), has(&job, "--world=real"));
-        }
-    }
-
-    #[test]
-    fn a_machine_without_sealed_worlds_makes_real_runs() {
-        let (mut search, mut corpus) = (search(None, 2), Corpus::default());
-        let [sealed, real] = [(); 2].map(|()| search.next(&mut corpus, &NONE));
-        assert!(!search.gives_up_sealed_world(real.seed));
-        assert!(search.gives_up_sealed_world(sealed.seed));
-        assert!((0..5).all(|_| has(&search.next(&mut corpus, &NONE), "--world=real")));
-    }
-
-    #[test]
-    fn a_continued_search_goes_on_as_if_it_had_not_ended() {
-        let (mut whole, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
-        for number in 0..40 {
-            let job = whole.next(&mut corpus, &NONE);
-            corpus.learn(whole.ended(job.seed).unwrap(), BTreeSet::from([number.to_string()]), 1.0);
-        }
-        let mut read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
-        let mut continued = search(Some(World::Sealed), 1);
-        for _ in 0..20 {
-            let (one, other) = (whole.next(&mut corpus, &NONE), continued.next(&mut read, &NONE));
-            assert_eq!((one.slot, one.case), (other.slot, other.case));
-        }
-    }
-}
+mod tests;

@@ -1,6 +1,6 @@
 //! `hunt.json`: everything that a later command needs to continue a search.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use platform::output;
 use report::{exit_code, files, words};
@@ -9,6 +9,7 @@ use workloads::checker::Verdict;
 
 use super::finding::Finding;
 use super::findings::Findings;
+use super::goals::Goals;
 use super::search::Corpus;
 use crate::commands::suite::ending;
 use crate::usage::BadUsage;
@@ -24,7 +25,14 @@ const PARTS: usize = 10;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct State {
     format: u32,
+    /// The name of the system.
     pub(super) system: String,
+    /// The description of a user's system, as an absolute path.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) adapter: Option<PathBuf>,
+    /// The settings that all runs have, as on the command line.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) settings: String,
     pub(super) bug: Option<String>,
     pub(super) seed: u64,
     /// Time of the search so far, in seconds.
@@ -41,6 +49,8 @@ pub(super) struct State {
     pub(super) novelties: Vec<(f64, usize)>,
     pub(super) findings: Findings,
     pub(super) corpus: Corpus,
+    #[serde(default)]
+    pub(super) goals: Goals,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) origin: Option<Origin>,
 }
@@ -66,10 +76,19 @@ impl State {
         self.corpus.coverage.forget_skips();
         let origin = Origin { name, simulated: self.simulated_ever(), findings: self.findings.0 };
         State {
+            adapter: self.adapter,
+            settings: self.settings,
             corpus: self.corpus,
             origin: Some(origin),
             ..State::new(self.system, bug, self.seed)
         }
+    }
+
+    /// Whether both searches have the same system with the same fixed settings.
+    pub(super) fn has_system_of(&self, other: &State) -> bool {
+        self.system == other.system
+            && self.adapter == other.adapter
+            && self.settings == other.settings
     }
 
     /// Number of simulated clusters, with those of earlier searches.

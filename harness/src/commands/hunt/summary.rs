@@ -35,6 +35,9 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
         .map(|earlier| earlier.summary.as_str())
         .collect();
     summary.list("Found by the search before, and not seen now", &unseen);
+    let never_reached = state.goals.never_reached();
+    let never_reached: Vec<&str> = never_reached.iter().map(String::as_str).collect();
+    summary.list("Assertions that no run reached", &never_reached);
     let new_behaviours: usize = state.curve().iter().sum();
     let behaviours = state.corpus.behaviours.len();
     summary.paragraph(&match &state.origin {

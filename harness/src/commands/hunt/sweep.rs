@@ -27,15 +27,17 @@ pub(super) struct SweepRun {
 }
 
 /// All runs of the sweep: the staged variants, the weak faults with each workload, and then each
-/// strong fault alone.
-pub(super) fn sweep(seed: u64, workloads: &[&str], faults: &[&'static str]) -> Vec<SweepRun> {
+/// strong fault alone. The first workload stands in for the one with the most operations.
+pub(super) fn sweep(
+    seed: u64,
+    workloads: &[&'static str],
+    faults: &[&'static str],
+) -> Vec<SweepRun> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let (strong, weak): (Vec<_>, Vec<_>) = faults.iter().partition(|kind| STRONG.contains(kind));
-    let parts = [
-        (MOST_OPERATIONS, weak.clone(), WEAK_IN_RUN),
-        (LARGE_VALUES, weak, WEAK_IN_RUN),
-        (MOST_OPERATIONS, strong, 1),
-    ];
+    let main = if workloads.contains(&MOST_OPERATIONS) { MOST_OPERATIONS } else { workloads[0] };
+    let parts =
+        [(main, weak.clone(), WEAK_IN_RUN), (LARGE_VALUES, weak, WEAK_IN_RUN), (main, strong, 1)];
     let staged = STAGED
         .iter()
         .filter(|(workload, kind)| workloads.contains(workload) && faults.contains(kind));

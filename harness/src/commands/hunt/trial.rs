@@ -1,29 +1,25 @@
 //! The choices for one run, and the ranges from which they are drawn.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use nemesis::plan::MARGIN;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+use super::space::Space;
 use crate::cli::World;
 use crate::commands::suite::Case;
 
-/// Options that change no promise of a system: the name, the values, and the systems that have the
-/// option, unless all do. A value that stands twice is drawn twice as often. The values of rows with
-/// one name are joined by commas.
-const OPTIONS: &[(&str, &[&str], &[&str])] = &[
-    ("program", &["mix", "swarm"], &[]),
-    ("faults-at-once", &["2", "3"], &[]),
-    ("keys", &["1", "3"], &[]),
-    ("nodes", &["3", "3", "3", "5"], &["store", "omnipaxos", "etcd", "nats"]),
-    ("snapshot-entries", &["20", "200", "10000"], &["store", "omnipaxos", "etcd"]),
-    ("setup", &["plain", "drawn"], &["store", "etcd"]),
-    ("settings", &["progress=on", "progress=off"], &["etcd"]),
-    ("settings", &["election=key", "election=service"], &["etcd"]),
-    ("settings", &["renewal=always", "renewal=late"], &["etcd"]),
-];
+/// Options that every system has, with their values. Those of a description take precedence.
+const OPTIONS: [(&str, &[&str]); 3] =
+    [("program", &["mix", "swarm"]), ("faults-at-once", &["2", "3"]), ("keys", &["1", "3"])];
+/// The runs of a slow system get their length once for each such part of its start, 2 to 4 times.
+const STRETCH_UNIT: Duration = Duration::from_secs(10);
+/// A slow system may need so many times as long to recover as to start.
+const RECOVERY_STARTS: u32 = 3;
 /// Intervals between faults, each with a time limit. The first 3 s and the last 2 s of a run have no
 /// faults, so only the first runs of a search take the shortest.
 const PACES: [(&str, &str); 5] =
@@ -61,6 +57,7 @@ pub(super) const STRONG: &[&str] = &[
     "membership",
     "wipe",
     "snapshot",
+    "command",
 ];
 /// Workloads whose promises depend on a change of the leader. Their first fault is `transfer`, and
 /// their faults last longer than a lease.
@@ -69,9 +66,6 @@ const OF_LEASES: [&str; 3] = ["lease", "lock", "lock-set"];
 const STALLING: [&str; 4] = ["pause", "partition", "stuck-disk", "client-pause"];
 /// Workloads whose promises depend on a node that falls behind. Their first fault holds a node back.
 const OF_WATCHES: [&str; 2] = ["watch", "revisions"];
-/// Workloads that test the promises of local reads. With linearizable reads other workloads test
-/// more, so on the store these read locally. Variations carry that over to other workloads.
-const OF_LOCAL_READS: [&str; 3] = ["session", "sequential", "long-fork"];
 /// Shares of the runs in which a node must catch up by a snapshot: with watches, and without.
 const CATCH_UP_SHARES: (f64, f64) = (0.4, 0.1);
 /// Share of the other runs whose faults are in force together.
@@ -91,7 +85,7 @@ pub(super) struct Trial {
 
 /// The ranges from which a trial is drawn.
 pub(super) struct Ranges<'a> {
-    pub(super) system: &'a str,
+    pub(super) space: &'a Space,
     pub(super) world: World,
     pub(super) workload: &'a str,
     pub(super) faults: &'a [&'static str],
@@ -179,15 +173,8 @@ impl Trial {
         let mut trial =
             Trial { workload: ranges.workload.to_owned(), faults, options: BTreeMap::new() };
         let rates = if ranges.world == World::Sealed { &SEALED_RATES[..] } else { &REAL_RATES };
-        let offered =
-            OPTIONS.iter().filter(|(_, _, of)| of.is_empty() || of.contains(&ranges.system));
-        let options = offered.map(|&(name, values, _)| (name, values)).chain([("rate", rates)]);
-        for (name, value) in options.filter_map(|(name, values)| Some((name, *values.choose(rng)?)))
-        {
-            let joined = trial.options.entry(name.to_owned()).or_default();
-            *joined += if joined.is_empty() { "" } else { "," };
-            *joined += value;
-        }
+        let options = OPTIONS.into_iter().chain([("rate", rates)]);
+        trial.set(options.filter_map(|(name, values)| Some((name, *values.choose(rng)?))));
         let (interval, time_limit) = match ranges.course {
             Course::Short => PACES[0],
             Course::Sweep => PACES[1],
@@ -202,14 +189,56 @@ impl Trial {
             Course::Sweep => &SWEEP,
             Course::Staged => trial.staged_options().unwrap_or_default(),
         };
+        let space = ranges.space;
         trial.replace(fixed);
-        if ranges.system == "store" && OF_LOCAL_READS.contains(&ranges.workload) {
+        if let Some(start) = space.slow_start {
+            trial.stretch(start, space);
+        }
+        if space.description.hunt().local_reads.iter().any(|name| name == ranges.workload) {
             trial.set([("read-mode", "local")]);
         }
+        let mut wanted = fixed.to_vec();
         if ranges.course == Course::CatchUp {
-            trial.replace(&[("snapshot-entries", "20")]);
+            wanted.extend(space.least("snapshot-entries").map(|least| ("snapshot-entries", least)));
         }
+        trial.options.extend(space.draw(rng, &wanted));
+        trial.make_room(space);
         trial
+    }
+
+    /// Gives nodes that start slowly the time to return between faults, and after the last one.
+    fn stretch(&mut self, start: Duration, space: &Space) {
+        self.set_time("recovery-limit", start * RECOVERY_STARTS);
+        if space.names("time-limit") {
+            return;
+        }
+        let factor = (start.div_duration_f64(STRETCH_UNIT) as u32).clamp(2, 4);
+        for name in ["interval", "time-limit"] {
+            self.set_time(name, self.time(name) * factor);
+        }
+    }
+
+    /// Adapts the interval or the time limit to the other one, if that was given and leaves no room
+    /// for a fault.
+    fn make_room(&mut self, space: &Space) {
+        let interval = self.time("interval");
+        if self.time("time-limit") >= interval + MARGIN {
+            return;
+        }
+        if space.names("interval") {
+            self.set_time("time-limit", interval * 2 + MARGIN);
+        } else {
+            self.set([("interval", PACES[0].0)]);
+        }
+    }
+
+    fn time(&self, option: &str) -> Duration {
+        let text = self.options.get(option).map_or("", String::as_str);
+        humantime::parse_duration(text).unwrap_or_default()
+    }
+
+    fn set_time(&mut self, option: &str, time: Duration) {
+        self.options.insert(option.to_owned(), format!("{}s", time.as_secs()));
     }
 
     /// The options for the staged variants of this trial's fault, if it has only one kind, with such
@@ -225,7 +254,7 @@ impl Trial {
         self.staged_options().is_some_and(|options| options.iter().all(has))
     }
 
-    /// Sets those of the options that were drawn; the system does not have the others.
+    /// Sets those of the options that were drawn; the description decides on the others.
     fn replace(&mut self, options: &[(&str, &str)]) {
         for &(name, value) in options {
             self.options.entry(name.to_owned()).and_modify(|it| *it = value.to_owned());
@@ -288,6 +317,7 @@ impl Trial {
         let own = self.options.iter().filter(|(name, _)| !is_fixed(*name));
         let own = own.map(|(name, value)| format!("--{name}={value}"));
         let arguments = own.chain(common.to_vec()).collect();
-        Case::new(&self.workload, &self.faults.join(","), &[], arguments, 1)
+        let faults = if self.faults.is_empty() { "none".to_owned() } else { self.faults.join(",") };
+        Case::new(&self.workload, &faults, &[], arguments, 1)
     }
 }

@@ -7,14 +7,16 @@ use platform::output;
 use report::{exit_code, files};
 use serde::Serialize;
 use systems::seed::stream;
-use systems::system;
 
 use super::measure::{Cell, Effect};
 use super::page;
-use crate::commands::suite::{Case, End, Job, Limits, RunRecord, SEEDS, SuiteFolder, execute};
+use crate::commands::suite::{
+    Case, End, Job, Limits, RunRecord, SEEDS, SuiteFolder, execute, refusal, system_arguments,
+};
 use crate::run::child_runs::ChildRuns;
 use crate::run::outcome::{Faults, Outcome};
-use crate::usage::{BadUsage, unknown};
+use crate::run::subject::Subject;
+use crate::usage::BadUsage;
 
 /// Version of `partial.json`.
 const FORMAT: u32 = 1;
@@ -22,6 +24,8 @@ const FORMAT: u32 = 1;
 const GROUP: &str = "partial";
 /// The built-in scenarios, each named after its partition.
 pub(super) const SCENARIOS: [&str; 3] = ["quorum-loss", "constrained-election", "chained"];
+/// The workload of the scenarios, which counts lost writes.
+const WORKLOAD: &str = "set";
 
 /// Options of `partial`.
 #[derive(Debug, Args)]
@@ -30,7 +34,7 @@ pub struct PartialArgs {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "store,etcd,omnipaxos",
+        default_value = systems::COMPARED,
         value_name = "NAME"
     )]
     pub systems: Vec<String>,
@@ -43,6 +47,15 @@ pub struct PartialArgs {
     /// Folder for results
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     pub out: PathBuf,
+}
+
+// Further options of `partial`; see `invocation`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct PartialExtras {
+    /// Measure the system that this file describes, beside those given by --systems; may be given
+    /// several times
+    #[arg(long, value_name = "FILE")]
+    adapter: Vec<PathBuf>,
 }
 
 /// `partial.json`: all effects.
@@ -58,10 +71,19 @@ pub(super) struct Table {
 /// Makes all runs and writes their table. Returns 1 if a system lost writes, and at least unknown if
 /// a run has no result. Must be called while the process has one thread.
 pub fn run(args: &PartialArgs) -> anyhow::Result<i32> {
-    for name in &args.systems {
-        let known = || systems::SYSTEMS.iter().map(|entry| entry.name);
-        let entry = system(name).ok_or_else(|| unknown("system", name, known()))?;
-        entry.check_version().map_err(|reason| BadUsage(reason.to_string()))?;
+    run_with(args, &PartialExtras::default())
+}
+
+pub(crate) fn run_with(args: &PartialArgs, extras: &PartialExtras) -> anyhow::Result<i32> {
+    let own = extras.adapter.iter().map(|path| Subject::of_file(path, &args.out));
+    let built_in = args.systems.iter().map(|name| Subject::resolve(name, None, &args.out));
+    let subjects: Vec<Subject> = own.chain(built_in).collect::<Result<_, _>>()?;
+    for subject in &subjects {
+        for scenario in SCENARIOS {
+            if let Some(reason) = refusal(&case(subject, scenario))? {
+                return Err(BadUsage(format!("{} in {scenario}: {reason}", subject.name())).into());
+            }
+        }
     }
     let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     let folder = SuiteFolder::new(&args.out, GROUP)?.create(&started[..10])?;
@@ -72,7 +94,7 @@ pub fn run(args: &PartialArgs) -> anyhow::Result<i32> {
     let mut codes = Vec::new();
     let mut end = End::Finished;
     for scenario in SCENARIOS {
-        for system in &args.systems {
+        for (subject, system) in subjects.iter().zip(labels(&subjects)) {
             if end == End::Stopped {
                 break;
             }
@@ -82,8 +104,7 @@ pub fn run(args: &PartialArgs) -> anyhow::Result<i32> {
                 effects: Vec::new(),
                 failures: Vec::new(),
             };
-            let own = [format!("--system={system}"), format!("--scenario={scenario}")];
-            let case = Case::new("set", "partial", &own, own.to_vec(), args.runs);
+            let case = case(subject, scenario);
             let jobs = (0..args.runs).map(|number| {
                 let seed = stream(seed, &format!("{} {number}", case.id)) % SEEDS;
                 let slot = format!("{system}-{scenario}-{seed}");
@@ -112,6 +133,31 @@ pub fn run(args: &PartialArgs) -> anyhow::Result<i32> {
     let index = folder.path.join("index.html");
     output::result(&format!("{}exit code {code}\nindex       {}\n", text(&table), index.display()));
     Ok(code)
+}
+
+/// The runs of a system in a scenario. A system without [`WORKLOAD`] gets its first workload.
+fn case(subject: &Subject, scenario: &str) -> Case {
+    let offered = subject.description.offered_workloads();
+    let workload = offered.iter().find(|workload| workload.name == WORKLOAD).or(offered.first());
+    let scenario = format!("--scenario={scenario}");
+    let variant = [format!("--system={}", subject.name()), scenario.clone()];
+    let arguments = [system_arguments(subject), vec![scenario]].concat();
+    Case::new(
+        workload.map_or(WORKLOAD, |workload| workload.name),
+        "partial",
+        &variant,
+        arguments,
+        1,
+    )
+}
+
+/// The names of the systems in the table and in folders. Equal ones get their position.
+fn labels(subjects: &[Subject]) -> impl Iterator<Item = String> {
+    (1..).zip(subjects).map(|(position, subject)| {
+        let name = subject.name().replace('/', "-");
+        let is_unique = subjects.iter().filter(|other| other.name() == subject.name()).count() == 1;
+        if is_unique { name } else { format!("{name}-{position}") }
+    })
 }
 
 /// The effect of the partition in a run, or the reason why the run does not show it.

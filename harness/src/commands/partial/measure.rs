@@ -21,8 +21,8 @@ pub(super) struct Effect {
     pub(super) without_service: u64,
     /// Number of times that another node became the leader in that time.
     pub(super) leader_changes: u64,
-    /// Number of acknowledged elements that were lost.
-    pub(super) lost: u64,
+    /// Number of acknowledged elements that were lost; none if the workload does not count them.
+    pub(super) lost: Option<u64>,
     pub(super) exit_code: i32,
 }
 
@@ -43,7 +43,7 @@ impl Effect {
             folder: folder.to_owned(),
             without_service: (share.windows - share.available) * results.availability.window,
             leader_changes: leader_changes(&run.facts.roles, from, to),
-            lost: results.checks.iter().map(lost).sum(),
+            lost: results.checks.iter().filter_map(lost).reduce(u64::saturating_add),
             exit_code,
         }))
     }
@@ -55,9 +55,9 @@ fn leader_changes(samples: &[RoleSample], from: u64, to: u64) -> u64 {
     elections(samples).iter().filter(|time| (from..=to).contains(*time)).count() as u64
 }
 
-fn lost(check: &Check) -> u64 {
+fn lost(check: &Check) -> Option<u64> {
     let lost = check.measurements.iter().find(|measured| measured.name == "lost");
-    lost.and_then(|measured| measured.value.as_u64()).unwrap_or(0)
+    lost.and_then(|measured| measured.value.as_u64())
 }
 
 /// The runs of one system in one scenario.
@@ -88,10 +88,8 @@ impl Cell {
 
     /// The number of lost elements in all runs.
     pub(super) fn lost(&self) -> String {
-        if self.effects.is_empty() {
-            return NOT_MEASURED.to_owned();
-        }
-        words::count(self.effects.iter().map(|it| it.lost).sum())
+        let lost = self.effects.iter().filter_map(|effect| effect.lost).reduce(u64::saturating_add);
+        lost.map_or(NOT_MEASURED.to_owned(), words::count)
     }
 }
 

@@ -9,3 +9,4 @@ mod measure;
 mod page;
 
 pub use command::{PartialArgs, run};
+pub(crate) use command::{PartialExtras, run_with};

@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn only_the_same_failure_reproduces_an_invalid_run() {
         let invalid = |check: &str| Outcome::Invalid(vec![check.to_owned()]);
-        let undecided = Outcome::Undecided(String::new());
+        let undecided = Outcome::Undecided(crate::run::outcome::Reason::Stopped);
         let repetitions = [invalid("set-full"), invalid("crash"), Outcome::Valid, undecided];
         for original in [invalid("set-full"), Outcome::Valid] {
             assert_eq!(

@@ -344,7 +344,7 @@ mod tests {
             Outcome::Invalid(checks.to_vec()),
             Outcome::Invalid(vec!["crash".to_owned()]),
             Outcome::NotRecovered,
-            Outcome::Undecided(String::new()),
+            Outcome::Undecided(crate::run::outcome::Reason::Stopped),
         ];
         let counted = Reproduction::count(&outcomes, &checks);
         assert_eq!(counted, Reproduction { runs: 5, failed: 1, undecided: 3 });

@@ -1,6 +1,7 @@
 //! The subcommand `suite`.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -10,11 +11,12 @@ use report::{exit_code, words};
 use super::definition::{self, BUILT_IN, Suite};
 use super::execute::{End, Job, Limits, execute, expected};
 use super::folder::{SuiteFolder, SuiteRunFolder};
-use super::record::{Case, FORMAT, Record, ending};
+use super::record::{Case, FORMAT, Record, Skipped, ending};
 use super::rounds::{Rounds, failed_seeds};
-use super::{order, summary};
+use super::{order, select, summary};
 use crate::run::child_runs::ChildRuns;
-use crate::usage::{check_bug, duration};
+use crate::run::subject::Subject;
+use crate::usage::{BadUsage, check_bug, duration};
 
 /// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
@@ -48,6 +50,9 @@ pub struct SuiteArgs {
 // Further options of `suite`; see `invocation`.
 #[derive(Debug, Default, Args)]
 pub(crate) struct SuiteExtras {
+    /// Run all cases on the system that this file describes, and skip those that it cannot have
+    #[arg(long, value_name = "FILE")]
+    adapter: Option<PathBuf>,
     /// Plant a defect in the store in every run; see `list bugs`
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
@@ -74,14 +79,22 @@ pub(crate) fn run_with(args: &SuiteArgs, extras: &SuiteExtras) -> anyhow::Result
             case.arguments.push(format!("--bug={bug}"));
         }
     }
+    let skipped = match &extras.adapter {
+        Some(path) => select::for_system(&mut suite, &Subject::of_file(path, &args.out)?)?,
+        None => Vec::new(),
+    };
     if args.list {
-        output::result(&listing(&suite));
+        output::result(&(listing(&suite) + &skipped_lines(&skipped)));
         return Ok(exit_code::VALID);
     }
+    let has_external = has_external_cluster(&suite.cases, &args.out)?;
     let suite_folder = SuiteFolder::new(&args.out, &suite.name)?;
     let mut earlier = suite_folder.all();
     let (run_folder, mut record) = begin(args, &suite, &suite_folder, &mut earlier)?;
+    record.skipped = skipped;
     let side_by_side = match args.jobs {
+        // Its runs would meet in one cluster.
+        0 if has_external => 1,
         0 => {
             side_by_side(&suite.cases, std::thread::available_parallelism().map_or(1, usize::from))
         }
@@ -165,6 +178,7 @@ fn begin(
         finished: None,
         cases: suite.cases.clone(),
         runs: Vec::new(),
+        skipped: Vec::new(),
     };
     run_folder.save(&record)?;
     Ok((run_folder, record))
@@ -174,13 +188,24 @@ fn now() -> String {
     jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
+/// Whether a case runs on a cluster that the harness does not start. Fails for a faulty description.
+fn has_external_cluster(cases: &[Case], out: &Path) -> Result<bool, BadUsage> {
+    let files: BTreeSet<&str> = cases.iter().filter_map(|case| case.option("adapter")).collect();
+    let mut has_external = false;
+    for file in files {
+        has_external |= Subject::of_file(Path::new(file), out)?.description.external.is_some();
+    }
+    Ok(has_external)
+}
+
+fn skipped_lines(skipped: &[Skipped]) -> String {
+    skipped.iter().map(|skipped| format!("skipped: {skipped}\n")).collect()
+}
+
 /// The default number of concurrent runs.
 fn side_by_side(cases: &[Case], cores: usize) -> usize {
     let limit = |case: &Case| {
-        if case.option("system") == Some("external") {
-            // Its runs would meet in one cluster.
-            1
-        } else if case.option("rate") == Some("0") || case.option("scenario").is_some() {
+        if case.option("rate") == Some("0") || case.option("scenario").is_some() {
             // A run at full speed keeps about four cores busy, and a scenario may ask for that.
             cores / 4
         } else {
@@ -216,7 +241,7 @@ fn listing(suite: &Suite) -> String {
 /// The final lines.
 fn last_lines(record: &Record, run_folder: &SuiteRunFolder, end: End) -> String {
     let [valid, invalid, other] = record.counts();
-    let mut text = String::new();
+    let mut text = skipped_lines(&record.skipped);
     for run in record.failures() {
         let word = ending(run.exit_code).1;
         text.push_str(&format!(
@@ -261,7 +286,21 @@ mod tests {
         };
         assert_eq!(with("--system=etcd"), [2, 8, 16]);
         assert_eq!(with("--rate=0"), [1, 2, 16]);
-        assert_eq!(with("--system=external"), [1, 1, 1]);
+    }
+
+    #[test]
+    fn an_external_cluster_is_known_by_its_description() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("cluster.toml");
+        let is_external = |nodes: &str| {
+            let text = format!("workloads = ['set']\n{nodes}\n[client]\nrun = ['true']");
+            std::fs::write(&path, text).unwrap();
+            let arguments = vec![format!("--adapter={}", path.display())];
+            has_external_cluster(&[Case::new("set", "none", &[], arguments, 1)], folder.path()).ok()
+        };
+        assert_eq!(is_external("[external]\naddresses = ['127.0.0.1:1']"), Some(true));
+        assert_eq!(is_external("[node]\nstart = ['true']"), Some(false));
+        assert_eq!(is_external("[nodes]"), None);
     }
 
     #[test]

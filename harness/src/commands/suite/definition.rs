@@ -1,7 +1,7 @@
 //! The definition of a suite: a TOML file.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use toml::Value;
@@ -102,7 +102,19 @@ pub(super) fn load(name: &str) -> Result<Suite, DefinitionError> {
     let text = std::fs::read_to_string(path)
         .map_err(|source| DefinitionError::Read { path: name.to_owned(), source })?;
     let stem = path.file_stem().map_or("suite".into(), |stem| stem.to_string_lossy());
-    parse(&stem, name, &text)
+    let mut suite = parse(&stem, name, &text)?;
+    for argument in suite.cases.iter_mut().flat_map(|case| &mut case.arguments) {
+        if let Some(adapter) = argument.strip_prefix("--adapter=").and_then(|own| beside(path, own))
+        {
+            *argument = format!("--adapter={}", adapter.display());
+        }
+    }
+    Ok(suite)
+}
+
+/// The absolute path of a file that a suite names, if it exists relative to the suite's file.
+fn beside(suite: &Path, file: &str) -> Option<PathBuf> {
+    std::path::absolute(suite.parent()?.join(file)).ok().filter(|path| path.is_file())
 }
 
 fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
@@ -180,6 +192,20 @@ mod tests {
         let last = &suite.cases[7];
         assert_eq!(last.arguments, ["--keep-quorum", "--nodes=3", "--shards=2"]);
         assert_eq!((last.seeds, suite.reruns), (4, 2));
+    }
+
+    #[test]
+    fn an_adapter_is_found_beside_the_suite_before_the_working_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("try.toml");
+        let text = "options = { adapter = 'mine.toml' }\n\
+                    [[matrix]]\nworkloads = ['set']\nfaults = ['kill']";
+        std::fs::write(&file, text).unwrap();
+        let case = || load(file.to_str().unwrap()).unwrap().cases.remove(0);
+        assert_eq!(case().option("adapter"), Some("mine.toml"));
+        let adapter = folder.path().join("mine.toml");
+        std::fs::write(&adapter, "").unwrap();
+        assert_eq!(case().option("adapter"), adapter.to_str());
     }
 
     #[test]

@@ -141,7 +141,7 @@ impl ExtendFront for VecDeque<Job> {
 
 impl Job {
     /// The arguments of the run, without its folder.
-    pub(super) fn arguments(&self) -> Vec<OsString> {
+    pub(crate) fn arguments(&self) -> Vec<OsString> {
         let mut words =
             vec![format!("--workload={}", self.case.workload), format!("--seed={}", self.seed)];
         words.extend(self.case.faults_argument());
@@ -164,7 +164,7 @@ fn next_in_time(waiting: &mut VecDeque<Job>, deadline: Option<Instant>) -> Optio
 }
 
 /// Expected duration of a run of this case.
-pub(super) fn expected(case: &Case) -> Duration {
+pub(crate) fn expected(case: &Case) -> Duration {
     let limit = case.option("time-limit").and_then(|text| humantime::parse_duration(text).ok());
     limit.unwrap_or(Duration::from_secs(60)) + OVERHEAD
 }

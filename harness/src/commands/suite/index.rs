@@ -221,6 +221,12 @@ fn not_run(record: &Record) -> Markup {
                 ul.plain { @for case in missing { li { (case.id) } } }
             }
         }
+        @if !record.skipped.is_empty() {
+            section #skipped {
+                h2 { "Skipped" }
+                ul.plain { @for skipped in &record.skipped { li { (skipped) } } }
+            }
+        }
     }
 }
 

@@ -31,6 +31,15 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         }
         report.add_test_suite(suite);
     }
+    if !record.skipped.is_empty() {
+        let mut suite = TestSuite::new("skipped");
+        for skipped in &record.skipped {
+            let mut status = TestCaseStatus::skipped();
+            status.set_message(skipped.reason.as_str());
+            suite.add_test_case(TestCase::new(skipped.case.as_str(), status));
+        }
+        report.add_test_suite(suite);
+    }
     report.to_string().map(|xml| ::record::output::printable(&xml))
 }
 

@@ -45,7 +45,7 @@ impl Case {
     }
 
     /// The value of an option, by its long name.
-    pub(super) fn option(&self, name: &str) -> Option<&str> {
+    pub(crate) fn option(&self, name: &str) -> Option<&str> {
         let prefix = format!("--{name}=");
         self.arguments.iter().rev().find_map(|argument| argument.strip_prefix(&prefix))
     }
@@ -72,6 +72,22 @@ pub(super) struct Record {
     pub(super) finished: Option<String>,
     pub(super) cases: Vec<Case>,
     pub(super) runs: Vec<RunRecord>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) skipped: Vec<Skipped>,
+}
+
+/// A case that the system of `--adapter` cannot have.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Skipped {
+    /// [`Case::id`].
+    pub(super) case: String,
+    pub(super) reason: String,
+}
+
+impl std::fmt::Display for Skipped {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{}: {}", self.case, self.reason)
+    }
 }
 
 /// A run, or its repetition with the same inputs.
@@ -147,7 +163,10 @@ impl Record {
     pub(super) fn totals(&self) -> String {
         let [valid, invalid, other] = self.counts();
         let runs = words::counted((valid + invalid + other) as u64, "run");
-        let text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
+        let mut text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
+        if !self.skipped.is_empty() {
+            text += &format!("; {} skipped", words::counted(self.skipped.len() as u64, "case"));
+        }
         match self.not_run().len() {
             0 => text,
             count => format!("{text}; {count} of {} cases not run", self.cases.len()),
@@ -248,6 +267,7 @@ pub(super) mod fixtures {
             finished: Some("2026-11-22T03:00:00Z".to_owned()),
             cases,
             runs,
+            skipped: Vec::new(),
         }
     }
 }

@@ -6,7 +6,7 @@ use nemesis::fault::{ClusterShape, is_all, parse_faults};
 use nemesis::plan::PlannedFault;
 use report::exit_code;
 use systems::seed::stream;
-use systems::setup::processes;
+use systems::setup::{SetupSpec, processes};
 use workloads::registry::workload;
 
 use super::execute::Job;
@@ -14,6 +14,7 @@ use super::record::{Case, Record, last_result};
 use crate::cli::RunArgs;
 use crate::invocation::Invocation;
 use crate::run::options::drawn_plan;
+use crate::run::subject::Subject;
 
 /// Upper limit for the seeds of runs, so that they are short enough to type.
 pub(crate) const SEEDS: u64 = 1_000_000_000;
@@ -122,10 +123,20 @@ fn first_seed(case: &Case, seed: u64, is_good: fn(&str, &[PlannedFault]) -> bool
 
 /// Whether the setup that this seed draws keeps a planned fault from reaching the store.
 fn is_prevented_by_setup(plan: &[PlannedFault], case: &Case, args: &RunArgs, seed: u64) -> bool {
-    args.system == "store"
-        && plan.iter().any(|planned| planned.fault.footprint(args.nodes.into()).needs_leader())
+    plan.iter().any(|planned| planned.fault.footprint(args.nodes.into()).needs_leader())
         && workload(&case.workload).is_some_and(|workload| {
             processes::locks_out_operators(&processes::draw(seed, &args.setup, workload.interface))
+        })
+        && has_process_setup(args)
+}
+
+/// Whether the run draws its setup from the parameters of `processes`.
+fn has_process_setup(args: &RunArgs) -> bool {
+    let subject = || Subject::resolve(&args.system, args.adapter.as_deref(), &args.out);
+    args.setup != SetupSpec::plain()
+        && subject().is_ok_and(|subject| {
+            let names = subject.description.parameters().iter().map(|parameter| parameter.name);
+            names.eq(processes::PARAMETERS.iter().map(|parameter| parameter.name))
         })
 }
 

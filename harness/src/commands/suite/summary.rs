@@ -30,6 +30,8 @@ pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> JobSummar
         .partition(|case| record.runs_of(case).next().is_none());
     summary.list("Failed the last time, and not run now", &open);
     summary.list("Failed the last time, and valid now", &passed);
+    let skipped: Vec<String> = record.skipped.iter().map(ToString::to_string).collect();
+    summary.list("Skipped", &skipped.iter().map(String::as_str).collect::<Vec<_>>());
     summary.paragraph(&format!("Breakwater {}, suite seed {}.", record.version, record.seed));
     summary
 }

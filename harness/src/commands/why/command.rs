@@ -244,7 +244,7 @@ mod tests {
         assert_eq!(avoidability(&[same(), same()], &checks), Some(false));
         assert_eq!(avoidability(&[], &checks), None);
         for other in [
-            Outcome::Undecided(String::new()),
+            Outcome::Undecided(crate::run::outcome::Reason::Stopped),
             Outcome::NotRecovered,
             Outcome::Invalid(vec!["crash".to_owned()]),
         ] {

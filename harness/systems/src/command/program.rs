@@ -94,7 +94,7 @@ impl RunContext {
         command.args(arguments).envs(environment.iter().cloned());
         if let Some(folder) = &self.assertions {
             let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
-            command.envs(assertions::environment(folder, &format!("client-{number}"))?);
+            command.envs(assertions::environment(folder, "client", number)?);
         }
         Ok(command)
     }
@@ -208,14 +208,17 @@ impl Program {
 
     /// Sends a request and waits for the reply. After an error the program must not be used again.
     pub(super) async fn ask(&mut self, request: &Request<'_>) -> io::Result<Reply> {
-        self.refuse_unasked()?;
+        // Output from before the first request is read as its reply.
+        if !matches!(request, Request::Open { .. }) {
+            self.refuse_unasked()?;
+        }
         let mut line = serde_json::to_string(request)?;
         line.push('\n');
         self.stream.get_mut().write_all(line.as_bytes()).await.map_err(ended)?;
-        let mut reply = String::new();
-        (&mut self.stream).take(LINE_BYTES_MAX).read_line(&mut reply).await.map_err(ended)?;
-        if !reply.ends_with('\n') {
-            return Err(ended(io::ErrorKind::UnexpectedEof.into()));
+        let mut reply = self.read_line().await?;
+        if reply.starts_with(assertions::PYTHON_BANNER) {
+            self.read_line().await?;
+            reply = self.read_line().await?;
         }
         serde_json::from_str(&reply).map_err(|error| {
             let shown = shortened(reply.trim_end());
@@ -223,6 +226,16 @@ impl Program {
                 "the client program answered `{shown}`, which is no reply: {error}"
             ))
         })
+    }
+
+    async fn read_line(&mut self) -> io::Result<String> {
+        let mut line = String::new();
+        (&mut self.stream).take(LINE_BYTES_MAX).read_line(&mut line).await.map_err(ended)?;
+        if line.ends_with('\n') {
+            Ok(line)
+        } else {
+            Err(ended(io::ErrorKind::UnexpectedEof.into()))
+        }
     }
 
     /// Ends the program, and says why.

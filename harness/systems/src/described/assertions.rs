@@ -2,6 +2,7 @@
 //!
 //! The SDKs truncate their file at the start, so each start of a process gets a new one.
 
+use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -9,6 +10,8 @@ use crate::{Adapter, SystemOptions};
 
 /// The folder with these files, in the folder of a run.
 pub const FOLDER: &str = "assertions";
+/// The Python SDK prints a line with this beginning and an empty one to stdout when it is imported.
+pub(crate) const PYTHON_BANNER: &str = "Assertion output will be sent to: ";
 
 /// The folder of a run's assertions; none if the run or its description has none.
 pub(crate) fn folder(adapter: &Adapter, options: &SystemOptions) -> Option<PathBuf> {
@@ -16,9 +19,18 @@ pub(crate) fn folder(adapter: &Adapter, options: &SystemOptions) -> Option<PathB
     Some(run.join(FOLDER))
 }
 
-/// The environment of a process whose assertions go to a file of this name.
-pub(crate) fn environment(folder: &Path, name: &str) -> io::Result<Vec<(String, String)>> {
-    std::fs::create_dir_all(folder)?;
-    let file = folder.join(format!("{name}.jsonl"));
-    Ok(vec![("ANTITHESIS_SDK_LOCAL_OUTPUT".to_owned(), file.display().to_string())])
+/// The environment for a start of this node or client. Its scripts append to `sdk.jsonl` in a folder
+/// that all its starts share.
+pub(crate) fn environment(
+    folder: &Path,
+    program: &str,
+    start: impl Display,
+) -> io::Result<Vec<(String, String)>> {
+    let shared = folder.join(program);
+    std::fs::create_dir_all(&shared)?;
+    let file = folder.join(format!("{program}-{start}.jsonl"));
+    Ok(vec![
+        ("ANTITHESIS_SDK_LOCAL_OUTPUT".to_owned(), file.display().to_string()),
+        ("ANTITHESIS_OUTPUT_DIR".to_owned(), shared.display().to_string()),
+    ])
 }

@@ -99,8 +99,11 @@ impl Launcher {
             argv = after_migration(migrate, &context.log.with_file_name(MIGRATED), argv);
         }
         if let Some(folder) = assertions::folder(adapter, options) {
-            let name = format!("{}-{}", context.node, starts + 1);
-            environment.extend(assertions::environment(&folder, &name)?);
+            environment.extend(assertions::environment(
+                &folder,
+                &context.node.to_string(),
+                starts + 1,
+            )?);
         }
         let argv = with_environment(environment, argv).into_iter().map(OsString::from).collect();
         Ok(Launch { files, argv: if node.ordinary_user { as_ordinary_user(argv) } else { argv } })

@@ -5,7 +5,11 @@ use super::mistake::Mistake;
 use crate::protocol;
 
 /// Options that `hunt` may be given values for.
-const HUNT_OPTIONS: [&str; 12] = [
+const HUNT_OPTIONS: [&str; 16] = [
+    "workload",
+    "faults",
+    "time-limit",
+    "interval",
     "nodes",
     "keys",
     "rate",
