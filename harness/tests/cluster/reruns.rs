@@ -7,7 +7,7 @@ use nix::sys::signal::{Signal, kill};
 use crate::TestFn;
 use crate::binary::{Skipped, TestFolder};
 use crate::run_folder::RunFolder;
-use crate::sealed::{LOSS, run_scenario};
+use crate::sealed::run_scenario;
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("reruns::jobs_do_not_change_why", || jobs_do_not_change(LOSS, "why --futures 2", 0)),
@@ -16,6 +16,16 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("reruns::an_adapter_that_moved_is_replaced", an_adapter_that_moved_is_replaced),
     ("reruns::no_run_outlives_its_search", no_run_outlives_its_search),
 ];
+
+/// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
+const LOSS: &str = r#"
+format = 1
+options = { world = "sealed", workload = "set", fsync = "off", nodes = 1, time-limit = "2s", rate = 30, seed = "7" }
+step = [
+    { at = "100ms", for = "200ms", fault = "pause", variant = "one" },
+    { at = "1s", for = "500ms", fault = "power-loss", variant = "one" },
+]
+"#;
 
 /// The store syncs nothing here, so a power loss would lose elements.
 const UNSYNCED: &str = r#"

@@ -29,7 +29,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
 ];
 
 /// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
-pub(crate) const LOSS: &str = r#"
+const LOSS: &str = r#"
 format = 1
 options = { world = "sealed", workload = "set", fsync = "off", nodes = 3, time-limit = "6s", rate = 30, seed = "7" }
 step = [
