@@ -39,11 +39,69 @@ pub(crate) const SCENARIOS: &[BundledScenario] = scenarios! {
 
 /// Name of the example adapter, a store in Python, and its path in the checkout.
 const EXAMPLE: [&str; 2] = ["python-example", "harness/examples/adapter/adapter.toml"];
-const EXAMPLE_FILES: [(&str, &str); 3] = [
-    ("adapter.toml", include_str!("../examples/adapter/adapter.toml")),
-    ("client.py", include_str!("../examples/adapter/client.py")),
-    ("store.py", include_str!("../examples/adapter/store.py")),
-];
+/// The name of the description among the files of the example.
+pub(crate) const DESCRIPTION_FILE: &str = "adapter.toml";
+const DESCRIPTION: &str = include_str!("../examples/adapter/adapter.toml");
+const STORE: &str = include_str!("../examples/adapter/store.py");
+/// The value of `client.run` in [`DESCRIPTION`].
+const PYTHON_CLIENT: &str = r#"["python3", "{{ here }}/client.py"]"#;
+const CARGO_MANIFEST: &str = r#"[package]
+name = "client"
+edition = "2024"
+
+[[bin]]
+name = "client"
+path = "client.rs"
+
+[dependencies]
+serde_json = "1"
+
+# This package is no member of a workspace around it.
+[workspace]
+"#;
+
+/// The language of the example's client program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Language {
+    Python,
+    Go,
+    Rust,
+}
+
+impl Language {
+    /// The command that builds the client program in its folder.
+    pub(crate) fn build_command(self) -> Option<&'static str> {
+        match self {
+            Language::Python => None,
+            Language::Go => Some("go build client.go"),
+            Language::Rust => Some("cargo build --target-dir target"),
+        }
+    }
+}
+
+/// The names and texts of the example's files.
+pub(crate) fn example_files(language: Language) -> Vec<(&'static str, String)> {
+    let (run, client): (&str, &[(&str, &str)]) = match language {
+        Language::Python => {
+            (PYTHON_CLIENT, &[("client.py", include_str!("../examples/adapter/client.py"))])
+        }
+        Language::Go => (
+            r#"["{{ here }}/client"]"#,
+            &[("client.go", include_str!("../examples/adapter/client.go"))],
+        ),
+        Language::Rust => (
+            r#"["{{ here }}/target/debug/client"]"#,
+            &[
+                ("client.rs", include_str!("../examples/adapter/client.rs")),
+                ("Cargo.toml", CARGO_MANIFEST),
+            ],
+        ),
+    };
+    let mut files = vec![(DESCRIPTION_FILE, DESCRIPTION.replace(PYTHON_CLIENT, run))];
+    files.extend(client.iter().map(|&(name, text)| (name, text.to_owned())));
+    files.push(("store.py", STORE.to_owned()));
+    files
+}
 
 /// The text of a built-in scenario, by its name or its path in the checkout.
 pub(crate) fn scenario(path: &Path) -> Option<&'static str> {
@@ -63,10 +121,13 @@ pub(crate) fn adapter(path: &Path, results: &Path) -> io::Result<PathBuf> {
     }
     let folder = results.join(EXAMPLE[0]);
     std::fs::create_dir_all(&folder)?;
-    for (name, text) in EXAMPLE_FILES {
-        std::fs::write(folder.join(name), text)?;
+    for (name, text) in example_files(Language::Python) {
+        // Other runs may be reading the file.
+        let written = folder.join(format!("{name}.{}", std::process::id()));
+        std::fs::write(&written, text)?;
+        std::fs::rename(written, folder.join(name))?;
     }
-    Ok(folder.join(EXAMPLE_FILES[0].0))
+    Ok(folder.join(DESCRIPTION_FILE))
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ pub use crate::run::args::{RunArgs, World};
 
 /// Runs a replicated store, injects faults, records every operation and judges the history.
 ///
-/// Without a subcommand it makes one run. Exit codes: 0 valid, 1 invalid, 2 unknown, 3 valid but
-/// not recovered in time, 254 bad usage, 255 harness failure, 130 stopped twice.
+/// Without a command it makes a run, as `run` does. Exit codes: 0 valid, 1 invalid, 2 unknown,
+/// 3 valid but not recovered in time, 254 bad usage, 255 harness failure, 130 stopped twice.
 #[derive(Debug, Parser)]
 #[command(
     name = "harness",
@@ -34,7 +34,9 @@ pub struct Cli {
 pub enum Command {
     /// Judge a recorded history; needs no cluster
     Check(Box<CheckArgs>),
-    /// Judge a history while it is being written, and print each violation once
+    /// Judge a history while it is being written
+    ///
+    /// Prints each violation once.
     Watch(Box<WatchArgs>),
     /// Convert a history to another format
     Convert(ConvertArgs),
@@ -45,17 +47,23 @@ pub enum Command {
         /// The run's folder.
         run: PathBuf,
     },
-    /// Compare latency, throughput, availability and recovery of two runs or two folders of runs
+    /// Compare the latency, throughput and availability of runs
+    ///
+    /// Takes two runs or two folders of runs, and compares their recovery too.
     Compare(crate::commands::compare::CompareArgs),
     /// Show all runs in a browser, on this machine only
     Serve(crate::commands::serve::ServeArgs),
     /// Repeat a run with the same inputs, and print the differences
     Replay(crate::commands::replay::ReplayArgs),
-    /// Find the smallest scenario with which an invalid run still fails
+    /// Find the smallest scenario with which a run still fails
     Shrink(crate::commands::shrink::ShrinkArgs),
-    /// Find the moment of a sealed run after which its violation could not be avoided
+    /// Find the moment after which a violation could not be avoided
+    ///
+    /// Takes an invalid run in a sealed world.
     Why(crate::commands::why::WhyArgs),
-    /// Crash a sealed run at every moment that matters for durability, and report what loses data
+    /// Crash a sealed run at every moment that matters for durability
+    ///
+    /// Reports the crashes that lose data.
     CrashPoints(crate::commands::crash_points::CrashPointsArgs),
     /// Run a command that can reach the nodes of a running run; see --hold
     ///
@@ -68,7 +76,7 @@ pub enum Command {
         #[arg(last = true, required = true, value_name = "COMMAND")]
         command: Vec<OsString>,
     },
-    /// List workloads, faults, systems, bugs, models, properties or scenarios
+    /// List workloads, faults, systems, models, scenarios and more
     List {
         /// The table to list.
         #[arg(value_enum)]
@@ -76,13 +84,17 @@ pub enum Command {
         /// One row, in full: `list faults kill`.
         name: Option<String>,
     },
-    /// Test what this machine allows, and print how to enable what is missing
+    /// Test this machine, or each part of the description of a system
+    ///
+    /// Without --adapter and --system: tests what this machine allows, and prints how to enable what
+    /// is missing. With one of them: tries each part of the description on a small cluster, and
+    /// exits with 1 if one fails.
     Doctor,
     /// Make many runs, and write one page about all of them
     Suite(crate::commands::suite::SuiteArgs),
     /// Reproduce known anomalies of other databases, each with a control run; see docs/systems.md
     Findings(crate::commands::findings::FindingsArgs),
-    /// Look for violations: many runs with random workloads, faults and settings
+    /// Search for violations with random workloads, faults and settings
     Hunt(crate::commands::hunt::HuntArgs),
     /// Compare systems under partial partitions, which leave a quorum that Raft may not find
     Partial(crate::commands::partial::PartialArgs),

@@ -62,6 +62,7 @@ pub fn main() -> i32 {
             return guarded(|| commands::partial::run_with(&args, &extras));
         }
         Invocation::Rerun(command, extras) => return guarded(|| extras.run(&command)),
+        Invocation::Doctor(args) => return guarded(|| commands::doctor::run(&args)),
         Invocation::Private(command) => return guarded(|| command.run()),
     };
     #[cfg(feature = "store")]
@@ -119,11 +120,11 @@ fn perform(cli: Cli) -> i32 {
             });
             (shown.map_err(Into::into), exit_code::BAD_USAGE)
         }
-        Some(Command::Doctor) => (doctor(), exit_code::HARNESS_FAILURE),
         Some(Command::SealedCheck(args)) => usage_or_failure(commands::sealed_check::run(&args)),
         Some(
             Command::Suite(_)
             | Command::Hunt(_)
+            | Command::Doctor
             | Command::Replay(_)
             | Command::Shrink(_)
             | Command::Why(_)
@@ -163,11 +164,6 @@ fn usage_or_failure(result: anyhow::Result<i32>) -> (anyhow::Result<i32>, i32) {
     });
     let code = if is_usage { exit_code::BAD_USAGE } else { exit_code::HARNESS_FAILURE };
     (result, code)
-}
-
-fn doctor() -> anyhow::Result<i32> {
-    output::result(&platform::doctor(&platform::probe()?));
-    Ok(exit_code::VALID)
 }
 
 fn serve(args: commands::serve::ServeArgs) -> anyhow::Result<i32> {

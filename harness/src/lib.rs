@@ -47,6 +47,7 @@ pub mod cli;
 pub mod commands;
 #[cfg(all(test, feature = "store"))]
 mod documents;
+mod help;
 pub mod host;
 mod invocation;
 pub mod launch;

@@ -88,7 +88,7 @@ fn ask(args: &CheckArgs, file: &Path, row: &Row) -> anyhow::Result<Answer> {
     command
         .args(subcommand)
         .args(["--json", "--model", &row.model, "--property", &row.property])
-        .arg(format!("--time-budget={}ms", args.time_budget.as_millis()))
+        .arg(format!("--budget={}ms", args.time_budget.as_millis()))
         .arg(format!("--memory-budget={}", args.memory_budget))
         .arg(format!("--threads={}", args.threads))
         .args(row.initial.as_ref().map(|initial| format!("--initial={initial}")))

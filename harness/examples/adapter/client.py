@@ -1,37 +1,73 @@
-"""The client program of the adapter: JSON lines from the harness on stdin, replies on stdout."""
+"""The client program: reads requests of the harness from stdin, and writes replies to stdout.
+
+Each is a line of JSON; see docs/adapters.md. The type of a reply is `ok` if the operation took
+effect, `fail` if it had none and never will, and `info` if that is unknown.
+"""
 
 import json
 import socket
 import sys
+from typing import Any
 
-stream = None
+Message = dict[str, Any]
 
-
-def ask(request):
-    stream.write(json.dumps(request) + "\n")
-    stream.flush()
-    line = stream.readline()
-    if not line:
-        raise OSError("the node closed the connection")
-    return json.loads(line)
+REPLY_TYPES = {"ok": "ok", "refused": "fail", "unknown": "info"}
 
 
-for line in sys.stdin:
-    request = json.loads(line)
-    try:
+class Node:
+    """The connection to one node. Replace it by the client library of your system."""
+
+    def __init__(self, address: str) -> None:
+        host, port = address.rsplit(":", 1)
+        self.address = (host, int(port))
+        self.connection: socket.socket | None = None
+
+    def call(self, command: str, **arguments: object) -> Message:
+        """Sends a command once, because a repeated write could take effect twice."""
+        try:
+            self.connection = self.connection or socket.create_connection(self.address)
+        except OSError as error:
+            return {"type": "fail", "error": str(error)}
+        try:
+            line = json.dumps({"command": command, **arguments}) + "\n"
+            self.connection.sendall(line.encode())
+            answer = json.loads(self.connection.makefile("rb").readline())
+        except (OSError, ValueError):
+            self.connection = None
+            return {"type": "info", "error": "the connection was lost"}
+        if answer["result"] == "ok":
+            return {"type": "ok", "value": answer["value"]}
+        return {"type": REPLY_TYPES[answer["result"]], "error": answer["reason"]}
+
+
+def invoke(node: Node, function: str, key: int, value: Any) -> Message:
+    """Carries out an operation. The value of a reply is the result, or else the argument."""
+    if function == "read":
+        reply = node.call("get", key=key)
+        # A read has no effect, so it can always fail.
+        return reply if reply["type"] == "ok" else {**reply, "type": "fail"}
+    if function == "write":
+        return node.call("set", key=key, value=value)
+    if function == "cas":
+        reply = node.call("cas", key=key, expected=value[0], value=value[1])
+        return {**reply, "value": value}
+    return {"type": "fail", "error": f"unknown function {function}"}
+
+
+def main() -> None:
+    for line in sys.stdin:
+        request = json.loads(line)
+        reply: Message
         if request["op"] == "open":
-            host, port = request["address"].rsplit(":", 1)
-            connection = socket.create_connection((host, int(port)))
-            stream = connection.makefile("rw")
+            node = Node(request["address"])
             reply = {"type": "ok"}
         elif request["op"] == "status":
-            reply = ask({"op": "status"})
+            reply = node.call("role")
+            reply["leads"] = reply.get("value") == "primary"
         else:
-            reply = ask({"op": request["f"], "key": request["key"], "value": request["value"]})
-            reply.setdefault("value", request["value"])
-    except OSError as error:
-        # A request may have been sent: only what was never sent has surely no effect.
-        reply = {"type": "fail" if stream is None else "info", "error": str(error)}
-    print(json.dumps(reply), flush=True)
-    if reply["type"] == "info":
-        sys.exit(1)
+            reply = invoke(node, request["f"], request["key"], request["value"])
+        print(json.dumps(reply), flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,78 +1,166 @@
-"""A replicated register store of seventy lines, to show how a system is adapted.
+"""A small store with one bug. Usage: store.py ADDRESS DATA [PRIMARY]
 
-n1 takes all writes and copies them to the others behind the answer, so that reads at the others are stale.
-Requests and replies are JSON lines: {"op": "read", "key": k}, {"op": "write", "key": k, "value": v},
-{"op": "cas", "key": k, "value": [expected, new]}.
+The primary keeps the data on its disk. The other nodes forward requests to it.
+
+Each request and each answer is a line of JSON:
+
+    {"command": "role"}                                     the value is "primary" or "proxy"
+    {"command": "get", "key": 7}
+    {"command": "set", "key": 7, "value": 3}
+    {"command": "cas", "key": 7, "expected": 3, "value": 4}
+
+    {"result": "ok", "value": 3}
+    {"result": "refused", "reason": "..."}                  the request had no effect
+    {"result": "unknown", "reason": "..."}                  the request may have had its effect
 """
 
+import contextlib
 import json
-import queue
+import os
+import signal
+import socket
 import socketserver
 import sys
 import threading
+import zlib
+from collections.abc import Iterator
+from typing import Any
 
-node, address, peers = sys.argv[1], sys.argv[2], dict(peer.split("=") for peer in sys.argv[3].split(","))
-leads = node == "n1"
-data, lock = {}, threading.Lock()
-copies = {peer: queue.Queue() for peer in peers if peer != node}
+Message = dict[str, Any]
+
+FORWARD_TIMEOUT = 0.3
+DISK_FAILURE_STATUS = 74
 
 
-def copier(peer):
-    """Sends every write to a peer, in order, for as long as it takes."""
-    import socket
-    import time
+def encode(message: object) -> bytes:
+    return json.dumps(message).encode() + b"\n"
 
-    host, port = peers[peer].rsplit(":", 1)
-    line = None
-    while True:
+
+def endpoint(address: str) -> tuple[str, int]:
+    host, port = address.rsplit(":", 1)
+    return host, int(port)
+
+
+class Proxy:
+    """Forwards requests to the primary, and remembers the values that it has seen."""
+
+    role = "proxy"
+
+    def __init__(self, primary: str) -> None:
+        self.primary = endpoint(primary)
+        self.cache: dict[int, object] = {}
+
+    def answer(self, request: Message) -> Message:
+        key = request["key"]
+        answer = self.forward(request)
+        if answer["result"] == "ok":
+            self.cache[key] = answer["value"]
+        elif request["command"] == "get" and key in self.cache:  # BUG: may be stale
+            return {"result": "ok", "value": self.cache[key]}
+        return answer
+
+    def forward(self, request: Message) -> Message:
+        result = "refused"
         try:
-            with socket.create_connection((host, int(port)), timeout=1) as connection:
-                stream = connection.makefile("rw")
-                while True:
-                    line = line or copies[peer].get()
-                    stream.write(line)
-                    stream.flush()
-                    if not stream.readline():
-                        raise OSError("closed")
-                    line = None
-        except OSError:
-            time.sleep(0.1)
+            with socket.create_connection(self.primary, FORWARD_TIMEOUT) as connection:
+                result = "unknown"
+                connection.sendall(encode(request))
+                answer: Message = json.loads(connection.makefile("rb").readline())
+                return answer
+        except (OSError, ValueError) as error:
+            print(f"the primary does not answer: {error}", flush=True)
+            return {"result": result, "reason": "the primary does not answer"}
 
 
-class Handler(socketserver.StreamRequestHandler):
-    def handle(self):
-        for line in self.rfile:
-            request = json.loads(line)
-            self.wfile.write((json.dumps(self.answer(request)) + "\n").encode())
+class Primary:
+    """Syncs each write to two copies of a log, so that one of them may be damaged."""
 
-    def answer(self, request):
-        if request["op"] == "status":
-            return {"type": "ok", "leads": leads, "term": 1}
-        with lock:
-            if request["op"] == "read":
-                return {"type": "ok", "value": data.get(request["key"])}
-            if request["op"] != "copy" and not leads:
-                return {"type": "fail", "error": "n1 takes the writes"}
-            value = request["value"]
-            if request["op"] == "cas":
-                expected, value = value
-                if data.get(request["key"]) != expected:
-                    return {"type": "fail", "error": "it holds another value"}
-            data[request["key"]] = value
-            if leads:
-                copy = json.dumps({"op": "copy", "key": request["key"], "value": value}) + "\n"
-                for each in copies.values():
-                    each.put(copy)
-            return {"type": "ok"}
+    role = "primary"
+
+    def __init__(self, folder: str) -> None:
+        self.lock = threading.Lock()
+        self.paths = [os.path.join(folder, name) for name in ("log-a", "log-b")]
+        with exit_on_disk_failure():
+            records = max(map(intact_records, self.paths), key=len)
+            for path in self.paths:
+                write_and_sync(path + ".new", "wb", b"".join(records))
+                os.replace(path + ".new", path)
+            os.fsync(os.open(folder, os.O_RDONLY))
+        self.values = dict(json.loads(record[8:]) for record in records)
+
+    def answer(self, request: Message) -> Message:
+        key = request["key"]
+        with self.lock, exit_on_disk_failure():
+            current = self.values.get(key)
+            if request["command"] == "get":
+                return {"result": "ok", "value": current}
+            if request["command"] == "cas" and current != request["expected"]:
+                return {"result": "refused", "reason": "the key has another value"}
+            entry = encode([key, request["value"]])
+            for path in self.paths:
+                write_and_sync(path, "ab", checksum(entry) + entry)
+            self.values[key] = request["value"]
+            return {"result": "ok", "value": request["value"]}
+
+
+def checksum(entry: bytes) -> bytes:
+    return b"%08x" % zlib.crc32(entry)
+
+
+def intact_records(path: str) -> list[bytes]:
+    """The records of a log before the first one that is torn or damaged."""
+    records = []
+    with contextlib.suppress(FileNotFoundError), open(path, "rb") as log:
+        for record in log:
+            if not record.endswith(b"\n") or record[:8] != checksum(record[8:]):
+                break
+            records.append(record)
+    return records
+
+
+def write_and_sync(path: str, mode: str, content: bytes) -> None:
+    with open(path, mode) as file:
+        file.write(content)
+        file.flush()
+        os.fsync(file.fileno())
+
+
+@contextlib.contextmanager
+def exit_on_disk_failure() -> Iterator[None]:
+    """The content of a file is unknown after a failed write, so the node must not go on."""
+    try:
+        yield
+    except OSError as error:
+        print(f"the disk failed: {error}", flush=True)
+        os._exit(DISK_FAILURE_STATUS)
 
 
 class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address = True
     daemon_threads = True
+    request_queue_size = 128
 
 
-if leads:
-    for name in copies:
-        threading.Thread(target=copier, args=(name,), daemon=True).start()
-host, port = address.rsplit(":", 1)
-Server((host, int(port)), Handler).serve_forever()
+def main() -> None:
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+    address, folder, *primary = sys.argv[1:]
+    node = Proxy(primary[0]) if primary else Primary(folder)
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            # A client may go away in the middle of a line.
+            with contextlib.suppress(OSError, ValueError):
+                for line in self.rfile:
+                    request = json.loads(line)
+                    if request["command"] == "role":
+                        self.wfile.write(encode({"result": "ok", "value": node.role}))
+                    else:
+                        self.wfile.write(encode(node.answer(request)))
+
+    server = Server(endpoint(address), Handler)
+    print(f"serving on {address} as {node.role}", flush=True)
+    server.serve_forever()
+
+
+if __name__ == "__main__":
+    main()

@@ -47,7 +47,7 @@ pub struct ModelCheckArgs {
     #[arg(long, default_value_t = 60)]
     pub depth: usize,
     /// Time after which an exploration ends
-    #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
+    #[arg(long = "budget", alias = "time-limit", default_value = "10m", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
     /// Plant a defect in the store; see `list bugs`
     #[arg(long, value_name = "NAME")]

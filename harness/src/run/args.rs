@@ -43,18 +43,23 @@ pub struct RunArgs {
     /// Operations of the clients; see `list workloads`
     #[arg(long, default_value = "register")]
     pub workload: String,
-    /// Faults, separated by commas; see `list faults`. `all` draws as many kinds as fit into the
-    /// run, `clock` is clock-jump,clock-drift, and `none` injects none
+    /// Faults, separated by commas; see `list faults`
+    ///
+    /// `all` draws as many kinds as fit into the run, `clock` is clock-jump,clock-drift, and `none`
+    /// injects none.
     #[arg(long, default_value = "partition")]
     pub faults: String,
-    /// Take faults and options from a scenario instead of --faults: a file, or a name of `list
-    /// scenarios`
+    /// Take faults and options from a scenario
+    ///
+    /// A file, or a name of `list scenarios`. It replaces --faults.
     #[arg(long, value_name = "FILE", conflicts_with = "faults")]
     pub scenario: Option<PathBuf>,
     /// System under test; see `list systems`
     #[arg(long, default_value = super::subject::DEFAULT_SYSTEM)]
     pub system: String,
-    /// Settings of the system, NAME=VALUE separated by commas; see `list systems NAME`
+    /// Settings of the system; see `list systems NAME`
+    ///
+    /// NAME=VALUE, separated by commas.
     #[arg(long, value_name = "SETTINGS")]
     pub settings: Option<String>,
     /// Folder with the programs of another version of the system; for the store also a program
@@ -66,12 +71,14 @@ pub struct RunArgs {
     #[arg(long, value_name = "FOLDER")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_to: Option<PathBuf>,
-    /// TOML file that describes your system, or `python-example`; required with --system command or
-    /// external; see docs/adapters.md
+    /// The description of your own system; see `init`
+    ///
+    /// A TOML file, or `python-example`; see docs/adapters.md.
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
-    /// `real` time and network, or a `sealed` world, in which the same seed gives the same history;
-    /// see docs/sealed.md
+    /// Real or simulated time and network
+    ///
+    /// In a sealed world the same seed gives the same history; see docs/sealed.md.
     #[arg(long, value_enum, default_value_t = World::Real)]
     #[serde(skip_serializing_if = "World::is_real")]
     pub world: World,
@@ -96,7 +103,9 @@ pub struct RunArgs {
     /// Tool that drops packets on the platform `namespaces`
     #[arg(long, value_enum, default_value_t = FabricChoice::Nftables)]
     pub fabric: FabricChoice,
-    /// Duration of the run, without start, recovery and judging
+    /// Duration of the run
+    ///
+    /// Without start, recovery and judging.
     #[arg(long, default_value = "60s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub time_limit: Duration,
@@ -105,7 +114,7 @@ pub struct RunArgs {
     #[serde(serialize_with = "serialize_duration")]
     pub interval: Duration,
     /// Order and number of the faults
-    #[arg(long, value_enum, default_value_t = Program::Mix)]
+    #[arg(long = "fault-order", alias = "program", value_name = "ORDER", value_enum, default_value_t = Program::Mix)]
     pub program: Program,
     /// Most faults in force at the same time; one with --keep-quorum
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=16))]
@@ -130,10 +139,12 @@ pub struct RunArgs {
     #[arg(long, default_value = "30s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub recovery_limit: Duration,
-    /// Seed of the random choices; repeats those of an earlier run [default: random]
+    /// Seed of the random choices [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Number of runs, with consecutive seeds; the exit code is that of the worst
+    /// Number of runs, with consecutive seeds
+    ///
+    /// The exit code is that of the worst.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub runs: u32,
     /// Consistency of reads
@@ -178,7 +189,7 @@ pub struct RunArgs {
     #[arg(long)]
     pub fail_fast: bool,
     /// Time limit for judging the history
-    #[arg(long, default_value = "60s", value_parser = duration, value_name = "TIME")]
+    #[arg(long = "check-budget", alias = "check-time-budget", default_value = "60s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub check_time_budget: Duration,
     /// Memory limit for judging the history

@@ -35,7 +35,7 @@ pub mod progress;
 mod proof_of_service;
 pub mod recorder;
 mod recovery;
-mod replicas;
+pub(crate) mod replicas;
 pub mod role_watch;
 pub mod run_folder;
 pub mod run_series;
@@ -223,16 +223,12 @@ pub(crate) fn begin(
     Ok((run_folder, info))
 }
 
-/// Starts the nodes, and makes phases 2 to 4. Returns the recorded data, which are also in the
-/// folder of the run; none if the run was stopped before the nodes served.
-pub(crate) async fn operate(
+/// The system of a run, and its cluster, which is not started yet.
+pub(crate) fn assemble(
     options: &RunOptions,
-    extras: &RunExtras,
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
-    progress: ProgressPrinter,
-    mut stop: Stop,
-) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
+) -> std::io::Result<(Arc<dyn System>, Arc<Cluster>)> {
     let args = &options.args;
     let system: Arc<dyn System> = Arc::from((options.system.build)(SystemOptions {
         cluster: run_folder.name().to_owned(),
@@ -262,6 +258,21 @@ pub(crate) async fn operate(
     let programs =
         upgrade::programs(args, &options.description()).map_err(std::io::Error::other)?;
     let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));
+    Ok((system, cluster))
+}
+
+/// Starts the nodes, and makes phases 2 to 4. Returns the recorded data, which are also in the
+/// folder of the run; none if the run was stopped before the nodes served.
+pub(crate) async fn operate(
+    options: &RunOptions,
+    extras: &RunExtras,
+    chosen: &ChosenPlatform,
+    run_folder: &RunFolder,
+    progress: ProgressPrinter,
+    mut stop: Stop,
+) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
+    let args = &options.args;
+    let (system, cluster) = assemble(options, chosen, run_folder)?;
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.wait() => {
@@ -331,7 +342,7 @@ pub(crate) async fn conclude(
 }
 
 /// Removes the data of the run from a cluster that the harness does not run.
-async fn release(options: &RunOptions, system: &Arc<dyn System>, cluster: &Cluster) {
+pub(crate) async fn release(options: &RunOptions, system: &Arc<dyn System>, cluster: &Cluster) {
     if options.adapter.as_ref().is_none_or(|adapter| adapter.external.is_none()) {
         return;
     }

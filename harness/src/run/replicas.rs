@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 type States = Vec<(NodeId, ReplicaState)>;
 
 /// Compares the nodes; none if the system does not tell their states, or has one node.
-pub(super) async fn check(
+pub(crate) async fn check(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
 ) -> Option<Check> {

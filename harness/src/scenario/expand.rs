@@ -7,21 +7,22 @@ use super::file::{Scenario, ScenarioError};
 
 /// Puts the options of the scenario in front of all given options, so that the given ones take
 /// precedence. Without a scenario the command line does not change.
-pub fn expand(given: Vec<OsString>) -> Result<Vec<OsString>, ScenarioError> {
+pub fn expand(mut given: Vec<OsString>) -> Result<Vec<OsString>, ScenarioError> {
     let Some(path) = scenario_of(&given) else { return Ok(given) };
     let scenario = Scenario::read(&path)?;
     let arguments =
         scenario.options.arguments().map_err(|name| ScenarioError::Option { path, name })?;
-    let mut given = given.into_iter();
-    let name = given.next();
-    Ok(name.into_iter().chain(arguments.into_iter().map(OsString::from)).chain(given).collect())
+    let first_option = if given[1] == "run" { 2 } else { 1 };
+    given.splice(first_option..first_option, arguments.into_iter().map(OsString::from));
+    Ok(given)
 }
 
 /// The value of `--scenario`, if this is the command line of a run.
 fn scenario_of(given: &[OsString]) -> Option<PathBuf> {
     let words: Vec<String> = given.iter().map(|word| word.to_string_lossy().into_owned()).collect();
-    // Subcommands have no scenario.
-    if !words.get(1)?.starts_with('-') {
+    // Other subcommands have no scenario.
+    let first = words.get(1)?;
+    if first != "run" && !first.starts_with('-') {
         return None;
     }
     let last =
@@ -49,6 +50,8 @@ mod tests {
         let given = words(&["harness", "--nodes", "5", "--scenario", path]);
         let expanded = expand(given).unwrap();
         assert_eq!(expanded, words(&["harness", "--nodes=3", "--nodes", "5", "--scenario", path]));
+        let expanded = expand(words(&["harness", "run", "--scenario", path])).unwrap();
+        assert_eq!(expanded, words(&["harness", "run", "--nodes=3", "--scenario", path]));
     }
 
     #[test]

@@ -20,8 +20,10 @@ mod bench;
 mod binary;
 mod bugs;
 mod described;
+mod doctor;
 mod ended;
 mod examples;
+mod first_steps;
 mod held;
 mod interrupted;
 mod liar;
@@ -58,6 +60,8 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     bad_input::TESTS,
     scripts::TESTS,
     examples::TESTS,
+    doctor::TESTS,
+    first_steps::TESTS,
     bench::TESTS,
     reruns::TESTS,
     sealed::TESTS,

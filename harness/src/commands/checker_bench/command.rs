@@ -131,8 +131,8 @@ fn in_process(
     let binary = std::env::current_exe().map_err(CheckerBenchError::Process)?;
     let child = Command::new(binary)
         .args(["bench", "--checkers", "--case", &text])
-        .args(["--case-time-limit", &format!("{}ms", args.case_time_limit.as_millis())])
-        .args(["--case-memory-limit", &format!("{}B", args.case_memory_limit)])
+        .args(["--case-budget", &format!("{}ms", args.case_time_limit.as_millis())])
+        .args(["--case-memory-budget", &format!("{}B", args.case_memory_limit)])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()

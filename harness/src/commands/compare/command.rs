@@ -23,7 +23,7 @@ pub struct CompareArgs {
     #[arg(long)]
     pub json: bool,
     /// Write the comparison to this file, as a page
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "html", alias = "page", value_name = "FILE")]
     pub page: Option<PathBuf>,
 }
 

@@ -37,7 +37,7 @@ pub struct CrashPointsArgs {
     #[arg(long, value_enum, default_value_t = CrashKind::PowerLoss)]
     pub crash: CrashKind,
     /// The nodes that crash
-    #[arg(long, value_enum, default_value_t = Crashing::All)]
+    #[arg(long = "scope", alias = "nodes", value_name = "SCOPE", value_enum, default_value_t = Crashing::All)]
     pub nodes: Crashing,
     /// Time limit; the moments that are tried first are spread over the run
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]

@@ -52,7 +52,7 @@ pub struct HuntArgs {
     #[arg(long, value_enum)]
     pub world: Option<World>,
     /// Number of runs at the same time; 0 for about one on each core in each world
-    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=64))]
+    #[arg(long = "jobs", alias = "side-by-side", value_name = "JOBS", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=64))]
     pub side_by_side: u8,
     /// Seed of the search [default: random]
     #[arg(long)]

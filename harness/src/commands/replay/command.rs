@@ -22,7 +22,7 @@ pub struct ReplayArgs {
     /// The folder of the run
     pub run: PathBuf,
     /// Number of repetitions
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long = "runs", alias = "times", value_name = "RUNS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub times: u32,
 }
 

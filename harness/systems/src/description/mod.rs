@@ -394,6 +394,11 @@ impl Adapter {
         self.external.is_none() && (self.operators.protocol || !command.is_empty())
     }
 
+    /// Whether the description has a command that sets the cluster up.
+    pub fn has_init(&self) -> bool {
+        !self.cluster.init.is_empty()
+    }
+
     /// Whether the description has a command that prints the digest of a replica.
     pub fn has_digest(&self) -> bool {
         self.external.is_none() && !self.replica.digest.is_empty()

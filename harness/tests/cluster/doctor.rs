@@ -1,0 +1,176 @@
+//! `doctor --adapter`: the example of `init` passes, and each kind of mistake in it is named.
+
+use std::fs;
+
+use crate::TestFn;
+use crate::binary::{Ended, Skipped, TestFolder};
+
+pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("doctor::the_example_works", the_example_works),
+    ("doctor::a_built_in_system_works", a_built_in_system_works),
+    ("doctor::mistakes_of_the_file_are_named", mistakes_of_the_file_are_named),
+    ("doctor::mistakes_of_the_start_are_named", mistakes_of_the_start_are_named),
+    ("doctor::mistakes_of_the_client_are_named", mistakes_of_the_client_are_named),
+    ("doctor::mistakes_of_operations_are_named", mistakes_of_operations_are_named),
+    ("doctor::mistakes_of_restarts_are_named", mistakes_of_restarts_are_named),
+    ("doctor::mistakes_of_commands_are_named", mistakes_of_commands_are_named),
+    ("doctor::an_interrupted_doctor_reports_no_success", an_interrupted_doctor_reports_no_success),
+];
+
+const ADAPTER: &str = "adapter.toml";
+const CLIENT: &str = "client.py";
+const STORE: &str = "store.py";
+
+/// A file of the example, a text in it, and its replacement. An empty text appends.
+type Edit<'a> = (&'a str, &'a str, &'a str);
+
+/// For clusters that never serve.
+const SHORT_START: Edit = (ADAPTER, "[node]\n", "[node]\nstart-timeout = \"8s\"\n");
+
+fn edited_example(edits: &[Edit]) -> Result<TestFolder, Skipped> {
+    let dir = TestFolder::new();
+    dir.expect_run(0, &["init"])?;
+    for (file, old, new) in edits {
+        let path = dir.path().join(file);
+        let text = fs::read_to_string(&path).expect("init wrote it");
+        assert!(text.contains(old), "{old:?} in {file}");
+        let text = if old.is_empty() { text + new } else { text.replacen(old, new, 1) };
+        fs::write(path, text).expect("the folder is ours");
+    }
+    Ok(dir)
+}
+
+/// The parts whose entries begin with this word.
+fn parts<'a>(ended: &'a Ended, state: &str) -> Vec<&'a str> {
+    let entries = ended.stdout.lines().filter_map(|line| line.strip_prefix(state));
+    entries.filter_map(|entry| entry.trim_start().split("  ").next()).collect()
+}
+
+/// Checks that exactly these parts fail, with these texts.
+#[track_caller]
+fn check(edits: &[Edit], failed: &[&str], texts: &[&str]) -> Result<Ended, Skipped> {
+    let dir = edited_example(edits)?;
+    let code = if failed == ["file"] { 254 } else { 1 };
+    let ended =
+        dir.expect_run(code, &["doctor", "--adapter", ADAPTER, "--workload", "register"])?;
+    assert_eq!(parts(&ended, "FAILED"), failed, "{}", ended.stdout);
+    for text in texts {
+        assert!(ended.stdout.contains(text), "{text:?} in {}", ended.stdout);
+    }
+    dir.assert_nothing_runs();
+    Ok(ended)
+}
+
+fn the_example_works() -> Result<(), Skipped> {
+    let dir = edited_example(&[])?;
+    let ended = dir.expect_run(0, &["doctor", "--adapter", ADAPTER])?;
+    let passed = parts(&ended, "ok");
+    for part in ["node.start", "leader", "workload register", "workload session", "node.restart"] {
+        assert!(passed.contains(&part), "{part} in {}", ended.stdout);
+    }
+    assert!(parts(&ended, "absent").contains(&"operators.members"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("the faults membership and wipe"), "{}", ended.stdout);
+    assert!(dir.runs().is_empty());
+    Ok(())
+}
+
+fn a_built_in_system_works() -> Result<(), Skipped> {
+    let arguments = ["doctor", "--system", "store", "--workload", "bank", "--platform=namespaces"];
+    let ended = TestFolder::new().expect_run(0, &arguments)?;
+    let passed = parts(&ended, "ok");
+    for command in ["snapshot", "transfer", "members", "demote", "promote", "remove", "add"] {
+        assert!(passed.contains(&format!("operators.{command}").as_str()), "{}", ended.stdout);
+    }
+    assert!(passed.contains(&"replica.digest"), "{}", ended.stdout);
+    Ok(())
+}
+
+fn mistakes_of_the_file_are_named() -> Result<(), Skipped> {
+    check(&[(ADAPTER, "own-ports", "own-port")], &["file"], &["own-port", "line "])?;
+    let version = "[version]\ncommand = [\"echo\", \"1.2\"]\nleast = \"2.0\"\n";
+    check(&[(ADAPTER, "", version)], &["version"], &["2.0", "1.2"])?;
+    Ok(())
+}
+
+fn mistakes_of_the_start_are_named() -> Result<(), Skipped> {
+    let missing_argument = (ADAPTER, ", \"{{ data }}\",", ",");
+    check(&[missing_argument], &["node.start"], &["not enough values to unpack"])?;
+    let other_port = (ADAPTER, "\"{{ address }}\"", "\"{{ ip }}:{{ port + 1 }}\"");
+    check(&[SHORT_START, other_port], &["node.start"], &["nothing listens on", "serving on"])?;
+    let init = "[cluster]\ninit = [\"sh\", \"-c\", \"echo no $0 >&2; exit 3\", \"quorum\"]\n";
+    check(&[SHORT_START, (ADAPTER, "", init)], &["cluster.init"], &["no quorum"])?;
+    Ok(())
+}
+
+fn mistakes_of_the_client_are_named() -> Result<(), Skipped> {
+    let missing_module = (CLIENT, "import json\n", "import json, no_such_driver\n");
+    let ended = check(&[SHORT_START, missing_module], &["client open"], &["no_such_driver"])?;
+    assert_eq!(ended.stderr, "");
+    let no_status = (CLIENT, "reply = node.call(\"role\")", "reply = {\"type\": \"fine\"}");
+    check(&[SHORT_START, no_status], &["client status"], &["fine"])?;
+    check(&[SHORT_START, (CLIENT, "== \"primary\"", "== \"master\"")], &["leader"], &["leads"])?;
+    Ok(())
+}
+
+fn mistakes_of_operations_are_named() -> Result<(), Skipped> {
+    let no_cas = (CLIENT, "function == \"cas\"", "function == \"swap\"");
+    check(&[no_cas], &["workload register"], &["no `cas` succeeded", "unknown function cas"])?;
+    let read = "        # A read has no effect";
+    let as_text = format!("        reply[\"value\"] = str(reply[\"value\"])\n{read}");
+    check(&[(CLIENT, read, &as_text)], &["workload register"], &["read null gave \""])?;
+    Ok(())
+}
+
+fn mistakes_of_restarts_are_named() -> Result<(), Skipped> {
+    let lock = "        self.lock = threading.Lock()\n";
+    let lock_file = format!("{lock}        os.mkdir(folder + \"/lock\")\n");
+    check(&[(STORE, lock, &lock_file)], &["node.restart"], &["File exists"])?;
+    check(&[(STORE, "os._exit(0)", "os._exit(7)")], &["exits.shutdown"], &["`shutdown = 7`"])?;
+    let fatal = "[logs]\nfatal = ['serving on .* as proxy']\n";
+    check(&[(ADAPTER, "", fatal)], &["logs"], &["as proxy"])?;
+    Ok(())
+}
+
+fn mistakes_of_commands_are_named() -> Result<(), Skipped> {
+    let commands = r#"
+        [replica]
+        digest = ["echo", "7", "{{ node }}"]
+        [operators]
+        snapshot = ["sh", "-c", "echo no $0 >&2; exit 1", "space"]
+        transfer = ["true"]
+        members = ["printf", "n1 leader\nn2 voter\nn3 voter\n"]
+        add = ["true"]
+        remove = ["true"]
+        [[fault]]
+        name = "harmless"
+        install = ["true"]
+        heal = ["true"]
+    "#;
+    let failed = ["replica.digest", "operators.snapshot", "operators.transfer", "operators.remove"];
+    let texts = ["no space", "no other node than n1 leads", "n3 is no member"];
+    let ended = check(&[(ADAPTER, "", commands)], &failed, &texts)?;
+    for part in ["operators.members", "fault harmless"] {
+        assert!(parts(&ended, "ok").contains(&part), "{part} in {}", ended.stdout);
+    }
+    let lasting = r#"
+        [[fault]]
+        name = "lasting"
+        install = ["true"]
+        heal = ["sh", "-c", "echo no $0; exit 1", "way back"]
+    "#;
+    check(&[(ADAPTER, "", lasting)], &["fault lasting"], &["fault.heal", "no way back"])?;
+    Ok(())
+}
+
+fn an_interrupted_doctor_reports_no_success() -> Result<(), Skipped> {
+    let never_ends = "[cluster]\ninit = [\"sh\", \"-c\", \"touch began; exit 1\"]\n";
+    let dir = edited_example(&[(ADAPTER, "", never_ends)])?;
+    let running = dir.start(&["doctor", "--adapter", ADAPTER]);
+    crate::common::witness::eventually("the nodes start", || dir.path().join("began").exists());
+    running.interrupt();
+    let ended = running.wait();
+    ended.assert_code(2);
+    assert!(ended.stdout.contains("stopped before all parts"), "{}", ended.stdout);
+    dir.assert_nothing_runs();
+    Ok(())
+}
