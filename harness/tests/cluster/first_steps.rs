@@ -8,12 +8,15 @@ use crate::TestFn;
 use crate::binary::{Ended, Skipped, TestFolder};
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("first_steps::the_tutorial_works", the_tutorial_works),
     ("first_steps::init_overwrites_nothing", init_overwrites_nothing),
     ("first_steps::the_client_in_go_works", || the_client_works("go", "go")),
     ("first_steps::the_client_in_rust_works", || the_client_works("rust", "cargo")),
     ("first_steps::printed_commands_of_run_work", printed_commands_of_run_work),
     ("first_steps::manuals_have_the_installed_name", manuals_have_the_installed_name),
 ];
+
+const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 
 /// An empty folder for a user, and the program as `breakwater` on the PATH.
 struct Installed {
@@ -46,6 +49,34 @@ impl Installed {
         assert_eq!(ended.code(), Some(code), "{line}\n{}\n{}", ended.stdout, ended.stderr);
         Ok(ended)
     }
+}
+
+/// The content of the tutorial's code blocks in this language.
+fn code_blocks(language: &str) -> impl Iterator<Item = &'static str> {
+    let blocks = TUTORIAL.split("```").skip(1).step_by(2);
+    blocks.filter_map(move |block| block.strip_prefix(language)?.strip_prefix('\n'))
+}
+
+/// Each command must end with the exit code in its comment, or else with 0.
+fn the_tutorial_works() -> Result<(), Skipped> {
+    let user = Installed::new();
+    // The tutorial needs a sealed world, and so namespaces.
+    let probe =
+        "doctor --adapter python-example --workload register --platform namespaces --out ..";
+    user.expect(0, &format!("breakwater {probe}"))?;
+    let mut codes = Vec::new();
+    for line in code_blocks("sh").flat_map(str::lines) {
+        let comment = line.split_once("# exit code ");
+        let code = comment.map_or(0, |(_, code)| code.parse().expect("it is a number"));
+        user.expect(code, line)?;
+        codes.push(code);
+    }
+    assert!(codes.contains(&1) && codes.last() == Some(&0), "{codes:?}");
+    let original = include_str!("../../examples/adapter/store.py");
+    let bug = code_blocks("python").next().expect("the tutorial shows the bug");
+    let repaired = fs::read_to_string(user.dir.path().join("home/store.py"));
+    assert_eq!(repaired.expect("init wrote it"), original.replace(bug, ""));
+    Ok(())
 }
 
 fn init_overwrites_nothing() -> Result<(), Skipped> {

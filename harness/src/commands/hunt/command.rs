@@ -25,7 +25,7 @@ use crate::usage::{BadUsage, check_bug, duration};
 const GROUP: &str = "hunt";
 /// Shorter runs have no room for the longest interval between faults that is drawn.
 const SHORT_RUN: Duration = Duration::from_secs(14);
-/// Most cores that are used without `--side-by-side`.
+/// Most cores that are used without `--jobs`.
 const CORES_MAX: usize = 8;
 /// Time after the budget at which runs are stopped.
 const GRACE: Duration = Duration::from_secs(30);
@@ -114,13 +114,12 @@ pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i
         plan.side_by_side = plan.places_on(cores().min(CORES_MAX));
     }
     let grace = extras.grace.unwrap_or(GRACE);
-    Hunt::new(folder, state, plan).run(
-        &runs,
-        found,
-        args.budget,
-        grace,
-        args.findings.map(usize::from),
-    )
+    let hunt = Hunt::new(folder, state, plan);
+    let code = hunt.run(&runs, found, args.budget, grace, args.findings.map(usize::from))?;
+    if let Some(run) = hunt.first_failed_run().filter(|_| args.continued.is_none()) {
+        report::files::link_latest(&std::path::absolute(&args.out)?, &run)?;
+    }
+    Ok(code)
 }
 
 /// The system and the state of a new search.

@@ -101,6 +101,13 @@ impl Hunt {
         Ok(state.exit_code())
     }
 
+    /// The folder of the run of the first finding that has one.
+    pub(super) fn first_failed_run(&self) -> Option<PathBuf> {
+        let state = &self.lock().0;
+        let folder = state.findings.0.iter().find_map(|finding| finding.folder.as_ref());
+        folder.map(|folder| self.folder.join(folder))
+    }
+
     /// The runs of the origin's findings, with which a new search begins.
     fn retries(&self) -> Vec<Job> {
         let (state, search) = &mut *self.lock();

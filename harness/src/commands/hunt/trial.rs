@@ -15,7 +15,7 @@ use crate::commands::suite::Case;
 
 /// Options that every system has, with their values. Those of a description take precedence.
 const OPTIONS: [(&str, &[&str]); 3] =
-    [("program", &["mix", "swarm"]), ("faults-at-once", &["2", "3"]), ("keys", &["1", "3"])];
+    [("fault-order", &["mix", "swarm"]), ("faults-at-once", &["2", "3"]), ("keys", &["1", "3"])];
 /// The runs of a slow system get their length once for each such part of its start, 2 to 4 times.
 const STRETCH_UNIT: Duration = Duration::from_secs(10);
 /// A slow system may need so many times as long to recover as to start.
@@ -26,16 +26,16 @@ const PACES: [(&str, &str); 5] =
     [("2s", "11s"), ("2s", "17s"), ("2s", "17s"), ("3s", "20s"), ("7s", "30s")];
 /// Options with which all faults of a run are in force together, for some seconds.
 const TOGETHER: [(&str, &str); 4] =
-    [("program", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];
+    [("fault-order", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];
 /// Options with which every interval has a fault, which often hits the leader.
-const SWEEP: [(&str, &str); 2] = [("program", "mix"), ("nodes", "3")];
+const SWEEP: [(&str, &str); 2] = [("fault-order", "mix"), ("nodes", "3")];
 /// The kinds with staged variants, and the options that give these room: three turns for the variants
 /// of `corrupt-file`, and one on five nodes for that of `membership`.
 const STAGED: [(&str, &[(&str, &str)]); 2] = [
-    ("corrupt-file", &[("program", "single"), ("interval", "9s"), ("time-limit", "28s")]),
+    ("corrupt-file", &[("fault-order", "single"), ("interval", "9s"), ("time-limit", "28s")]),
     (
         "membership",
-        &[("program", "single"), ("interval", "9s"), ("time-limit", "14s"), ("nodes", "5")],
+        &[("fault-order", "single"), ("interval", "9s"), ("time-limit", "14s"), ("nodes", "5")],
     ),
 ];
 /// Share of the runs that have staged variants only.
