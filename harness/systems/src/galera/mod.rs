@@ -34,6 +34,8 @@ pub(super) const PROTOCOL: Protocol = Protocol {
 
 /// The user of connections to clusters of the harness, without a password.
 const USER: &str = "root";
+/// Pause between checks whether the first node takes statements.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 struct Galera {
     access: Access,
@@ -74,6 +76,11 @@ impl Nodes for Galera {
         let first = nodes.values().next().copied();
         Box::pin(async move {
             let Some(address) = first else { return Ok(()) };
+            // A new node answers before it takes statements. The caller limits the time.
+            let is_starting = |state: State| state.is("wsrep_ready", "OFF");
+            while state(&self.access, address).await.is_ok_and(is_starting) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
             let made = async {
                 let mut connection = Connection::open(&self.access, address).await?;
                 operations::make_tables(&mut connection, database(&self.access)).await
