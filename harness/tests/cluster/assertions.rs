@@ -80,8 +80,7 @@ fn those_that_hold_are_a_valid_check() -> Result<(), Skipped> {
 /// the variables of the test.
 fn a_search_has_a_finding_for_each() -> Result<(), Skipped> {
     let dir = folder_with("real-only")?;
-    // A run is started only if 12 s are left behind its time limit.
-    let limits = ["--side-by-side=1", "--time-limit=7s", "--budget=21s"];
+    let limits = ["--side-by-side=1", "--time-limit=7s", "--budget=40s", "--findings=2"];
     let first = dir.expect_run(1, &[&["hunt", "--adapter=mine.toml"][..], &limits].concat())?;
     assert_eq!(first.stderr.matches("so all runs are real").count(), 1, "{}", first.stderr);
     let missed = r#"not reached: reachable "a snapshot is taken" at asserting.py:7"#;
@@ -93,9 +92,7 @@ fn a_search_has_a_finding_for_each() -> Result<(), Skipped> {
     let other =
         elsewhere.expect_run(254, &["hunt", "--continue", folder, "--adapter=mine.toml"])?;
     assert!(other.stderr.contains("is a search of mine"), "{}", other.stderr);
-    let continued = [&["hunt", "--continue", folder, "--world=real"][..], &limits].concat();
-    let second = elsewhere.expect_run(1, &continued)?;
-    assert_eq!(second.stdout.matches("and in 1 of 1 repetitions").count(), 2, "{}", second.stdout);
+    elsewhere.expect_run(1, &["hunt", "--continue", folder, "--world=real", "--budget=1s"])?;
 
     let read = |file| fs::read_to_string(Path::new(folder).join(file)).expect("the search has it");
     let findings: Vec<Value> = serde_json::from_str(&read("findings.json")).expect("it is JSON");
@@ -105,6 +102,7 @@ fn a_search_has_a_finding_for_each() -> Result<(), Skipped> {
         r#"assertions: unreachable "two leaders""#,
     ];
     assert_eq!(kinds, expected);
+    assert_eq!(findings[0]["repeated"], findings[1]["repeated"], "they share their run");
     assert!(read("index.html").contains("a snapshot is taken"));
     assert!(read("summary.md").contains("a snapshot is taken"));
     Ok(())

@@ -22,7 +22,8 @@ impl Assertions {
             let named = violations
                 .iter()
                 .map(|(assertion, first)| format!("{} on {}", assertion.name, first.program));
-            let summary = format!("{} of {evaluated} failed: {}", violations.len(), list(named));
+            let summary =
+                format!("{} of {evaluated} did not hold: {}", violations.len(), list(named));
             let anomalies =
                 violations.iter().map(|(assertion, first)| anomaly(assertion, first)).collect();
             return Some(Check { anomalies, ..Check::new(NAME, Verdict::Invalid, summary) });

@@ -141,7 +141,18 @@ fn each_violation_is_shown_with_its_node_location_and_details() {
         analysis::analyze_with_logs(Some(folder.path()), &run, &facts, &events, &[], checks);
     assert_eq!(results.exit_code, crate::exit_code::INVALID);
     let shown = terminal::summary(&run, &facts, &results, "report.html", Colour::Never);
-    expect![[r#""#]].assert_eq(shown.split("verdict").next().unwrap().trim());
+    expect![[r#"
+        always "no <gaps>\n\u001b[2J" in `assertions`
+          1. always "no <gaps>\n\u001b[2J" was false on n2 (start 1).
+          2. Location: log.py:41 in append
+          3. Detail: term = 4
+          4. It also was false on n3.
+
+        unreachable "odd reply" in `assertions`
+          1. unreachable "odd reply" was reached on client 7.
+          2. Location: log.py:41 in append
+          3. Detail: term = 4"#]]
+    .assert_eq(shown.split("verdict").next().unwrap().trim());
     let xml = junit::render(&run, &facts, &results, &[]).unwrap();
     assert!(xml.contains("no &lt;gaps&gt;") && xml.contains("was reached on client 7"), "{xml}");
 }

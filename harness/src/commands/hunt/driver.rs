@@ -17,7 +17,7 @@ use super::search::{Plan, REACHED, Search};
 use super::state::State;
 use super::trial::Trial;
 use super::{page, summary};
-use crate::commands::suite::{Job, Limits, RunRecord, execute, expected};
+use crate::commands::suite::{End, Job, Limits, RunRecord, execute, expected};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
 use crate::run::outcome::{Faults, Outcome};
@@ -93,7 +93,9 @@ impl Hunt {
             self.has_ended.store(true, Ordering::Relaxed);
             made
         });
-        made?;
+        if made? == End::Finished && self.lock().0.runs == 0 {
+            output::note("no run fits into the budget\nhint: a larger --budget");
+        }
         self.save()?;
         output::result(&self.summary());
         let state = &self.lock().0;
