@@ -26,7 +26,7 @@ use crate::usage::BadUsage;
 const SPEC: &str = "BREAKWATER_SPEC";
 
 /// Whether this program has [`embed!`](crate::embed).
-static IS_EMBEDDED: AtomicBool = AtomicBool::new(false);
+static CAN_RUN: AtomicBool = AtomicBool::new(false);
 
 /// The clients, workloads and checkers that a program adds to the built-in ones.
 ///
@@ -121,13 +121,21 @@ macro_rules! embed {
 
 #[doc(hidden)]
 pub fn before_main(registry: fn() -> Registry) {
-    IS_EMBEDDED.store(true, Ordering::Relaxed);
+    CAN_RUN.store(true, Ordering::Relaxed);
     if std::env::var_os(EMBEDDED).is_none() {
         return;
     }
-    // SAFETY: no handler is installed. Rust's runtime does the same before `main`.
-    let _ = unsafe { signal(Signal::SIGPIPE, SigHandler::SigIgn) };
-    std::process::exit(match std::env::var(SPEC) {
+    command_line::IS_EMBEDDED.store(true, Ordering::Relaxed);
+    let spec = std::env::var(SPEC);
+    // SAFETY: the process has one thread, and no handler is installed.
+    unsafe {
+        // A node or a client may be this same program, and must reach its `main`.
+        std::env::remove_var(EMBEDDED);
+        std::env::remove_var(SPEC);
+        // Rust's runtime does this before `main`.
+        let _ = signal(Signal::SIGPIPE, SigHandler::SigIgn);
+    }
+    std::process::exit(match spec {
         Ok(spec) => guarded(|| run_for_parent(registry(), &spec)),
         Err(_) => main_with(registry()),
     });
@@ -176,20 +184,18 @@ impl RunSpec {
     /// Makes the run in a child process, and waits for its results. Any thread may call this, and
     /// several at the same time. A violation is a result, not an error.
     pub fn run(&self) -> Result<Finished, NoVerdict> {
-        if !IS_EMBEDDED.load(Ordering::Relaxed) {
+        if !CAN_RUN.load(Ordering::Relaxed) {
             return Err(NoVerdict::NotEmbedded);
         }
         if self.args.runs != 1 || self.args.hold {
             let reason = "a specification makes one run, without `runs` and `hold`".to_owned();
             return Err(BadUsage(reason).into());
         }
-        let program = own_binary();
-        let shown = format!("{EMBEDDED}=1 {}", command_line::quoted(program.as_os_str()));
-        let mut command = Command::new(program);
+        let mut command = Command::new(own_binary());
         // The arguments make the command that repeats the run.
         command.args(self.arguments()?).stdin(Stdio::null());
         command.env(SPEC, serde_json::to_string(self).map_err(std::io::Error::from)?);
-        command.env(EMBEDDED, "1").env(command_line::PROGRAM, shown);
+        command.env(EMBEDDED, "1");
         // SAFETY: prctl is async-signal-safe.
         unsafe {
             command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?));

@@ -1,11 +1,19 @@
 //! The command line that repeats a run.
 
 use std::ffi::OsString;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) use report::shell::{PROGRAM, quoted};
 
 /// A variable that turns a program with `embed!` into the harness.
 pub(crate) const EMBEDDED: &str = "BREAKWATER_EMBEDDED";
+/// Whether this process was started with that variable.
+pub(crate) static IS_EMBEDDED: AtomicBool = AtomicBool::new(false);
+
+/// The variable that another process of this program needs to be the harness too.
+pub(crate) fn embedding() -> Option<(&'static str, &'static str)> {
+    IS_EMBEDDED.load(Ordering::Relaxed).then_some((EMBEDDED, "1"))
+}
 
 /// The arguments of this process without `--seed` and `--runs`.
 pub fn arguments() -> Vec<OsString> {
@@ -26,6 +34,12 @@ pub(crate) fn with_arguments(arguments: &[String]) -> String {
 
 /// The shell command with which this program was called.
 pub(crate) fn program() -> String {
+    if let Some((name, value)) = embedding() {
+        return format!(
+            "{name}={value} {}",
+            quoted(platform::own_process::own_binary().as_os_str())
+        );
+    }
     let features = [
         cfg!(feature = "planted-bugs").then_some("planted-bugs"),
         cfg!(feature = "postgres").then_some("postgres"),

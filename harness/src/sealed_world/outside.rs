@@ -12,7 +12,7 @@ use report::files;
 use sealed::{Branch, Ended, WorldOptions};
 
 use super::platform::NOTES;
-use crate::run::command_line::EMBEDDED;
+use crate::run::command_line;
 use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
 use crate::run::progress::ProgressPrinter;
@@ -90,8 +90,7 @@ fn environment() -> Vec<(OsString, OsString)> {
         ("TMPDIR".into(), sealed::TEMPORARY.into()),
         ("LANG".into(), "C.UTF-8".into()),
     ];
-    // It decides which program this one is.
-    variables.extend(std::env::var_os(EMBEDDED).map(|_| (EMBEDDED.into(), "1".into())));
+    variables.extend(command_line::embedding().map(|(name, value)| (name.into(), value.into())));
     variables
 }
 

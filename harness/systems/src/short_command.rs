@@ -1,19 +1,21 @@
-//! Runs a command of a description to its end, within a time limit and without a thread.
+//! Runs a command of a description to its end, within a time limit.
+//!
+//! It starts no thread unless the command leaves a process behind, so it works before a run enters
+//! its namespaces.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, poll};
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
 
 /// Bytes of each output that are kept. The rest is read and dropped, so that the command never
 /// blocks on a full pipe.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
+/// Enough reads to empty a full pipe.
+const LAST_READS_MAX: usize = 100;
 /// Longest wait for output before the process is checked again, in milliseconds.
 const POLL_MS: u8 = 5;
 /// Characters at the end of the output that are shown in an error.
@@ -77,14 +79,21 @@ impl Output {
     }
 
     /// Reads the rest without waiting, because a process that the command left behind may keep the
-    /// pipe open for ever.
+    /// pipe open for ever. A thread drops the output of such a process, which SIGPIPE would end.
     fn finish(mut self) -> String {
-        while self.kept.len() < OUTPUT_BYTES_MAX && self.read(0) {}
+        for _ in 0..LAST_READS_MAX {
+            if !self.read(0) {
+                break;
+            }
+        }
+        if let Some(mut pipe) = self.pipe {
+            let _ = std::thread::Builder::new().spawn(move || io::copy(&mut pipe, &mut io::sink()));
+        }
         String::from_utf8_lossy(&self.kept).trim().to_owned()
     }
 }
 
-/// Runs a program with its arguments. After `timeout` it is killed with its process group.
+/// Runs a program with its arguments. After `timeout` it is killed.
 pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
     let [program, arguments @ ..] = argv else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the command is empty"));
@@ -94,7 +103,6 @@ pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
-        .process_group(0)
         .spawn()?;
     let mut stdout = Output::new(child.stdout.take());
     let mut stderr = Output::new(child.stderr.take());
@@ -105,7 +113,8 @@ pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
             return Ok(Finished { status, stdout: stdout.finish(), stderr: stderr.finish() });
         }
         if Instant::now() >= deadline {
-            kill(child)?;
+            child.kill()?;
+            child.wait()?;
             let reason = format!("it did not end within {timeout:.1?}");
             return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
         }
@@ -116,13 +125,6 @@ pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
             std::thread::sleep(Duration::from_millis(1));
         }
     }
-}
-
-fn kill(mut child: Child) -> io::Result<()> {
-    // The child may have left its group, so it gets a signal of its own.
-    let _ = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);
-    child.kill()?;
-    child.wait().map(drop)
 }
 
 #[cfg(test)]
@@ -143,10 +145,18 @@ mod tests {
     }
 
     #[test]
-    fn much_output_and_open_pipes_do_not_block() {
-        let finished =
-            shell("head -c 999999 /dev/zero | tee /dev/stderr; cat <&1 &", LONG).unwrap();
+    fn much_output_does_not_block() {
+        let finished = shell("head -c 999999 /dev/zero | tee /dev/stderr", LONG).unwrap();
         assert_eq!([finished.stdout.len(), finished.stderr.len()], [OUTPUT_BYTES_MAX; 2]);
+    }
+
+    #[test]
+    fn a_process_that_is_left_behind_can_go_on_writing() {
+        let folder = tempfile::tempdir().unwrap();
+        let within =
+            |script: &str| shell(&format!("cd '{}'; {script}", folder.path().display()), LONG);
+        within("mkfifo go done; { read line < go; echo late; echo survived > done; } &").unwrap();
+        assert_eq!(within("echo > go; cat done").unwrap().stdout, "survived");
     }
 
     #[test]
