@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use platform::disk::Disks;
 use platform::{
     ClockSetting, Clocks, Endpoint, Fabric, Link, LinkConditions, LinkCounters, LinkMeasurement,
@@ -246,12 +246,12 @@ impl Clocks for Sealed {
             gains: setting.drift_ppm * 1_000,
             strobe: setting.strobe.map(|strobe| (strobe.swing, strobe.half_period)),
         })?;
-        self.clocks.lock().unwrap_or_else(PoisonError::into_inner).insert(node, set);
+        self.clocks.lock().insert(node, set);
         Ok(set)
     }
 
     fn current(&self, node: NodeId) -> Option<SetClock> {
-        let clocks = self.clocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let clocks = self.clocks.lock();
         let never_set = SetClock { setting: ClockSetting::TRUE, since: 0 };
         Some(clocks.get(&node).copied().unwrap_or(never_set))
     }

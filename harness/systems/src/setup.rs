@@ -38,8 +38,8 @@ pub mod processes;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use platform::NodeId;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -90,7 +90,7 @@ pub(crate) struct Starts(Mutex<BTreeMap<NodeId, u64>>);
 impl Starts {
     /// Counts a start. Returns the number of those before it.
     pub(crate) fn count(&self, node: NodeId) -> u64 {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let starts = all.entry(node).or_default();
         *starts += 1;
         *starts - 1

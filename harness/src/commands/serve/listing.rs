@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
+use parking_lot::Mutex;
 use report::numbers::{
     Availability, FaultRecovery, LatencyRow, LatencyScope, Recovery, longest_recovery,
 };
@@ -70,7 +70,7 @@ type Stamp = [Option<SystemTime>; 2];
 impl Listing {
     /// All runs below the root, newest first.
     pub(super) fn read(&self, root: &Path) -> Vec<Listed> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let folders = find_runs(root);
         let mut runs = Vec::with_capacity(folders.len());
         let mut kept = HashMap::with_capacity(folders.len());

@@ -1,12 +1,13 @@
 //! The thread of the nemesis, which installs and probes faults with blocking calls.
 
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
 use nemesis::plan::PlannedFault;
 use nemesis::record::FaultRecord;
 use nemesis::{Action, Injector, NodeControl, Report};
+use parking_lot::Mutex;
 use platform::{NodeId, Platform};
 use tokio::sync::mpsc as async_mpsc;
 
@@ -36,7 +37,7 @@ impl NemesisThread {
         let thread = std::thread::Builder::new().name("nemesis".to_owned()).spawn(move || {
             let injector = Injector::new(platform, control, nodes, plan, began);
             injector.serve(&inbox, &|report| {
-                let mut in_force = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut in_force = shared.lock();
                 *in_force = injector.in_force();
                 // Faults are healed also if the dispatcher is gone.
                 let _ = outbox.send(report);
@@ -77,7 +78,7 @@ impl NemesisThread {
 
     /// Descriptions of the active faults.
     pub fn in_force(&self) -> Vec<String> {
-        self.in_force.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.in_force.lock().clone()
     }
 }
 

@@ -5,8 +5,9 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use platform::output;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::unix::pipe;
@@ -50,7 +51,7 @@ impl Messages {
     /// Shows a line, and appends it to the file.
     pub(super) fn show(&self, line: &str) {
         output::note(line);
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.file.lock();
         if let (None, Some(path)) = (file.as_ref(), &self.path) {
             // If the file cannot be opened, the messages were at least shown.
             *file = OpenOptions::new().create(true).append(true).open(path).ok();

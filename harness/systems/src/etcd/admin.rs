@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use parking_lot::Mutex;
 use platform::NodeId;
 use tokio::time::timeout;
 use tonic::transport::Channel;
@@ -193,7 +193,7 @@ impl Operators {
         members: &BTreeMap<NodeId, Member>,
         leader: &Member,
     ) -> Option<(NodeId, u64)> {
-        let mut since = self.silent_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.silent_since.lock();
         since.retain(|node, _| !members.contains_key(node));
         let behind = |&node: &NodeId| {
             let committed = match members.get(&node) {

@@ -28,10 +28,11 @@ mod watches;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use platform::NodeId;
 use workloads::workload::Interface;
 
@@ -117,7 +118,7 @@ impl Nodes for Etcd {
 impl Etcd {
     /// Reads the status of a member, with one login for all requests.
     async fn ask(&self, address: SocketAddr) -> Option<NodeStatus> {
-        let sessions = || self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+        let sessions = || self.sessions.lock();
         let known = sessions().remove(&address);
         let session = match known {
             Some(session) => session,

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio_postgres::Row;
 
 use super::errors::is_unsupported;
@@ -172,7 +172,7 @@ impl Observer {
         &self,
         address: SocketAddr,
     ) -> Result<Session, tokio_postgres::Error> {
-        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).remove(&address);
+        let idle = self.idle.lock().remove(&address);
         match idle.filter(|session| !session.is_closed()) {
             Some(session) => Ok(session),
             None => Session::open(&self.access, address).await,
@@ -180,6 +180,6 @@ impl Observer {
     }
 
     fn keep(&self, address: SocketAddr, session: Session) {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).insert(address, session);
+        self.idle.lock().insert(address, session);
     }
 }

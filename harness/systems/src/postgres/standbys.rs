@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use platform::NodeId;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -66,7 +67,7 @@ impl Nodes for Standbys {
             self.servers.form(&nodes).await?;
             if self.fails_over {
                 let observer = Arc::clone(&self.servers.observer);
-                let mut running = self.supervisor.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut running = self.supervisor.lock();
                 running.spawn(supervise(self.topology.clone(), observer, nodes));
             }
             Ok(())

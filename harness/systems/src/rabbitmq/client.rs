@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
@@ -85,7 +86,7 @@ impl RabbitClient {
         let prefix = self.access.prefix('.');
         let queue = format!("{prefix}queue-{}", invocation.key.clone().unwrap_or_default());
         if !self.declared.contains(&queue) {
-            self.all.lock().unwrap_or_else(PoisonError::into_inner).insert(queue.clone());
+            self.all.lock().insert(queue.clone());
             let declared =
                 connection.declare(&queue, self.kind.arguments(), Declaration::Durable).await;
             declared.map_err(Failure::without_effect)?;

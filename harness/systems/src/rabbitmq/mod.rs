@@ -19,7 +19,7 @@ mod wire;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use platform::NodeId;
@@ -125,8 +125,7 @@ impl System for RabbitMq {
 
     fn release(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         let first = nodes.values().next().copied();
-        let queues =
-            std::mem::take(&mut *self.queues.lock().unwrap_or_else(PoisonError::into_inner));
+        let queues = std::mem::take(&mut *self.queues.lock());
         Box::pin(async move {
             let first = first.ok_or("there is no node")?;
             let removed = async {
@@ -152,7 +151,7 @@ impl System for RabbitMq {
     /// The node must pass a message through a queue.
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         let queue = format!("{}queue-probe-{node}", self.access.prefix('.'));
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner).insert(queue.clone());
+        self.queues.lock().insert(queue.clone());
         let arguments = queues(&self.settings).arguments();
         Box::pin(async move {
             let probe = async {

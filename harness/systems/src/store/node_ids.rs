@@ -4,8 +4,8 @@
 //! by [`GENERATION`]. A command line has the ids of the time at which its node joined.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use platform::NodeId;
 
 /// Greater than the number of any node.
@@ -47,7 +47,7 @@ impl NodeIds {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
