@@ -140,7 +140,8 @@ impl Scheduler {
             // The operation may still take effect, so this process must not be used again.
             state.process += concurrency;
         }
-        if self.options.rate.is_some() {
+        // The final operations have no schedule that they could be behind.
+        if self.options.rate.is_some() && matches!(self.phase, Phase::Main) {
             let behind = now.saturating_sub(state.start);
             if behind > BACKLOG_MAX {
                 self.shed += (behind.as_nanos() / gap.as_nanos().max(1)) as u64;
@@ -289,6 +290,14 @@ mod tests {
         let time_limit = Duration::from_secs(10);
         let options = SchedulerOptions { concurrency, rate, time_limit, seed: 1 };
         Scheduler::new(options, Box::new(Reads), &[])
+    }
+
+    #[test]
+    fn a_late_final_phase_drops_nothing() {
+        let mut scheduler = scheduler(1, Some(100.0));
+        scheduler.begin_final();
+        scheduler.completed(0, &completion(0, EventKind::Ok), Duration::from_secs(60));
+        assert_eq!(scheduler.shed(), 0);
     }
 
     #[test]

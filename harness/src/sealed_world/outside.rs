@@ -58,6 +58,7 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
         status => anyhow::bail!(
             "the harness inside of the sealed world ended with code {status}:\n{}",
             node_logs::tail(&folder.join(sealed::OUTPUT), LAST_WORDS)
+                .replace(sealed::RUN, &folder.to_string_lossy())
         ),
     }
     say(options, &ended);
