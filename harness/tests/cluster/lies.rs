@@ -25,7 +25,7 @@ const CASES: &[Case] = &[
             "Valid    exercised-under-fault:",
             "(3 lines read); not counted as violations: 3 logged errors",
             "succeeded, on n1, n2 and n3",
-            "warning: --fsync has no effect on the system command",
+            "warning: --fsync has no effect on the system liar",
         ],
     ),
     ("a_lost_write_is_invalid", "loses-a-write", &[QUIET], 1, &["checks      Invalid"]),
