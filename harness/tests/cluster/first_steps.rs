@@ -42,7 +42,8 @@ impl Installed {
         let mut shell = self.dir.command_of(Path::new("bash"), &["-c", line]);
         shell
             .current_dir(self.dir.path().join("home"))
-            .env("PATH", format!("{}/bin:{path}", self.dir.path().display()))
+            // The Python of a version manager is a script, which is slow to start.
+            .env("PATH", format!("{}/bin:/usr/bin:{path}", self.dir.path().display()))
             .env("CARGO_NET_OFFLINE", "true")
             .env_remove("CARGO_PKG_NAME");
         let ended = self.dir.start_command(shell).wait().unless_skipped()?;
