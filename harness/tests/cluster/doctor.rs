@@ -75,7 +75,8 @@ fn the_example_works() -> Result<(), Skipped> {
 }
 
 fn a_built_in_system_works() -> Result<(), Skipped> {
-    let arguments = ["doctor", "--system", "store", "--workload", "bank", "--platform=namespaces"];
+    let arguments =
+        ["doctor", "--system", "store", "--workload=revisions", "--platform=namespaces"];
     let ended = TestFolder::new().expect_run(0, &arguments)?;
     let passed = parts(&ended, "ok");
     for command in ["snapshot", "transfer", "members", "demote", "promote", "remove", "add"] {
@@ -133,6 +134,10 @@ fn mistakes_of_restarts_are_named() -> Result<(), Skipped> {
 
 fn mistakes_of_commands_are_named() -> Result<(), Skipped> {
     let commands = r#"
+        [upgrade]
+        program = "python3"
+        [version]
+        running = ["sh", "-c", "echo no $0 >&2; exit 1", "banner"]
         [replica]
         digest = ["echo", "7", "{{ node }}"]
         [operators]
@@ -146,8 +151,14 @@ fn mistakes_of_commands_are_named() -> Result<(), Skipped> {
         install = ["true"]
         heal = ["true"]
     "#;
-    let failed = ["replica.digest", "operators.snapshot", "operators.transfer", "operators.remove"];
-    let texts = ["no space", "no other node than n1 leads", "n3 is no member"];
+    let failed = [
+        "replica.digest",
+        "version.running",
+        "operators.snapshot",
+        "operators.transfer",
+        "operators.remove",
+    ];
+    let texts = ["no banner", "no space", "no other node than n1 leads", "n3 is no member"];
     let ended = check(&[(ADAPTER, "", commands)], &failed, &texts)?;
     for part in ["operators.members", "fault harmless"] {
         assert!(parts(&ended, "ok").contains(&part), "{part} in {}", ended.stdout);

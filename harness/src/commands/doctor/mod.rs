@@ -163,6 +163,7 @@ fn try_clusters(
     let chosen = start::enter_platform(first)?;
     let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let folder = RunFolder::create(&args.out, GROUP, &time, first.seed)?.path();
+    start::log_to_stderr();
     let runtime = start::runtime()?;
     let _entered = runtime.enter();
     let stop = Stop::listen()?;

@@ -55,20 +55,20 @@ pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
     });
 }
 
-/// A run with an upgrade confirms it by the versions that the nodes report.
+/// A run confirms an upgrade by the versions that the nodes report, or else by their programs.
 pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
     if trial.description.upgrade_program().is_none() {
         return checklist.absent("upgrade", "would allow --upgrade-to");
     }
-    // No other part depends on this one.
-    let _ = checklist.check("version.running", || {
-        let version =
-            trial.block_on(trial.system.running_version(trial.cluster.address(NodeId(1))));
-        version.map(|version| format!("n1 runs {version}")).ok_or_else(|| {
-            Failure::new("n1 reports no version, so no upgrade could be confirmed")
-                .hint("set `version.running`, or add \"version\" to the reply to `status`")
-        })
-    });
+    match trial.block_on(trial.system.running_version(trial.cluster.address(NodeId(1)))) {
+        Some(version) => checklist.pass("version.running", &format!("n1 runs {version}")),
+        None if trial.description.has_running_version() => {
+            let failure = Failure::new("the command gives no version for n1")
+                .hint("it must exit with 0, and print text that `version.pattern` matches");
+            checklist.fail("version.running", failure);
+        }
+        None => checklist.absent("version.running", "would confirm an upgrade by the version"),
+    }
 }
 
 /// Kills the leader, and starts it again.

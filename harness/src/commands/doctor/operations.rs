@@ -37,7 +37,7 @@ const VALUE_MAX: usize = 100;
 const SHAPE_HINT: &str = "docs/histories.md has the value of each operation. `ok` needs `value`: \
     the result, or else the argument. \"3\" is not 3";
 
-/// Succeeds if every function of the workload succeeds, and the history is valid.
+/// Succeeds if every required function of the workload succeeds, and the history is valid.
 pub(super) fn check(trial: &Trial) -> Result<String, Failure> {
     let mut session = Session::new(trial);
     let leader = trial.control.leader();
@@ -46,9 +46,7 @@ pub(super) fn check(trial: &Trial) -> Result<String, Failure> {
         trial.block_on(session.operate_on(node));
         if session.missing().is_empty() {
             trial.block_on(session.judge())?;
-            let mut functions: Vec<&str> = session.attempts.keys().map(|&(f, _)| f).collect();
-            functions.dedup();
-            return Ok(format!("a valid history of {}", words::list(&functions)));
+            return Ok(session.summary());
         }
     }
     let failure = Failure::new(session.missing().join("\n"));
@@ -167,14 +165,34 @@ impl<'a> Session<'a> {
         event
     }
 
-    /// A sentence for each function that has not succeeded.
+    /// Names the functions that succeeded, and the optional ones that did not.
+    fn summary(&self) -> String {
+        let functions = |succeeded: bool| {
+            let all = self.attempts.iter();
+            let chosen = all.filter(|(_, attempts)| attempts.last_success.is_some() == succeeded);
+            let mut functions: Vec<&str> = chosen.map(|(&(f, _), _)| f).collect();
+            functions.dedup();
+            functions
+        };
+        let valid = format!("a valid history of {}", words::list(&functions(true)));
+        match functions(false).as_slice() {
+            [] => valid,
+            optional => format!("{valid}; optional and without success: {}", words::list(optional)),
+        }
+    }
+
+    /// A sentence for each required function that has not succeeded.
     fn missing(&self) -> Vec<String> {
-        let failed = self.attempts.iter().filter(|(_, attempts)| attempts.last_success.is_none());
+        let required = self.trial.options.workload.required;
+        let failed = self
+            .attempts
+            .iter()
+            .filter(|((f, _), attempts)| required.contains(f) && attempts.last_success.is_none());
         let failed = failed.map(|((f, _), attempts)| {
             format!("no `{f}` succeeded; the last one, {}", attempts.last_failure)
         });
-        let required = self.trial.options.workload.required.iter();
-        let untried = required.filter(|&&f| !self.attempts.keys().any(|&(tried, _)| tried == f));
+        let untried =
+            required.iter().filter(|&&f| !self.attempts.keys().any(|&(tried, _)| tried == f));
         failed.chain(untried.map(|f| format!("no `{f}` could be tried"))).collect()
     }
 

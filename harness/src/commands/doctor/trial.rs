@@ -114,7 +114,7 @@ impl Trial {
             tokio::select! {
                 started = self.cluster.start() => Ok(started),
                 () = stop.wait() => Err(Halted),
-                halted = report_delay => halted,
+                halted = report_delay, if is_first => halted,
             }
         })?;
         let failed = match started {

@@ -394,6 +394,11 @@ impl Adapter {
         self.external.is_none() && (self.operators.protocol || !command.is_empty())
     }
 
+    /// Whether the description has a command that prints the version of a running node.
+    pub fn has_running_version(&self) -> bool {
+        !self.version.running.is_empty()
+    }
+
     /// Whether the description has a command that sets the cluster up.
     pub fn has_init(&self) -> bool {
         !self.cluster.init.is_empty()
