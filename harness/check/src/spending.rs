@@ -107,7 +107,9 @@ impl Budget for Spending {
         if self.measured.fetch_max(now, Ordering::Relaxed) < now {
             self.resident.fetch_max(memory::resident(), Ordering::Relaxed);
         }
-        if bytes.max(self.resident.load(Ordering::Relaxed)) > self.memory {
+        // A table of the checker may double before its next question.
+        let growth = (bytes / 4).min(self.memory / 12);
+        if bytes.max(self.resident.load(Ordering::Relaxed).saturating_add(growth)) > self.memory {
             return Some(self.out_of_memory());
         }
         let resident = self.resident.load(Ordering::Relaxed) as f64 / f64::from(1 << 30);
