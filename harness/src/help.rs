@@ -135,6 +135,8 @@ pub(crate) fn of_program(program: Command) -> Command {
     with_grouped_options(program)
         .mut_args(|option| option.hide_short_help(true))
         .name(program_name())
+        // Programs read the name in `--version`, also from a renamed copy.
+        .display_name("harness")
         .after_help(examples)
 }
 

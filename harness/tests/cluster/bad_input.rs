@@ -53,7 +53,7 @@ fn options_of_a_run() -> Result<(), Skipped> {
         (&["--world", "sealed", "--programs", "old"], &["built-in store only", "--world real"]),
         (
             &["--system", "omnipaxos", "--upgrade-to", "new"],
-            &["does not work for the system omnipaxos", "hint: --system etcd"],
+            &["does not work for the system omnipaxos", "a section [upgrade]"],
         ),
         (&["--time-limit", "soon"], &["'soon' for '--time-limit", "hint: "]),
         (&["--time-limit", "3s"], &["leaves no room for a fault", "hint: "]),

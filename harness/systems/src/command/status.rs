@@ -67,18 +67,17 @@ impl StatusPrograms {
             programs.entry(address).or_default().clone()
         };
         let program = program.lock_owned().await;
-        let asked = tokio::spawn(self.clone().ask_program(program, address));
-        match asked.await.ok()? {
-            Ok(status) => Some(status),
-            Err(reason) => {
-                self.note(address, &reason);
-                None
-            }
-        }
+        let programs = self.clone();
+        // The task notes a failure itself, because the caller may have given up by then.
+        let asked = tokio::spawn(async move {
+            let reply = programs.ask_program(program, address).await;
+            reply.map_err(|reason| programs.note(address, &reason)).ok()
+        });
+        asked.await.ok()?
     }
 
     async fn ask_program(
-        self: Arc<Self>,
+        &self,
         mut place: OwnedMutexGuard<Option<Program>>,
         address: SocketAddr,
     ) -> Result<Reply, String> {

@@ -51,6 +51,20 @@ async fn a_slow_status_is_not_missed() {
 }
 
 #[tokio::test]
+async fn an_error_that_comes_after_the_caller_gave_up_is_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let system = system(folder.path(), "sleep 0.1; echo nonsense", "10s");
+    let address = "127.0.0.1:1".parse().unwrap();
+    let kept = async {
+        while system.status_failure().is_none() {
+            assert_eq!(system.status(address, Duration::from_millis(10)).await, None);
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), kept).await.unwrap();
+    assert!(system.status_failure().unwrap().contains("nonsense"));
+}
+
+#[tokio::test]
 async fn a_program_without_a_status_is_ended_and_says_so() {
     let folder = tempfile::tempdir().unwrap();
     let system = system(folder.path(), "exec sleep 100", "1s");
