@@ -73,7 +73,7 @@ pub fn offered(workload: &Workload) -> impl Iterator<Item = &'static str> {
     let judges = |it: &&CheckerInfo| {
         workload.expectations.iter().any(|expected| it.models.contains(&expected.model))
     };
-    let offered: BTreeSet<_> = checkers().filter(judges).map(|it| it.property).collect();
+    let offered: BTreeSet<_> = checkers().filter(judges).map(|info| info.property).collect();
     offered.into_iter()
 }
 

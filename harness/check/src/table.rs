@@ -21,7 +21,7 @@ pub fn properties() -> Vec<(String, String)> {
 
 fn names() -> Vec<&'static str> {
     let mut names: Vec<&str> = Vec::new();
-    for name in checkers().flat_map(|it| it.models.iter().copied()) {
+    for name in checkers().flat_map(|info| info.models.iter().copied()) {
         if !names.contains(&name) {
             names.push(name);
         }
@@ -30,7 +30,7 @@ fn names() -> Vec<&'static str> {
 }
 
 fn properties_of(model: &str) -> Vec<&'static str> {
-    checkers().filter(|it| it.models.contains(&model)).map(|it| it.property).collect()
+    checkers().filter(|info| info.models.contains(&model)).map(|info| info.property).collect()
 }
 
 /// Finds a checker, or loads a model of one's own. The error lists the known names.

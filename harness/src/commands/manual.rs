@@ -20,6 +20,8 @@ pub(crate) fn completions(shell: Shell, mut program: Command) -> i32 {
 
 /// Writes a man page for the program, and one for each of its commands.
 pub(crate) fn man_pages(folder: &Path, program: Command) -> anyhow::Result<i32> {
+    let name = program.get_name().to_owned();
+    let program = program.display_name(name);
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(program, folder))
         .map_err(|error| BadUsage(format!("write to {}: {error}", folder.display())))?;

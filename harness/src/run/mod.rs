@@ -22,6 +22,7 @@ mod excuses;
 pub(crate) mod extras;
 mod fatal_lines;
 pub mod find_runs;
+mod finished;
 mod first_change;
 mod following;
 pub mod live_run;
@@ -34,6 +35,7 @@ pub(crate) mod pool;
 pub mod progress;
 mod proof_of_service;
 pub mod recorder;
+mod recording;
 mod recovery;
 pub(crate) mod replicas;
 pub mod role_watch;
@@ -52,46 +54,37 @@ pub(crate) mod warnings;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use check::budget::CheckBudget;
 use check::promise;
 use nemesis::fault::Requirement;
-use nemesis::pausable::PausableClients;
-use nemesis::record::FaultRecord;
 use platform::disk::Disks;
 use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use report::files::{self, WriteError};
 use report::results::{DESCRIPTION, FORMAT, Results, RunFacts, RunInfo};
 use report::{analysis, exit_code, recorded_run, terminal};
-use systems::{ReadMode, System, SystemOptions};
-use workloads::checker::{Check, Verdict};
-use workloads::generator::GeneratorOptions;
-use workloads::history::Event;
+use systems::seed::stream;
+use systems::setup::processes;
+use systems::{System, SystemOptions};
+use workloads::checker::Check;
 
 use self::args::World;
-use self::cluster::{Cluster, ClusterControl, ClusterError};
+use self::cluster::{Cluster, ClusterError};
 use self::extras::RunExtras;
-use self::following::Following;
+pub use self::finished::Finished;
+pub(crate) use self::finished::exit_code_of;
 use self::live_run::LiveRun;
-use self::log_watch::LogWatch;
-use self::memory_watch::watch_memory;
 use self::options::RunOptions;
 use self::progress::ProgressPrinter;
-use self::recorder::{HistoryRecorder, Recorder};
-use self::role_watch::RoleWatch;
+pub(crate) use self::recording::Recorded;
+use self::recording::{Setting, record};
 use self::run_folder::{RunFolder, RunFolderError};
-use self::runner::{
-    ClientFactory, Dispatched, Dispatcher, DispatcherOptions, FailFast, NemesisThread, RunnerError,
-    Workers,
-};
-use self::scheduler::{Scheduler, SchedulerOptions};
+use self::runner::RunnerError;
 pub use self::spec::RunSpec;
 use self::stop::Stop;
 use crate::scenario::{self, Scenario};
-use systems::seed::stream;
-use systems::setup::processes;
 
 /// The platform of a run, and the reason for the choice.
 pub struct ChosenPlatform {
@@ -121,46 +114,6 @@ pub enum RunError {
     /// The thread of the nemesis or the signal handlers could not be started.
     #[error("prepare the run: {0}")]
     Prepare(#[from] std::io::Error),
-}
-
-/// A run that has a verdict.
-#[derive(Debug, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
-pub struct Finished {
-    /// The exit code of the command line: that of the results, unless the report could not be written.
-    pub exit_code: i32,
-    /// The verdict, the checks and the numbers, as in `results.json`.
-    pub results: Results,
-    /// The folder with the history, the logs and `report.html`.
-    pub folder: PathBuf,
-}
-
-impl Finished {
-    /// Passes if every check is valid and the system recovered.
-    ///
-    /// # Panics
-    /// Otherwise, also if the run proves nothing, with its summary and the path of its report.
-    #[track_caller]
-    pub fn assert_valid(&self) {
-        assert!(self.exit_code == exit_code::VALID, "the run is not valid\n{}", self.summary());
-    }
-
-    /// The summary that the command line prints.
-    pub fn summary(&self) -> String {
-        let report = self.folder.join("report.html").display().to_string();
-        match recorded_run::info(&self.folder) {
-            Ok(info) => {
-                let facts = &self.results.facts;
-                terminal::summary(&info, facts, &self.results, &report, terminal::Colour::Never)
-            }
-            Err(error) => format!("exit code {}; {error}", self.exit_code),
-        }
-    }
-}
-
-/// The exit code of a run that may have been stopped before it recorded anything.
-pub(crate) fn exit_code_of(finished: Option<Finished>) -> i32 {
-    finished.map_or(exit_code::UNKNOWN, |finished| finished.exit_code)
 }
 
 /// Time for removing the data of a run from a cluster that the harness does not run.
@@ -385,200 +338,6 @@ fn announce(
     let address = |node: &NodeId| (node.to_string(), cluster.address(*node).to_string());
     let nodes = cluster.nodes().iter().map(address).collect();
     LiveRun::announce(&run_folder.path(), pid, chosen.namespaces.is_some(), nodes)
-}
-
-/// The recorded data of a run.
-pub(crate) struct Recorded {
-    /// The history, shared with the checker.
-    pub(crate) events: Arc<Vec<Event>>,
-    pub(crate) faults: Vec<FaultRecord>,
-    pub(crate) facts: RunFacts,
-    /// Checks that were made on the running nodes.
-    pub(crate) node_checks: Vec<Check>,
-}
-
-/// The inputs of a run, and its folder.
-struct Setting<'a> {
-    options: &'a RunOptions,
-    extras: &'a RunExtras,
-    chosen: &'a ChosenPlatform,
-    run_folder: &'a RunFolder,
-}
-
-/// Phases 2 to 4.
-async fn record(
-    Setting { options, extras, chosen, run_folder }: Setting<'_>,
-    system: &Arc<dyn System>,
-    cluster: &Arc<Cluster>,
-    mut progress: ProgressPrinter,
-    mut stop: Stop,
-) -> Result<Recorded, RunError> {
-    let args = &options.args;
-    let history = HistoryRecorder::create(&run_folder.file("history.jsonl"))?;
-    let schedule = Recorder::create(&run_folder.file("schedule.jsonl"))?;
-    let plan = options.plan.clone();
-    let left_out = options.left_out();
-    if args.scenario.is_none() && !left_out.is_empty() {
-        output::note(&format!(
-            "the run is too short for {} of {} kinds of fault: {}\n\
-             hint: a longer --time-limit, or more --faults-at-once",
-            left_out.len(),
-            options.faults.len(),
-            left_out.join(", ")
-        ));
-    }
-    let description = options.description();
-    let generator = description.generator(
-        options.workload,
-        &GeneratorOptions {
-            concurrency: options.concurrency,
-            keys: usize::from(args.keys),
-            seed: stream(options.seed, "generator"),
-        },
-    );
-    let scheduler = Scheduler::new(
-        SchedulerOptions {
-            concurrency: options.concurrency,
-            rate: (args.rate > 0.0).then_some(args.rate),
-            time_limit: args.time_limit,
-            seed: stream(options.seed, "scheduler"),
-        },
-        generator,
-        &plan,
-    );
-    let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
-        .map(|worker| cluster.nodes()[worker % cluster.nodes().len()])
-        .collect();
-    let interface = options.workload.interface;
-    // The promises of local reads hold for a client that stays with its node.
-    let follows = description.follows_leader() && args.read_mode == ReadMode::Linearizable;
-    let following = follows.then(|| {
-        Arc::new(Following::new(cluster.clone(), system.clone(), interface, options.concurrency))
-    });
-    let factory: ClientFactory = match following.clone() {
-        Some(following) => Arc::new(move |worker| following.client(worker)),
-        None => {
-            let system = system.clone();
-            let cluster = cluster.clone();
-            let nodes = nodes_of_workers.clone();
-            Arc::new(move |worker| {
-                system.client(nodes[worker], cluster.address(nodes[worker]), interface)
-            })
-        }
-    };
-    let clients = PausableClients::new(options.concurrency);
-    let mut workers = Workers::start(&clients, &factory, options.limits());
-    tokio::select! {
-        biased;
-        () = workers.opened() => {}
-        () = stop.wait() => {}
-    }
-    let addresses = cluster.addresses();
-    let old_versions = match args.upgrade_to {
-        Some(_) => Some(upgrade::Before::read(system.as_ref(), cluster).await),
-        None => None,
-    };
-    let began = Instant::now();
-    let mut nemesis = NemesisThread::start(
-        chosen.platform.clone(),
-        Arc::new(ClusterControl { cluster: cluster.clone(), clients }),
-        cluster.nodes().to_vec(),
-        plan,
-        began,
-    )?;
-    let began_at = jiff::Timestamp::now().as_nanosecond();
-    let roles = RoleWatch::start(cluster.clone(), &run_folder.file("roles.jsonl"), began)?;
-    let logs = LogWatch::start(cluster.clone(), &run_folder.path(), began, options.first_fault())?;
-    progress.began(began);
-    let mut background = system.background_clients(&addresses);
-    let memory = options.setup.as_ref().map_or(0, |setup| setup.get(&processes::MEMORY));
-    // The memory of a process is not repeated exactly.
-    if memory > 0 && args.world == World::Real {
-        background.add(|findings| watch_memory(cluster.clone(), memory, findings));
-    }
-    let mut dispatcher = Dispatcher::new(
-        DispatcherOptions {
-            began,
-            nodes_of_workers: nodes_of_workers.iter().map(NodeId::to_string).collect(),
-            progress: Box::new(move |now| progress.update(now)),
-            fail_fast: if args.fail_fast {
-                let expectations = options.promise.expectations(options.workload);
-                FailFast::new(&expectations, options.workload.total)
-            } else {
-                None
-            },
-        },
-        scheduler,
-        workers,
-        history,
-        schedule,
-        stop,
-    );
-    dispatcher.follow(following);
-    let mut facts = RunFacts {
-        recovery_limit: options.args.recovery_limit.as_nanos() as u64,
-        began_at: u64::try_from(began_at).ok(),
-        ..RunFacts::default()
-    };
-    let mut dispatched = Dispatched::default();
-    if let Err(error) = dispatcher.run_main(&mut nemesis, &mut dispatched).await {
-        facts.harness_failures.push(output::chain(&error));
-    }
-    let untested = untested_faults::untested(
-        &dispatched.faults,
-        &options.plan,
-        dispatcher.events(),
-        args.time_limit,
-    );
-    if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
-        facts.harness_failures.push(output::chain(&error));
-    }
-    facts.interrupted = dispatched.interrupted;
-    if let Some(proved) = &dispatched.proved {
-        output::note(&format!("--fail-fast ends the run: {}", report::shown::line(proved)));
-    }
-    facts.proved = dispatched.proved.take();
-    let not_undone = dispatched.faults.iter().filter_map(|fault| fault.heal_failure.clone());
-    facts.harness_failures.extend(not_undone);
-    facts.harness_failures.extend(cluster.disk_failures());
-    let healed = began.elapsed();
-    facts.final_heal = Some(healed.as_nanos() as u64);
-    background.limit_load();
-    let measured =
-        recovery::measure(system.as_ref(), cluster, &mut dispatcher, options, &mut facts);
-    if let Err(error) = measured.await {
-        facts.harness_failures.push(output::chain(&error));
-    }
-    if let Some(settle) = extras.settle.or(description.settle()) {
-        // Also after Ctrl-C, because early final reads would look like lost writes.
-        tokio::time::sleep(settle).await;
-    }
-    if facts.harness_failures.is_empty()
-        && let Err(error) = dispatcher.run_final().await
-    {
-        facts.harness_failures.push(output::chain(&error));
-    }
-    facts.end = began.elapsed().as_nanos() as u64;
-    facts.node_findings = background.leave().await;
-    match roles.stop().await {
-        Ok(roles) => facts.roles = roles,
-        Err(error) => facts.harness_failures.push(format!("record roles: {error}")),
-    }
-    match logs.stop().await {
-        Ok(_) if description.log_rules().never_has_errors() => {}
-        Ok(quiet) => cluster.allow_errors_outside(&quiet),
-        Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
-    }
-    let (events, shed) = dispatcher.finish();
-    facts.shed_starts = shed;
-    let replicas = replicas::check(system.as_ref(), &addresses).await;
-    // Replicas that have not caught up cannot be compared, and the recovery names them.
-    let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
-    let mut node_checks = Vec::from_iter(replicas.filter(is_news));
-    if let Some(old) = old_versions {
-        node_checks.push(old.check(system.as_ref(), cluster).await);
-    }
-    Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
 }
 
 /// Phase 5.

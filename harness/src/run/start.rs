@@ -1,5 +1,6 @@
 //! The start of a run: everything that must happen while the process has one thread.
 
+use std::io::IsTerminal;
 use std::sync::Arc;
 
 use nemesis::fault::Requirement;
@@ -99,6 +100,7 @@ pub(crate) fn log_to_stderr() {
     let _ = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
+        .with_ansi(std::io::stderr().is_terminal())
         // Otherwise a closed stderr would cause a panic.
         .log_internal_errors(false)
         .try_init();

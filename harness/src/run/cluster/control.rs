@@ -113,12 +113,12 @@ impl NodeControl for ClusterControl {
     fn excuse_errors(&self, node: NodeId, excused: bool) {
         let note = if excused { Excuses::fault_began } else { Excuses::fault_ended };
         let offset = self.cluster.log_length(node);
-        self.cluster.with_excuses(node, |it| note(it, offset));
+        self.cluster.with_excuses(node, |excuses| note(excuses, offset));
     }
 
     fn outlived_disk_errors(&self, node: NodeId) {
         let offset = self.cluster.log_length(node);
-        self.cluster.with_excuses(node, |it| it.outlived_errors(offset));
+        self.cluster.with_excuses(node, |excuses| excuses.outlived_errors(offset));
     }
 
     fn restart_if_given_up(&self, node: NodeId) {

@@ -89,7 +89,8 @@ impl StatusPrograms {
                 started.await.map_err(|error| error.to_string())?
             }
         };
-        let (began, limit) = (Instant::now(), self.context.status_timeout);
+        let began = Instant::now();
+        let limit = self.context.status_timeout;
         let Ok(reply) = tokio::time::timeout(limit, program.ask(&Request::Status)).await else {
             let reason = format!("no answer to `status` within {limit:?}");
             program.end(&reason);
