@@ -105,7 +105,7 @@ impl Before {
         };
         let mut check = check(&self.versions, &after, &cluster.upgraded());
         if let Some(reason) = check.reason.as_mut().filter(|_| !self.are_reported) {
-            *reason += " (the nodes report no version, so their executable files were compared)";
+            reason.insert_str(0, "judged by the checksums of executable files, ");
         }
         check
     }
