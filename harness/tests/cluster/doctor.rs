@@ -94,8 +94,8 @@ fn mistakes_of_the_file_are_named() -> Result<(), Skipped> {
 }
 
 fn mistakes_of_the_start_are_named() -> Result<(), Skipped> {
-    let missing_argument = (ADAPTER, ", \"{{ data }}\",", ",");
-    check(&[missing_argument], &["node.start"], &["not enough values to unpack"])?;
+    let missing_module = (STORE, "import json\n", "import json, no_such_library\n");
+    check(&[missing_module], &["node.start"], &["ended with status 1", "no_such_library"])?;
     let other_port = (ADAPTER, "\"{{ address }}\"", "\"{{ ip }}:{{ port + 1 }}\"");
     check(&[SHORT_START, other_port], &["node.start"], &["nothing listens on", "serving on"])?;
     let init = "[cluster]\ninit = [\"sh\", \"-c\", \"echo no $0 >&2; exit 3\", \"quorum\"]\n";
