@@ -12,6 +12,8 @@ use std::{io, mem};
 
 use iced_x86::{Decoder, DecoderOptions, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 
+use crate::WorldError;
+use crate::tables::Id;
 use crate::tracee::{Registers, Stop, Tracee, Until, rewind_to_call};
 use crate::waiter::{NoStop, Waiter};
 use crate::world::World;
@@ -20,8 +22,9 @@ use crate::world::World;
 const STEPS_MAX: usize = 1_000;
 /// Length of the longest x86 instruction.
 const INSTRUCTION_MAX: usize = 15;
-/// Processor time without a stop after which a thread is stepped, in hundredths of a second.
-const COMPUTES_LONG: u64 = 20;
+/// Processor time without a stop after which a thread is stepped, in hundredths of a second. It
+/// doubles with each search that finds nothing, up to the second number.
+const COMPUTES_LONG: (u64, u64) = (2, 100);
 /// The flags that instructions compute: carry, parity, adjust, zero, sign, direction and overflow.
 const COMPUTED_FLAGS: u64 = 0xcd5;
 
@@ -36,16 +39,37 @@ struct Step {
 type State = (u64, u64, [u64; 16]);
 
 impl World {
-    /// Waits until a thread that runs in its program stops or is found in a busy wait.
-    pub(crate) fn wait_for_stop(&mut self, thread: Tracee) -> Result<Stop, NoStop> {
-        let (mut began, mut computed_before) = (None, None);
+    /// Waits until a thread that was resumed stops, sleeps or is found in a busy wait.
+    pub(crate) fn wait_for_stop(&mut self, id: Id, has_signal: bool) -> Result<Stop, NoStop> {
+        let known = self.threads.get(&id).ok_or_else(lost)?;
+        let thread = known.tracee;
+        if known.may_sleep {
+            return self.wait_for_stop_or_sleep(thread);
+        }
+        let executes = matches!(known.number, libc::SYS_execve | libc::SYS_execveat);
+        let others_may_end =
+            has_signal || executes || matches!(known.number, libc::SYS_exit_group | libc::SYS_kill);
+        // A thread that executes a program gets the id of the first one.
+        let first = executes.then(|| self.processes.get(&known.process)).flatten();
+        let ids = [thread, first.map_or(thread, |process| Tracee(process.outside))];
+        let in_call = known.in_call;
+        let mut began = None;
+        let mut computed_before = None;
+        let mut long = COMPUTES_LONG.0;
         loop {
-            if let Some(stop) = self.waiter.wait_briefly(thread, &mut began)? {
+            if let Some(stop) = self.waiter.wait_briefly(&ids, others_may_end, &mut began)? {
                 return Ok(stop);
             }
+            if in_call {
+                if self.opens_named_pipe(id) {
+                    return self.wait_for_stop_or_sleep(thread);
+                }
+                continue;
+            }
             let Some(computed) = self.user_time(thread) else { continue };
-            if computed >= *computed_before.get_or_insert(computed) + COMPUTES_LONG {
+            if computed >= *computed_before.get_or_insert(computed) + long {
                 computed_before = Some(computed);
+                long = (2 * long).min(COMPUTES_LONG.1);
                 if let Some(stop) = interrupt(&mut self.waiter, thread)? {
                     return Ok(stop);
                 }
@@ -57,8 +81,9 @@ impl World {
     }
 
     /// Continues a thread after a busy wait, which probably goes on.
-    pub(crate) fn continue_busy_wait(&mut self, thread: Tracee) -> Result<Stop, NoStop> {
-        self.step_and_resume(thread)?.map_or_else(|| self.wait_for_stop(thread), Ok)
+    pub(crate) fn continue_busy_wait(&mut self, id: Id) -> Result<Stop, NoStop> {
+        let thread = self.threads.get(&id).ok_or_else(lost)?.tracee;
+        self.step_and_resume(thread)?.map_or_else(|| self.wait_for_stop(id, false), Ok)
     }
 
     /// Steps a stopped thread. Unless that gives a reason to stop, the thread runs on.
@@ -82,6 +107,10 @@ impl World {
         let stat = self.enclosure.about(thread.0, "stat").ok()?;
         String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(11)?.parse().ok()
     }
+}
+
+fn lost() -> io::Error {
+    io::Error::other(WorldError::Lost)
 }
 
 /// Stops a running thread between two instructions. Returns a stop if the thread has ended.
@@ -151,10 +180,7 @@ fn memory_is_as_before(thread: Tracee, steps: &[Step]) -> bool {
 /// The bytes that the next instruction may overwrite. None if the instruction has effects that a
 /// [`Step`] does not record, or would show the program that it is being stepped.
 fn overwritten(thread: Tracee, registers: &Registers) -> Option<Vec<(u64, u8)>> {
-    let code: Vec<u8> = (registers.rip..)
-        .take(INSTRUCTION_MAX)
-        .map_while(|address| read_byte(thread, address).ok())
-        .collect();
+    let code: [u8; INSTRUCTION_MAX] = thread.read_code(registers.rip);
     let instruction = Decoder::with_ip(64, &code, registers.rip, DecoderOptions::NONE).decode();
     let mut factory = InstructionInfoFactory::new();
     let info = factory.info(&instruction);

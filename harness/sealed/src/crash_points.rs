@@ -11,7 +11,6 @@ use std::os::fd::AsFd;
 use disk::Unsynced;
 
 use crate::WorldError;
-use crate::network::Role;
 use crate::orders::{Crash, CrashPoint, Crashed, Milestone};
 use crate::tables::{Id, Next};
 use crate::world::{Action, World};
@@ -80,11 +79,7 @@ impl World {
                 let thread = self.threads.get(&id)?;
                 let process = self.processes.get(&thread.process)?;
                 let socket = process.copy(thread.call.rdi as i32).ok()?;
-                let Some(Role::End(connection, side)) = self.network.role(socket.as_fd()) else {
-                    return None;
-                };
-                let is_answer =
-                    process.node != 0 && self.network.other_node(connection, side)? == 0;
+                let is_answer = process.node != 0 && self.network.peer_node(socket.as_fd())? == 0;
                 is_answer.then_some(Milestone::Answer)
             }
             _ => None,

@@ -33,11 +33,7 @@ pub(crate) fn emulate(
     random: &mut ChaCha8Rng,
 ) -> io::Result<Emulated> {
     let mut registers = thread.registers()?;
-    let mut code = [0; LENGTH_MAX];
-    for (index, byte) in code.iter_mut().enumerate() {
-        // The program may end here.
-        let _ = thread.read(registers.rip + index as u64, std::slice::from_mut(byte));
-    }
+    let code: [u8; LENGTH_MAX] = thread.read_code(registers.rip);
     let emulated = match (signal, code) {
         (libc::SIGSEGV, [0x0f, 0x31, ..]) => {
             set_ticks(&mut registers, now);

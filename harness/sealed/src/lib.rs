@@ -7,9 +7,11 @@
 //!                    ├─ node 1 ── its threads and children
 //!                    └─ node 2 ...
 //!
-//! world ─┬─ calls      what each system call does     network  connections that the tracer carries
-//!        ├─ lifecycle  threads, processes, signals    clock    one time, and a wall clock per node
-//!        ├─ log        every call, for comparisons    enclosure  namespaces and mounts
+//! world ─┬─ turns      one thread runs               schedule   switches, stalls, sync times
+//!        ├─ calls      what each system call does    direct     reads and writes without a stop
+//!        ├─ lifecycle  threads and processes         network    TCP and UDP that the tracer carries
+//!        ├─ delivery   signals                       clock      one time, and a wall clock per node
+//!        ├─ log        every call, for comparisons   enclosure  namespaces and mounts
 //!        └─ disks      what was not synced, and their faults
 //! ```
 //!
@@ -24,6 +26,7 @@ mod fingerprint;
 mod log;
 pub mod orders;
 mod places;
+pub mod requests;
 
 #[cfg(target_arch = "x86_64")]
 mod busy_wait;
@@ -34,11 +37,17 @@ mod clock;
 #[cfg(target_arch = "x86_64")]
 mod crash_points;
 #[cfg(target_arch = "x86_64")]
+mod delivery;
+#[cfg(target_arch = "x86_64")]
+mod direct;
+#[cfg(target_arch = "x86_64")]
 mod disks;
 #[cfg(target_arch = "x86_64")]
 mod enclosure;
 #[cfg(target_arch = "x86_64")]
 mod instructions;
+#[cfg(target_arch = "x86_64")]
+mod kernel_waits;
 #[cfg(target_arch = "x86_64")]
 mod lifecycle;
 #[cfg(target_arch = "x86_64")]
@@ -46,11 +55,15 @@ mod network;
 #[cfg(target_arch = "x86_64")]
 mod nodes;
 #[cfg(target_arch = "x86_64")]
+mod refusals;
+#[cfg(target_arch = "x86_64")]
 mod relay;
 #[cfg(target_arch = "x86_64")]
 mod replace_random;
 #[cfg(target_arch = "x86_64")]
 mod run;
+#[cfg(target_arch = "x86_64")]
+mod schedule;
 #[cfg(target_arch = "x86_64")]
 mod signals;
 #[cfg(target_arch = "x86_64")]
@@ -60,9 +73,13 @@ mod switches;
 #[cfg(target_arch = "x86_64")]
 mod tables;
 #[cfg(target_arch = "x86_64")]
+mod threads;
+#[cfg(target_arch = "x86_64")]
 mod timers;
 #[cfg(target_arch = "x86_64")]
 mod tracee;
+#[cfg(target_arch = "x86_64")]
+mod turns;
 #[cfg(target_arch = "x86_64")]
 mod waiter;
 #[cfg(target_arch = "x86_64")]
@@ -79,7 +96,7 @@ pub use compare::{Difference, compare};
 pub use fingerprint::Fingerprint;
 pub use places::{CALLS, NODES, OUTPUT, RUN, TEMPORARY, address};
 #[cfg(target_arch = "x86_64")]
-pub use run::run_branch;
+pub use run::run_with;
 
 /// Runs a world until its first program has ended. Must be called while the process has one thread.
 /// SIGINT, SIGTERM and SIGHUP go to the first program as SIGINT.
@@ -90,13 +107,55 @@ pub fn run(options: WorldOptions) -> Result<Ended, WorldError> {
     run_branch(options, None)
 }
 
+/// The same as [`run`], with another future if a branch is given.
+///
+/// # Errors
+/// Fails if the machine does not allow such a world, or if the world cannot go on.
+pub fn run_branch(options: WorldOptions, branch: Option<Branch>) -> Result<Ended, WorldError> {
+    run_with(options, Setup { branch, ..Setup::default() }).map(|outcome| outcome.ended)
+}
+
 /// Returns an error, because only x86-64 is supported.
 ///
 /// # Errors
 /// Always fails.
 #[cfg(not(target_arch = "x86_64"))]
-pub fn run_branch(_: WorldOptions, _: Option<Branch>) -> Result<Ended, WorldError> {
+pub fn run_with(_: WorldOptions, _: Setup) -> Result<Outcome, WorldError> {
     Err(WorldError::Forbidden("sealed worlds need x86-64\nhint: --world real".to_owned()))
+}
+
+/// Further options of a world, which have defaults.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Setup {
+    /// Another future.
+    pub branch: Option<Branch>,
+    /// The number of processors that programs see, up to 64. By default it follows from the seed.
+    pub processors: Option<u32>,
+}
+
+/// The end of a world, and what it noticed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The end.
+    pub ended: Ended,
+    /// The number of processors that programs saw.
+    pub processors: u32,
+    /// The calls that Linux would have performed.
+    pub refused: Vec<Refused>,
+}
+
+/// A call that a program made, and that the world refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Refused {
+    /// The name of the program.
+    pub program: String,
+    /// The system call, with its arguments if only some are refused.
+    pub call: String,
+    /// Number of such calls.
+    pub count: u64,
 }
 
 /// The options of a world.

@@ -1,33 +1,35 @@
-//! Beginnings and ends of threads and processes, and their signals.
+//! Beginnings and ends of threads and processes.
 
 use std::io;
 
 use crate::WorldError;
-use crate::instructions::{self, Emulated};
-use crate::tables::{Id, Next, State, Wait};
+use crate::tables::{Id, Next, Process, State, Wait};
 use crate::tracee::Tracee;
 use crate::world::World;
-
-/// Signals that would stop a process. Nodes are paused by the world instead.
-const STOPPING: [i32; 4] = [libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU];
 
 impl World {
     /// Takes over a thread or process that a thread has made.
     pub(crate) fn thread_made(&mut self, parent: Id, waits: bool) -> Result<(), WorldError> {
         let Some(thread) = self.threads.get(&parent) else { return Ok(()) };
-        let (number, flags, clears) = (thread.number, thread.call.rdi, thread.call.r10);
+        let [flags, _, clears] = match thread.number {
+            libc::SYS_clone => [thread.call.rdi, 0, thread.call.r10],
+            // `struct clone_args` begins with the flags, a pidfd and the address to clear.
+            libc::SYS_clone3 => {
+                thread.tracee.read_words(thread.call.rdi).map_err(WorldError::Trace)?
+            }
+            _ => [0; 3],
+        };
         let made = thread.tracee.made().map_err(WorldError::Trace)?;
         self.waiter.wait(made).map_err(|why| self.no_stop(parent, why))?;
         let old = thread.process;
-        let has = |flag: i32| number == libc::SYS_clone && flags & flag as u64 != 0;
+        let has = |flag: i32| flags & flag as u64 != 0;
         let process = if has(libc::CLONE_THREAD) {
             old
         } else {
             let node = self.processes.get(&old).map_or(0, |process| process.node);
             let new = self.add_process(node, made)?;
-            let known = self.processes.get(&old).map(|process| process.never_block.clone());
-            if let (Some(process), Some(known)) = (self.processes.get_mut(&new), known) {
-                process.never_block = known;
+            if let Some(process) = self.processes.get_mut(&new) {
+                process.parent = Some(old);
             }
             new
         };
@@ -37,17 +39,32 @@ impl World {
         {
             thread.clears = clears;
         }
-        if waits && let Some(thread) = self.threads.get_mut(&parent) {
-            thread.state = State::Waiting(Wait::Vfork(process), u64::MAX);
+        if waits {
+            self.threads.set_state(parent, State::Waiting(Wait::Vfork(process), u64::MAX));
         }
         Ok(())
     }
 
     /// Lets the parent go on that waits in vfork(2) for this process.
     pub(crate) fn end_vfork(&mut self, process: Id) {
-        for thread in self.threads.values_mut() {
-            if matches!(thread.state, State::Waiting(Wait::Vfork(child), _) if child == process) {
-                thread.state = State::Ready(Next::Run);
+        for id in
+            self.threads.waiting(|wait| matches!(wait, Wait::Vfork(child) if *child == process))
+        {
+            self.threads.set_state(id, State::Ready(Next::Run));
+        }
+    }
+
+    /// Forgets the other threads of a process that executes a program. The kernel has ended them, and
+    /// has given this one the id of the first.
+    pub(crate) fn drop_other_threads(&mut self, id: Id) {
+        let Some(thread) = self.threads.get_mut(&id) else { return };
+        let Some(process) = self.processes.get_mut(&thread.process) else { return };
+        thread.tracee = Tracee(process.outside);
+        for other in std::mem::replace(&mut process.threads, [id].into()) {
+            if other != id
+                && let Some(ended) = self.threads.remove(other)
+            {
+                self.waiter.forget(ended.tracee);
             }
         }
     }
@@ -60,26 +77,26 @@ impl World {
         let leaves = thread.number == libc::SYS_exit
             && process.is_some_and(|it| it.outside == thread.tracee.0 && it.threads.len() > 1);
         if leaves {
-            thread.state = State::Waiting(Wait::Left, u64::MAX);
             thread.number = -1;
+            self.threads.set_state(id, State::Waiting(Wait::Left, u64::MAX));
         }
         leaves
     }
 
     /// Handles the end of a running thread, and of its process if that ended too.
     pub(crate) fn thread_ended(&mut self, id: Id, status: i32) -> Result<(), WorldError> {
-        let Some(thread) = self.threads.remove(&id) else { return Ok(()) };
+        let Some(thread) = self.threads.remove(id) else { return Ok(()) };
         let Some(process) = self.processes.get_mut(&thread.process) else { return Ok(()) };
         process.threads.remove(&id);
         let left: Vec<Id> = process.threads.iter().copied().collect();
         let is_waiting = |id: &Id| {
-            let state = self.threads.get(id).map(|thread| &thread.state);
-            matches!(state, Some(State::Waiting(Wait::Left, _)))
+            matches!(self.threads.get(id).and_then(|thread| thread.wait()), Some(Wait::Left))
         };
         if thread.number == libc::SYS_exit && !left.iter().all(is_waiting) {
             if thread.clears != 0 {
                 self.wake_futex((u64::from(thread.process), thread.clears), usize::MAX, u32::MAX);
             }
+            self.wake_robust_futexes(thread.process);
             return Ok(());
         }
         self.reap(thread.process, status)
@@ -90,7 +107,7 @@ impl World {
         let Some(process) = self.processes.remove(&id) else { return Ok(()) };
         let mut threads: Vec<(bool, Id, Tracee)> = Vec::new();
         for thread in &process.threads {
-            if let Some(removed) = self.threads.remove(thread) {
+            if let Some(removed) = self.threads.remove(*thread) {
                 // The first thread ends last.
                 threads.push((removed.tracee.0 == process.outside, *thread, removed.tracee));
             }
@@ -102,20 +119,29 @@ impl World {
                 status = ended;
             }
         }
-        self.timers.forget_process(id);
+        self.timers.remove(id, |_| true);
         self.end_vfork(id);
-        for thread in self.threads.values_mut() {
-            if matches!(thread.state, State::Waiting(Wait::Child, _)) {
-                thread.state = State::Ready(Next::Run);
-            }
-        }
+        self.threads.wake_where(|wait| matches!(wait, Wait::Child));
+        self.wake_robust_futexes(id);
         self.record_event(process.node, &format!("process {} ended: {status}", process.inside))?;
         let node = self.nodes.get_mut(&process.node);
         if let Some(node) = node.filter(|node| node.main == Some(id)) {
             (node.main, node.status) = (None, Some(status));
             self.kill_node(process.node)?;
         }
-        self.wake_signalled();
+        if let Some(parent) = process.parent {
+            // It has the signal twice then, but reads only the one from its file.
+            let _ = self.signal_to_file(parent, libc::SIGCHLD, process.inside);
+        }
+        // Its children may have asked for a signal too.
+        let is_related = |(other, known): &(&Id, &Process)| {
+            process.parent == Some(**other) || known.parent == Some(id)
+        };
+        let related: Vec<Id> =
+            self.processes.iter().filter(is_related).map(|(other, _)| *other).collect();
+        for other in related {
+            self.wake_signalled(other);
+        }
         Ok(())
     }
 
@@ -139,86 +165,18 @@ impl World {
         Ok(())
     }
 
+    /// Kills a node so that its peers hear nothing until its next start.
+    pub(crate) fn power_off(&mut self, node: u16) -> Result<(), WorldError> {
+        self.network.power_off(self.clock.now, node).map_err(WorldError::Trace)?;
+        self.kill_node(node)
+    }
+
     /// Kills everything that is left at the end.
     pub(crate) fn end_all(&mut self) {
         let all: Vec<Id> = self.processes.keys().copied().collect();
         for id in all {
             // Processes that cannot be killed end with the tracer.
             let _ = self.kill_process(id);
-        }
-    }
-
-    /// Handles a signal that a thread is about to receive.
-    pub(crate) fn signalled(&mut self, id: Id, signal: i32) -> Result<(), WorldError> {
-        let Some(thread) = self.threads.get(&id) else { return Ok(()) };
-        let node = self.processes.get(&thread.process).map_or(0, |process| process.node);
-        if matches!(signal, libc::SIGSEGV | libc::SIGILL)
-            && let Some(random) = self.nodes.get_mut(&node).map(|node| &mut node.random)
-        {
-            let now = self.clock.read(node, libc::CLOCK_MONOTONIC as u64);
-            let emulated = instructions::emulate(thread.tracee, signal, now, random);
-            match emulated.map_err(WorldError::Trace)? {
-                Emulated::No => {}
-                Emulated::Clock => {
-                    self.clock.pass(crate::clock::READ_COST);
-                    return Ok(());
-                }
-                Emulated::Random => return Ok(()),
-            }
-        }
-        self.record_event(node, &format!("thread {id} gets signal {signal}"))?;
-        if let Some(thread) = self.threads.get_mut(&id).filter(|_| !STOPPING.contains(&signal)) {
-            thread.signal = signal;
-        }
-        Ok(())
-    }
-
-    /// Ends the waits of threads that have a signal to receive. Must be called after anything that
-    /// may have sent one.
-    pub(crate) fn wake_signalled(&mut self) {
-        let processes: Vec<Vec<Id>> =
-            self.processes.values().map(|it| it.threads.iter().copied().collect()).collect();
-        for threads in processes {
-            // Signals to the process go to the first thread that does not block them.
-            let mut taken = 0;
-            for id in threads {
-                let Some(thread) = self.threads.get_mut(&id) else { continue };
-                let State::Waiting(wait, _) = &thread.state else { continue };
-                // A signal does not end a sync. A busy wait receives it in a moment.
-                if matches!(wait, Wait::Left | Wait::Vfork(_) | Wait::Disk(_) | Wait::Busy) {
-                    continue;
-                }
-                let pending = |of_process| thread.tracee.pending_signals(of_process).unwrap_or(0);
-                let pending = pending(false) | pending(true) & !taken;
-                if pending == 0 {
-                    continue;
-                }
-                let blocked = thread.tracee.blocked_signals().unwrap_or(0);
-                let mask = |address: u64| match address {
-                    0 => None,
-                    _ => thread.tracee.read_words::<1>(address).ok().map(|[mask]| mask),
-                };
-                let call = &thread.call;
-                let during = match thread.number {
-                    libc::SYS_rt_sigsuspend => mask(call.rdi),
-                    // It waits for signals that are blocked.
-                    libc::SYS_rt_sigtimedwait => mask(call.rdi).map(|awaited| !awaited & blocked),
-                    libc::SYS_ppoll => mask(call.r10),
-                    libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2 => mask(call.r8),
-                    libc::SYS_pselect6 => mask(call.r9).and_then(mask),
-                    _ => None,
-                };
-                let next = match during {
-                    // The program handles it, and then makes the call once more.
-                    _ if wait.then() == Next::Run && pending & !blocked != 0 => Next::Run,
-                    // The kernel returns at once, because the signal is pending.
-                    Some(during) if pending & !during != 0 => Next::Perform,
-                    None if pending & !blocked != 0 => Next::Answer(-i64::from(libc::EINTR)),
-                    _ => continue,
-                };
-                taken |= pending;
-                thread.state = State::Ready(next);
-            }
         }
     }
 }

@@ -8,8 +8,9 @@ use serde_json::Value;
 use crate::WorldError;
 use crate::orders::{ANSWER_MAX, DiskOrder, NodeState, Order};
 use crate::places::RUN;
+use crate::requests::{PacketFaults, Request};
 use crate::start::Program;
-use crate::tables::{Id, Next, State, Wait};
+use crate::tables::{Id, Next, Wait};
 use crate::world::{Action, Trouble, World};
 
 /// Most probe packets of one order.
@@ -22,8 +23,12 @@ impl World {
         let (tracee, call) = (thread.tracee, thread.call);
         let mut request = vec![0; usize::try_from(call.rsi).unwrap_or(0).min(1 << 20)];
         tracee.read(call.rdi, &mut request)?;
-        let answer = match serde_json::from_slice(&request) {
-            Ok(order) => match self.obey(order) {
+        let obeyed = match serde_json::from_slice(&request) {
+            Ok(order) => Ok(self.obey(order)),
+            Err(_) => serde_json::from_slice(&request).map(|request| self.serve(request)),
+        };
+        let answer = match obeyed {
+            Ok(obeyed) => match obeyed {
                 Err(Trouble::World(WorldError::Start { what, source })) => {
                     Err(format!("{what}: {source}"))
                 }
@@ -75,11 +80,10 @@ impl World {
                 json(serde_json::to_value(self.state(node)))
             }
             Order::Terminate(node) => {
-                for process in self.processes.values().filter(|process| process.node == node) {
-                    // SAFETY: passes numbers only.
-                    unsafe { libc::kill(process.outside, SIGTERM) };
+                let own = self.processes.iter().filter(|(_, process)| process.node == node);
+                for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
+                    self.send_signal(process, SIGTERM);
                 }
-                self.wake_signalled();
                 json(serde_json::to_value(self.state(node)))
             }
             Order::State(node) => json(serde_json::to_value(self.state(node))),
@@ -88,13 +92,17 @@ impl World {
                 Ok(Value::Null)
             }
             Order::Shape(conditions) => {
-                self.network.links.shape(conditions);
+                let plain = |(key, conditions)| (key, (conditions, PacketFaults::default()));
+                self.network
+                    .links
+                    .shape(self.clock.now, conditions.into_iter().map(plain).collect());
                 Ok(Value::Null)
             }
             Order::Probe { link, packets, size, spacing } => {
                 let packets = packets.min(PROBES_MAX);
-                let probed = self.network.probe(self.clock.now, link, packets, size, spacing);
-                json(serde_json::to_value(probed))
+                let measured =
+                    self.network.links.probe(self.clock.now, link, packets, size, spacing);
+                json(serde_json::to_value(measured.probed))
             }
             Order::Counters => json(serde_json::to_value(self.network.links.counters)),
             Order::SetClock { node, ahead, gains, strobe } => {
@@ -114,20 +122,31 @@ impl World {
                 let heals = matches!(order, DiskOrder::SetConditions(..));
                 let answer = self.disks.obey(node, order, self.clock.now)?;
                 if heals {
-                    self.wake_syncs(node);
+                    self.threads.wake_where(|wait| matches!(wait, Wait::Disk(of) if *of == node));
                 }
                 json(answer)
             }
         })
     }
 
-    /// Lets the threads look again that wait for a disk.
-    fn wake_syncs(&mut self, node: u16) {
-        for thread in self.threads.values_mut() {
-            if matches!(thread.state, State::Waiting(Wait::Disk(of), _) if of == node) {
-                thread.state = State::Ready(Next::Again);
+    fn serve(&mut self, request: Request) -> Result<Result<Value, String>, Trouble> {
+        let now = self.clock.now;
+        let answer = match request {
+            Request::PowerOff(node) => {
+                self.power_off(node)?;
+                serde_json::to_value(self.state(node))
             }
-        }
+            Request::ShapePackets(conditions) => {
+                self.network.links.shape(now, conditions);
+                Ok(Value::Null)
+            }
+            Request::Measure { link, packets, size, spacing } => {
+                let packets = packets.min(PROBES_MAX);
+                serde_json::to_value(self.network.links.probe(now, link, packets, size, spacing))
+            }
+            Request::PacketCounters => serde_json::to_value(&self.network.links.packets),
+        };
+        Ok(answer.map_err(|error| error.to_string()))
     }
 
     fn state(&self, node: u16) -> NodeState {

@@ -224,7 +224,11 @@ pub enum OrderError {
 /// # Errors
 /// Fails if the order is refused, and outside of a sealed world.
 pub fn give<T: DeserializeOwned>(order: &Order) -> Result<T, OrderError> {
-    let request = serde_json::to_vec(order)?;
+    exchange(&serde_json::to_vec(order)?)
+}
+
+/// Makes the system call that only the tracer knows.
+pub(crate) fn exchange<T: DeserializeOwned>(request: &[u8]) -> Result<T, OrderError> {
     let mut answer = [0_u8; ANSWER_MAX];
     // SAFETY: the tracer reads the request and writes the answer, each within the given length. The
     // kernel has no such call and returns an error.

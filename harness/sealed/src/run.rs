@@ -11,7 +11,7 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, pipe, setpgid};
 use serde::{Deserialize, Serialize};
 
-use crate::{Branch, Ended, WorldError, WorldOptions, signals, switches, world::World};
+use crate::{Outcome, Setup, WorldError, WorldOptions, signals, switches, world::World};
 
 /// Time between two looks for a request to stop, in milliseconds.
 const LOOK: u16 = 200;
@@ -26,11 +26,11 @@ struct Failure {
     text: String,
 }
 
-/// The same as [`crate::run`], with another future if a branch is given.
+/// The same as [`crate::run`], with further options and results.
 ///
 /// # Errors
 /// Fails if the machine does not allow such a world, or if the world cannot go on.
-pub fn run_branch(options: WorldOptions, branch: Option<Branch>) -> Result<Ended, WorldError> {
+pub fn run_with(options: WorldOptions, setup: Setup) -> Result<Outcome, WorldError> {
     let failed =
         |what| move |errno: nix::errno::Errno| WorldError::Start { what, source: errno.into() };
     let (answer, answers) = pipe().map_err(failed("make a pipe"))?;
@@ -44,7 +44,7 @@ pub fn run_branch(options: WorldOptions, branch: Option<Branch>) -> Result<Ended
             let _ = setpgid(Pid::from_raw(0), Pid::from_raw(0));
             let _core = switches::claim_core();
             switches::make_cheap();
-            let ended = World::new(options).and_then(|world| world.run(branch));
+            let ended = World::new(options, &setup).and_then(|world| world.run(setup.branch));
             let ended = ended.map_err(|error| Failure {
                 is_enclosure: matches!(error, WorldError::Enclosure { .. }),
                 text: error.to_string(),
@@ -62,7 +62,7 @@ pub fn run_branch(options: WorldOptions, branch: Option<Branch>) -> Result<Ended
             let text =
                 text.map_err(|source| WorldError::Start { what: "read from the tracer", source })?;
             let status = status.map_err(failed("wait for the tracer"))?;
-            let ended: Result<Ended, Failure> = serde_json::from_slice(&text).map_err(|_| {
+            let ended: Result<Outcome, Failure> = serde_json::from_slice(&text).map_err(|_| {
                 WorldError::Tracer(format!("the tracer ended without a result: {status:?}"))
             })?;
             ended.map_err(|Failure { is_enclosure, text }| {

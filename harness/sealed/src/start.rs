@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use nix::unistd::{ForkResult, fork};
 
 use crate::tracee::Tracee;
-use crate::{WorldError, WorldOptions};
+use crate::{WorldError, WorldOptions, direct};
 
 /// A program to start.
 #[derive(Debug, Clone)]
@@ -26,7 +26,7 @@ pub(crate) struct Program {
 }
 
 /// System calls that depend on nothing and never wait. The tracer sees them in a full log only.
-const UNSEEN: [i64; 18] = [
+const UNSEEN: [i64; 15] = [
     libc::SYS_rt_sigaction,
     libc::SYS_rt_sigprocmask,
     libc::SYS_sigaltstack,
@@ -41,14 +41,8 @@ const UNSEEN: [i64; 18] = [
     libc::SYS_set_robust_list,
     libc::SYS_epoll_ctl,
     libc::SYS_sync_file_range,
-    libc::SYS_ftruncate,
     libc::SYS_pread64,
-    libc::SYS_pwrite64,
-    libc::SYS_listen,
 ];
-
-/// Those that matter for disks that can fail.
-const ON_DISKS: [i64; 2] = [libc::SYS_ftruncate, libc::SYS_pwrite64];
 
 /// Forks a process that executes the program once it is resumed. The calling process must have one
 /// thread.
@@ -149,12 +143,14 @@ fn filter(options: &WorldOptions) -> Vec<libc::sock_filter> {
     filter.extend([equal(libc::SYS_rt_sigreturn, 0, 1), allow]);
     if !options.full_log {
         for call in UNSEEN {
-            if options.has_disks && ON_DISKS.contains(&call) {
-                continue;
-            }
             filter.extend([equal(call, 0, 1), allow]);
         }
         let argument = |number: usize| load(offset_of!(libc::seccomp_data, args) + number * 8);
+        for call in direct::CALLS {
+            let upper_half = load(offset_of!(libc::seccomp_data, args) + 4);
+            let is_marked = equal(1 << (direct::MARK - 32), 0, 1);
+            filter.extend([equal(call, 0, 4), upper_half, is_marked, allow, trace]);
+        }
         // With a timeout of zero these never wait.
         for call in [libc::SYS_epoll_wait, libc::SYS_epoll_pwait] {
             filter.extend([equal(call, 0, 4), argument(3), equal(0, 0, 1), allow, trace]);

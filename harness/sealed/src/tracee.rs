@@ -13,6 +13,27 @@ pub(crate) fn rewind_to_call(registers: &mut Registers, number: u64) {
     registers.rax = number;
 }
 
+/// The arguments of a system call.
+pub(crate) fn arguments(call: &Registers) -> [u64; 6] {
+    [call.rdi, call.rsi, call.rdx, call.r10, call.r8, call.r9]
+}
+
+pub(crate) fn set_arguments(call: &mut Registers, arguments: [u64; 6]) {
+    [call.rdi, call.rsi, call.rdx, call.r10, call.r8, call.r9] = arguments;
+}
+
+/// A `siginfo_t`, which begins with the signal, an error, a code, a gap and the number of a timer.
+#[derive(Clone, Copy)]
+#[repr(transparent)]
+pub(crate) struct SignalInfo([i32; 32]);
+
+impl SignalInfo {
+    /// The timer that sent the signal, if one did.
+    pub(crate) fn timer(&self) -> Option<i32> {
+        (self.0[2] == libc::SI_TIMER).then_some(self.0[4])
+    }
+}
+
 /// Size of a page of memory.
 const PAGE: u64 = 4096;
 
@@ -51,6 +72,8 @@ pub(crate) enum Stop {
     Signal(i32),
     /// It waits for another thread in a loop, without a system call.
     BusyWait,
+    /// It sleeps in the kernel until another thread wakes it.
+    Sleeps,
     /// Something without meaning here.
     Other,
 }
@@ -126,6 +149,45 @@ impl Tracee {
                 return Err(error);
             }
         }
+    }
+
+    /// Lets the kernel perform this call in place of the one at whose beginning the thread is.
+    /// Returns its result.
+    pub(crate) fn perform_instead(self, call: &Registers) -> io::Result<u64> {
+        self.set_registers(call)?;
+        self.resume(Until::CallEnd, 0)?;
+        match self.wait()? {
+            Stop::CallEnd => Ok(self.registers()?.rax),
+            other => Err(io::Error::other(format!("{other:?} at a system call"))),
+        }
+    }
+
+    /// Moves the thread from the end of a system call back to the beginning of this one. Signals
+    /// stay pending.
+    pub(crate) fn begin_again(self, call: &Registers) -> io::Result<()> {
+        let blocked = self.blocked_signals()?;
+        self.block_signals(u64::MAX)?;
+        let mut registers = *call;
+        rewind_to_call(&mut registers, call.orig_rax);
+        self.set_registers(&registers)?;
+        loop {
+            self.resume(Until::Event, 0)?;
+            match self.wait()? {
+                Stop::Call => return self.block_signals(blocked),
+                Stop::Signal(libc::SIGSTOP) => {}
+                other => return Err(io::Error::other(format!("{other:?} before a system call"))),
+            }
+        }
+    }
+
+    /// Reads an instruction, or as much of it as is mapped. The rest stays zero.
+    pub(crate) fn read_code<const N: usize>(self, address: u64) -> [u8; N] {
+        let mut code = [0; N];
+        if self.read(address, &mut code).is_err() {
+            let in_page = N.min((PAGE - address % PAGE) as usize);
+            let _ = self.read(address, &mut code[..in_page]);
+        }
+        code
     }
 
     /// Reads memory. Fails unless all of it is mapped.
@@ -219,19 +281,23 @@ impl Tracee {
     }
 
     /// The signals that wait for the thread alone, or for any thread of its process.
-    pub(crate) fn pending_signals(self, of_process: bool) -> io::Result<u64> {
+    pub(crate) fn pending(self, of_process: bool) -> io::Result<Vec<SignalInfo>> {
         /// Most signals that are looked at.
-        const MOST: usize = 16;
+        const MOST: usize = 64;
         let arguments =
             libc::ptrace_peeksiginfo_args { off: 0, flags: u32::from(of_process), nr: MOST as i32 };
-        // SAFETY: zero is a valid value of these structures of the kernel.
-        let mut found: [libc::siginfo_t; MOST] = unsafe { std::mem::zeroed() };
-        // SAFETY: the kernel writes at most `nr` structures.
+        let mut found = [SignalInfo([0; 32]); MOST];
+        // SAFETY: the kernel writes at most `nr` structures of this size.
         let count = check(unsafe {
             libc::ptrace(libc::PTRACE_PEEKSIGINFO, self.0, &raw const arguments, found.as_mut_ptr())
         })?;
-        let count = usize::try_from(count).unwrap_or(0).min(MOST);
-        Ok(found[..count].iter().fold(0, |set, it| set | 1 << (it.si_signo - 1).clamp(0, 63)))
+        Ok(found[..usize::try_from(count).unwrap_or(0).min(MOST)].to_vec())
+    }
+
+    /// The same as a set.
+    pub(crate) fn pending_signals(self, of_process: bool) -> io::Result<u64> {
+        let pending = self.pending(of_process)?;
+        Ok(pending.iter().fold(0, |set, info| set | crate::delivery::bit(info.0[0])))
     }
 }
 

@@ -11,9 +11,9 @@ use crate::switches::real_time;
 use crate::tracee::{Stop, Tracee, stop};
 
 /// Longest time that a thread may run without a stop.
-const PATIENCE: Duration = Duration::from_secs(120);
-/// Seconds between two interrupts of a wait.
-const LOOK: libc::time_t = 1;
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Microseconds between two interrupts of a wait.
+const LOOK: libc::suseconds_t = 20_000;
 
 /// Why a wait ended without a stop.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub(crate) fn interrupt_waits() -> io::Result<()> {
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = interrupt as extern "C" fn(i32) as libc::sighandler_t;
-        let time = libc::timeval { tv_sec: LOOK, tv_usec: 0 };
+        let time = libc::timeval { tv_sec: 0, tv_usec: LOOK };
         let timer = libc::itimerval { it_interval: time, it_value: time };
         if libc::sigaction(libc::SIGALRM, &raw const action, std::ptr::null_mut()) != 0
             || libc::setitimer(libc::ITIMER_REAL, &raw const timer, std::ptr::null_mut()) != 0
@@ -59,37 +59,58 @@ impl Waiter {
     pub(crate) fn wait(&mut self, thread: Tracee) -> Result<Stop, NoStop> {
         let mut began = None;
         loop {
-            if let Some(stop) = self.wait_briefly(thread, &mut began)? {
+            if let Some(stop) = self.wait_briefly(&[thread], true, &mut began)? {
                 return Ok(stop);
             }
         }
     }
 
-    /// Waits for the next stop of this thread, or for the next interrupt of waits. `began` keeps the
-    /// time of the first interrupt.
+    /// Waits for the next stop of a thread that may have one of these ids, or for the next interrupt
+    /// of waits. `began` keeps the time of the first interrupt.
+    ///
+    /// Waiting for one id is faster. But the first thread of a process ends only after the tracer has
+    /// seen the ends of the others, so these are collected if `others_may_end`, and after an interrupt.
     pub(crate) fn wait_briefly(
+        &mut self,
+        ids: &[Tracee],
+        others_may_end: bool,
+        began: &mut Option<Duration>,
+    ) -> Result<Option<Stop>, NoStop> {
+        let wanted = if others_may_end || began.is_some() { -1 } else { ids[0].0 };
+        loop {
+            if let Some(stop) = ids.iter().find_map(|id| self.early.remove(&id.0)) {
+                return Ok(Some(stop));
+            }
+            match next_stop(wanted, 0)? {
+                Some((found, stop)) if found == ids[0] => return Ok(Some(stop)),
+                Some((found, stop)) => self.keep(found, stop),
+                None => return check_timeout(began).map(|()| None),
+            }
+        }
+    }
+
+    /// Gives the processor to a thread for a moment. Returns its stop, if it has one by then.
+    pub(crate) fn look(
         &mut self,
         thread: Tracee,
         began: &mut Option<Duration>,
     ) -> Result<Option<Stop>, NoStop> {
-        loop {
-            if let Some(stop) = self.early.remove(&thread.0) {
-                return Ok(Some(stop));
-            }
-            let mut status = 0;
-            // SAFETY: the kernel writes one word.
-            let found = unsafe { libc::waitpid(-1, &raw mut status, libc::__WALL) };
-            if found > 0 {
-                self.early.insert(found, stop(status));
-                continue;
-            }
-            let error = io::Error::last_os_error();
-            if error.raw_os_error() != Some(libc::EINTR) {
-                return Err(error.into());
-            }
-            let waited = real_time().saturating_sub(*began.get_or_insert_with(real_time));
-            return if waited > PATIENCE { Err(NoStop::Runs(waited)) } else { Ok(None) };
+        std::thread::yield_now();
+        while let Some((found, stop)) = next_stop(-1, libc::WNOHANG)? {
+            self.keep(found, stop);
         }
+        check_timeout(began)?;
+        Ok(self.early.remove(&thread.0))
+    }
+
+    /// Keeps a stop until somebody asks for it.
+    pub(crate) fn keep(&mut self, thread: Tracee, stop: Stop) {
+        self.early.insert(thread.0, stop);
+    }
+
+    /// Forgets the end of a thread, whose id the kernel may use again.
+    pub(crate) fn forget(&mut self, thread: Tracee) {
+        self.early.remove(&thread.0);
     }
 
     /// Waits until this thread has ended.
@@ -102,4 +123,23 @@ impl Waiter {
             let _ = thread.resume(crate::tracee::Until::Event, libc::SIGKILL);
         }
     }
+}
+
+/// The next stop of a thread, or of any for -1. None if there is none yet, or the wait was interrupted.
+fn next_stop(wanted: i32, flags: i32) -> io::Result<Option<(Tracee, Stop)>> {
+    let mut status = 0;
+    // SAFETY: the kernel writes one word.
+    match unsafe { libc::waitpid(wanted, &raw mut status, libc::__WALL | flags) } {
+        0 => Ok(None),
+        -1 => match io::Error::last_os_error() {
+            error if error.kind() == io::ErrorKind::Interrupted => Ok(None),
+            error => Err(error),
+        },
+        found => Ok(Some((Tracee(found), stop(status)))),
+    }
+}
+
+fn check_timeout(began: &mut Option<Duration>) -> Result<(), NoStop> {
+    let waited = real_time().saturating_sub(*began.get_or_insert_with(real_time));
+    if waited > TIMEOUT { Err(NoStop::Runs(waited)) } else { Ok(()) }
 }

@@ -100,6 +100,9 @@ impl World {
             let parts = [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]];
             return Ok(Some(format!("{}\n", parts.join("-")).into_bytes()));
         }
+        if matches!(below, "net/if_inet6" | "self/net/if_inet6") {
+            return Ok(Some(crate::network::interfaces::if_inet6(node).into_bytes()));
+        }
         if let Some((_, content)) = MACHINE.iter().find(|(name, _)| *name == below) {
             return Ok(Some(content.as_bytes().to_vec()));
         }
@@ -160,25 +163,6 @@ impl World {
             }
         }
         answer(0)
-    }
-
-    /// Calls after which a descriptor may be another file, or behave differently.
-    pub(super) fn descriptor(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
-        let (_, [first, second, ..]) = self.call_of(id)?;
-        let changed = if matches!(number, SYS_dup2 | SYS_dup3) { second } else { first };
-        let process = self.caller(id)?.process;
-        if matches!(number, SYS_close | SYS_dup2 | SYS_dup3) {
-            self.timers.forget(process, changed as i32);
-            self.process_of_mut(id)?.forget(changed as i32);
-        } else {
-            self.process_of_mut(id)?.never_block.remove(&(changed as i32));
-        }
-        match number {
-            SYS_close => self.leave(),
-            // Nothing in the world is a terminal.
-            SYS_ioctl if second == TCGETS => super::refuse(ENOTTY),
-            _ => perform(),
-        }
     }
 
     /// Replaces what a call tells about the machine.

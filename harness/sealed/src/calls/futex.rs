@@ -5,13 +5,11 @@ use libc::*;
 use super::time::duration;
 use super::{answer, refuse};
 use crate::tables::{Id, Next, State, Wait};
+use crate::threads::FutexKey as Key;
 use crate::world::{Action, Trouble, World};
 
 /// Added to the inode of a file that processes share, to distinguish it from the id of a process.
 const SHARED: u64 = 1 << 63;
-
-/// The memory and the address in it that a futex is about.
-pub(crate) type Key = (u64, u64);
 
 impl World {
     pub(super) fn futex(&mut self, id: Id) -> Result<Action, Trouble> {
@@ -22,7 +20,7 @@ impl World {
         let all = u32::MAX;
         match operation & !(FUTEX_PRIVATE_FLAG | FUTEX_CLOCK_REALTIME) {
             wait @ (FUTEX_WAIT | FUTEX_WAIT_BITSET) => {
-                if self.caller(id)?.deadline.is_some() {
+                if self.caller(id)?.deadline.is_some_and(|deadline| deadline <= self.clock.now) {
                     return refuse(ETIMEDOUT);
                 }
                 if tracee.read_u32(address)? != value as u32 {
@@ -57,7 +55,7 @@ impl World {
                 answer(woken + self.move_futex(key, to, timeout as u32))
             }
             FUTEX_WAKE_OP => self.wake_operation(id, key, count),
-            _ => refuse(ENOSYS),
+            _ => self.refused(id, "futex with priority inheritance", ENOSYS),
         }
     }
 
@@ -89,41 +87,49 @@ impl World {
 
     /// Wakes threads in the order in which they began to wait. Returns their number.
     pub(crate) fn wake_futex(&mut self, key: Key, count: usize, wanted: u32) -> i64 {
-        let mut waiting: Vec<(u64, Id)> = self.waiting_at(key, wanted).collect();
-        waiting.sort_unstable();
-        waiting.truncate(count);
-        for (_, id) in &waiting {
-            if let Some(thread) = self.threads.get_mut(id) {
-                thread.state = State::Ready(Next::Answer(0));
-            }
+        let has_bits = |id: &Id| {
+            let wait = self.threads.get(id).and_then(|thread| thread.wait());
+            matches!(wait, Some(Wait::Futex { bits, .. }) if bits & wanted != 0)
+        };
+        let woken: Vec<Id> =
+            self.threads.at_futexes(key, key).filter(has_bits).take(count).collect();
+        for id in &woken {
+            self.threads.set_state(*id, State::Ready(Next::Answer(0)));
         }
-        waiting.len() as i64
+        woken.len() as i64
     }
 
-    fn waiting_at(&self, wanted: Key, bits: u32) -> impl Iterator<Item = (u64, Id)> {
-        self.threads.iter().filter_map(move |(id, thread)| match thread.state {
-            State::Waiting(Wait::Futex { key, bits: own, order }, _)
-                if key == wanted && own & bits != 0 =>
-            {
-                Some((order, *id))
-            }
-            _ => None,
-        })
+    /// Wakes the threads that wait for a robust mutex whose owner has just ended in this process. The
+    /// kernel has marked the mutex, but does not know them.
+    pub(crate) fn wake_robust_futexes(&mut self, process: Id) {
+        let own = self.threads.at_futexes((process.into(), 0), (process.into(), u64::MAX));
+        let shared = self.threads.at_futexes((SHARED, 0), (u64::MAX, u64::MAX));
+        let is_abandoned = |id: &Id| {
+            let Some(thread) = self.threads.get(id) else { return false };
+            let is_mutex = thread.call.rdx as u32 & FUTEX_WAITERS != 0;
+            is_mutex
+                && thread
+                    .tracee
+                    .read_u32(thread.call.rdi)
+                    .is_ok_and(|word| word & FUTEX_OWNER_DIED != 0)
+        };
+        for id in own.chain(shared).filter(is_abandoned).collect::<Vec<Id>>() {
+            self.threads.set_state(id, State::Ready(Next::Answer(0)));
+        }
     }
 
     /// Lets threads wait at another address. Returns their number.
-    fn move_futex(&mut self, from: Key, to: Key, count: u32) -> i64 {
-        let mut waiting: Vec<(u64, Id)> = self.waiting_at(from, u32::MAX).collect();
-        waiting.sort_unstable();
-        waiting.truncate(count as usize);
-        for (_, id) in &waiting {
-            if let Some(thread) = self.threads.get_mut(id)
-                && let State::Waiting(Wait::Futex { key, .. }, _) = &mut thread.state
+    fn move_futex(&mut self, from: Key, key: Key, count: u32) -> i64 {
+        let moved: Vec<Id> = self.threads.at_futexes(from, from).take(count as usize).collect();
+        for &id in &moved {
+            if let Some(&State::Waiting(Wait::Futex { bits, order, .. }, deadline)) =
+                self.threads.get(&id).map(|thread| thread.state())
             {
-                *key = to;
+                self.threads
+                    .set_state(id, State::Waiting(Wait::Futex { key, bits, order }, deadline));
             }
         }
-        waiting.len() as i64
+        moved.len() as i64
     }
 
     /// Changes a second value, wakes threads at the first, and at the second if its old value fits.

@@ -5,22 +5,37 @@
 
 #![allow(non_upper_case_globals, reason = "the names of system calls in patterns")]
 
+mod datagrams;
+mod descriptors;
 mod files;
 mod futex;
+mod memory;
 mod names;
 mod on_disks;
 mod processes;
 mod signal_files;
 mod sockets;
 mod time;
+mod timers;
+mod transfers;
 mod waits;
 
 use libc::*;
 
+use crate::call_names;
 use crate::orders::CALL as ORDER;
-use crate::tables::{Id, Next, Process, Thread};
-use crate::tracee::Tracee;
-use crate::world::{Action, READABLE, Trouble, World};
+use crate::tables::{Id, Kind, Next, Process, Thread, Wait};
+use crate::tracee::{Tracee, arguments, set_arguments};
+use crate::world::{Action, Trouble, World};
+
+const SENDS_SIGNAL: [i64; 6] = [
+    SYS_kill,
+    SYS_tkill,
+    SYS_tgkill,
+    SYS_rt_sigqueueinfo,
+    SYS_rt_tgsigqueueinfo,
+    SYS_pidfd_send_signal,
+];
 
 /// The program gets this error.
 fn refuse<T>(errno: i32) -> Result<T, Trouble> {
@@ -43,6 +58,10 @@ impl World {
         self.threads.get(&id).ok_or(Trouble::Errno(ESRCH))
     }
 
+    fn caller_mut(&mut self, id: Id) -> Result<&mut Thread, Trouble> {
+        self.threads.get_mut(&id).ok_or(Trouble::Errno(ESRCH))
+    }
+
     fn process_of(&self, id: Id) -> Result<&Process, Trouble> {
         self.processes.get(&self.caller(id)?.process).ok_or(Trouble::Errno(ESRCH))
     }
@@ -53,14 +72,13 @@ impl World {
     }
 
     fn node_of(&self, id: Id) -> u16 {
-        self.process_of(id).map_or(0, |process| process.node)
+        self.caller(id).map_or(0, |thread| thread.node)
     }
 
     /// The caller, and the arguments of its call.
     fn call_of(&self, id: Id) -> Result<(Tracee, [u64; 6]), Trouble> {
         let thread = self.caller(id)?;
-        let call = &thread.call;
-        Ok((thread.tracee, [call.rdi, call.rsi, call.rdx, call.r10, call.r8, call.r9]))
+        Ok((thread.tracee, arguments(&thread.call)))
     }
 
     /// Gives the kernel other arguments than those of the program, which never sees them.
@@ -68,8 +86,7 @@ impl World {
         let thread = self.threads.get_mut(&id).ok_or(Trouble::Errno(ESRCH))?;
         let mut registers = thread.call;
         registers.orig_rax = number.cast_unsigned();
-        [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8, registers.r9] =
-            arguments;
+        set_arguments(&mut registers, arguments);
         thread.tracee.set_registers(&registers)?;
         thread.rewritten = true;
         Ok(())
@@ -92,34 +109,37 @@ impl World {
             | SYS_getrusage | SYS_sysinfo => self.read_clock(id, number),
             SYS_nanosleep | SYS_clock_nanosleep => self.sleep(id, number),
             SYS_alarm | SYS_setitimer | SYS_getitimer => self.set_alarm(id, number),
-            SYS_timerfd_create | SYS_timerfd_settime => self.timer(id, number),
+            SYS_timerfd_create => self.create_timer_file(id),
+            SYS_timer_create => self.create_timer(id),
+            SYS_timerfd_settime | SYS_timerfd_gettime | SYS_timer_settime | SYS_timer_gettime
+            | SYS_timer_getoverrun | SYS_timer_delete => self.at_timer(id, number),
             SYS_signalfd4 => self.signal_file(id),
             SYS_futex => self.futex(id),
-            SYS_epoll_wait | SYS_epoll_pwait => self.epoll_wait(id),
+            SYS_epoll_wait | SYS_epoll_pwait | SYS_epoll_pwait2 => self.epoll_wait(id, number),
             SYS_poll | SYS_ppoll => self.poll(id, number),
             SYS_select | SYS_pselect6 => self.select(id, number),
-            SYS_read | SYS_readv | SYS_recvfrom | SYS_recvmsg | SYS_pread64 => {
-                self.read_or_write(id, READABLE)
+            _ if transfers::is_read(number) || transfers::is_write(number) => {
+                self.read_or_write(id, number)
             }
-            SYS_write | SYS_writev | SYS_sendto | SYS_sendmsg | SYS_pwrite64 => {
-                self.read_or_write(id, nix::poll::PollFlags::POLLOUT)
+            SYS_sendfile | SYS_splice | SYS_tee | SYS_vmsplice => self.move_bytes(id, number),
+            SYS_fsync | SYS_fdatasync => self.sync_in_memory(id),
+            SYS_flock | SYS_semop | SYS_msgsnd | SYS_msgrcv => self.perform_or_sleep(id),
+            SYS_semtimedop | SYS_mq_timedsend | SYS_mq_timedreceive => {
+                self.try_until_timeout(id, number)
             }
-            SYS_flock => self.lock(id),
             SYS_wait4 | SYS_waitid => self.wait_for_child(id, number),
             SYS_pause | SYS_rt_sigsuspend | SYS_rt_sigtimedwait => self.wait_for_signal(id, number),
             SYS_socket => self.socket(id),
-            SYS_bind => self.bind(id),
-            SYS_connect => self.connect(id),
             SYS_accept | SYS_accept4 => self.accept(id, number),
-            SYS_getsockname | SYS_getpeername => self.socket_name(id, number),
-            SYS_setsockopt => self.set_socket_option(id),
-            SYS_getsockopt => self.socket_option(id),
+            SYS_bind | SYS_connect | SYS_listen | SYS_shutdown | SYS_getsockname
+            | SYS_getpeername | SYS_setsockopt | SYS_getsockopt => self.at_socket(id, number),
             SYS_open | SYS_openat | SYS_readlink | SYS_readlinkat => self.open(id, number),
             SYS_fallocate => self.allocate(id),
-            SYS_close | SYS_ioctl | SYS_fcntl | SYS_dup2 | SYS_dup3 => self.descriptor(id, number),
-            SYS_sched_yield => Ok(Action::GiveWay(0)),
+            SYS_close | SYS_close_range | SYS_dup2 | SYS_dup3 => self.close(id, number),
+            SYS_ioctl | SYS_fcntl => self.control(id, number),
+            SYS_sched_yield => self.give_way(id),
             SYS_exit | SYS_exit_group => Ok(Action::Go(Next::Leave)),
-            SYS_kill | SYS_tkill | SYS_tgkill | SYS_rt_sigqueueinfo => self.kill(id, number),
+            _ if SENDS_SIGNAL.contains(&number) => self.kill(id, number),
             SYS_set_tid_address
             | SYS_getrandom
             | SYS_getcpu
@@ -127,11 +147,12 @@ impl World {
             | SYS_sched_setaffinity => self.about_process(id, number),
             // Programs cope without these. They would hide waits from the tracer, or share time
             // and memory with the machine.
-            SYS_clone3 | SYS_rseq | SYS_io_uring_setup | SYS_io_setup | SYS_timer_create
-            | SYS_perf_event_open | SYS_userfaultfd | SYS_epoll_pwait2 | SYS_futex_waitv
-            | SYS_openat2 => refuse(ENOSYS),
+            SYS_rseq | SYS_io_uring_setup | SYS_io_setup | SYS_perf_event_open
+            | SYS_userfaultfd | SYS_futex_waitv | SYS_openat2 => {
+                self.refused(id, &call_names::name(number), ENOSYS)
+            }
             SYS_ptrace | SYS_clock_settime | SYS_settimeofday | SYS_adjtimex
-            | SYS_clock_adjtime => refuse(EPERM),
+            | SYS_clock_adjtime => self.refused(id, &call_names::name(number), EPERM),
             SYS_execve => {
                 let (tracee, [path, ..]) = self.call_of(id)?;
                 let path = tracee.read_string(path, 512)?;
@@ -149,11 +170,16 @@ impl World {
         match number {
             SYS_execve | SYS_execveat if result == 0 => self.executed(id)?,
             SYS_wait4 | SYS_waitid => self.end_wait(id, result)?,
-            SYS_flock => self.end_lock(id, result)?,
-            SYS_kill | SYS_tkill | SYS_tgkill | SYS_rt_sigqueueinfo => self.wake_signalled(),
-            SYS_accept | SYS_accept4 if result >= 0 => self.end_accept(id, result)?,
+            SYS_semtimedop | SYS_mq_timedsend | SYS_mq_timedreceive => {
+                self.end_try(id, number, result)?
+            }
+            SYS_ppoll | SYS_pselect6 => self.write_time_left(id)?,
+            _ if SENDS_SIGNAL.contains(&number) => self.end_kill(id, number)?,
+            SYS_socket if result >= 0 => self.end_socket(id, result as i32)?,
+            SYS_bind if result == 0 => self.end_bind(id)?,
+            SYS_accept | SYS_accept4 if result >= 0 => self.end_accept(id, result as i32)?,
             SYS_signalfd4 if result >= 0 => self.end_signal_file(id, result as i32)?,
-            SYS_timerfd_create if result >= 0 => self.end_timer_create(id, result)?,
+            SYS_timerfd_create if result >= 0 => self.end_timer_file(id, result as i32)?,
             SYS_mmap if result > 0 && arguments[2] & PROT_EXEC as u64 != 0 => {
                 let start = result.cast_unsigned();
                 self.replace_random(id, start..start + arguments[1])?;
@@ -164,7 +190,7 @@ impl World {
             {
                 self.hide_machine(id, number, result)?;
             }
-            SYS_open | SYS_openat | SYS_dup | SYS_socket | SYS_epoll_create | SYS_epoll_create1
+            SYS_open | SYS_openat | SYS_dup | SYS_epoll_create | SYS_epoll_create1
             | SYS_eventfd2 | SYS_memfd_create
                 if result >= 0 =>
             {
@@ -179,6 +205,18 @@ impl World {
             }
             _ => {}
         }
-        Ok(())
+        if transfers::is_transfer(number) { self.end_transfer(id, number, result) } else { Ok(()) }
+    }
+
+    /// fsync(2) of a file that is on no disk that can fail. It only takes time.
+    fn sync_in_memory(&mut self, id: Id) -> Result<Action, Trouble> {
+        let descriptor = self.call_of(id)?.1[0] as i32;
+        let node = self.node_of(id);
+        match self.describe(id, descriptor)?.map(|known| known.kind) {
+            Some(Kind::File) => {
+                Ok(Action::Wait(Wait::Delayed(0), self.clock.now + self.schedule.sync_time(node)))
+            }
+            _ => self.leave(),
+        }
     }
 }

@@ -6,7 +6,9 @@ use libc::*;
 use rand::Rng;
 
 use super::{answer, perform, refuse};
+use crate::direct::Direct;
 use crate::tables::Id;
+use crate::timers::Name;
 use crate::world::{Action, Trouble, World};
 use crate::{clock, places, replace_random};
 
@@ -33,16 +35,17 @@ impl World {
                 self.saw(id, &bytes);
                 answer(length as i64)
             }
+            // Threads never run at the same time, so all may be on the first processor.
             SYS_getcpu => {
                 for address in [first, second].into_iter().filter(|address| *address != 0) {
                     tracee.write(address, &[0; 4])?;
                 }
                 answer(0)
             }
-            // There is one processor.
             SYS_sched_getaffinity if second < 8 => refuse(EINVAL),
             SYS_sched_getaffinity => {
-                tracee.write_words(third, &[1])?;
+                tracee
+                    .write_words(third, &[u64::MAX >> (u64::BITS - self.schedule.processors())])?;
                 answer(8)
             }
             _ => answer(0),
@@ -61,14 +64,24 @@ impl World {
     /// Signals are sent by the kernel, except for those that end a process at once.
     pub(super) fn kill(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (_, [first, second, third, ..]) = self.call_of(id)?;
-        let signal = if number == SYS_tgkill { third } else { second };
-        if number == SYS_kill && self.signal_to_file(id, first as i32, signal as i32)? {
+        let signal =
+            if matches!(number, SYS_tgkill | SYS_rt_tgsigqueueinfo) { third } else { second };
+        if number == SYS_kill
+            && let Some(target) = self.process_with_inner_id(first as i32)
+            && self.signal_to_file(target, signal as i32, self.process_of(id)?.inside)?
+        {
             return answer(0);
         }
         if signal as i32 != SIGKILL {
             return perform();
         }
-        let (target, own) = (first as i32, self.caller(id)?.process);
+        let target = match number {
+            SYS_pidfd_send_signal => {
+                self.inner_id_of_pidfd(id, first as i32).ok_or(Trouble::Errno(ESRCH))?
+            }
+            _ => first as i32,
+        };
+        let own = self.caller(id)?.process;
         let own_group = getpgid_of(self.process_of(id)?.outside);
         let node = self.node_of(id);
         let targets: Vec<Id> = self
@@ -86,17 +99,40 @@ impl World {
             })
             .map(|(other, _)| *other)
             .collect();
-        if targets.is_empty() {
-            return refuse(ESRCH);
+        for target in targets.iter().filter(|target| **target != own) {
+            self.kill_process(*target)?;
         }
-        if targets.contains(&own) {
-            // The kernel ends the caller too, and the tracer notices the others.
-            return perform();
+        // The kernel knows the processes that have ended, and ends the caller.
+        if targets.is_empty() || targets.contains(&own) { perform() } else { answer(0) }
+    }
+
+    fn process_with_inner_id(&self, inner: i32) -> Option<Id> {
+        self.processes.iter().find(|(_, process)| process.inside == inner).map(|(id, _)| *id)
+    }
+
+    /// The id inside of the world of the process to which a descriptor of the caller refers.
+    fn inner_id_of_pidfd(&self, id: Id, descriptor: i32) -> Option<i32> {
+        let info = self
+            .enclosure
+            .about(self.caller(id).ok()?.tracee.0, &format!("fdinfo/{descriptor}"))
+            .ok()?;
+        let info = String::from_utf8_lossy(&info);
+        let ids = info.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
+        ids.split_ascii_whitespace().last()?.parse().ok().filter(|inner| *inner > 0)
+    }
+
+    /// Wakes the receivers of a signal that the kernel has sent for the caller.
+    pub(super) fn end_kill(&mut self, id: Id, number: i64) -> Result<(), Trouble> {
+        let first = self.call_of(id)?.1[0] as i32;
+        let is_process = !matches!(number, SYS_tkill | SYS_pidfd_send_signal);
+        let receivers = match self.process_with_inner_id(first).filter(|_| is_process) {
+            Some(process) => vec![process],
+            None => self.processes.keys().copied().collect(),
+        };
+        for process in receivers {
+            self.wake_signalled(process);
         }
-        for target in targets {
-            self.kill_process(target)?;
-        }
-        answer(0)
+        Ok(())
     }
 
     /// Prepares a process that has just executed a program.
@@ -104,12 +140,11 @@ impl World {
         let process = self.caller(id)?.process;
         let node = self.node_of(id);
         self.end_vfork(process);
-        self.timers.forget_process(process);
+        self.timers.remove(process, |name| name != Name::Alarm);
         let known = self.process_of_mut(id)?;
-        known.kept.clear();
-        known.on_disks.clear();
+        known.forget_all();
         known.signal_files.clear();
-        known.never_block.clear();
+        known.direct = Direct::default();
         let tracee = self.caller(id)?.tracee;
         let stack = tracee.registers()?.rsp;
         let word = |index: u64| tracee.read_words::<1>(stack + 8 * index).map(|[word]| word);

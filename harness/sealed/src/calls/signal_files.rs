@@ -2,7 +2,7 @@
 //!
 //! The kernel shows such a file as readable only to the process that has the signal, so the tracer
 //! could not wait for it. A datagram socket that is connected to itself takes its place, and gets
-//! the signals that programs send with kill(2).
+//! the signals of kill(2), of alarm(2), and of children that end.
 
 use std::os::fd::AsRawFd;
 
@@ -42,10 +42,16 @@ impl World {
     }
 
     /// Sends a signal to a process that reads it from a file. Returns false if it does not.
-    pub(super) fn signal_to_file(&self, id: Id, target: i32, signal: i32) -> Result<bool, Trouble> {
-        let process = self.processes.values().find(|process| process.inside == target);
-        let (Some(process), 1..=64) = (process, signal) else { return Ok(false) };
-        let bit = 1 << (signal - 1);
+    pub(crate) fn signal_to_file(
+        &self,
+        process: Id,
+        signal: i32,
+        sender: i32,
+    ) -> Result<bool, Trouble> {
+        let (Some(process), 1..=64) = (self.processes.get(&process), signal) else {
+            return Ok(false);
+        };
+        let bit = crate::delivery::bit(signal);
         let file = process.signal_files.iter().find(|(_, mask)| *mask & bit != 0);
         let Some((&descriptor, _)) = file else { return Ok(false) };
         if Tracee(process.outside).blocked_signals()? & bit == 0 {
@@ -59,7 +65,7 @@ impl World {
         if record[..4] != signal.to_ne_bytes() {
             // The fields ssi_signo and ssi_pid.
             record[..4].copy_from_slice(&signal.to_ne_bytes());
-            record[12..16].copy_from_slice(&self.process_of(id)?.inside.to_ne_bytes());
+            record[12..16].copy_from_slice(&sender.to_ne_bytes());
             socket::send(file.as_raw_fd(), &record, MsgFlags::MSG_DONTWAIT)?;
         }
         Ok(true)

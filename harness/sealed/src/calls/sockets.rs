@@ -1,187 +1,314 @@
-//! Calls about sockets. TCP sockets are Unix sockets, whose other ends the tracer holds.
+//! Calls that make sockets, and give them addresses, peers and options.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
-use std::os::fd::AsFd;
+use std::collections::HashSet;
+use std::os::fd::{AsFd, OwnedFd};
 
 use libc::*;
+use nix::poll::PollFlags;
 
+use super::descriptors::is_blocking;
+use super::memory::{read_address, read_bytes, write_address};
+use super::transfers::is_ready;
 use super::{answer, perform, refuse};
-use crate::clock::SECOND;
-use crate::network::Role;
-use crate::places::ROOT;
-use crate::tables::{Id, Wait};
-use crate::tracee::Tracee;
+use crate::network::{Protocol, Socket, addresses, interfaces, key_of};
+use crate::tables::{Id, Kind, Wait};
 use crate::world::{Action, READABLE, Trouble, World};
 
-/// Size of `sockaddr_in`.
-const ADDRESS: usize = 16;
+/// The flags in the type of a socket.
+const TYPE_FLAGS: i32 = SOCK_NONBLOCK | SOCK_CLOEXEC;
+/// Most bytes of an option.
+const OPTION_MAX: u64 = 512;
+/// After so many new sockets the closed ones are forgotten.
+const SWEEP_EVERY: usize = 1 << 14;
 
-/// An address that a program gives.
-enum Address {
-    Inet(SocketAddrV4),
-    /// A Unix socket, with its path, which is empty for a name without a file.
-    Unix(Vec<u8>),
-    Other,
-}
-
-fn read_address(tracee: Tracee, at: u64, length: u64) -> Result<Address, Trouble> {
-    let mut bytes = vec![0; usize::try_from(length).unwrap_or(0).min(128)];
-    tracee.read(at, &mut bytes)?;
-    let &[low, high, ref rest @ ..] = bytes.as_slice() else { return refuse(EINVAL) };
-    Ok(match (i32::from(u16::from_ne_bytes([low, high])), rest) {
-        (AF_INET, &[p, q, a, b, c, d, ..]) => {
-            let port = u16::from_be_bytes([p, q]);
-            Address::Inet(SocketAddrV4::new(Ipv4Addr::new(a, b, c, d), port))
-        }
-        (AF_UNIX, path) => {
-            Address::Unix(path.iter().copied().take_while(|&byte| byte != 0).collect())
-        }
-        _ => Address::Other,
-    })
-}
-
-/// Writes an address as far as the program has room for it.
-fn write_address(
-    tracee: Tracee,
-    at: u64,
-    length_at: u64,
-    address: SocketAddrV4,
-) -> Result<(), Trouble> {
-    if at == 0 || length_at == 0 {
-        return Ok(());
+/// The protocol of a socket that the world has.
+fn protocol(family: i32, kind: i32, protocol: i32) -> Option<Protocol> {
+    match (family, kind & !TYPE_FLAGS, protocol) {
+        (AF_INET | AF_INET6, SOCK_STREAM, 0 | IPPROTO_TCP) => Some(Protocol::Tcp),
+        (AF_INET | AF_INET6, SOCK_DGRAM, 0 | IPPROTO_UDP) => Some(Protocol::Udp),
+        (AF_NETLINK, SOCK_RAW | SOCK_DGRAM, NETLINK_ROUTE) => Some(Protocol::Netlink),
+        _ => None,
     }
-    let mut bytes = [0; ADDRESS];
-    bytes[..2].copy_from_slice(&(AF_INET as u16).to_ne_bytes());
-    bytes[2..4].copy_from_slice(&address.port().to_be_bytes());
-    bytes[4..8].copy_from_slice(&address.ip().octets());
-    let room = tracee.read_u32(length_at)? as usize;
-    tracee.write(at, &bytes[..room.min(ADDRESS)])?;
-    tracee.write(length_at, &(ADDRESS as u32).to_ne_bytes())?;
-    Ok(())
+}
+
+/// The file of a Unix socket's address; none for an abstract one.
+fn unix_path(address: &[u8]) -> Option<&[u8]> {
+    let path = address.get(2..)?.split(|byte| *byte == 0).next()?;
+    (addresses::family_of(address) == Some(AF_UNIX) && !path.is_empty()).then_some(path)
+}
+
+/// The name of an option whose effect the world lacks.
+fn missing_option(level: i32, name: i32) -> Option<&'static str> {
+    match (level, name) {
+        (
+            IPPROTO_IP,
+            IP_ADD_MEMBERSHIP | IP_ADD_SOURCE_MEMBERSHIP | IP_MULTICAST_IF | MCAST_JOIN_GROUP,
+        )
+        | (IPPROTO_IPV6, IPV6_ADD_MEMBERSHIP | IPV6_MULTICAST_IF | MCAST_JOIN_GROUP) => {
+            Some("multicast")
+        }
+        (
+            SOL_SOCKET,
+            SO_ATTACH_FILTER | SO_ATTACH_BPF | SO_ATTACH_REUSEPORT_CBPF | SO_ATTACH_REUSEPORT_EBPF,
+        ) => Some("socket filters"),
+        (SOL_SOCKET, SO_BINDTODEVICE) => Some("SO_BINDTODEVICE"),
+        (SOL_SOCKET, SO_ZEROCOPY) => Some("SO_ZEROCOPY"),
+        (IPPROTO_TCP, TCP_ULP) => Some("TCP_ULP"),
+        (IPPROTO_UDP, _) => Some("UDP segmentation"),
+        _ => None,
+    }
 }
 
 impl World {
     pub(super) fn socket(&mut self, id: Id) -> Result<Action, Trouble> {
-        let (_, [family, kind, _, ..]) = self.call_of(id)?;
-        let is_stream = kind as i32 & 0xf == SOCK_STREAM;
-        match family as i32 {
-            AF_UNIX => perform(),
-            AF_INET if is_stream => {
-                self.rewrite(id, SYS_socket, [AF_UNIX as u64, kind, 0, 0, 0, 0])?;
-                perform()
-            }
-            _ => refuse(EAFNOSUPPORT),
+        let [family, kind, number, ..] = self.call_of(id)?.1.map(|argument| argument as i32);
+        if family == AF_UNIX {
+            return perform();
         }
-    }
-
-    pub(super) fn bind(&mut self, id: Id) -> Result<Action, Trouble> {
-        let (tracee, [socket, at, length, ..]) = self.call_of(id)?;
-        match read_address(tracee, at, length)? {
-            Address::Unix(_) => perform(),
-            Address::Other => refuse(EADDRNOTAVAIL),
-            Address::Inet(address) => {
-                let node = self.node_of(id);
-                let socket = self.process_of(id)?.copy(socket as i32)?;
-                self.network.bind(node, socket.as_fd(), address)?;
-                answer(0)
+        let Some(protocol) = protocol(family, kind, number) else {
+            let errno = if matches!(family, AF_INET | AF_INET6 | AF_NETLINK) {
+                EPROTONOSUPPORT
+            } else {
+                EAFNOSUPPORT
+            };
+            // Go tries MPTCP for every listener, and many kernels lack it.
+            if number == IPPROTO_MPTCP {
+                return refuse(errno);
             }
-        }
-    }
-
-    pub(super) fn connect(&mut self, id: Id) -> Result<Action, Trouble> {
-        let (tracee, [descriptor, at, length, ..]) = self.call_of(id)?;
-        let address = match read_address(tracee, at, length)? {
-            Address::Inet(address) => address,
-            // Services of the machine are not part of the world.
-            Address::Unix(path) if path.starts_with(b"/") && !path.starts_with(ROOT.as_bytes()) => {
-                return refuse(ENOENT);
-            }
-            Address::Unix(_) => return perform(),
-            Address::Other => return refuse(ENETUNREACH),
+            return self.refused(
+                id,
+                &format!("socket({family}, {}, {number})", kind & !TYPE_FLAGS),
+                errno,
+            );
         };
-        let node = self.node_of(id);
-        let socket = self.process_of(id)?.copy(descriptor as i32)?;
-        let flags = nix::fcntl::fcntl(&socket, nix::fcntl::FcntlArg::F_GETFL)?;
-        let connection = match self.network.role(socket.as_fd()) {
-            // This call is looked at again.
-            Some(Role::End(connection, _)) if self.caller(id)?.deadline.is_some() => connection,
-            _ => self.network.connect(self.clock.now, node, socket.as_fd(), address)?,
-        };
-        if flags & O_NONBLOCK != 0 {
-            return refuse(EINPROGRESS);
-        }
-        self.deadline(id, None);
-        match self.network.outcome(connection) {
-            None => Ok(Action::Wait(Wait::Connection(connection), u64::MAX)),
-            Some(Ok(())) => answer(0),
-            Some(Err(_)) => refuse(self.network.take_failure(connection)),
-        }
-    }
-
-    pub(super) fn accept(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
-        let (_, [socket, _, _, flags, ..]) = self.call_of(id)?;
-        if let (Some(wait), _) = self.would_wait(id, socket as i32, READABLE)? {
-            return Ok(Action::Wait(wait, u64::MAX));
-        }
-        self.rewrite(id, number, [socket, 0, 0, flags, 0, 0])?;
+        let kind = protocol.kind() as i32 | kind & TYPE_FLAGS;
+        self.rewrite(id, SYS_socket, [AF_UNIX as u64, kind as u64, 0, 0, 0, 0])?;
         perform()
     }
 
-    pub(super) fn end_accept(&mut self, id: Id, result: i64) -> Result<(), Trouble> {
-        let descriptor = i32::try_from(result).unwrap_or(-1);
-        let process = self.process_of_mut(id)?;
-        process.forget(descriptor);
-        let socket = process.copy(descriptor)?;
-        let (tracee, [_, at, length, ..]) = self.call_of(id)?;
-        if let Some(address) = self.network.accepted(socket.as_fd())? {
-            write_address(tracee, at, length, address)?;
+    pub(super) fn end_socket(&mut self, id: Id, descriptor: i32) -> Result<(), Trouble> {
+        let [family, kind, number, ..] = self.call_of(id)?.1.map(|argument| argument as i32);
+        let Some(protocol) = protocol(family, kind, number) else { return Ok(()) };
+        let file = self.process_of(id)?.copy(descriptor)?;
+        self.network
+            .add_socket(key_of(file.as_fd())?, Socket::new(self.node_of(id), family, protocol));
+        if self.network.sockets_made().is_multiple_of(SWEEP_EVERY) {
+            self.forget_closed_sockets()?;
         }
         Ok(())
     }
 
-    pub(super) fn socket_name(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
-        let (tracee, [socket, at, length, ..]) = self.call_of(id)?;
-        let socket = self.process_of(id)?.copy(socket as i32)?;
-        let Some(role) = self.network.role(socket.as_fd()) else { return perform() };
-        let (own, peer) = self.network.addresses(role);
-        let asked = if number == SYS_getsockname { Some(own) } else { peer };
-        let Some(asked) = asked else { return refuse(ENOTCONN) };
-        write_address(tracee, at, length, asked)?;
-        answer(0)
-    }
-
-    pub(super) fn set_socket_option(&mut self, id: Id) -> Result<Action, Trouble> {
-        let (tracee, [socket, level, option, at, ..]) = self.call_of(id)?;
-        // Buffers keep their usual size, and options of TCP have no meaning.
-        if level as i32 == SOL_SOCKET && matches!(option as i32, SO_RCVTIMEO | SO_SNDTIMEO) {
-            let [seconds, micros] = tracee.read_words(at)?;
-            let timeout = seconds.saturating_mul(SECOND) + micros * 1_000;
-            let key = (socket as i32, option as i32 == SO_SNDTIMEO);
-            let timeouts = &mut self.process_of_mut(id)?.timeouts;
-            match timeout {
-                0 => timeouts.remove(&key),
-                _ => timeouts.insert(key, timeout),
-            };
+    fn forget_closed_sockets(&mut self) -> Result<(), Trouble> {
+        let mut open = HashSet::new();
+        for process in self.processes.values() {
+            let status = self.enclosure.about(process.outside, "status")?;
+            let status = String::from_utf8_lossy(&status);
+            let size =
+                status.lines().find_map(|line| line.strip_prefix("FDSize:")?.trim().parse().ok());
+            let files =
+                (0..size.unwrap_or(0)).filter_map(|descriptor| process.copy(descriptor).ok());
+            open.extend(files.filter_map(|file| key_of(file.as_fd()).ok()));
         }
-        answer(0)
+        self.network.keep_sockets(&open);
+        Ok(())
     }
 
-    pub(super) fn socket_option(&mut self, id: Id) -> Result<Action, Trouble> {
-        let (tracee, [socket, level, option, at, length_at, _]) = self.call_of(id)?;
-        if level as i32 == SOL_SOCKET {
-            if option as i32 == SO_ERROR {
-                let socket = self.process_of(id)?.copy(socket as i32)?;
-                if let Some(Role::End(connection, _)) = self.network.role(socket.as_fd())
-                    && let errno @ 1.. = self.network.take_failure(connection)
-                {
-                    tracee.write(at, &errno.to_ne_bytes())?;
-                    return answer(0);
-                }
+    /// The key and a copy of the socket in the first argument; none if the kernel has all of it.
+    fn network_socket(&mut self, id: Id) -> Result<Option<(u64, OwnedFd)>, Trouble> {
+        let descriptor = self.call_of(id)?.1[0] as i32;
+        match self.describe(id, descriptor)?.map(|known| known.kind) {
+            Some(Kind::Tcp(key) | Kind::Datagram(key)) => {
+                Ok(Some((key, self.process_of(id)?.copy(descriptor)?)))
             }
-            return perform();
+            _ => Ok(None),
         }
-        let length = tracee.read_u32(length_at)?.min(1_024) as usize;
-        tracee.write(at, &vec![0; length])?;
+    }
+
+    /// The calls that take a socket, and neither read nor write.
+    pub(super) fn at_socket(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
+        let (tracee, [_, second, third, ..]) = self.call_of(id)?;
+        let Some((key, file)) = self.network_socket(id)? else {
+            if number != SYS_connect {
+                return perform();
+            }
+            self.check_unix_peer(id, &read_address(tracee, second, third)?)?;
+            // The queue of the listener may be full.
+            return self.perform_or_sleep(id);
+        };
+        let port = self.process_of(id)?.inside.cast_unsigned();
+        let socket = self.network.socket(key)?;
+        let family = socket.family;
+        match (number, socket.protocol) {
+            (SYS_setsockopt, _) => return self.set_socket_option(id, key, &file),
+            (SYS_getsockopt, _) => return self.socket_option(id, key, &file),
+            (SYS_bind | SYS_connect, Protocol::Netlink) => {}
+            (SYS_getsockname, Protocol::Netlink) => {
+                write_address(tracee, second, third, &interfaces::netlink_address(port))?;
+            }
+            (SYS_bind, _) => {
+                let address = addresses::decode(family, &read_address(tracee, second, third)?);
+                self.network.bind(key, file.as_fd(), address.map_err(Trouble::Errno)?)?;
+            }
+            (SYS_connect, _) => return self.connect(id, key, file),
+            (SYS_listen, Protocol::Tcp) => {
+                self.network.listen(key, file.as_fd())?;
+                return self.leave();
+            }
+            (SYS_getsockname, _) => {
+                let own = socket.address_towards(socket.peer);
+                write_address(tracee, second, third, &addresses::encode(family, own))?;
+            }
+            (SYS_getpeername, _) => {
+                let peer = socket.peer.ok_or(Trouble::Errno(ENOTCONN))?;
+                write_address(tracee, second, third, &addresses::encode(family, peer))?;
+            }
+            (SYS_shutdown, protocol) if socket.peer.is_none() && !socket.is_listening => {
+                if protocol == Protocol::Udp {
+                    // Linux wakes the readers all the same.
+                    // SAFETY: passes numbers only.
+                    unsafe { shutdown(std::os::fd::AsRawFd::as_raw_fd(&file), second as i32) };
+                }
+                return refuse(ENOTCONN);
+            }
+            _ => return self.leave(),
+        }
+        answer(0)
+    }
+
+    /// Refuses the Unix sockets of the machine, whose services are not part of the world.
+    pub(super) fn check_unix_peer(&mut self, id: Id, address: &[u8]) -> Result<(), Trouble> {
+        let status = unix_path(address).and_then(|path| self.status_of(id, AT_FDCWD, path));
+        match status.filter(|status| status.st_mode & S_IFMT == S_IFSOCK) {
+            Some(status) if !self.unix_sockets.contains(&(status.st_dev, status.st_ino)) => {
+                refuse(ECONNREFUSED)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Remembers the file of a Unix socket that a program has bound.
+    pub(super) fn end_bind(&mut self, id: Id) -> Result<(), Trouble> {
+        let (tracee, [_, at, length, ..]) = self.call_of(id)?;
+        let address = read_address(tracee, at, length)?;
+        if let Some(status) =
+            unix_path(&address).and_then(|path| self.status_of(id, AT_FDCWD, path))
+        {
+            self.unix_sockets.insert((status.st_dev, status.st_ino));
+        }
+        Ok(())
+    }
+
+    fn connect(&mut self, id: Id, key: u64, file: OwnedFd) -> Result<Action, Trouble> {
+        let (tracee, [_, at, length, ..]) = self.call_of(id)?;
+        let address = read_address(tracee, at, length)?;
+        let socket = self.network.socket(key)?;
+        let to = addresses::decode(socket.family, &address).map_err(Trouble::Errno);
+        if socket.protocol == Protocol::Udp {
+            let to = match addresses::family_of(&address) {
+                Some(AF_UNSPEC) => None,
+                // An IPv6 socket takes IPv4 addresses here too.
+                Some(AF_INET) => {
+                    Some(addresses::decode(AF_INET, &address).map_err(Trouble::Errno)?)
+                }
+                _ => Some(to?),
+            };
+            self.network.set_peer(key, file.as_fd(), to)?;
+            return answer(0);
+        }
+        let blocks = is_blocking(&file)?;
+        let deadline = self.socket_deadline(id, &file, PollFlags::POLLOUT);
+        match self.network.connect(self.clock.now, (key, file), to?, blocks)? {
+            None => answer(0),
+            Some(connection) if blocks && deadline > self.clock.now => {
+                Ok(Action::Wait(Wait::Connection(connection), deadline))
+            }
+            Some(connection) => {
+                self.network.continue_in_background(connection)?;
+                refuse(EINPROGRESS)
+            }
+        }
+    }
+
+    pub(super) fn accept(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
+        let (_, [descriptor, _, _, flags, ..]) = self.call_of(id)?;
+        let Some(known) = self.describe(id, descriptor as i32)? else { return perform() };
+        if known.may_block {
+            let file = self.process_of(id)?.copy(descriptor as i32)?;
+            let listens =
+                nix::sys::socket::getsockopt(&file, nix::sys::socket::sockopt::AcceptConn);
+            if listens == Ok(true) && is_blocking(&file)? && !is_ready(&file, READABLE) {
+                return self.wait_for(id, file, READABLE);
+            }
+        }
+        if matches!(known.kind, Kind::Tcp(_)) {
+            self.rewrite(id, number, [descriptor, 0, 0, flags, 0, 0])?;
+        }
+        perform()
+    }
+
+    pub(super) fn end_accept(&mut self, id: Id, descriptor: i32) -> Result<(), Trouble> {
+        let file = self.process_of(id)?.copy(descriptor)?;
+        let (tracee, [_, at, length, ..]) = self.call_of(id)?;
+        match self.network.accepted(file.as_fd())? {
+            Some(Socket { family, peer: Some(peer), .. }) => {
+                write_address(tracee, at, length, &addresses::encode(*family, *peer))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn set_socket_option(&mut self, id: Id, key: u64, file: &OwnedFd) -> Result<Action, Trouble> {
+        let (tracee, [_, level, name, at, length, _]) = self.call_of(id)?;
+        let option = (level as i32, name as i32);
+        if let Some(missing) = missing_option(option.0, option.1) {
+            return self.refused(id, missing, ENOPROTOOPT);
+        }
+        if (length as i32) < 0 {
+            return refuse(EINVAL);
+        }
+        let value = read_bytes(tracee, (at, u64::from(length as u32).min(OPTION_MAX)))?;
+        self.network.set_option(self.clock.now, (key, file.as_fd()), option, value)?;
+        answer(0)
+    }
+
+    fn socket_option(&mut self, id: Id, key: u64, file: &OwnedFd) -> Result<Action, Trouble> {
+        let (tracee, [_, level, name, at, length_at, _]) = self.call_of(id)?;
+        let room = u64::from(tracee.read_u32(length_at)?).min(OPTION_MAX) as usize;
+        let socket = self.network.socket(key)?;
+        let mut value = match (level as i32, name as i32) {
+            (SOL_SOCKET, SO_ERROR) => socket.take_error(file).to_ne_bytes().to_vec(),
+            (level, name) => socket.option(level, name, room)?,
+        };
+        value.truncate(room);
+        write_address(tracee, at, length_at, &value)?;
+        answer(0)
+    }
+
+    /// The ioctls of netdevice(7).
+    pub(super) fn about_interface(&mut self, id: Id, command: u64) -> Result<Action, Trouble> {
+        let (tracee, [_, _, at, ..]) = self.call_of(id)?;
+        let node = self.node_of(id);
+        if command == SIOCGIFCONF {
+            // `struct ifconf`: the length of a buffer, and its address. Without one the length is asked.
+            let [room, buffer] = tracee.read_words(at)?;
+            let mut list = interfaces::configuration(node);
+            if buffer != 0 {
+                list.truncate(room as u32 as usize / interfaces::REQUEST * interfaces::REQUEST);
+                tracee.write(buffer, &list)?;
+            }
+            tracee.write(at, &(list.len() as u32).to_ne_bytes())?;
+            return answer(0);
+        }
+        let mut request = [0; interfaces::REQUEST];
+        tracee.read(at, &mut request)?;
+        let Some(filled) = interfaces::control(node, command, &request)? else {
+            return self.refused(
+                id,
+                &format!("ioctl {command:#x} of a network interface"),
+                EOPNOTSUPP,
+            );
+        };
+        tracee.write(at, &filled)?;
         answer(0)
     }
 }

@@ -1,21 +1,23 @@
-//! Calls that read clocks, sleep, or set timers.
+//! Calls that read clocks, or sleep.
 
 use libc::*;
 
-use super::{answer, perform, refuse};
+use super::{answer, refuse};
 use crate::clock::SECOND;
 use crate::tables::{Id, Wait};
 use crate::tracee::Tracee;
 use crate::world::{Action, Trouble, World};
 
 /// The monitor thread of a Go program sleeps between these times, which is a third of the program's
-/// system calls. Here it always sleeps for the longest. The C library does not use nanosleep(2).
+/// system calls. Here it always sleeps for the longest.
 const GO_MONITOR_SHORTEST: u64 = 20_000;
 const GO_MONITOR_LONGEST: u64 = 10_000_000;
 
-/// Nanoseconds of a `timespec` in a program; invalid ones are 0.
-pub(super) fn duration(tracee: Tracee, address: u64) -> Result<u64, Trouble> {
-    let [seconds, nanoseconds] = tracee.read_words(address)?;
+/// Longest time for which a thread that only yields gives way: 2 to the power of this, in microseconds.
+const YIELD_DOUBLINGS: u32 = 10;
+
+/// Nanoseconds of a `timespec`.
+pub(super) fn nanoseconds([seconds, nanoseconds]: [u64; 2]) -> Result<u64, Trouble> {
     match (seconds.cast_signed(), nanoseconds) {
         (0.., 0..SECOND) => Ok(seconds.saturating_mul(SECOND).saturating_add(nanoseconds)),
         _ => refuse(EINVAL),
@@ -23,8 +25,22 @@ pub(super) fn duration(tracee: Tracee, address: u64) -> Result<u64, Trouble> {
 }
 
 /// Nanoseconds of a `timeval`.
-fn microseconds(seconds: u64, micros: u64) -> u64 {
-    seconds.saturating_mul(SECOND).saturating_add(micros.saturating_mul(1_000))
+pub(super) fn microseconds([seconds, micros]: [u64; 2]) -> Result<u64, Trouble> {
+    nanoseconds([seconds, micros.saturating_mul(1_000)])
+}
+
+/// Nanoseconds of a `timespec` in a program.
+pub(super) fn duration(tracee: Tracee, address: u64) -> Result<u64, Trouble> {
+    nanoseconds(tracee.read_words(address)?)
+}
+
+pub(super) fn to_timespec(time: u64) -> [u64; 2] {
+    [time / SECOND, time % SECOND]
+}
+
+pub(super) fn to_timeval(time: u64) -> [u64; 2] {
+    let micros = time.div_ceil(1_000);
+    [micros / 1_000_000, micros % 1_000_000]
 }
 
 impl World {
@@ -83,8 +99,10 @@ impl World {
     pub(super) fn sleep(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (tracee, [clock, flags, requested, ..]) = self.call_of(id)?;
         let timeout = if number == SYS_nanosleep {
+            // Only Go's runtime makes the call with the time on the very top of the stack.
+            let is_go = clock == self.caller(id)?.call.rsp && flags == 0;
             match duration(tracee, clock)? {
-                GO_MONITOR_SHORTEST => GO_MONITOR_LONGEST,
+                GO_MONITOR_SHORTEST if is_go => GO_MONITOR_LONGEST,
                 other => other,
             }
         } else if flags & TIMER_ABSTIME as u64 != 0 {
@@ -100,69 +118,36 @@ impl World {
         Ok(Action::Wait(Wait::Time, deadline))
     }
 
-    pub(super) fn set_alarm(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
-        let (tracee, [first, second, third, ..]) = self.call_of(id)?;
-        let now = self.clock.now;
-        let process = self.process_of_mut(id)?;
-        let (left, every) =
-            process.alarm.map_or((0, 0), |(due, every)| (due.saturating_sub(now).max(1), every));
-        if number == SYS_alarm {
-            process.alarm = (first > 0).then(|| (now + first * SECOND, 0));
-            return answer(left.div_ceil(SECOND).cast_signed());
-        }
-        if first != ITIMER_REAL as u64 {
-            // Timers of processor time never expire, because computing takes no time.
-            return answer(0);
-        }
-        let old = if number == SYS_getitimer { second } else { third };
-        if old != 0 {
-            let of = |time: u64| [time / SECOND, time % SECOND / 1_000];
-            tracee.write_words(old, &[of(every), of(left)].concat())?;
-        }
-        if number == SYS_setitimer && second != 0 {
-            let [every, every_micros, first, first_micros] = tracee.read_words(second)?;
-            let (every, first) =
-                (microseconds(every, every_micros), microseconds(first, first_micros));
-            process.alarm = (first > 0).then(|| (now + first, every));
-        }
-        answer(0)
-    }
-
-    pub(super) fn timer(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
-        let (tracee, [first, flags, new, old, ..]) = self.call_of(id)?;
-        if number == SYS_timerfd_create {
-            // TFD_CLOEXEC and TFD_NONBLOCK have the values of the flags of eventfd.
-            self.rewrite(id, SYS_eventfd2, [0, flags, 0, 0, 0, 0])?;
-            return perform();
-        }
-        let process = self.caller(id)?.process;
-        let descriptor = i32::try_from(first).unwrap_or(-1);
-        let Some(clock) = self.timers.clock(process, descriptor) else { return refuse(EBADF) };
-        let [every, every_nanos, first, first_nanos] = tracee.read_words(new)?;
-        let every = every.saturating_mul(SECOND).saturating_add(every_nanos);
-        let first = first.saturating_mul(SECOND).saturating_add(first_nanos);
-        let due = match first {
-            0 => None,
-            _ if flags & TFD_TIMER_ABSTIME as u64 != 0 => {
-                Some(self.clock.when(self.node_of(id), clock, first))
+    /// Tells the time that is left until the deadline, if the current call asks for it.
+    pub(crate) fn write_time_left(&self, id: Id) -> Result<(), Trouble> {
+        let (tracee, arguments) = self.call_of(id)?;
+        let thread = self.caller(id)?;
+        let left = thread.deadline.unwrap_or(0).saturating_sub(self.clock.now);
+        let (at, words) = match thread.number {
+            SYS_nanosleep => (arguments[1], to_timespec(left)),
+            SYS_clock_nanosleep if arguments[1] as i32 & TIMER_ABSTIME == 0 => {
+                (arguments[3], to_timespec(left))
             }
-            _ => Some(self.clock.now + first),
+            SYS_select => (arguments[4], to_timeval(left)),
+            SYS_pselect6 => (arguments[4], to_timespec(left)),
+            SYS_ppoll => (arguments[2], to_timespec(left)),
+            _ => return Ok(()),
         };
-        self.timers.set(process, descriptor, due, every);
-        if old != 0 {
-            tracee.write_words(old, &[0; 4])?;
-        }
-        answer(0)
+        // Linux too ignores memory that cannot be written here.
+        let _ = (at != 0).then(|| tracee.write_words(at, &words));
+        Ok(())
     }
 
-    pub(super) fn end_timer_create(&mut self, id: Id, result: i64) -> Result<(), Trouble> {
-        let descriptor = i32::try_from(result).unwrap_or(-1);
-        let process = self.caller(id)?.process;
-        let clock = self.call_of(id)?.1[0];
-        let counter = self.process_of_mut(id)?;
-        counter.forget(descriptor);
-        let counter = counter.copy(descriptor)?;
-        self.timers.add(process, descriptor, counter, clock);
-        Ok(())
+    /// sched_yield(2). A thread that yields in a loop waits for another one, which may be stalled. So
+    /// each further call takes twice as long.
+    pub(super) fn give_way(&mut self, id: Id) -> Result<Action, Trouble> {
+        let thread = self.caller_mut(id)?;
+        // The clock functions yield too, so that events are not late.
+        if crate::clock::is_own_code(thread.call.rip) {
+            return Ok(Action::GiveWay(0));
+        }
+        thread.yields += 1;
+        let pause = 1_000 << thread.yields.min(YIELD_DOUBLINGS);
+        Ok(Action::Wait(Wait::Delayed(0), self.clock.now + pause))
     }
 }

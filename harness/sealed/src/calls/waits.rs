@@ -1,106 +1,48 @@
-//! Calls that wait for descriptors, children, locks or signals.
+//! Calls that wait for several descriptors, or for children, locks or signals.
 
-use std::os::fd::{AsFd, AsRawFd};
+use std::ffi::OsStr;
+use std::os::fd::AsRawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::rc::Rc;
 
 use libc::*;
-use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::fcntl::AtFlags;
 use nix::poll::PollFlags;
+use nix::sys::stat::{FileStat, fstatat};
 
-use super::time::duration;
+use super::memory::read_bytes;
+use super::time::{duration, microseconds};
+use super::transfers::TRY_AGAIN;
 use super::{answer, perform, refuse};
 use crate::clock::SECOND;
-use crate::tables::{Copied, Id, State, Wait, Watched};
-use crate::tracee::rewind_to_call;
+use crate::tables::{Id, Wait, Watched};
 use crate::world::{Action, READABLE, Trouble, World};
 
 /// Most descriptors of one call.
-const DESCRIPTORS_MAX: usize = 4096;
+const DESCRIPTORS_MAX: usize = 1 << 16;
 /// Most events that epoll_wait(2) returns at once.
 const EVENTS_MAX: usize = 128;
-/// Most bytes that are written at once where a write may wait.
-const WRITE_MAX: u64 = 4096;
-/// Time between two attempts to take a lock.
-const LOCK_AGAIN: u64 = SECOND / 1_000;
 
 /// Polls without waiting. Returns what happened at each.
 fn poll_now(watched: &[Watched]) -> Vec<i16> {
-    let polled =
-        |it: &Watched| pollfd { fd: it.file.as_raw_fd(), events: it.events.bits(), revents: 0 };
-    let mut polls: Vec<pollfd> = watched.iter().map(polled).collect();
-    // SAFETY: the pointer and the length are those of the vector.
-    unsafe { poll(polls.as_mut_ptr(), polls.len() as nfds_t, 0) };
-    polls.iter().map(|it| it.revents).collect()
+    let mut polls: Vec<pollfd> = watched.iter().map(Watched::to_poll).collect();
+    crate::threads::poll_now(&mut polls);
+    polls.iter().map(|poll| poll.revents).collect()
+}
+
+/// The argument with the timeout of a call at a semaphore or message queue.
+fn timeout_place(number: i64) -> usize {
+    if number == SYS_semtimedop { 3 } else { 4 }
 }
 
 impl World {
-    /// If the call would wait for this descriptor, what it waits for. Also returns whether it is
-    /// one at which calls may wait.
-    pub(super) fn would_wait(
-        &mut self,
-        id: Id,
-        descriptor: i32,
-        events: PollFlags,
-    ) -> Result<(Option<Wait>, bool), Trouble> {
-        let process = self.process_of_mut(id)?;
-        if process.never_block.contains(&descriptor) {
-            return Ok((None, false));
-        }
-        // The kernel reports a descriptor that does not exist.
-        let Ok(copy) = process.copy(descriptor) else { return Ok((None, false)) };
-        let flags = OFlag::from_bits_retain(fcntl(&copy, FcntlArg::F_GETFL)?);
-        let kind = nix::sys::stat::fstat(copy.as_fd())?.st_mode & S_IFMT;
-        if flags.contains(OFlag::O_NONBLOCK) || !matches!(kind, S_IFIFO | S_IFSOCK | 0) {
-            process.never_block.insert(descriptor);
-            return Ok((None, false));
-        }
-        let watched = vec![Watched { file: Copied::Own(copy), events }];
-        let is_ready = poll_now(&watched).iter().any(|happened| *happened != 0);
-        Ok(((!is_ready).then_some(Wait::Descriptors(watched)), true))
-    }
-
-    pub(super) fn read_or_write(&mut self, id: Id, events: PollFlags) -> Result<Action, Trouble> {
-        let (tracee, mut arguments) = self.call_of(id)?;
-        let number = self.caller(id)?.number;
-        let descriptor = arguments[0] as i32;
-        let writes = events == PollFlags::POLLOUT;
-        if writes && self.options.full_log && self.caller(id)?.data == 0 {
-            let bytes = match number {
-                SYS_write | SYS_sendto | SYS_pwrite64 => {
-                    let mut bytes =
-                        vec![0; usize::try_from(arguments[2].min(1 << 20)).unwrap_or(0)];
-                    tracee.read(arguments[1], &mut bytes)?;
-                    bytes
-                }
-                _ => Vec::new(),
-            };
-            self.saw(id, &bytes);
-        }
-        let (wait, may_wait) = self.would_wait(id, descriptor, events)?;
-        if let Some(wait) = wait {
-            let process = self.process_of_mut(id)?;
-            let timeout = process.timeouts.get(&(descriptor, writes)).copied();
-            let deadline = self.deadline(id, timeout);
-            if deadline <= self.clock.now {
-                return refuse(EAGAIN);
-            }
-            return Ok(Action::Wait(wait, deadline));
-        }
-        // The kernel would wait in the middle of a large write.
-        if may_wait && matches!(number, SYS_write | SYS_sendto) && arguments[2] > WRITE_MAX {
-            arguments[2] = WRITE_MAX;
-            self.rewrite(id, number, arguments)?;
-            return perform();
-        }
-        self.leave()
-    }
-
-    pub(super) fn epoll_wait(&mut self, id: Id) -> Result<Action, Trouble> {
+    pub(super) fn epoll_wait(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (tracee, [descriptor, address, most, timeout, ..]) = self.call_of(id)?;
         let most = usize::try_from(most as i32).unwrap_or(0).min(EVENTS_MAX);
         let epoll = self.process_of_mut(id)?.copy_kept(descriptor as i32)?;
         let mut events = [epoll_event { events: 0, u64: 0 }; EVENTS_MAX];
         // SAFETY: `most` is at most the length of the array; no waiting.
-        let count = unsafe { epoll_wait(epoll, events.as_mut_ptr(), most as i32, 0) };
+        let count = unsafe { epoll_wait(epoll.as_raw_fd(), events.as_mut_ptr(), most as i32, 0) };
         let Ok(count) = usize::try_from(count) else {
             return Err(std::io::Error::last_os_error().into());
         };
@@ -114,12 +56,15 @@ impl World {
             self.saw(id, &bytes);
             return answer(count as i64);
         }
-        let timeout = u64::try_from(timeout as i32).ok().map(|it| it * SECOND / 1_000);
+        let timeout = match number {
+            SYS_epoll_pwait2 => (timeout != 0).then(|| duration(tracee, timeout)).transpose()?,
+            _ => u64::try_from(timeout as i32).ok().map(|millis| millis * SECOND / 1_000),
+        };
         let deadline = self.deadline(id, timeout);
         if deadline <= self.clock.now {
             return answer(0);
         }
-        let watched = Watched { file: Copied::Kept(epoll), events: READABLE };
+        let watched = Watched { file: epoll, events: READABLE };
         Ok(Action::Wait(Wait::Descriptors(vec![watched]), deadline))
     }
 
@@ -147,7 +92,7 @@ impl World {
                 Ok(copy) => {
                     let events = i16::from_ne_bytes([entry[4], entry[5]]);
                     let events = PollFlags::from_bits_retain(events);
-                    watched.push(Watched { file: Copied::Own(copy), events });
+                    watched.push(Watched { file: Rc::new(copy), events });
                     places.push(place);
                 }
                 Err(_) => happened[place] = POLLNVAL,
@@ -166,6 +111,7 @@ impl World {
         }
         tracee.write(address, &bytes)?;
         self.saw(id, &bytes);
+        self.write_time_left(id)?;
         answer(ready)
     }
 
@@ -175,7 +121,10 @@ impl World {
             (0, _) => None,
             (at, SYS_select) => {
                 let [seconds, micros] = tracee.read_words(at)?;
-                Some(seconds.saturating_mul(SECOND) + micros * 1_000)
+                Some(microseconds([
+                    seconds.saturating_add(micros / 1_000_000),
+                    micros % 1_000_000,
+                ])?)
             }
             (at, _) => Some(duration(tracee, at)?),
         };
@@ -198,20 +147,29 @@ impl World {
         for (descriptor, events) in wanted.iter().enumerate().filter(|(_, events)| **events != 0) {
             let copy = self.process_of(id)?.copy(descriptor as i32)?;
             let events = PollFlags::from_bits_retain(*events);
-            watched.push(Watched { file: Copied::Own(copy), events });
+            watched.push(Watched { file: Rc::new(copy), events });
             places.push(descriptor);
         }
+        let counted = |events: i16| {
+            let if_asked =
+                |event: i16, also: i16| if events & event == 0 { 0 } else { event | also };
+            if_asked(POLLIN, POLLHUP | POLLERR) | if_asked(POLLOUT, POLLERR) | if_asked(POLLPRI, 0)
+        };
         let happened = poll_now(&watched);
         let deadline = self.deadline(id, timeout);
-        if happened.iter().all(|events| *events == 0) && deadline > self.clock.now {
+        let is_quiet =
+            |(descriptor, events): (&usize, &i16)| events & counted(wanted[*descriptor]) == 0;
+        if places.iter().zip(&happened).all(is_quiet) && deadline > self.clock.now {
+            // A poll would report a hang-up that this call does not ask for, again and again.
+            let mut events = happened.iter();
+            watched.retain(|_| events.next() == Some(&0));
             return Ok(Action::Wait(Wait::Descriptors(watched), deadline));
         }
         let mut ready = 0;
         for (address, event) in sets {
             let mut bytes = vec![0; count.div_ceil(64) * 8];
             for (&descriptor, &happened) in places.iter().zip(&happened) {
-                let also = if event == POLLPRI { 0 } else { POLLHUP | POLLERR };
-                if wanted[descriptor] & event != 0 && happened & (event | also) != 0 {
+                if happened & counted(wanted[descriptor] & event) != 0 {
                     bytes[descriptor / 8] |= 1 << (descriptor % 8);
                     ready += 1;
                 }
@@ -221,35 +179,73 @@ impl World {
                 self.saw(id, &bytes);
             }
         }
+        self.write_time_left(id)?;
         answer(ready)
     }
 
-    /// Makes the same call once more, after this wait. Only at the end of a call.
-    fn repeat(&mut self, id: Id, wait: Wait, deadline: u64) -> Result<(), Trouble> {
-        let thread = self.threads.get_mut(&id).ok_or(Trouble::Errno(ESRCH))?;
-        let mut registers = thread.tracee.registers()?;
-        rewind_to_call(&mut registers, thread.number.cast_unsigned());
-        thread.tracee.set_registers(&registers)?;
-        thread.state = State::Waiting(wait, deadline);
-        Ok(())
-    }
-
-    /// flock(2), which must not wait in the kernel.
-    pub(super) fn lock(&mut self, id: Id) -> Result<Action, Trouble> {
-        let (_, mut arguments) = self.call_of(id)?;
-        if arguments[1] & LOCK_NB as u64 == 0 {
-            arguments[1] |= LOCK_NB as u64;
-            self.rewrite(id, SYS_flock, arguments)?;
-        }
+    /// Lets the kernel perform a call in which it may sleep until another thread wakes it.
+    pub(super) fn perform_or_sleep(&mut self, id: Id) -> Result<Action, Trouble> {
+        self.caller_mut(id)?.may_sleep = true;
         perform()
     }
 
-    pub(super) fn end_lock(&mut self, id: Id, result: i64) -> Result<(), Trouble> {
-        let (_, arguments) = self.call_of(id)?;
-        if result == -i64::from(EWOULDBLOCK) && arguments[1] & LOCK_NB as u64 == 0 {
-            self.repeat(id, Wait::Moment, self.clock.now + LOCK_AGAIN)?;
+    /// The file at a path of the caller, which may begin at the descriptor of a folder.
+    pub(super) fn status_of(&self, id: Id, folder: i32, path: &[u8]) -> Option<FileStat> {
+        let thread = self.caller(id).ok()?.tracee.0;
+        let start = match folder {
+            _ if path.starts_with(b"/") => format!("{thread}/root"),
+            AT_FDCWD => format!("{thread}/cwd/"),
+            _ => format!("{thread}/fd/{folder}/"),
+        };
+        let path = [start.as_bytes(), path].concat();
+        fstatat(&self.enclosure.proc, OsStr::from_bytes(&path), AtFlags::empty()).ok()
+    }
+
+    /// Whether the current call opens a named pipe, and may therefore sleep. Only calls that take
+    /// long are asked.
+    pub(crate) fn opens_named_pipe(&self, id: Id) -> bool {
+        let Ok((tracee, [first, second, ..])) = self.call_of(id) else { return false };
+        let (folder, path) = match self.caller(id).map(|thread| thread.number) {
+            Ok(SYS_open | SYS_creat) => (AT_FDCWD, first),
+            Ok(SYS_openat) => (first as i32, second),
+            _ => return false,
+        };
+        let path = tracee.read_string(path, PATH_MAX as usize).unwrap_or_default();
+        self.status_of(id, folder, &path).is_some_and(|status| status.st_mode & S_IFMT == S_IFIFO)
+    }
+
+    /// Calls at semaphores and message queues with a timeout, which the kernel would measure in real
+    /// time. They are tried with a timeout of zero, again and again.
+    pub(super) fn try_until_timeout(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
+        let (tracee, arguments) = self.call_of(id)?;
+        let at = arguments[timeout_place(number)];
+        if at == 0 {
+            return self.perform_or_sleep(id);
         }
-        Ok(())
+        let mut timeout = duration(tracee, at)?;
+        if number != SYS_semtimedop {
+            timeout =
+                self.clock.when(self.node_of(id), CLOCK_REALTIME as u64, timeout) - self.clock.now;
+        }
+        self.deadline(id, Some(timeout));
+        // The zero is lent to the program below its stack, and below the red zone of the ABI.
+        let zero = self.caller(id)?.call.rsp - 256;
+        self.caller_mut(id)?.borrowed = Some((zero, read_bytes(tracee, (zero, 16))?));
+        tracee.write_words(zero, &[0, 0])?;
+        let mut arguments = arguments;
+        arguments[timeout_place(number)] = zero;
+        self.rewrite(id, number, arguments)?;
+        perform()
+    }
+
+    pub(super) fn end_try(&mut self, id: Id, number: i64, result: i64) -> Result<(), Trouble> {
+        let timed_out = if number == SYS_semtimedop { EAGAIN } else { ETIMEDOUT };
+        match self.caller(id)?.deadline {
+            Some(deadline) if result == -i64::from(timed_out) && deadline > self.clock.now => {
+                self.repeat(id, Action::Wait(Wait::Time, deadline.min(self.clock.now + TRY_AGAIN)))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// wait4(2) and waitid(2), which must not wait in the kernel.
@@ -274,7 +270,7 @@ impl World {
             ),
         };
         if none && options & WNOHANG as u64 == 0 {
-            self.repeat(id, Wait::Child, u64::MAX)?;
+            self.repeat(id, Action::Wait(Wait::Child, u64::MAX))?;
         }
         Ok(())
     }
@@ -290,15 +286,8 @@ impl World {
         if !is_first && deadline <= self.clock.now {
             return refuse(EAGAIN);
         }
-        if let Some(thread) = self.threads.get_mut(&id) {
-            thread.state = State::Waiting(Wait::Time, deadline);
-        }
         // The signal may be there already.
-        self.wake_signalled();
-        let thread = self.threads.get_mut(&id).ok_or(Trouble::Errno(ESRCH))?;
-        match std::mem::replace(&mut thread.state, State::Waiting(Wait::Time, deadline)) {
-            State::Ready(next) => Ok(Action::Go(next)),
-            State::Waiting(wait, deadline) => Ok(Action::Wait(wait, deadline)),
-        }
+        self.caller_mut(id)?.may_have_signal = true;
+        Ok(Action::Wait(Wait::Time, deadline))
     }
 }

@@ -19,6 +19,8 @@ use std::ptr::NonNull;
 
 pub(crate) use vdso::replace;
 
+use crate::direct::Direct;
+
 /// Nanoseconds of a second.
 pub(crate) const SECOND: u64 = 1_000_000_000;
 /// The wall clock at the start of a world: 2026-01-01 00:00:00 UTC.
@@ -30,7 +32,15 @@ pub(crate) const READ_COST: u64 = 100;
 
 const PAGE: usize = 4096;
 /// Address of the page in every process. The code is behind it.
-const ADDRESS: u64 = 0x7000_0000_0000;
+pub(crate) const ADDRESS: u64 = 0x7000_0000_0000;
+/// Offsets in the page for [`crate::direct`]: the number of calls left, and the allowed descriptors.
+pub(crate) const DIRECT_CALLS_LEFT: usize = 40;
+pub(crate) const DIRECT_DESCRIPTORS: usize = 1024;
+
+/// Whether an address in a program is in the clock functions.
+pub(crate) fn is_own_code(address: u64) -> bool {
+    (ADDRESS..ADDRESS + 2 * PAGE as u64).contains(&address)
+}
 
 /// The clocks of a world.
 pub(crate) struct Clock {
@@ -114,6 +124,24 @@ impl Clock {
         }
     }
 
+    /// Lets the process that runs next make so many calls without a stop.
+    pub(crate) fn allow_direct(&self, node: u16, calls: u32, direct: &Direct) {
+        let Some(clock) = self.nodes.get(&node) else { return };
+        // SAFETY: both places are within the page, which lives as long as the world.
+        unsafe {
+            clock.page.byte_add(DIRECT_CALLS_LEFT).write_volatile(calls.into());
+            clock.page.byte_add(DIRECT_DESCRIPTORS).cast().write(*direct.allowed);
+        }
+    }
+
+    /// The number of those calls that it has not made.
+    pub(crate) fn direct_calls_left(&self, node: u16) -> u32 {
+        // SAFETY: as in `allow_direct`.
+        let left =
+            |clock: &NodeClock| unsafe { clock.page.byte_add(DIRECT_CALLS_LEFT).read_volatile() };
+        self.nodes.get(&node).map_or(0, left) as u32
+    }
+
     /// Takes over the time after a process of the node ran.
     pub(crate) fn take(&mut self, node: u16) {
         if let Some(clock) = self.nodes.get(&node) {
@@ -142,7 +170,7 @@ impl Clock {
 
     /// The time of the world at which a clock of a node shows this time.
     pub(crate) fn when(&self, node: u16, clock: u64, shown: u64) -> u64 {
-        self.now + shown.saturating_sub(self.read(node, clock))
+        self.now.saturating_add(shown.saturating_sub(self.read(node, clock)))
     }
 }
 

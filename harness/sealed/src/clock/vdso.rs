@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use super::{ADDRESS, PAGE, functions};
-use crate::tracee::{Registers, Stop, Tracee, Until};
+use crate::tracee::{Registers, Stop, Tracee, Until, set_arguments};
 
 /// Most pages of a vDSO.
 const PAGES_MAX: usize = 8;
@@ -55,8 +55,7 @@ impl Injection {
         registers.rip = self.instruction;
         registers.rax = call as u64;
         registers.orig_rax = u64::MAX;
-        [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8, registers.r9] =
-            arguments;
+        set_arguments(&mut registers, arguments);
         self.thread.set_registers(&registers)?;
         // The first stop is at the beginning of the call.
         let mut ends = 0;

@@ -1,144 +1,229 @@
-//! The conditions of the links between the nodes.
+//! The links between the nodes: what they carry, and how long it takes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rand::{Rng, RngExt};
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::connection::Part;
 use crate::clock::SECOND;
 use crate::orders::{Counters, Link, LinkConditions, Probed, link_key};
+use crate::requests::{Measured, PacketCounters, PacketFaults};
 
-/// Latency of a link between two nodes, and its random part, in nanoseconds.
-const LATENCY: (u64, u64) = (200_000, 300_000);
+/// Latency of a link between two nodes, in nanoseconds.
+const LATENCY: std::ops::Range<u64> = 200_000..500_000;
 /// Latency within a node.
 const LATENCY_WITHIN: u64 = 20_000;
 /// Time after which a lost segment is sent again; twice as long after each attempt.
 const SEND_AGAIN: u64 = SECOND / 5;
 const SEND_AGAIN_MAX: u64 = 120 * SECOND;
+/// Time for which a reordered packet is held back.
+const HELD_BACK: u64 = SECOND / 50;
+/// Longest time that a datagram waits for the bandwidth of a link.
+const QUEUE: u64 = SECOND;
+
+/// The time after which a segment is sent again that was lost after so many earlier attempts.
+pub(super) fn resend_delay(attempts: u32) -> u64 {
+    (SEND_AGAIN << attempts.min(16)).min(SEND_AGAIN_MAX)
+}
+
+/// A link with conditions.
+#[derive(Debug, Clone, Copy)]
+struct Shaped {
+    conditions: LinkConditions,
+    faults: PacketFaults,
+    /// Connections that were opened before this time are not carried.
+    knows_since: u64,
+    /// Until when its bandwidth is used up.
+    busy: u64,
+}
+
+/// The fate of one packet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Lost,
+    Damaged,
+    Arrives { at: u64, is_held_back: bool, is_duplicated: bool },
+}
 
 /// The links.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Links {
+    pub(crate) random: ChaCha8Rng,
     cuts: BTreeSet<Link>,
-    conditions: BTreeMap<u32, LinkConditions>,
-    /// Until when the bandwidth of a link is used up.
-    busy: BTreeMap<u32, u64>,
+    /// Nodes without power.
+    pub(super) off: BTreeSet<u16>,
+    shaped: BTreeMap<u32, Shaped>,
     pub(crate) counters: Counters,
+    pub(crate) packets: PacketCounters,
 }
 
 impl Links {
+    pub(super) fn new(random: ChaCha8Rng) -> Links {
+        Links {
+            random,
+            cuts: BTreeSet::new(),
+            off: BTreeSet::new(),
+            shaped: BTreeMap::new(),
+            counters: Counters::default(),
+            packets: PacketCounters::default(),
+        }
+    }
+
     pub(crate) fn cut(&mut self, links: BTreeSet<Link>) {
         self.cuts = links;
     }
 
-    pub(crate) fn shape(&mut self, conditions: BTreeMap<u32, LinkConditions>) {
-        self.conditions = conditions;
-        self.busy.clear();
+    pub(crate) fn shape(&mut self, now: u64, links: BTreeMap<u32, (LinkConditions, PacketFaults)>) {
+        let shaped = links.into_iter().map(|(key, (conditions, faults))| {
+            let before = self.shaped.get(&key).filter(|before| before.faults.forgets_connections);
+            let forgot = before.map_or(now, |before| before.knows_since);
+            let knows_since = if faults.forgets_connections { forgot } else { 0 };
+            (key, Shaped { conditions, faults, knows_since, busy: 0 })
+        });
+        self.shaped = shaped.collect();
     }
 
-    pub(super) fn is_cut(&self, [from, to]: [u16; 2]) -> bool {
-        self.cuts.contains(&(from, to))
+    /// Whether a packet arrives that belongs to a connection which was opened at this time. Counts
+    /// those that do not.
+    pub(super) fn carries(&mut self, link: Link, opened: u64) -> bool {
+        let is_cut = self.cuts.contains(&link);
+        let is_forgotten =
+            self.shaped.get(&link_key(link)).is_some_and(|link| opened < link.knows_since);
+        self.counters.cut += u64::from(is_cut);
+        self.packets.forgotten += u64::from(is_forgotten && !is_cut);
+        !is_cut && !is_forgotten && !self.off.contains(&link.1)
     }
 
-    pub(super) fn latency(&self, random: &mut ChaCha8Rng, from: u16, to: u16) -> u64 {
-        if from == to {
+    pub(super) fn latency(&mut self, link: Link) -> u64 {
+        if link.0 == link.1 {
             return LATENCY_WITHIN;
         }
-        let usual = LATENCY.0 + random.next_u64() % LATENCY.1;
-        let Some(conditions) = self.conditions.get(&link_key((from, to))) else { return usual };
-        let jitter = match conditions.jitter {
-            0 => 0,
-            jitter => random.next_u64() % (2 * jitter),
+        let usual = self.random.random_range(LATENCY);
+        let Some(Shaped { conditions, .. }) = self.shaped.get(&link_key(link)) else {
+            return usual;
         };
+        let jitter = self.random.random_range(0..=2 * conditions.jitter);
         (usual + conditions.delay + jitter).saturating_sub(conditions.jitter)
     }
 
-    /// The time that one packet takes which is sent now; none if it is lost by chance.
-    fn packet(
-        &mut self,
-        random: &mut ChaCha8Rng,
-        now: u64,
-        [from, to]: [u16; 2],
-        size: usize,
-    ) -> Option<u64> {
-        let latency = self.latency(random, from, to);
-        let key = link_key((from, to));
-        let Some(conditions) = self.conditions.get(&key) else { return Some(latency) };
-        if conditions.loss > 0.0 && random.random_bool(conditions.loss.min(1.0)) {
-            return None;
-        }
-        let Some(rate) = conditions.rate else { return Some(latency) };
-        let busy = self.busy.entry(key).or_default();
-        *busy = (*busy).max(now) + size as u64 * 8 * SECOND / rate.max(1);
-        Some(latency.max(*busy - now))
+    fn happens(&mut self, probability: f64) -> bool {
+        probability > 0.0 && self.random.random_bool(probability.min(1.0))
     }
 
-    /// The time at which a segment that is sent now arrives.
-    pub(super) fn arrival(
-        &mut self,
-        random: &mut ChaCha8Rng,
-        now: u64,
-        route: [u16; 2],
-        part: &Part,
-    ) -> u64 {
-        let size = match part {
-            Part::Data(data) => data.len(),
-            Part::End | Part::Reset => 0,
+    /// Draws the fate of a packet that is sent now.
+    fn fate(&mut self, now: u64, link: Link, size: usize) -> Fate {
+        let mut at = now + self.latency(link);
+        let Some(mut shaped) = self.shaped.get(&link_key(link)).copied() else {
+            return Fate::Arrives { at, is_held_back: false, is_duplicated: false };
         };
-        let is_shaped = self.conditions.contains_key(&link_key((route[0], route[1])));
-        self.counters.shaped += u64::from(is_shaped);
-        let (mut sent, mut wait) = (now, SEND_AGAIN);
-        loop {
-            match self.packet(random, sent, route, size) {
-                Some(delay) => return sent + delay,
-                None if wait >= SEND_AGAIN_MAX => return sent + wait,
-                None => {
-                    self.counters.lost += 1;
-                    sent += wait;
-                    wait *= 2;
-                }
+        if self.happens(shaped.conditions.loss) {
+            return Fate::Lost;
+        }
+        if self.happens(shaped.faults.corruption) {
+            return Fate::Damaged;
+        }
+        if let Some(rate) = shaped.conditions.rate {
+            shaped.busy = shaped.busy.max(now) + size as u64 * 8 * SECOND / rate.max(1);
+            at = at.max(shaped.busy);
+            self.shaped.insert(link_key(link), shaped);
+        }
+        let is_held_back = self.happens(shaped.faults.reordering);
+        let is_duplicated = self.happens(shaped.faults.duplication);
+        Fate::Arrives {
+            at: at + if is_held_back { HELD_BACK } else { 0 },
+            is_held_back,
+            is_duplicated,
+        }
+    }
+
+    /// The same for a packet of a program, which is counted. Returns its arrival, and whether it
+    /// arrives twice.
+    fn counted_fate(&mut self, now: u64, link: Link, size: usize) -> Option<(u64, bool)> {
+        self.counters.shaped += u64::from(self.shaped.contains_key(&link_key(link)));
+        match self.fate(now, link, size) {
+            Fate::Lost => self.counters.lost += 1,
+            Fate::Damaged => self.packets.corrupted += 1,
+            Fate::Arrives { at, is_held_back, is_duplicated } => {
+                self.packets.reordered += u64::from(is_held_back);
+                self.packets.duplicated += u64::from(is_duplicated);
+                return Some((at, is_duplicated));
             }
         }
+        None
+    }
+
+    /// The time at which a segment that is sent now arrives, with its repetitions. None if the link
+    /// answers it with resets.
+    pub(super) fn segment(&mut self, now: u64, link: Link, size: usize) -> Option<u64> {
+        let resets = self.shaped.get(&link_key(link)).map_or(0.0, |shaped| shaped.faults.resets);
+        if !self.cuts.contains(&link) && self.happens(resets) {
+            self.counters.shaped += 1;
+            self.packets.reset += 1;
+            return None;
+        }
+        let mut sent = now;
+        for attempts in 0.. {
+            if let Some((at, _)) = self.counted_fate(sent, link, size) {
+                return Some(at);
+            }
+            sent += resend_delay(attempts);
+            if resend_delay(attempts) == SEND_AGAIN_MAX {
+                break;
+            }
+        }
+        Some(sent)
+    }
+
+    /// The times at which a datagram that is sent now arrives.
+    pub(super) fn datagram(&mut self, now: u64, link: Link, size: usize) -> Vec<u64> {
+        if !self.carries(link, now) {
+            return Vec::new();
+        }
+        if self.shaped.get(&link_key(link)).is_some_and(|shaped| shaped.busy > now + QUEUE) {
+            self.packets.overflowed += 1;
+            return Vec::new();
+        }
+        let fate = self.counted_fate(now, link, size);
+        fate.map_or(Vec::new(), |(at, is_duplicated)| vec![at; 1 + usize::from(is_duplicated)])
     }
 
     /// Sends probe packets.
-    pub(super) fn probe(
+    pub(crate) fn probe(
         &mut self,
-        random: &mut ChaCha8Rng,
         now: u64,
-        route: [u16; 2],
+        link: Link,
         packets: u32,
         size: usize,
         spacing: u64,
-    ) -> Probed {
-        let (mut delays, mut arrivals) = (Vec::new(), Vec::new());
+    ) -> Measured {
+        let before = self.shaped.get(&link_key(link)).copied();
+        let mut delays = Vec::new();
+        let mut arrivals = Vec::new();
+        let mut duplicates = 0;
         for number in 0..u64::from(packets) {
             let sent = now + number * spacing;
-            if self.is_cut(route) {
+            if self.cuts.contains(&link) {
                 self.counters.cut += 1;
-            } else if let Some(delay) = self.packet(random, sent, route, size) {
-                delays.push(delay);
-                arrivals.push(sent + delay);
+            } else if let Fate::Arrives { at, is_duplicated, .. } = self.fate(sent, link, size) {
+                delays.push(at - sent);
+                arrivals.push(at);
+                duplicates += u32::from(is_duplicated);
             }
         }
         // Probes must not hold up the traffic of the nodes.
-        self.busy.remove(&link_key((route[0], route[1])));
+        self.shaped.extend(before.map(|before| (link_key(link), before)));
         delays.sort_unstable();
-        let (first, last) = (arrivals.iter().min(), arrivals.iter().max());
-        Probed {
-            arrived: arrivals.len() as u32,
-            delay: delays.get(delays.len() / 2).copied(),
-            span: first.zip(last).map_or(0, |(first, last)| last - first),
+        let overtaken = arrivals.windows(2).filter(|pair| pair[0] > pair[1]).count() as u32;
+        let span = arrivals
+            .iter()
+            .max()
+            .zip(arrivals.iter().min())
+            .map_or(0, |(last, first)| last - first);
+        let delay = delays.get(delays.len() / 2).copied();
+        Measured {
+            probed: Probed { arrived: arrivals.len() as u32, delay, span },
+            duplicates,
+            overtaken,
         }
-    }
-
-    /// If the link is cut, the time until a segment is sent again.
-    pub(super) fn hold(&mut self, route: [u16; 2], attempts: u32) -> Option<u64> {
-        if !self.is_cut(route) {
-            return None;
-        }
-        self.counters.cut += 1;
-        Some((SEND_AGAIN << attempts.min(16)).min(SEND_AGAIN_MAX))
     }
 }

@@ -186,7 +186,8 @@ fn nobody_listens() {
     assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused, "{refused}");
     // The machine's services are out of reach.
     assert!(TcpStream::connect("192.0.2.1:80").is_err());
-    assert!(std::net::UdpSocket::bind("127.0.0.1:0").is_err());
+    let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
+    assert!(socket.send_to(b"x", "192.0.2.1:53").is_err());
 }
 
 fn children() {

@@ -1,0 +1,223 @@
+//! Reads and writes that cannot block, without a stop. They are half of a server's system calls.
+//!
+//! ```text
+//! program: jmp ──> stub: displaced instructions; is the descriptor allowed, are calls left?
+//!                    ├─ yes: a marked call, which the seccomp filter lets pass ──┐
+//!          syscall <─┘ no                                                        │
+//!          ...     <─────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! The jump replaces instructions in front of `syscall`. So a thread that waits is always at the
+//! original instruction, where debuggers and unwinders expect it. The allowed descriptors and the
+//! number of calls left in the turn are in the page of the node's clock.
+
+use std::collections::BTreeMap;
+
+use crate::clock;
+use crate::tables::Id;
+use crate::tracee::{Tracee, set_arguments};
+use crate::world::{Trouble, World};
+
+/// Descriptors below this number can be allowed.
+pub(crate) const DESCRIPTORS: usize = 1024;
+/// The calls that a stub makes.
+pub(crate) const CALLS: [i64; 6] = [
+    libc::SYS_read,
+    libc::SYS_write,
+    libc::SYS_readv,
+    libc::SYS_writev,
+    libc::SYS_sendto,
+    libc::SYS_recvfrom,
+];
+/// The bit of the first argument that marks them.
+pub(crate) const MARK: u32 = 62;
+
+/// Stops at one instruction after which it is patched. Short-lived programs are not worth it.
+const STOPS_BEFORE_PATCH: u32 = 20;
+const PAGE: u64 = 4096;
+/// Length of a jump, and its first byte.
+const JUMP: usize = 5;
+const JMP: u8 = 0xe9;
+
+const CALL_BITS: u64 = {
+    let mut bits = 0;
+    let mut index = 0;
+    while index < CALLS.len() {
+        bits |= 1 << CALLS[index];
+        index += 1;
+    }
+    bits
+};
+
+std::arch::global_asm!(
+    include_str!("stub.s"),
+    descriptors = const DESCRIPTORS,
+    calls = const CALL_BITS,
+    sendto = const libc::SYS_sendto,
+    page = const clock::ADDRESS,
+    allowed = const clock::DIRECT_DESCRIPTORS,
+    left = const clock::DIRECT_CALLS_LEFT,
+    cost = const crate::turns::CALL_COST,
+    mark = const MARK,
+);
+
+unsafe extern "C" {
+    static breakwater_sealed_stub: u8;
+    static breakwater_sealed_stub_end: u8;
+}
+
+fn stub() -> &'static [u8] {
+    let start = &raw const breakwater_sealed_stub;
+    let end = &raw const breakwater_sealed_stub_end;
+    // SAFETY: both symbols are in one section of constants, the end behind the beginning.
+    unsafe { std::slice::from_raw_parts(start, end.offset_from_unsigned(start)) }
+}
+
+/// The direct calls of one process.
+pub(crate) struct Direct {
+    /// For each descriptor, 1 if it is allowed.
+    pub(crate) allowed: Box<[u8; DESCRIPTORS]>,
+    /// The stops at each instruction, by the address behind it.
+    stops: BTreeMap<u64, u32>,
+}
+
+impl Default for Direct {
+    fn default() -> Direct {
+        Direct { allowed: Box::new([0; DESCRIPTORS]), stops: BTreeMap::new() }
+    }
+}
+
+impl Direct {
+    pub(crate) fn forbid(&mut self, descriptor: i32) {
+        if let Some(allowed) = self.allowed.get_mut(descriptor as usize) {
+            *allowed = 0;
+        }
+    }
+
+    pub(crate) fn forbid_all(&mut self) {
+        self.allowed.fill(0);
+    }
+}
+
+/// The number of bytes in front of a `syscall` instruction that a jump can replace. Only sequences
+/// of known libraries are taken, because code cannot be decoded backwards, and a jump could lead
+/// into the middle of others.
+fn replaceable(before: [u8; 8], number: i64) -> Option<usize> {
+    match before {
+        // mov eax, NUMBER
+        [.., 0xb8, low, 0, 0, 0] if i64::from(low) == number => Some(5),
+        // glibc's read: mov edi, [rsp + N]; xor eax, eax
+        [.., 0x8b, 0x7c, 0x24, _, 0x31, 0xc0] if before[1] & 0xf0 != 0x40 => Some(6),
+        // Go: mov rsi, rcx; mov rdi, rbx
+        [.., 0x48, 0x89, 0xce, 0x48, 0x89, 0xdf] => Some(6),
+        // Older Go, musl and newer glibc: mov between a register and [rsp + N]
+        [.., 0x48 | 0x4c, 0x89 | 0x8b, operand, 0x24, _] if operand & 0xc7 == 0x44 => Some(5),
+        _ => None,
+    }
+}
+
+/// The nearest free page below an address, if that is in code that the process maps for itself.
+fn free_page_below(maps: &str, address: u64) -> Option<u64> {
+    let mut free = None;
+    let mut last_end = 0;
+    for line in maps.lines() {
+        let (range, rest) = line.split_once(' ')?;
+        let (start, end) = range.split_once('-')?;
+        let start = u64::from_str_radix(start, 16).ok()?;
+        if start > last_end {
+            free = Some(start - PAGE);
+        }
+        last_end = u64::from_str_radix(end, 16).ok()?;
+        if (start..last_end).contains(&address) {
+            let is_near = |page: &u64| address - page < i32::MAX as u64 - PAGE;
+            return free.filter(|page| rest.starts_with("r-xp") && is_near(page));
+        }
+    }
+    None
+}
+
+/// The distance of a jump that ends at `from`.
+fn distance(from: u64, to: u64) -> [u8; 4] {
+    (to.wrapping_sub(from) as u32).to_le_bytes()
+}
+
+impl World {
+    /// Lets further reads and writes at a descriptor pass without a stop. The thread must be at the
+    /// beginning of such a call.
+    pub(crate) fn allow_direct(&mut self, id: Id, descriptor: i32) -> Result<(), Trouble> {
+        let Some(thread) = self.threads.get(&id) else { return Ok(()) };
+        if self.options.full_log || !CALLS.contains(&thread.number) {
+            return Ok(());
+        }
+        let Some(process) = self.processes.get_mut(&thread.process) else { return Ok(()) };
+        let Some(allowed) = process.direct.allowed.get_mut(descriptor as usize) else {
+            return Ok(());
+        };
+        *allowed = 1;
+        let stops = process.direct.stops.entry(thread.call.rip).or_default();
+        *stops = stops.saturating_add(1);
+        if *stops != STOPS_BEFORE_PATCH {
+            return Ok(());
+        }
+        let tracee = thread.tracee;
+        let call = thread.call;
+        let instruction = call.rip - 2;
+        let mut before = [0; 8];
+        let is_read = tracee.read(instruction - 8, &mut before).is_ok();
+        let Some(length) = replaceable(before, thread.number).filter(|_| is_read) else {
+            return Ok(());
+        };
+        let maps = self.enclosure.about(tracee.0, "maps")?;
+        let Some(page) = free_page_below(&String::from_utf8_lossy(&maps), instruction) else {
+            return Ok(());
+        };
+        let mut mapping = call;
+        mapping.orig_rax = libc::SYS_mmap as u64;
+        let protection = (libc::PROT_READ | libc::PROT_EXEC) as u64;
+        let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE) as u64;
+        set_arguments(&mut mapping, [page, PAGE, protection, flags, u64::MAX, 0]);
+        let mapped = tracee.perform_instead(&mapping)?;
+        tracee.begin_again(&call)?;
+        if mapped == page {
+            patch(tracee, instruction, &before[8 - length..], page)?;
+        }
+        Ok(())
+    }
+}
+
+/// Writes a stub to a new page, and a jump to it over the instructions in front of `instruction`.
+fn patch(thread: Tracee, instruction: u64, displaced: &[u8], page: u64) -> std::io::Result<()> {
+    let mut code = [displaced, stub()].concat();
+    let end = code.len();
+    for (jump_end, target) in [(end - JUMP, instruction + 2), (end, instruction)] {
+        code[jump_end - 4..jump_end].copy_from_slice(&distance(page + jump_end as u64, target));
+    }
+    thread.overwrite(page, &code)?;
+    let start = instruction - displaced.len() as u64;
+    thread.overwrite(start, &[&[JMP][..], &distance(start + JUMP as u64, page)].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_instructions_are_replaced() {
+        let write = [0x8b, 0x3c, 0x24, 0xb8, 1, 0, 0, 0];
+        assert_eq!(replaceable(write, libc::SYS_write), Some(5));
+        assert_eq!(replaceable(write, libc::SYS_read), None, "these bytes are something else");
+        assert_eq!(replaceable([0x89, 0xc0, 0x8b, 0x7c, 0x24, 8, 0x31, 0xc0], 0), Some(6));
+        assert_eq!(replaceable([0xc0, 0x48, 0x8b, 0x7c, 0x24, 8, 0x31, 0xc0], 0), None, "a prefix");
+        assert_eq!(replaceable([0x0e, 0, 0, 0, 0x74, 0x17, 0x31, 0xc0], 0), None, "a branch");
+    }
+
+    #[test]
+    fn a_stub_is_near_private_code() {
+        let maps = "400000-401000 r--p 0 00:01 1 /a\n401000-402000 r-xp 0 00:01 1 /a\n\
+                    500000-501000 r-xs 0 00:01 1 /b\n501000-90000000 ---p 0 00:00 0\n\
+                    90000000-90001000 r-xp 0 00:01 1 /c\n";
+        assert_eq!(free_page_below(maps, 0x40_1234), Some(0x3f_f000));
+        assert_eq!(free_page_below(maps, 0x50_0010), None, "shared");
+        assert_eq!(free_page_below(maps, 0x9000_0010), None, "too far");
+    }
+}

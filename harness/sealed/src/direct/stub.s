@@ -1,0 +1,38 @@
+# The code in front of a patched `syscall` instruction. It makes a read or write that cannot block
+# without a stop, and leaves every other call to the original instruction. Like that instruction it
+# may change rcx and r11.
+
+    .pushsection .rodata.breakwater_sealed_stub, "a", @progbits
+    .globl breakwater_sealed_stub
+    .hidden breakwater_sealed_stub
+    .globl breakwater_sealed_stub_end
+    .hidden breakwater_sealed_stub_end
+breakwater_sealed_stub:
+    cmp rdi, {descriptors}
+    jae 2f
+    cmp rax, 64
+    jae 2f
+    movabs r11, {calls}
+    bt r11, rax
+    jnc 2f
+    # sendto and recvfrom with an address need the tracer.
+    cmp eax, {sendto}
+    jb 1f
+    test r8, r8
+    jnz 2f
+1:  movabs rcx, {page}
+    cmp byte ptr [rcx + rdi + {allowed}], 0
+    je 2f
+    cmp qword ptr [rcx + {left}], 0
+    je 2f
+    dec qword ptr [rcx + {left}]
+    add qword ptr [rcx], {cost}
+    # The kernel ignores the upper half of a descriptor, and the seccomp filter looks for it.
+    bts rdi, {mark}
+    syscall
+    mov edi, edi
+    # Two jumps, whose distances the tracer fills in: behind the original instruction, and to it.
+    .byte 0xe9, 0, 0, 0, 0
+2:  .byte 0xe9, 0, 0, 0, 0
+breakwater_sealed_stub_end:
+    .popsection

@@ -1,0 +1,120 @@
+//! The same probes run on the kernel and in sealed worlds, and must see the same.
+//!
+//! Each file `probes_*.py` is one test. It runs as a node, with several seeds, with and without a disk
+//! that can fail. `PROBE=NAME` chooses the probes whose names contain that.
+
+#[path = "../../../tests/common/skip.rs"]
+mod skip;
+#[path = "../../../tests/common/suite.rs"]
+mod suite;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use libtest_mimic::Arguments;
+use sealed::orders::{self, DiskOrder, NodeState, Order};
+use sealed::{WorldError, WorldOptions};
+use suite::Outcome;
+
+const PYTHON: &str = "/usr/bin/python3";
+const PROBES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance");
+/// The worlds: their folders, seeds, and whether the probes run on a disk.
+const WORLDS: [(&str, u64, bool); 3] =
+    [("first", 1, false), ("again", 1, false), ("disk", 2, true)];
+
+fn main() {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if let [inside, has_disk, command @ ..] = arguments.as_slice()
+        && inside == "inside"
+    {
+        return run_node(has_disk == "true", command);
+    }
+    let files = fs::read_dir(PROBES).expect("the folder of the probes");
+    let names = files.filter_map(|file| {
+        let name = file.ok()?.file_name().into_string().ok()?;
+        Some(name.strip_prefix("probes_")?.strip_suffix(".py")?.to_owned())
+    });
+    let trials = BTreeSet::from_iter(names).into_iter();
+    let trials = trials.map(|name| suite::trial(&name.clone(), move || compare(&name)));
+    // With one thread the tests run on the main thread, from which a world can be forked.
+    let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
+    libtest_mimic::run(&arguments, trials.collect()).exit();
+}
+
+/// The first program of a world: runs the command as a node, in the folder that it gets last.
+fn run_node(has_disk: bool, command: &[String]) {
+    let folder = format!("{}/n1/disk/data", sealed::NODES);
+    if has_disk {
+        orders::give::<()>(&Order::Disk(1, DiskOrder::Create)).expect("a disk");
+    }
+    fs::create_dir_all(&folder).expect("a new folder");
+    let start = Order::Start {
+        node: 1,
+        program: command[0].clone().into(),
+        arguments: [command, &[folder]].concat(),
+        log: format!("{}/seen", sealed::RUN).into(),
+    };
+    let mut state = orders::give(&start).expect("a node");
+    while let NodeState::Running { .. } = state {
+        std::thread::sleep(Duration::from_secs(1));
+        state = orders::give(&Order::State(1)).expect("a state");
+    }
+}
+
+fn compare(name: &str) -> Outcome {
+    if !Path::new(PYTHON).exists() {
+        return Outcome::Skipped(format!("there is no {PYTHON}"));
+    }
+    let wanted = std::env::var("PROBE").unwrap_or_default();
+    let command =
+        [PYTHON, "-B", "-S", &format!("{PROBES}/run.py"), name, &wanted].map(str::to_owned);
+    // The temporary folder may be in memory, where files behave differently.
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary folder");
+    let kernel = Command::new(PYTHON).args(&command[1..]).arg(folder.path()).env_clear().output();
+    let kernel = kernel.expect("Python starts");
+    let expected = String::from_utf8_lossy(&kernel.stdout);
+    assert!(kernel.status.success(), "{expected}{}", String::from_utf8_lossy(&kernel.stderr));
+    for (world, seed, has_disk) in WORLDS {
+        let folder = folder.path().join(world);
+        fs::create_dir(&folder).expect("a new folder");
+        let ended = sealed::run(options(folder.clone(), seed, has_disk, &command));
+        if let Err(WorldError::Forbidden(reason)) = ended {
+            return Outcome::Skipped(reason);
+        }
+        let seen = fs::read_to_string(folder.join("seen")).unwrap_or_default();
+        let only = |text: &str, other: &str| -> String {
+            let own = text.lines().filter(|line| !other.lines().any(|known| known == *line));
+            own.map(|line| format!("  {line}\n")).collect()
+        };
+        assert!(
+            seen == expected && ended.is_ok(),
+            "only on the kernel:\n{}only in the world `{world}`:\n{}{:?}",
+            only(&expected, &seen),
+            only(&seen, &expected),
+            ended.err()
+        );
+    }
+    let log = |world: &str| folder.path().join(world).join(sealed::CALLS);
+    assert_eq!(sealed::compare(&log("first"), &log("again")).expect("two logs"), None);
+    Outcome::Passed
+}
+
+fn options(folder: PathBuf, seed: u64, has_disks: bool, command: &[String]) -> WorldOptions {
+    let own = ["conformance".to_owned(), "inside".to_owned(), has_disks.to_string()];
+    WorldOptions {
+        folder,
+        program: std::env::current_exe().expect("a running program has a path"),
+        arguments: own.iter().chain(command).map(Into::into).collect(),
+        environment: Vec::new(),
+        seed,
+        limit: Duration::from_secs(3_600),
+        full_log: false,
+        has_disks,
+        keeps_data: false,
+        shows_output: false,
+        leaks_clock: false,
+    }
+}
