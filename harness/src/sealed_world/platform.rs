@@ -9,11 +9,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use platform::disk::Disks;
 use platform::{
-    ClockSetting, Clocks, Endpoint, Fabric, Link, LinkConditions, LinkCounters, LinkMeasurement,
-    NodeCommand, NodeId, PacketTrain, Platform, PlatformError, ProbeResult, ProcessControl,
-    ProcessState, SetClock, find_program, own_process, real_time,
+    ClockSetting, Clocks, Connections, Endpoint, Fabric, Link, LinkConditions, LinkCounters,
+    LinkMeasurement, NodeCommand, NodeId, PacketTrain, Platform, PlatformError, ProbeResult,
+    ProcessControl, ProcessState, SetClock, TcpCounters, find_program, own_process, real_time,
 };
-use sealed::orders::{self, Counters, DiskOrder, NodeState, Order, Probed};
+use sealed::orders::{self, Counters, DiskOrder, NodeState, Order};
+use sealed::requests::{self, Measured, PacketCounters, PacketFaults, Request};
 use serde::de::DeserializeOwned;
 
 use super::device::SealedDevice;
@@ -34,10 +35,11 @@ pub(super) const NOTES: [&str; 7] = [
     "exact: faults begin and end at the planned moment of virtual time",
     "not exact: computing takes no time, so overload and long pauses of a garbage collector never \
      show",
-    "not explored: races between two system calls, because threads change only there",
-    "connections carry bytes and not packets: a loss is a delay, and acknowledgements are never \
-     lost",
-    "the data of the nodes is in memory, and a sync takes no time unless a fault slows it down",
+    "threads change and stall for up to 51 ms at system calls, as the seed draws it; races between \
+     two system calls are not explored",
+    "for TCP a lost or damaged packet is a delay, and acknowledgements are never lost",
+    "the data of the nodes is in memory, and a sync takes a time that the seed draws, mostly 0.1 to \
+     3 ms",
 ];
 
 /// Nodes in the sealed world of this process.
@@ -48,6 +50,10 @@ pub(super) struct Sealed {
 
 fn give<T: DeserializeOwned>(order: &Order) -> Result<T, PlatformError> {
     orders::give(order).map_err(|error| PlatformError::Unsupported(error.to_string()))
+}
+
+fn send<T: DeserializeOwned>(request: &Request) -> Result<T, PlatformError> {
+    requests::send(request).map_err(|error| PlatformError::Unsupported(error.to_string()))
 }
 
 fn state(state: NodeState) -> ProcessState {
@@ -152,13 +158,12 @@ impl ProcessControl for Sealed {
 fn probe(
     links: &[Link],
     train: PacketTrain,
-) -> Result<Vec<(NodeId, NodeId, Probed)>, PlatformError> {
+) -> Result<Vec<(NodeId, NodeId, Measured)>, PlatformError> {
     let PacketTrain { packets, size, spacing, .. } = train;
     let spacing = spacing.as_nanos() as u64;
     let each = links.iter().map(|&(from, to)| {
         let link = (from.0, to.0);
-        let probed = give(&Order::Probe { link, packets, size, spacing })?;
-        Ok((from, to, probed))
+        Ok((from, to, send(&Request::Measure { link, packets, size, spacing })?))
     });
     each.collect()
 }
@@ -179,7 +184,7 @@ impl Fabric for Sealed {
             spacing: Duration::ZERO,
             patience: Duration::ZERO,
         };
-        let result = |(from, to, probed): (_, _, Probed)| ProbeResult {
+        let result = |(from, to, Measured { probed, .. })| ProbeResult {
             from,
             to,
             sent: PROBES,
@@ -197,21 +202,44 @@ impl Fabric for Sealed {
         conditions: &BTreeMap<Link, LinkConditions>,
         _seed: u64,
     ) -> Result<(), PlatformError> {
-        let each = conditions.iter().map(|((from, to), it)| {
+        let each = conditions.iter().map(|((from, to), link)| {
             let conditions = orders::LinkConditions {
-                delay: it.delay.as_nanos() as u64,
-                jitter: it.jitter.as_nanos() as u64,
-                loss: it.loss,
-                rate: it.rate,
+                delay: link.delay.as_nanos() as u64,
+                jitter: link.jitter.as_nanos() as u64,
+                loss: link.loss,
+                rate: link.rate,
             };
-            (orders::link_key((from.0, to.0)), conditions)
+            let mut faults = PacketFaults::default();
+            faults.duplication = link.duplication;
+            faults.reordering = link.reordering;
+            faults.corruption = link.corruption;
+            faults.resets = link.resets;
+            faults.forgets_connections = link.connections == Connections::New;
+            (orders::link_key((from.0, to.0)), (conditions, faults))
         });
-        give(&Order::Shape(each.collect()))
+        send(&Request::ShapePackets(each.collect()))
     }
 
     fn carried(&self) -> LinkCounters {
         let counters: Counters = give(&Order::Counters).unwrap_or_default();
-        LinkCounters { packets: counters.shaped, lost: counters.lost, ..LinkCounters::default() }
+        let packets: PacketCounters = send(&Request::PacketCounters).unwrap_or_default();
+        LinkCounters {
+            packets: counters.shaped,
+            lost: counters.lost,
+            duplicated: packets.duplicated,
+            reordered: packets.reordered,
+            corrupted: packets.corrupted,
+            reset: packets.reset,
+            forgotten: packets.forgotten,
+            overflowed: packets.overflowed,
+        }
+    }
+
+    /// The link drops a damaged packet, so no node sees a wrong checksum.
+    fn tcp_counters(&self, node: NodeId) -> Result<TcpCounters, PlatformError> {
+        let packets: PacketCounters = send(&Request::PacketCounters)?;
+        let resets = packets.connections_reset.get(&node.0).copied().unwrap_or(0);
+        Ok(TcpCounters { resets, checksum_errors: 0 })
     }
 
     fn measure(
@@ -219,15 +247,15 @@ impl Fabric for Sealed {
         links: &[Link],
         train: PacketTrain,
     ) -> Result<Vec<LinkMeasurement>, PlatformError> {
-        let measurement = |(from, to, probed): (_, _, Probed)| {
+        let measurement = |(from, to, Measured { probed, duplicates, overtaken, .. })| {
             let bits = u64::from(probed.arrived.saturating_sub(1)) * train.size as u64 * 8;
             LinkMeasurement {
                 from,
                 to,
                 sent: train.packets,
                 arrived: probed.arrived,
-                duplicates: 0,
-                overtaken: 0,
+                duplicates,
+                overtaken,
                 delay: probed.delay.map(Duration::from_nanos),
                 rate: (probed.span > 0).then(|| bits * 1_000_000_000 / probed.span),
             }

@@ -9,9 +9,6 @@ use systems::Adapter;
 use crate::run::args::{RunArgs, World};
 use crate::usage::BadUsage;
 
-/// Faults of single packets. A sealed world carries the bytes of connections.
-const OF_PACKETS: [&str; 5] = ["duplicate", "reorder", "corrupt", "reset", "half-open"];
-
 /// It damages files that have not changed for a while.
 const CORRUPT_FILE: &str = "corrupt-file";
 
@@ -60,9 +57,7 @@ pub(crate) fn check_run(folder: &Path, info: &RunInfo) -> Result<(), BadUsage> {
 
 /// The reason why a sealed world does not have this fault, or none if it has it.
 pub(crate) fn missing(kind: &FaultKind) -> Option<&'static str> {
-    if OF_PACKETS.contains(&kind.name) {
-        Some("connections carry bytes there, not packets")
-    } else if kind.name == CORRUPT_FILE {
+    if kind.name == CORRUPT_FILE {
         Some("files have no times there, so the ones at rest are not known")
     } else {
         None

@@ -15,6 +15,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed::a_leak_is_found_and_named", a_leak_is_found_and_named),
     ("sealed::what_does_not_work_there_is_refused", what_does_not_work_there_is_refused),
     ("sealed::disks_fail_as_in_the_real_world", disks_fail_as_in_the_real_world),
+    ("sealed::packets_fail_as_in_the_real_world", packets_fail_as_in_the_real_world),
     ("sealed::drawn_runs_side_by_side_repeat", drawn_runs_side_by_side_repeat),
     ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
     ("sealed::a_killed_leader_of_etcd_needs_a_snapshot", a_killed_leader_of_etcd_needs_a_snapshot),
@@ -91,6 +92,21 @@ fn a_violation_is_explained_and_shrunk() -> Result<(), Skipped> {
     shrunk.assert_code(0);
     assert!(shrunk.stdout.contains("failed 3 of 3 times"), "{}", shrunk.stdout);
     assert!(!run.text("shrunk.toml").contains("fault = \"pause\""));
+    Ok(())
+}
+
+fn packets_fail_as_in_the_real_world() -> Result<(), Skipped> {
+    let faults = ["duplicate", "reorder", "corrupt", "reset", "half-open"];
+    let step = |(number, fault)| {
+        format!("{{ at = '{}s', for = '2s', fault = '{fault}', variant = 'all' }},", 1 + 3 * number)
+    };
+    let steps: String = faults.iter().enumerate().map(step).collect();
+    let options = "world = 'sealed', nodes = 3, time-limit = '17s', rate = 20, seed = '7'";
+    let dir = TestFolder::new();
+    let run = run_scenario(&dir, &format!("format = 1\noptions = {{ {options} }}\nstep = [{steps}]"), 0)?;
+    for fault in faults {
+        assert_eq!(run.installed(fault).len(), 1, "{fault}");
+    }
     Ok(())
 }
 
@@ -356,7 +372,6 @@ fn what_does_not_work_there_is_refused() -> Result<(), Skipped> {
     let dir = TestFolder::new();
     for (options, words) in [
         (["--faults", "corrupt-file"], "files have no times there"),
-        (["--faults", "partition,reorder"], "connections carry bytes"),
         (["--system", "consul"], "its nodes need UDP"),
     ] {
         let refused = dir.run(&["--world", "sealed", options[0], options[1]]);

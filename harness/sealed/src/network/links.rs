@@ -90,7 +90,10 @@ impl Links {
         let is_forgotten =
             self.shaped.get(&link_key(link)).is_some_and(|link| opened < link.knows_since);
         self.counters.cut += u64::from(is_cut);
-        self.packets.forgotten += u64::from(is_forgotten && !is_cut);
+        if is_forgotten && !is_cut {
+            self.counters.shaped += 1;
+            self.packets.forgotten += 1;
+        }
         !is_cut && !is_forgotten && !self.off.contains(&link.1)
     }
 

@@ -154,7 +154,7 @@ def probe_contended_locks():
             reader, writer = os.pipe()
 
             def hold():
-                own = open("lock", "w")
+                own = os.open("lock", os.O_WRONLY)
                 lock(own, fcntl.LOCK_EX)
                 os.write(writer, b"held")
                 time.sleep(0.1)
@@ -171,10 +171,10 @@ def probe_contended_locks():
 
 
 def probe_a_signal_ends_the_wait_for_a_lock():
-    first, second = open("lock", "w"), open("lock", "w")
+    first, second = (os.open("lock", os.O_CREAT) for _ in range(2))
     fcntl.flock(first, fcntl.LOCK_EX)
     alarms(False)
-    return c_call("flock", second.fileno(), fcntl.LOCK_EX)
+    return c_call("flock", second, fcntl.LOCK_EX)
 
 
 def probe_named_pipe():

@@ -1,4 +1,4 @@
-"""Runs each function `probe_*` of one file in a process and folder of its own, and prints its result.
+"""Runs each `probe_*` of one file in a process and folder of its own, and prints its result.
 
 usage: run.py NAME PART_OF_PROBE_NAMES FOLDER
 """

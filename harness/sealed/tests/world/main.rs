@@ -13,7 +13,9 @@
 
 mod crashes;
 mod disks;
+mod networks;
 mod programs;
+mod schedules;
 mod servers;
 #[path = "../../../tests/common/skip.rs"]
 mod skip;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use sealed::orders::{self, NodeState, Order};
 
-use crate::{crashes, disks, servers};
+use crate::{crashes, disks, networks, schedules, servers};
 
 /// A program: its name, and what it does.
 type Program = (&'static str, fn());
@@ -36,6 +36,11 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("files", files),
     ("nodes", nodes),
     ("cuts", cuts),
+    ("datagrams-under-faults", networks::datagrams_under_faults),
+    ("timeouts-of-connections", networks::timeouts_of_connections),
+    ("resets-and-forgotten-connections", networks::resets_and_forgotten_connections),
+    ("silence-without-power", networks::silence_without_power),
+    ("races-at-calls-that-do-not-block", schedules::races),
     ("power-loss", disks::power_loss),
     ("torn-writes", disks::torn_writes),
     ("failing-disks", disks::failing_disks),
@@ -298,6 +303,8 @@ pub(crate) fn start(node: u16, role: &str) {
 fn node(role: &str) {
     match role {
         "counter" => counter(),
+        "echo" => networks::echo(),
+        "racing" => schedules::racing(),
         "careful" => crashes::node(false),
         "hasty" => crashes::node(true),
         _ => panic!("there is no node {role}"),
