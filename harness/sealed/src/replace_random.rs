@@ -42,11 +42,9 @@ pub(crate) fn replace(thread: Tracee, place: u64) -> io::Result<()> {
 
 /// The offsets of `0F C7 /6` and `0F C7 /7` with a register.
 fn places(code: &[u8]) -> Vec<usize> {
-    let candidates = code
-        .windows(3)
-        .enumerate()
-        .filter(|(_, window)| window[1] == 0xc7 && window[0] == 0x0f && window[2] >= 0xf0);
-    candidates.map(|(place, _)| place).filter(|&place| is_instruction(code, place)).collect()
+    let has_register = |place: &usize| code.get(place + 2).is_some_and(|operand| *operand >= 0xf0);
+    let candidates = memchr::memmem::find_iter(code, &[0x0f, 0xc7]).filter(has_register);
+    candidates.filter(|&place| is_instruction(code, place)).collect()
 }
 
 /// Whether most decoders that start in front of the bytes find the instruction that ends with them.

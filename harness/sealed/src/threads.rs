@@ -197,6 +197,8 @@ pub(crate) struct Threads {
     /// The awaited descriptors, and the thread of each.
     polls: Vec<libc::pollfd>,
     pollers: Vec<Id>,
+    /// Threads that a poll has woken since the last run of a thread of their node.
+    polled: Vec<Id>,
     /// Threads that wait for a child, a connection, a disk or the kernel.
     others: BTreeSet<Id>,
 }
@@ -302,20 +304,34 @@ impl Threads {
         }
     }
 
-    /// Wakes the threads whose time has come, or whose descriptors are ready.
+    /// Wakes the threads whose time has come.
     pub(crate) fn wake_due(&mut self, now: u64) {
         while let Some(&(deadline, id)) = self.deadlines.first()
             && deadline <= now
         {
             self.wake(id);
         }
-        if self.polls.is_empty() {
-            return;
-        }
+    }
+
+    /// Wakes the threads whose descriptors are ready.
+    pub(crate) fn wake_polled(&mut self) {
         poll_now(&mut self.polls);
         while let Some(place) = self.polls.iter().position(|poll| poll.revents != 0) {
-            self.wake(self.pollers[place]);
+            let id = self.pollers[place];
+            self.wake(id);
+            self.polled.push(id);
         }
+    }
+
+    /// Whether the descriptors that woke a thread are certain to be still ready.
+    pub(crate) fn is_still_ready(&self, id: Id) -> bool {
+        self.polled.contains(&id)
+    }
+
+    /// Tells that a thread of a node runs, which may use up what woke the others.
+    pub(crate) fn note_run(&mut self, node: u16) {
+        let all = &self.all;
+        self.polled.retain(|id| all[*id as usize].as_ref().is_some_and(|other| other.node != node));
     }
 
     /// Those threads that wait for a child, a connection, a disk or the kernel, and whose wait fits.

@@ -22,6 +22,15 @@ impl World {
     pub(crate) fn run_thread(&mut self, id: Id, next_event: u64) -> Result<(), WorldError> {
         let Some(node) = self.threads.get(&id).map(|thread| thread.node) else { return Ok(()) };
         let mut turn = self.schedule.turn(node, self.clock.now);
+        let calls = turn.calls;
+        self.run_turn(id, next_event, &mut turn)?;
+        self.threads.note_run(node);
+        // One call may have begun in an earlier turn.
+        self.network.note_calls((calls - turn.calls) as usize + 1);
+        Ok(())
+    }
+
+    fn run_turn(&mut self, id: Id, next_event: u64, turn: &mut Turn) -> Result<(), WorldError> {
         for _ in 0..STOPS_MAX {
             let state = self.threads.get(&id).map(|thread| thread.state());
             let Some(&State::Ready(next)) = state else { return Ok(()) };
@@ -33,12 +42,12 @@ impl World {
                 continue;
             }
             let limit = next_event.min(self.clock.now + CLOCK_SLICE);
-            let stop = self.resume(id, next, limit, &mut turn)?;
+            let stop = self.resume(id, next, limit, turn)?;
             self.notice_wakes_in_kernel()?;
             match stop {
                 Stop::Ended(status) => return self.thread_ended(id, status),
                 Stop::Call => {
-                    if self.call_began(id, &mut turn)? {
+                    if self.call_began(id, turn)? {
                         return Ok(());
                     }
                 }
@@ -88,10 +97,11 @@ impl World {
         let process = self.processes.get(&thread.process).ok_or(WorldError::Lost)?;
         let node = thread.node;
         let until = if thread.in_call { Until::CallEnd } else { Until::Event };
-        // A crash point counts writes, and a write may wake a thread that sleeps in the kernel.
+        // A crash point counts writes.
         let direct_calls = if self.awaited.is_some() { 0 } else { turn.calls };
         self.clock.show(node, limit);
         self.clock.allow_direct(node, direct_calls, &process.direct);
+        self.threads.note_run(node);
         let stop = if next == Next::BusyWait {
             self.continue_busy_wait(id)
         } else {

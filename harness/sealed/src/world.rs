@@ -188,7 +188,6 @@ impl World {
                 None => {
                     let branches_at = branch.map_or(u64::MAX, |branch| branch.at - WALL_START);
                     self.clock.now = next_event.ok_or(WorldError::Deadlock)?.min(branches_at);
-                    self.network.nothing_was_sent();
                 }
             }
         };
@@ -209,16 +208,22 @@ impl World {
 
     /// Lets everything happen that is due, and wakes the threads that waited for it.
     fn catch_up(&mut self) -> Result<(), WorldError> {
-        self.network.carry(self.clock.now).map_err(WorldError::Trace)?;
+        let has_timer = self.timers.next().is_some_and(|due| due <= self.clock.now);
+        let has_changed = self.network.carry(self.clock.now).map_err(WorldError::Trace)?;
         for node in self.network.take_nodes_with_errors() {
             // Only the tracer knows the error, so it must see the next call at that socket.
             for process in self.processes.values_mut().filter(|process| process.node == node) {
                 process.direct.forbid_all();
             }
         }
-        self.fire_timers()?;
+        if has_timer {
+            self.fire_timers()?;
+        }
         self.notice_wakes_in_kernel()?;
         self.threads.wake_due(self.clock.now);
+        if has_changed || has_timer {
+            self.threads.wake_polled();
+        }
         let is_open =
             |wait: &Wait| matches!(wait, Wait::Connection(id) if !self.network.is_opening(*id));
         self.threads.wake_where(is_open);

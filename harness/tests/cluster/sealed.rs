@@ -103,7 +103,8 @@ fn packets_fail_as_in_the_real_world() -> Result<(), Skipped> {
     let steps: String = faults.iter().enumerate().map(step).collect();
     let options = "world = 'sealed', nodes = 3, time-limit = '17s', rate = 20, seed = '7'";
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, &format!("format = 1\noptions = {{ {options} }}\nstep = [{steps}]"), 0)?;
+    let run =
+        run_scenario(&dir, &format!("format = 1\noptions = {{ {options} }}\nstep = [{steps}]"), 0)?;
     for fault in faults {
         assert_eq!(run.installed(fault).len(), 1, "{fault}");
     }

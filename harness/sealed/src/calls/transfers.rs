@@ -136,7 +136,15 @@ impl World {
         let flags = message_flags(number, arguments);
         match known.kind {
             _ if matches!(number, SYS_pread64 | SYS_pwrite64) => return self.leave(),
-            Kind::File => return self.leave(),
+            Kind::File => {
+                // The history and the output of the harness.
+                let process = self.process_of(id)?;
+                let is_on_disk = process.on_disks.get(&descriptor).is_some_and(Option::is_some);
+                if self.caller(id)?.process == 0 && number == SYS_write && !is_on_disk {
+                    self.allow_direct(id, descriptor)?;
+                }
+                return self.leave();
+            }
             Kind::Datagram(key) => return self.send_or_receive(id, number, key),
             Kind::Tcp(key) => {
                 if let Some(action) = self.prepare_tcp(id, number, key)? {
@@ -213,6 +221,9 @@ impl World {
         let writes = is_write(number) || number == SYS_sendfile;
         if message_flags(number, arguments) & (MSG_OOB | MSG_FASTOPEN) != 0 {
             return self.refused(id, "MSG_OOB or MSG_FASTOPEN with TCP", EOPNOTSUPP);
+        }
+        if number == SYS_sendmmsg {
+            self.network.note_calls(usize::MAX);
         }
         let socket = self.network.socket(key)?;
         if socket.error != 0 {

@@ -40,6 +40,13 @@ impl World {
         let (tracee, [descriptor, address, most, timeout, ..]) = self.call_of(id)?;
         let most = usize::try_from(most as i32).unwrap_or(0).min(EVENTS_MAX);
         let epoll = self.process_of_mut(id)?.copy_kept(descriptor as i32)?;
+        let is_first = self.caller(id)?.deadline.is_none();
+        if !self.options.full_log && !is_first && self.threads.is_still_ready(id) {
+            return self.leave();
+        }
+        if is_first && number != SYS_epoll_pwait2 {
+            self.try_epoll_directly(id)?;
+        }
         let mut events = [epoll_event { events: 0, u64: 0 }; EVENTS_MAX];
         // SAFETY: `most` is at most the length of the array; no waiting.
         let count = unsafe { epoll_wait(epoll.as_raw_fd(), events.as_mut_ptr(), most as i32, 0) };

@@ -33,8 +33,10 @@ pub(crate) const READ_COST: u64 = 100;
 const PAGE: usize = 4096;
 /// Address of the page in every process. The code is behind it.
 pub(crate) const ADDRESS: u64 = 0x7000_0000_0000;
-/// Offsets in the page for [`crate::direct`]: the number of calls left, and the allowed descriptors.
+/// Offsets in the page for [`crate::direct`]: the number of calls left, room for two registers,
+/// and the allowed descriptors.
 pub(crate) const DIRECT_CALLS_LEFT: usize = 40;
+pub(crate) const DIRECT_SAVED: usize = 48;
 pub(crate) const DIRECT_DESCRIPTORS: usize = 1024;
 
 /// Whether an address in a program is in the clock functions.

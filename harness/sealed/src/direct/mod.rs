@@ -1,4 +1,5 @@
 //! Reads and writes that cannot block, without a stop. They are half of a server's system calls.
+//! An epoll_wait(2) that has events at once needs no stop either.
 //!
 //! ```text
 //! program: jmp ──> stub: displaced instructions; is the descriptor allowed, are calls left?
@@ -54,6 +55,9 @@ std::arch::global_asm!(
     descriptors = const DESCRIPTORS,
     calls = const CALL_BITS,
     sendto = const libc::SYS_sendto,
+    epoll_wait = const libc::SYS_epoll_wait,
+    epoll_pwait = const libc::SYS_epoll_pwait,
+    saved = const clock::DIRECT_SAVED,
     page = const clock::ADDRESS,
     allowed = const clock::DIRECT_DESCRIPTORS,
     left = const clock::DIRECT_CALLS_LEFT,
@@ -105,7 +109,9 @@ impl Direct {
 fn replaceable(before: [u8; 8], number: i64) -> Option<usize> {
     match before {
         // mov eax, NUMBER
-        [.., 0xb8, low, 0, 0, 0] if i64::from(low) == number => Some(5),
+        [.., 0xb8, low, high, 0, 0] if i64::from(u16::from_le_bytes([low, high])) == number => {
+            Some(5)
+        }
         // glibc's read: mov edi, [rsp + N]; xor eax, eax
         [.., 0x8b, 0x7c, 0x24, _, 0x31, 0xc0] if before[1] & 0xf0 != 0x40 => Some(6),
         // Go: mov rsi, rcx; mov rdi, rbx
@@ -154,6 +160,18 @@ impl World {
             return Ok(());
         };
         *allowed = 1;
+        self.count_stop(id)
+    }
+
+    /// Lets further calls of epoll_wait(2) return without a stop if they have events.
+    pub(crate) fn try_epoll_directly(&mut self, id: Id) -> Result<(), Trouble> {
+        if self.options.full_log { Ok(()) } else { self.count_stop(id) }
+    }
+
+    /// Patches the instruction at which a thread has stopped, if that happened often enough.
+    fn count_stop(&mut self, id: Id) -> Result<(), Trouble> {
+        let Some(thread) = self.threads.get(&id) else { return Ok(()) };
+        let Some(process) = self.processes.get_mut(&thread.process) else { return Ok(()) };
         let stops = process.direct.stops.entry(thread.call.rip).or_default();
         *stops = stops.saturating_add(1);
         if *stops != STOPS_BEFORE_PATCH {

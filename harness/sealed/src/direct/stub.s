@@ -1,6 +1,6 @@
 # The code in front of a patched `syscall` instruction. It makes a read or write that cannot block
-# without a stop, and leaves every other call to the original instruction. Like that instruction it
-# may change rcx and r11.
+# without a stop, and tries an epoll_wait without its timeout. Every other call is left to the original
+# instruction. Like that instruction it may change rcx and r11.
 
     .pushsection .rodata.breakwater_sealed_stub, "a", @progbits
     .globl breakwater_sealed_stub
@@ -8,6 +8,10 @@
     .globl breakwater_sealed_stub_end
     .hidden breakwater_sealed_stub_end
 breakwater_sealed_stub:
+    cmp rax, {epoll_wait}
+    je 3f
+    cmp rax, {epoll_pwait}
+    je 4f
     cmp rdi, {descriptors}
     jae 2f
     cmp rax, 64
@@ -31,8 +35,31 @@ breakwater_sealed_stub:
     bts rdi, {mark}
     syscall
     mov edi, edi
+    jmp 5f
+
+    # No signal handler runs in here, unless the call has a mask of its own.
+4:  test r8, r8
+    jnz 2f
+3:  test r10d, r10d
+    jz 2f
+    movabs rcx, {page}
+    cmp qword ptr [rcx + {left}], 0
+    je 2f
+    mov [rcx + {saved}], rax
+    mov [rcx + {saved} + 8], r10
+    xor r10d, r10d
+    syscall
+    movabs rcx, {page}
+    mov r10, [rcx + {saved} + 8]
+    test rax, rax
+    jnz 6f
+    mov rax, [rcx + {saved}]
+    jmp 2f
+6:  dec qword ptr [rcx + {left}]
+    add qword ptr [rcx], {cost}
+
     # Two jumps, whose distances the tracer fills in: behind the original instruction, and to it.
-    .byte 0xe9, 0, 0, 0, 0
+5:  .byte 0xe9, 0, 0, 0, 0
 2:  .byte 0xe9, 0, 0, 0, 0
 breakwater_sealed_stub_end:
     .popsection

@@ -11,6 +11,12 @@ use super::unix;
 /// Most bytes under way in one direction; beyond them the sender has to wait.
 const WINDOW: usize = 256 << 10;
 
+/// Kernel memory that may stay in use after the tracer has read the data. A socket with up to 52 KiB
+/// is still writable.
+const PEEKED_MAX: usize = 48 << 10;
+/// Most kernel memory for one write, besides twice its data.
+const WRITE_OVERHEAD: usize = 1280;
+
 /// One end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Side {
@@ -55,6 +61,10 @@ pub(super) struct End {
     pub(super) socket: u64,
     /// The tracer's end of that socket; none if the node has forgotten the connection.
     pub(super) file: Option<OwnedFd>,
+    /// Bytes that were read, and are still in that socket.
+    peeked: usize,
+    /// The kernel memory that they take at most.
+    peeked_cost: usize,
     segments: VecDeque<(u64, Part)>,
     bytes: usize,
     /// Arrival of the last segment; later ones do not overtake it.
@@ -100,17 +110,33 @@ impl End {
         End { node, socket, ..End::default() }
     }
 
-    /// Takes over the next part of what the program sent, if there is room.
-    pub(super) fn receive(&mut self, buffer: &mut [u8]) -> Option<Part> {
+    /// Takes over the next part of what the program sent, if there is room. It has made at most
+    /// so many writes since the last time.
+    ///
+    /// Removing data from a Unix socket wakes its writer with EPOLLOUT, which TCP does only after a
+    /// full buffer. Those wake-ups were a third of all, so data is removed in batches.
+    pub(super) fn receive(&mut self, buffer: &mut [u8], writes: usize) -> Option<Part> {
         let file = self.file.as_ref().filter(|_| self.has_room() && !self.is_finished)?;
-        let part = match unix::receive(file, buffer) {
+        let part = match unix::peek(file, buffer) {
             Err(Errno::EAGAIN) => return None,
             Ok(0) => Part::End,
-            Ok(count) => return Some(Part::Data(buffer[..count].to_vec())),
+            Ok(count) => {
+                self.peeked += count;
+                self.peeked_cost += 2 * count + count.min(writes) * WRITE_OVERHEAD;
+                Part::Data(buffer[..count].to_vec())
+            }
             // The program closed its socket without reading everything.
             Err(_) => Part::Reset,
         };
-        self.is_finished = true;
+        self.is_finished = !matches!(part, Part::Data(_));
+        if self.is_finished || self.peeked_cost > PEEKED_MAX {
+            while self.peeked > 0 {
+                let length = self.peeked.min(buffer.len());
+                let Ok(count @ 1..) = unix::receive(file, &mut buffer[..length]) else { break };
+                self.peeked -= count;
+            }
+            self.peeked_cost = 0;
+        }
         Some(part)
     }
 

@@ -58,8 +58,8 @@ pub(crate) struct Network {
     serial: u64,
     /// Reports data at the tracer's ends.
     watcher: Epoll,
-    /// False if no thread has run since the last look at the watcher.
-    may_have_data: bool,
+    /// Most system calls since the last look at the watcher; none if no thread has run.
+    calls: Option<usize>,
     /// The socket at which programs' sockets are connected to the tracer.
     gate: OwnedFd,
     agenda: BTreeSet<(u64, Event)>,
@@ -87,7 +87,7 @@ impl Network {
             packets: BTreeMap::new(),
             serial: 0,
             watcher: Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?,
-            may_have_data: true,
+            calls: None,
             gate: unix::gate()?,
             agenda: BTreeSet::new(),
             full: BTreeSet::new(),
@@ -106,14 +106,16 @@ impl Network {
         self.agenda.first().map(|(time, _)| *time)
     }
 
-    /// Tells that only time has passed since the last [`Network::carry`].
-    pub(crate) fn nothing_was_sent(&mut self) {
-        self.may_have_data = false;
+    /// Tells that a thread has run, and has written at most so many times.
+    pub(crate) fn note_calls(&mut self, calls: usize) {
+        self.calls = Some(calls.saturating_add(self.calls.unwrap_or(0)));
     }
 
-    /// Takes over what programs have sent, and carries what is due.
-    pub(crate) fn carry(&mut self, now: u64) -> io::Result<()> {
-        if std::mem::replace(&mut self.may_have_data, true) {
+    /// Takes over what programs have sent, and carries what is due. Returns false if no socket can
+    /// have changed since the last time.
+    pub(crate) fn carry(&mut self, now: u64) -> io::Result<bool> {
+        let has_changed = self.calls.is_some() || self.next_event().is_some_and(|time| time <= now);
+        if self.calls.is_some() {
             self.collect(now)?;
             for id in std::mem::take(&mut self.full) {
                 self.advance(now, id)?;
@@ -129,7 +131,7 @@ impl Network {
                 Event::Packet(number) => self.packet_arrives(now, number)?,
             }
         }
-        Ok(())
+        Ok(has_changed)
     }
 
     /// The nodes on which a connection got an error since the last call.

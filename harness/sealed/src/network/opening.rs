@@ -171,6 +171,7 @@ impl Network {
         for (end, side) in connection.ends.iter_mut().zip(Side::BOTH) {
             end.heard = now;
             if let Some(file) = &end.file {
+                unix::peek_in_sequence(file)?;
                 self.watcher.add(file, interest(id, side))?;
             }
         }

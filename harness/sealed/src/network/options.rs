@@ -74,7 +74,7 @@ impl Options {
     }
 }
 
-fn set(socket: &impl AsRawFd, level: i32, name: i32, value: &[u8]) -> nix::Result<()> {
+pub(super) fn set(socket: &impl AsRawFd, level: i32, name: i32, value: &[u8]) -> nix::Result<()> {
     let length = value.len() as u32;
     // SAFETY: the pointer and the length are those of the slice.
     let result =

@@ -22,12 +22,16 @@ const BATCH: usize = 64;
 
 /// The events that the watcher reports for one end of a connection.
 pub(super) fn interest(id: Id, side: Side) -> EpollEvent {
-    EpollEvent::new(EpollFlags::EPOLLIN | EpollFlags::EPOLLRDHUP, u64::from(id) << 1 | side as u64)
+    EpollEvent::new(
+        EpollFlags::EPOLLIN | EpollFlags::EPOLLRDHUP | EpollFlags::EPOLLET,
+        u64::from(id) << 1 | side as u64,
+    )
 }
 
 impl Network {
     /// Takes over what programs have sent.
     pub(super) fn collect(&mut self, now: u64) -> io::Result<()> {
+        let writes = self.calls.take().unwrap_or(0);
         loop {
             let mut events = [EpollEvent::empty(); BATCH];
             let count = self.watcher.wait(&mut events, 0_u8)?;
@@ -36,7 +40,7 @@ impl Network {
             for event in &events[..count] {
                 let side = Side::BOTH[(event.data() & 1) as usize];
                 let may_end = event.events() != EpollFlags::EPOLLIN;
-                self.collect_from(now, (event.data() >> 1) as Id, side, may_end)?;
+                self.collect_from(now, (event.data() >> 1) as Id, side, writes, may_end)?;
             }
             if count < BATCH {
                 return Ok(());
@@ -44,11 +48,18 @@ impl Network {
         }
     }
 
-    fn collect_from(&mut self, now: u64, id: Id, side: Side, may_end: bool) -> io::Result<()> {
+    fn collect_from(
+        &mut self,
+        now: u64,
+        id: Id,
+        side: Side,
+        writes: usize,
+        may_end: bool,
+    ) -> io::Result<()> {
         while let Some(connection) = self.connections.get_mut(&id) {
             let route = connection.route(side);
             let end = &mut connection.ends[side as usize];
-            let Some(mut part) = end.receive(&mut self.buffer) else { break };
+            let Some(mut part) = end.receive(&mut self.buffer, writes) else { break };
             let size = if let Part::Data(data) = &part { data.len() } else { 0 };
             if part == Part::End
                 && self
@@ -92,7 +103,7 @@ impl Network {
                 && let Some(file) = &end.file
             {
                 self.watcher.add(file, interest(id, side))?;
-                self.collect_from(now, id, side, true)?;
+                self.collect_from(now, id, side, usize::MAX, true)?;
             }
         }
         if self.connections.get(&id).is_some_and(|connection| connection.is_over()) {
@@ -241,6 +252,8 @@ impl Network {
     /// Lets a node forget its connections without a word. Segments that it has sent still arrive,
     /// unless they have to be sent again.
     pub(crate) fn power_off(&mut self, now: u64, node: u16) -> io::Result<()> {
+        // The turn of the caller is not over, so its calls were not counted yet.
+        self.note_calls(usize::MAX);
         self.collect(now)?;
         self.links.off.insert(node);
         self.connections.retain(|_, connection| {

@@ -66,6 +66,16 @@ pub(super) fn receive(socket: &impl AsRawFd, buffer: &mut [u8]) -> nix::Result<u
     socket::recv(socket.as_raw_fd(), buffer, MsgFlags::MSG_DONTWAIT)
 }
 
+/// Lets each [`peek`] go on behind the last one.
+pub(super) fn peek_in_sequence(socket: &OwnedFd) -> nix::Result<()> {
+    super::options::set(socket, libc::SOL_SOCKET, libc::SO_PEEK_OFF, &0_i32.to_ne_bytes())
+}
+
+/// Reads without waiting, and leaves the data in the socket.
+pub(super) fn peek(socket: &OwnedFd, buffer: &mut [u8]) -> nix::Result<usize> {
+    socket::recv(socket.as_raw_fd(), buffer, MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_PEEK)
+}
+
 /// Drops everything that a socket has received.
 pub(super) fn drain(socket: &impl AsRawFd, buffer: &mut [u8]) {
     while let Ok(1..) = receive(socket, buffer) {}
