@@ -81,7 +81,7 @@ const RUN_OPTIONS: &[Group] = &[
     Group {
         heading: "Faults",
         common: &["faults", "scenario"],
-        further: &["interval", "program", "faults_at_once", "keep_quorum"],
+        further: &["interval", "program", "faults_at_once", "keep_quorum", "disk_model"],
     },
     Group {
         heading: "Judging",

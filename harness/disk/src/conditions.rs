@@ -12,7 +12,7 @@ pub struct DiskConditions {
     pub full: bool,
     /// Rate of writes that fail with EIO.
     pub write_errors: f64,
-    /// Rate of fsyncs that fail with EIO; the changes that they cover do not become durable.
+    /// Rate of fsyncs that fail with EIO; they drop the data that they should have written.
     pub sync_errors: f64,
     /// Behaviour of the other fsyncs.
     pub syncs: Syncs,
@@ -21,7 +21,7 @@ pub struct DiskConditions {
 /// Behaviour of fsyncs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Syncs {
-    /// They end at once.
+    /// They take their usual time.
     Prompt,
     /// Each takes a random time within these limits.
     Slow(Duration, Duration),

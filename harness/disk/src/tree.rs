@@ -9,37 +9,46 @@
 //! A path is a directory's number and a name, and a file is open as long as the caller keeps its
 //! number. The methods `note_...` only record a change that somebody else is about to make.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, FallocateFlags, OFlag, openat, renameat};
-use nix::sys::stat::{Mode, mkdirat};
-use nix::unistd::{UnlinkatFlags, linkat, unlinkat};
+use nix::sys::stat::{Mode, SFlag, mkdirat, mknodat};
+use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
 
+use crate::dropped::Dropped;
 use crate::inode::Inode;
-use crate::undo::{DirectoryEntry, FileChange, Moment, NameChange, NameRule, UndoLog};
+use crate::model::{DiskModel, NameRule, PAGE};
+use crate::names::{DirectoryEntry, NameChange, Saved};
+use crate::report::LossReport;
+use crate::undo::{FileChange, Moment, UndoLog};
 
 /// The number of the root directory, as FUSE requires it.
 pub const ROOT: u64 = 1;
 
-/// Memory limit of the undo log. Changes beyond it become durable.
-const UNDO_BYTES_MAX: usize = 64 << 20;
+/// Most files that are remembered as truncated and still open.
+const TRUNCATED_MAX: usize = 1024;
 
 /// The files of one disk.
 #[derive(Debug)]
 pub struct Tree {
     pub(crate) lost: Arc<Inode>,
-    root: Arc<Inode>,
-    rule: NameRule,
+    pub(crate) root: Arc<Inode>,
     /// Inodes that the kernel knows, with the number of lookups.
     known: HashMap<u64, (Arc<Inode>, u64)>,
     pub(crate) undo: UndoLog,
+    pub(crate) dropped: Dropped,
+    /// Files that were truncated to nothing, and not closed since.
+    pub(crate) truncated: BTreeSet<u64>,
+    pub(crate) last_loss: LossReport,
     lost_names: u64,
     /// Changes that became durable because of the limit.
     pub written_back: u64,
@@ -59,15 +68,31 @@ impl Tree {
             std::fs::create_dir_all(path)?;
             Ok(Arc::new(Inode::new(File::open(path)?)?))
         };
-        Ok(Tree {
+        let mut tree = Tree {
             lost: folder(lost)?,
             root: folder(files)?,
-            rule,
             known: HashMap::new(),
-            undo: UndoLog::new(UNDO_BYTES_MAX),
+            undo: UndoLog::default(),
+            dropped: Dropped::default(),
+            truncated: BTreeSet::new(),
+            last_loss: LossReport::default(),
             lost_names: 0,
             written_back: 0,
-        })
+        };
+        tree.set_model(rule.into());
+        Ok(tree)
+    }
+
+    /// Changes the model. Everything becomes durable.
+    pub fn set_model(&mut self, model: DiskModel) {
+        self.sync_all();
+        self.undo.model = model;
+    }
+
+    /// Sets the time, which never goes back. Under [`DiskModel::Ext4`] old changes become durable.
+    pub fn advance(&mut self, time: Duration) {
+        self.undo.advance(time);
+        self.release();
     }
 
     /// The file or directory with this number, which the caller must have looked up.
@@ -146,6 +171,31 @@ impl Tree {
         self.look_up(parent, name)
     }
 
+    /// Creates a symbolic link.
+    pub fn make_symlink(
+        &mut self,
+        parent: u64,
+        name: &OsStr,
+        target: &Path,
+    ) -> io::Result<Arc<Inode>> {
+        let directory = self.inode(parent)?;
+        symlinkat(target, &directory, name)?;
+        self.note_created(directory, name);
+        self.look_up(parent, name)
+    }
+
+    /// Creates a FIFO, the file of a socket, or an empty file, as the type in `mode` says.
+    pub fn make_node(&mut self, parent: u64, name: &OsStr, mode: u32) -> io::Result<Arc<Inode>> {
+        let kind = SFlag::from_bits_truncate(mode) & SFlag::S_IFMT;
+        if ![SFlag::S_IFIFO, SFlag::S_IFSOCK, SFlag::S_IFREG].contains(&kind) {
+            return Err(Errno::EPERM.into());
+        }
+        let directory = self.inode(parent)?;
+        mknodat(&directory, name, kind, Mode::from_bits_truncate(mode), 0)?;
+        self.note_created(directory, name);
+        self.look_up(parent, name)
+    }
+
     /// Adds a hard link to a file.
     pub fn link(&mut self, number: u64, parent: u64, name: &OsStr) -> io::Result<Arc<Inode>> {
         let (inode, directory) = (self.inode(number)?, self.inode(parent)?);
@@ -159,15 +209,15 @@ impl Tree {
     /// Records a new name. It may turn out that it was not created.
     pub fn note_created(&mut self, directory: Arc<Inode>, name: &OsStr) {
         let at = DirectoryEntry { directory, name: name.to_owned() };
-        self.undo.name_changed(NameChange::Created { at });
+        self.name_changed(NameChange::Created { at });
     }
 
     /// Removes a file or an empty directory.
     pub fn remove(&mut self, parent: u64, name: &OsStr) -> io::Result<()> {
         let directory = self.inode(parent)?;
-        let (saved, inode) = self.set_aside(&directory, name)?;
+        let saved = self.set_aside(&directory, name)?;
         let at = DirectoryEntry { directory, name: name.to_owned() };
-        self.undo.name_changed(NameChange::Removed { at, saved, inode });
+        self.name_changed(NameChange::Removed { at, saved });
         Ok(())
     }
 
@@ -178,40 +228,47 @@ impl Tree {
         (new_parent, new_name): (u64, &OsStr),
     ) -> io::Result<()> {
         let (from, to) = (self.inode(parent)?, self.inode(new_parent)?);
+        let moved = Inode::find(&from, name)?.metadata()?;
         let replaced = match self.set_aside(&to, new_name) {
             Ok(replaced) => Some(replaced),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
         if let Err(error) = renameat(&from, name, &to, new_name) {
-            if let Some((saved, _)) = replaced {
-                renameat(&self.lost, saved.as_os_str(), &to, new_name)?;
+            if let Some(saved) = replaced {
+                renameat(&self.lost, saved.name.as_os_str(), &to, new_name)?;
             }
             return Err(error.into());
         }
-        self.undo.name_changed(NameChange::Renamed {
+        // The option `auto_da_alloc` of ext4 writes a file before it replaces another one.
+        if replaced.is_some() {
+            self.undo.flush_with_next(moved.ino());
+        }
+        self.name_changed(NameChange::Renamed {
             from: DirectoryEntry { directory: from, name: name.to_owned() },
             to: DirectoryEntry { directory: to, name: new_name.to_owned() },
             replaced,
+            is_directory: moved.is_dir(),
         });
         Ok(())
     }
 
     /// Moves a removed file or directory to the lost folder, from which a power loss can restore
     /// it.
-    fn set_aside(
-        &mut self,
-        directory: &Arc<Inode>,
-        name: &OsStr,
-    ) -> io::Result<(OsString, Arc<Inode>)> {
+    fn set_aside(&mut self, directory: &Inode, name: &OsStr) -> io::Result<Saved> {
         let inode = Inode::find(directory, name)?;
         if inode.metadata()?.is_dir() && std::fs::read_dir(inode.path())?.next().is_some() {
             return Err(Errno::ENOTEMPTY.into());
         }
+        self.move_to_lost(directory, name)
+    }
+
+    pub(crate) fn move_to_lost(&mut self, directory: &Inode, name: &OsStr) -> io::Result<Saved> {
+        let inode = Arc::new(Inode::find(directory, name)?);
         self.lost_names += 1;
         let saved = OsString::from(self.lost_names.to_string());
         renameat(directory, name, &self.lost, saved.as_os_str())?;
-        Ok((saved, Arc::new(inode)))
+        Ok(Saved { name: saved, inode })
     }
 
     /// Writes all of `data`.
@@ -235,10 +292,25 @@ impl Tree {
         offset: u64,
         length: u64,
     ) -> io::Result<()> {
-        let metadata = file.metadata()?;
-        let change = overwritten(file, &metadata, offset, length)?;
-        self.changed(inode, &metadata, change);
+        let size = file.metadata()?.len();
+        self.note_written(inode, offset, length, old_bytes(file, size, offset, length)?, size);
         Ok(())
+    }
+
+    /// Records a write of `length` bytes over `old`, in a file of `size` bytes. `old` is shorter
+    /// than the write if that extends the file.
+    pub fn note_written(
+        &mut self,
+        inode: &Arc<Inode>,
+        offset: u64,
+        length: u64,
+        old: Vec<u8>,
+        size: u64,
+    ) {
+        if length > 0 {
+            let change = FileChange::new(offset, length, old, size);
+            self.file_changed(inode, change.range(), change);
+        }
     }
 
     /// Truncates or extends a file.
@@ -250,12 +322,22 @@ impl Tree {
 
     /// Records that a file is about to get another size. `file` must be readable.
     pub fn note_truncate(&mut self, inode: &Arc<Inode>, file: &File, size: u64) -> io::Result<()> {
-        let metadata = file.metadata()?;
-        let cut = metadata.size().saturating_sub(size);
-        let mut change = overwritten(file, &metadata, size, cut)?;
-        change.written = 0;
-        self.changed(inode, &metadata, change);
+        let old_size = file.metadata()?.len();
+        let old = old_bytes(file, old_size, size, u64::MAX)?;
+        let change = FileChange::new(size, 0, old, old_size);
+        self.file_changed(inode, size..u64::MAX, change);
+        if size == 0 && self.truncated.len() < TRUNCATED_MAX {
+            self.truncated.insert(inode.number);
+        }
         Ok(())
+    }
+
+    /// Records that a file is closed. The option `auto_da_alloc` of ext4 then writes it, if it was
+    /// truncated to nothing before.
+    pub fn note_closed(&mut self, number: u64) {
+        if self.truncated.remove(&number) {
+            self.undo.flush(number);
+        }
     }
 
     /// Allocates space, or punches a hole.
@@ -266,28 +348,49 @@ impl Tree {
         (offset, length): (u64, u64),
         mode: i32,
     ) -> io::Result<()> {
-        let flags = FallocateFlags::from_bits(mode).ok_or(Errno::EOPNOTSUPP)?;
-        let punches = FallocateFlags::FALLOC_FL_PUNCH_HOLE;
-        let keeps_size = FallocateFlags::FALLOC_FL_KEEP_SIZE;
-        let metadata = file.metadata()?;
-        let change = if flags == punches | keeps_size {
-            overwritten(file, &metadata, offset, length)?
-        } else if (flags - keeps_size).is_empty() {
-            FileChange::new(metadata.size(), 0, Vec::new(), metadata.size())
-        } else {
-            return Err(Errno::EOPNOTSUPP.into());
-        };
+        self.note_allocation(inode, file, (offset, length), mode)?;
         let signed = |number: u64| i64::try_from(number).map_err(|_| Errno::EFBIG);
-        nix::fcntl::fallocate(file, flags, signed(offset)?, signed(length)?)?;
-        self.changed(inode, &metadata, change);
+        let flags = FallocateFlags::from_bits_retain(mode);
+        Ok(nix::fcntl::fallocate(file, flags, signed(offset)?, signed(length)?)?)
+    }
+
+    /// Records that space is about to be allocated, or a hole to be punched. Other modes fail.
+    pub fn note_allocation(
+        &mut self,
+        inode: &Arc<Inode>,
+        file: &File,
+        (offset, length): (u64, u64),
+        mode: i32,
+    ) -> io::Result<()> {
+        let flags = FallocateFlags::from_bits_retain(mode);
+        let keeps_size = FallocateFlags::FALLOC_FL_KEEP_SIZE;
+        let size = file.metadata()?.len();
+        let end = offset.saturating_add(length);
+        if flags == FallocateFlags::FALLOC_FL_PUNCH_HOLE | keeps_size {
+            let change = FileChange::new(offset, 0, old_bytes(file, size, offset, length)?, size);
+            self.file_changed(inode, offset..end, change);
+        } else if !(flags - keeps_size).is_empty() {
+            return Err(Errno::EOPNOTSUPP.into());
+        } else if flags.is_empty() && end > size {
+            self.note_truncate(inode, file, end)?;
+        }
         Ok(())
     }
 
-    fn changed(&mut self, inode: &Arc<Inode>, before: &Metadata, change: FileChange) {
-        // A file without names cannot be found after a power loss.
-        if before.nlink() > 0 {
-            self.written_back += self.undo.file_changed(inode, change);
-        }
+    fn file_changed(&mut self, inode: &Arc<Inode>, range: Range<u64>, change: FileChange) {
+        self.dropped.changed(inode.number, range, self.undo.model);
+        self.undo.file_changed(inode, change);
+        self.keep_to_limit();
+    }
+
+    fn name_changed(&mut self, change: NameChange) {
+        self.undo.name_changed(change);
+        self.keep_to_limit();
+    }
+
+    fn keep_to_limit(&mut self) {
+        self.written_back += self.undo.keep_to_limit();
+        self.release();
     }
 
     /// The current moment: a sync that begins now covers all changes before it.
@@ -298,54 +401,69 @@ impl Tree {
     /// Makes the changes of a file or directory before `moment` durable.
     pub fn sync(&mut self, number: u64, moment: Moment) {
         self.undo.sync_file(number, moment);
-        let saved = match self.rule {
-            NameRule::Journal => self.undo.sync_names(moment),
-            NameRule::Directory if number == ROOT => {
-                self.undo.sync_directory(self.root.number, moment)
-            }
-            NameRule::Directory => self.undo.sync_directory(number, moment),
-        };
-        for (name, inode) in saved {
+        self.undo.commit(moment);
+        self.undo.sync_directory(if number == ROOT { self.root.number } else { number }, moment);
+        self.release();
+    }
+
+    /// Makes the changes before `moment` durable in the pages that hold this range of a file.
+    pub fn sync_range(&mut self, number: u64, range: Range<u64>, moment: Moment) {
+        let pages = range.start / PAGE * PAGE..range.end.div_ceil(PAGE).saturating_mul(PAGE);
+        self.undo.sync_range(number, &pages, moment);
+        self.undo.commit(moment);
+        self.release();
+    }
+
+    /// Makes all changes before `moment` durable, like sync(2). Dropped data stays lost.
+    pub fn sync_file_system(&mut self, moment: Moment) {
+        self.undo.sync_all(moment);
+        self.release();
+    }
+
+    /// Makes everything durable, even data that failed fsyncs have dropped.
+    pub fn sync_all(&mut self) {
+        self.dropped = Dropped::default();
+        self.sync_file_system(self.undo.now());
+    }
+
+    /// Records that a sync of a file has failed. Its unsynced data can still be read, but no later
+    /// sync saves it unless it is written again.
+    pub fn note_failed_sync(&mut self, number: u64) {
+        if let Some(queue) = self.undo.files.get(&number) {
+            self.dropped.add(queue);
+        }
+    }
+
+    /// Records that the programs on the disk start again. Under [`DiskModel::Ext4`] failed syncs
+    /// then turn out to have written their data, so that ending is a safe answer to such an error.
+    pub fn note_restart(&mut self) {
+        self.dropped.restarted(self.undo.model);
+    }
+
+    /// Deletes the files whose removal has become durable.
+    fn release(&mut self) {
+        while let Some(Saved { name, inode }) = self.undo.released.pop() {
             // A file that cannot be removed does no harm, and goes with the next power loss.
             let _ = discard(&self.lost, &name);
             if inode.is_nameless().unwrap_or(true) {
-                self.undo.forget_file(inode.number);
+                self.undo.sync_file(inode.number, self.undo.now());
+                self.dropped.changed(inode.number, 0..u64::MAX, self.undo.model);
+                self.truncated.remove(&inode.number);
             }
         }
     }
-
-    /// Makes everything durable.
-    pub fn sync_all(&mut self) {
-        let moment = self.undo.now();
-        for number in self.undo.file_numbers() {
-            self.undo.sync_file(number, moment);
-        }
-        for (name, _) in self.undo.sync_names(moment) {
-            let _ = discard(&self.lost, &name);
-        }
-    }
-
-    /// The path of the lost folder, for the caller that empties it.
-    pub(crate) fn lost_path(&self) -> PathBuf {
-        self.lost.path()
-    }
 }
 
-/// Reads the bytes that a change of `length` bytes is about to replace.
-fn overwritten(
-    file: &File,
-    metadata: &Metadata,
-    offset: u64,
-    length: u64,
-) -> io::Result<FileChange> {
-    let kept = metadata.size().saturating_sub(offset).min(length);
+/// Reads the bytes that a change of `length` bytes is about to replace in a file of `size` bytes.
+fn old_bytes(file: &File, size: u64, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+    let kept = size.saturating_sub(offset).min(length);
     let mut old = vec![0; usize::try_from(kept).map_err(|_| Errno::EFBIG)?];
     file.read_exact_at(&mut old, offset)?;
-    Ok(FileChange::new(offset, length, old, metadata.size()))
+    Ok(old)
 }
 
 /// Removes a file or an empty directory for good.
-pub(crate) fn discard(directory: &Inode, name: &OsStr) -> nix::Result<()> {
+fn discard(directory: &Inode, name: &OsStr) -> nix::Result<()> {
     match unlinkat(directory, name, UnlinkatFlags::NoRemoveDir) {
         Err(Errno::EISDIR | Errno::EPERM) => unlinkat(directory, name, UnlinkatFlags::RemoveDir),
         result => result,

@@ -175,6 +175,17 @@ pub trait ProcessControl: Send + Sync {
     /// Sends SIGKILL to the whole node, and waits until it is gone.
     fn kill(&self, node: NodeId) -> Result<ProcessState, PlatformError>;
 
+    /// Kills the node so that its connections get no FIN or RST until its next start, if
+    /// [`ProcessControl::powers_off_silently`]. Otherwise like [`ProcessControl::kill`].
+    fn power_off(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        self.kill(node)
+    }
+
+    /// Whether peers hear nothing after [`ProcessControl::power_off`] without a cut of the fabric.
+    fn powers_off_silently(&self) -> bool {
+        false
+    }
+
     /// Sends SIGSTOP to the whole node, and waits until it has stopped.
     fn pause(&self, node: NodeId) -> Result<ProcessState, PlatformError>;
 

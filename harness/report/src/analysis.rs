@@ -13,7 +13,8 @@ use crate::numbers::{LatencyScope, RecoveryOutcome};
 use crate::operations::TimedOperation;
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
 use crate::{
-    background, coverage, foreign_answer, measure, node_log, operations, run_checks, words,
+    background, coverage, disk_losses, foreign_answer, measure, node_log, operations, run_checks,
+    words,
 };
 
 /// Judges a run. `checks` are those of the workload, already run on the history; this function adds
@@ -122,6 +123,8 @@ fn summary(
             folder.map(|it| node_log::snapshots_installed(it, facts)).unwrap_or_default();
         sentences.extend(background::of(explained, faults, &facts.roles, &installed));
     }
+    let model = disk_losses::needed_model(results, faults);
+    sentences.extend(model.map(|model| format!("The finding {model}")));
     sentences.push(setting(run, facts, results));
     if run.system == "external" {
         sentences.push("The processes and logs of the nodes were not checked".to_owned());

@@ -18,6 +18,7 @@ pub mod analysis;
 pub mod assertions;
 mod background;
 pub mod coverage;
+pub mod disk_losses;
 pub mod exit_code;
 pub mod files;
 pub mod fixtures;

@@ -2,15 +2,15 @@
 
 use std::io::IsTerminal;
 
-use record::FaultOutcome;
 use record::output::one_line;
+use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation, Verdict};
 
 use crate::exit_code;
 use crate::latency::LatencyPercentiles;
 use crate::numbers::{FunctionCounts, LatencyScope, RecoveryOutcome};
 use crate::results::{Results, RunFacts, RunInfo};
-use crate::{shown, words};
+use crate::{disk_losses, shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +57,18 @@ pub fn summary(
     report: &str,
     colour: Colour,
 ) -> String {
+    summary_with_faults(run, facts, results, &[], report, colour)
+}
+
+/// Like [`summary`], and says which disk model a finding needs if the run had power losses.
+pub fn summary_with_faults(
+    run: &RunInfo,
+    facts: &RunFacts,
+    results: &Results,
+    faults: &[FaultRecord],
+    report: &str,
+    colour: Colour,
+) -> String {
     let mut lines = vec![String::new()];
     for check in &results.checks {
         let check = &shown::check(check);
@@ -80,6 +92,9 @@ pub fn summary(
     }
     line("operations", operations_text(results));
     line("faults", faults_text(results));
+    if let Some(model) = disk_losses::needed_model(results, faults) {
+        line("disks", shown::line(&format!("the finding {model}")));
+    }
     line("latency", latency_text(results));
     line("recovery", shown::line(&results.recovery.summary));
     if let Some(bug) = &run.bug {

@@ -23,13 +23,25 @@ pub(crate) struct Awaited {
     crashed: Option<Crashed>,
     /// The thread whose current call is followed by the crash.
     follows: Option<Id>,
+    /// The seed with which a power loss tears writes; none if it loses all.
+    tear_seed: Option<u64>,
+}
+
+/// The consequence of a milestone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Passed {
+    /// Nothing is left to do; a crash before it has happened.
+    Done,
+    /// The crash must follow its end.
+    CrashFollows,
 }
 
 impl World {
     /// Begins to count.
     pub(crate) fn await_crash(&mut self, point: CrashPoint) {
-        self.awaited =
-            Some(Awaited { point, passed: BTreeMap::new(), crashed: None, follows: None });
+        let tear_seed = self.disks.tear_seed.take();
+        let passed = BTreeMap::new();
+        self.awaited = Some(Awaited { point, passed, crashed: None, follows: None, tear_seed });
     }
 
     /// Ends the wait for a crash, and returns what was counted.
@@ -43,47 +55,54 @@ impl World {
         crashed
     }
 
-    /// Counts the current call of a thread. Returns whether the thread is gone, because a
-    /// crash came first.
+    /// Counts the current call of a thread if it is an answer. Returns whether the thread is gone,
+    /// because a crash came first.
     pub(crate) fn crashes_before(&mut self, id: Id, number: i64) -> Result<bool, WorldError> {
-        if self.awaited.as_ref().is_none_or(|awaited| awaited.crashed.is_some()) {
+        let is_awaited = self.awaited.as_ref().is_some_and(|awaited| awaited.crashed.is_none());
+        if !is_awaited || self.is_answer(id, number) != Some(true) {
             return Ok(false);
         }
-        let Some(milestone) = self.milestone(id, number) else { return Ok(false) };
         let Some(thread) = self.threads.get_mut(&id) else { return Ok(false) };
         // The same call may be looked at several times.
         if std::mem::replace(&mut thread.is_counted, true) {
             return Ok(false);
         }
-        let node = self.processes.get(&thread.process).map_or(0, |process| process.node);
-        let Some(awaited) = &mut self.awaited else { return Ok(false) };
-        let count = awaited.passed.entry((node, milestone)).or_default();
-        *count += 1;
-        let point = &awaited.point;
-        let is_here = (point.node, point.milestone, point.number) == (node, milestone, *count);
-        if is_here && point.is_after {
-            awaited.follows = Some(id);
-            return Ok(false);
-        }
-        if is_here {
-            self.crash()?;
+        let node = thread.node;
+        if self.pass(node, Milestone::Answer)? == Passed::CrashFollows {
+            self.crash_after(id);
         }
         Ok(!self.threads.contains_key(&id))
     }
 
-    /// The milestone that a call stands for, if it does.
-    fn milestone(&self, id: Id, number: i64) -> Option<Milestone> {
-        match number {
-            libc::SYS_fsync | libc::SYS_fdatasync => Some(Milestone::Sync),
-            libc::SYS_write | libc::SYS_writev | libc::SYS_sendto | libc::SYS_sendmsg => {
-                let thread = self.threads.get(&id)?;
-                let process = self.processes.get(&thread.process)?;
-                let socket = process.copy(thread.call.rdi as i32).ok()?;
-                let is_answer = process.node != 0 && self.network.peer_node(socket.as_fd())? == 0;
-                is_answer.then_some(Milestone::Answer)
+    /// Counts a milestone of a node that is about to begin, and crashes if that comes before it.
+    pub(crate) fn pass(&mut self, node: u16, milestone: Milestone) -> Result<Passed, WorldError> {
+        let awaited = self.awaited.as_mut().filter(|awaited| awaited.crashed.is_none());
+        let Some(Awaited { point, passed, .. }) = awaited else { return Ok(Passed::Done) };
+        let count = passed.entry((node, milestone)).or_default();
+        *count += 1;
+        if (point.node, point.milestone, point.number) == (node, milestone, *count) {
+            if point.is_after {
+                return Ok(Passed::CrashFollows);
             }
-            _ => None,
+            self.crash()?;
         }
+        Ok(Passed::Done)
+    }
+
+    /// Lets the crash follow the current call of a thread.
+    pub(crate) fn crash_after(&mut self, id: Id) {
+        if let Some(awaited) = &mut self.awaited {
+            awaited.follows = Some(id);
+        }
+    }
+
+    /// Whether a call writes to a connection of a node with the first program.
+    fn is_answer(&self, id: Id, number: i64) -> Option<bool> {
+        let writes = [libc::SYS_write, libc::SYS_writev, libc::SYS_sendto, libc::SYS_sendmsg];
+        let thread = self.threads.get(&id).filter(|_| writes.contains(&number))?;
+        let process = self.processes.get(&thread.process)?;
+        let socket = process.copy(thread.call.rdi as i32).ok()?;
+        Some(process.node != 0 && self.network.peer_node(socket.as_fd())? == 0)
     }
 
     /// Whether the crash follows the current call of a thread.
@@ -114,25 +133,24 @@ impl World {
     }
 
     /// All of it happens at once.
-    fn crash(&mut self) -> Result<(), WorldError> {
+    pub(crate) fn crash(&mut self) -> Result<(), WorldError> {
         let Some(awaited) = &mut self.awaited else { return Ok(()) };
         awaited.follows = None;
+        let tear_seed = awaited.tear_seed;
         let (crash, nodes) = (awaited.point.crash.clone(), awaited.point.nodes.clone());
         let now = self.clock.now;
         let mut crashed = Crashed { time: Some(now), ..Crashed::default() };
         match &crash {
             Crash::Cut(links) => self.network.links.cut(links.clone()),
-            Crash::Kill | Crash::PowerLoss => {
+            Crash::Kill => nodes.iter().try_for_each(|&node| self.kill_node(node))?,
+            Crash::PowerLoss => {
                 for &node in &nodes {
-                    self.kill_node(node)?;
+                    self.power_off(node)?;
+                    let torn = tear_seed.map(|seed| Unsynced::Torn(seed ^ u64::from(node)));
+                    let loss = self.disks.lose_power(node, torn.unwrap_or(Unsynced::Lost), now);
+                    let loss = loss.map_err(WorldError::Trace)?;
+                    crashed.lost += loss.writes_lost + loss.names_lost;
                 }
-            }
-        }
-        if crash == Crash::PowerLoss {
-            for &node in &nodes {
-                let loss = self.disks.lose_power(node, Unsynced::Lost, now);
-                let loss = loss.map_err(WorldError::Trace)?;
-                crashed.lost += loss.writes_lost + loss.names_lost;
             }
         }
         if let Some(awaited) = &mut self.awaited {

@@ -123,6 +123,7 @@ impl World {
                 let answer = self.disks.obey(node, order, self.clock.now)?;
                 if heals {
                     self.threads.wake_where(|wait| matches!(wait, Wait::Disk(of) if *of == node));
+                    self.end_requests()?;
                 }
                 json(answer)
             }
@@ -143,6 +144,11 @@ impl World {
             Request::Measure { link, packets, size, spacing } => {
                 let packets = packets.min(PROBES_MAX);
                 serde_json::to_value(self.network.links.probe(now, link, packets, size, spacing))
+            }
+            Request::Disk(node, request) => self.disks.answer(node, request)?,
+            Request::TearAtCrash(seed) => {
+                self.disks.tear_seed = Some(seed);
+                Ok(Value::Null)
             }
             Request::PacketCounters => serde_json::to_value(&self.network.links.packets),
         };

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 /// Number of the system call. The kernel knows none with this number.
 pub(crate) const CALL: i64 = 24_242;
 /// Largest answer in bytes.
-pub(crate) const ANSWER_MAX: usize = 4096;
+pub(crate) const ANSWER_MAX: usize = 32 << 10;
 
 /// A directed link between two nodes.
 pub type Link = (u16, u16);
@@ -99,7 +99,7 @@ pub enum DiskOrder {
 /// A kind of system call by which a node promises durability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Milestone {
-    /// fsync(2) or fdatasync(2).
+    /// A sync of any kind, such as fsync(2), msync(2) or a write with O_DSYNC.
     Sync = 0,
     /// A write to a connection with the first program.
     Answer = 1,

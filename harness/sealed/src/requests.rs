@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use disk::DiskModel;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::orders::{self, Link, LinkConditions, OrderError, Probed};
@@ -30,6 +31,23 @@ pub enum Request {
     },
     /// Asks for counters. Answered by [`PacketCounters`].
     PacketCounters,
+    /// Concerns the disk of a node.
+    Disk(u16, DiskRequest),
+    /// Lets the next crash point keep a random part of the unsynced changes, drawn from this seed,
+    /// if it is a power loss. Answered by nothing.
+    TearAtCrash(u64),
+}
+
+/// A request about the disk of a node.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum DiskRequest {
+    /// Sets its model, and makes everything durable. Answered by nothing.
+    SetModel(DiskModel),
+    /// Says that its node is about to start; see [`disk::Tree::note_restart`]. Answered by nothing.
+    NoteStart,
+    /// Asks for the losses of its latest power loss. Answered by [`disk::LossReport`].
+    LastLoss,
 }
 
 /// Faults of the packets on one directed link. Probabilities are between 0 and 1.

@@ -143,6 +143,10 @@ fn filter(options: &WorldOptions) -> Vec<libc::sock_filter> {
     filter.extend([equal(libc::SYS_rt_sigreturn, 0, 1), allow]);
     if !options.full_log {
         for call in UNSEEN {
+            // It can make the mapping of a file writable.
+            if options.has_disks && call == libc::SYS_mprotect {
+                continue;
+            }
             filter.extend([equal(call, 0, 1), allow]);
         }
         let argument = |number: usize| load(offset_of!(libc::seccomp_data, args) + number * 8);
@@ -155,14 +159,14 @@ fn filter(options: &WorldOptions) -> Vec<libc::sock_filter> {
         for call in [libc::SYS_epoll_wait, libc::SYS_epoll_pwait] {
             filter.extend([equal(call, 0, 4), argument(3), equal(0, 0, 1), allow, trace]);
         }
-        // A mapping without code needs no look, unless it changes a file.
+        // A mapping without code needs no look, unless it can change a file.
         let has = |flag: i32, yes, no| {
             code(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, flag as u32, yes, no)
         };
-        let (call, code) = if options.has_disks { (6, 4) } else { (3, 1) };
+        let (call, code) = if options.has_disks { (5, 3) } else { (3, 1) };
         filter.extend([equal(libc::SYS_mmap, 0, call), argument(2), has(libc::PROT_EXEC, code, 0)]);
         if options.has_disks {
-            filter.extend([has(libc::PROT_WRITE, 0, 2), argument(3), has(libc::MAP_SHARED, 1, 0)]);
+            filter.extend([argument(3), has(libc::MAP_SHARED, 1, 0)]);
         }
         filter.push(allow);
     }

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use nix::poll::PollFlags;
 
+use crate::calls::FileCalls;
 use crate::clock::{Clock, WALL_START};
 use crate::crash_points::Awaited;
 use crate::disks::Disks;
@@ -91,6 +92,7 @@ pub(crate) struct World {
     pub(crate) network: Network,
     pub(crate) timers: Timers,
     pub(crate) disks: Disks,
+    pub(crate) file_calls: FileCalls,
     pub(crate) awaited: Option<Awaited>,
     pub(crate) schedule: Schedule,
     pub(crate) refusals: Refusals,
@@ -139,6 +141,7 @@ impl World {
             network: network.map_err(WorldError::Trace)?,
             timers: Timers::default(),
             disks: Disks::default(),
+            file_calls: FileCalls::default(),
             awaited: None,
             refusals: Refusals::default(),
             threads: Threads::default(),
@@ -219,6 +222,7 @@ impl World {
         if has_timer {
             self.fire_timers()?;
         }
+        self.fire_aio()?;
         self.notice_wakes_in_kernel()?;
         self.threads.wake_due(self.clock.now);
         if has_changed || has_timer {
@@ -233,7 +237,8 @@ impl World {
     /// The time at which something happens although no thread runs.
     fn next_event(&self) -> Option<u64> {
         let events = [self.network.next_event(), self.timers.next(), self.threads.next_deadline()];
-        events.into_iter().flatten().min().map(|next| next.max(self.clock.now))
+        let events = events.into_iter().chain([self.next_aio_event()]);
+        events.flatten().min().map(|next| next.max(self.clock.now))
     }
 
     fn can_run(&self, id: Id) -> bool {

@@ -30,7 +30,8 @@ pub fn report(folder: &Path) -> anyhow::Result<i32> {
     }
     let colour = terminal::Colour::for_stream(&std::io::stdout());
     let path = folder.join("report.html").display().to_string();
-    let summary = terminal::summary(&run.info, &run.facts, &results, &path, colour);
+    let summary =
+        terminal::summary_with_faults(&run.info, &run.facts, &results, &run.faults, &path, colour);
     output::result(&format!("{summary}\n"));
     Ok(results.exit_code)
 }

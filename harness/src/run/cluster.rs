@@ -427,7 +427,7 @@ impl Cluster {
             source,
         })?;
         let disk = self.disks.get(node).ok();
-        disk.map_or(Ok(()), |disk| disk.check_mounted())?;
+        disk.map_or(Ok(()), |disk| disk.note_start())?;
         let from = Endpoint::Node(node);
         let context = NodeContext {
             node,

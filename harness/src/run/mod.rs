@@ -59,11 +59,11 @@ use std::time::Duration;
 use check::budget::CheckBudget;
 use check::promise;
 use nemesis::fault::Requirement;
-use platform::disk::Disks;
+use platform::disk::{DiskModel, Disks};
 use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use report::files::{self, WriteError};
-use report::results::{DESCRIPTION, FORMAT, Results, RunFacts, RunInfo};
+use report::results::{DESCRIPTION, FORMAT, Results, RunInfo};
 use report::{analysis, exit_code, recorded_run, terminal};
 use systems::seed::stream;
 use systems::setup::processes;
@@ -162,6 +162,9 @@ pub(crate) fn begin(
         tracing::warn!("{}", output::chain(&error));
     }
     let mut info = run_info(options, platform, platform_notes, &run_folder, started);
+    if options.needs(Requirement::Disk) {
+        info.options[extras::DISK_MODEL] = DiskModel::default().to_string().into();
+    }
     extras.add_to(&mut info.options);
     files::write_run(&run_folder.path(), &info)?;
     report::own_workload::keep(&run_folder.path(), options.workload)?;
@@ -179,6 +182,7 @@ pub(crate) fn begin(
 /// The system of a run, and its cluster, which is not started yet.
 pub(crate) fn assemble(
     options: &RunOptions,
+    extras: &RunExtras,
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
 ) -> std::io::Result<(Arc<dyn System>, Arc<Cluster>)> {
@@ -206,6 +210,7 @@ pub(crate) fn assemble(
         tokio::runtime::Handle::current(),
     );
     let disks = disks(options, chosen, cluster.nodes(), &run_folder.file("nodes"));
+    disks.set_model(extras.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
     let cluster = cluster.with_positions_of(system.clone());
     let programs =
@@ -225,7 +230,7 @@ pub(crate) async fn operate(
     mut stop: Stop,
 ) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
     let args = &options.args;
-    let (system, cluster) = assemble(options, chosen, run_folder)?;
+    let (system, cluster) = assemble(options, extras, chosen, run_folder)?;
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.wait() => {
@@ -283,7 +288,7 @@ pub(crate) async fn conclude(
         &recorded.events,
         &recorded.faults,
     );
-    print_results(options, info, &recorded.facts, &results, run_folder);
+    print_results(options, info, &recorded, &results, run_folder);
     let exit_code = match written {
         Ok(_) => results.exit_code,
         Err(error) => {
@@ -365,7 +370,7 @@ async fn judge(
 fn print_results(
     options: &RunOptions,
     info: &RunInfo,
-    facts: &RunFacts,
+    Recorded { facts, faults, .. }: &Recorded,
     results: &Results,
     run_folder: &RunFolder,
 ) {
@@ -375,7 +380,8 @@ fn print_results(
     } else if !options.args.quiet {
         let colour = terminal::Colour::for_stream(&std::io::stdout());
         let path = relative(run_folder.file("report.html"));
-        output::result(&format!("{}\n", terminal::summary(info, facts, results, &path, colour)));
+        let summary = terminal::summary_with_faults(info, facts, results, faults, &path, colour);
+        output::result(&format!("{summary}\n"));
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Parser;
+use platform::disk::DiskModel;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
@@ -100,6 +101,12 @@ impl RunSpec {
         self
     }
 
+    /// Sets the model of disks that can fail.
+    pub fn disk_model(mut self, model: DiskModel) -> RunSpec {
+        self.extras.disk_model = Some(model);
+        self
+    }
+
     fn from_arguments(arguments: Vec<String>) -> Result<RunSpec, BadUsage> {
         RunSpec::try_parse_from(arguments).map_err(|error| {
             let text = error.to_string();
@@ -167,12 +174,14 @@ mod tests {
     fn a_specification_survives_its_serialisation() {
         let spec = RunSpec::new("my system.toml")
             .faults("kill")
+            .disk_model(DiskModel::Posix)
             .seed(u64::MAX)
             .settle(Duration::from_secs(6))
             .with(|args| args.keep_quorum = true);
         let read: RunSpec = serde_json::from_str(&serde_json::to_string(&spec).unwrap()).unwrap();
         let expected = [
             "--adapter=my system.toml",
+            "--disk-model=posix",
             "--faults=kill",
             "--keep-quorum",
             "--seed=18446744073709551615",

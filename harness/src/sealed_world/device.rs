@@ -2,9 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use platform::disk::{Device, Disk, DiskConditions, DiskCounters, PowerLoss, Unsynced};
+use platform::disk::{
+    Device, Disk, DiskConditions, DiskCounters, DiskModel, LossReport, PowerLoss, Unsynced,
+};
 use platform::{NodeId, PlatformError};
 use sealed::orders::DiskOrder;
+use sealed::requests::{DiskRequest, Request, send};
 
 use super::platform::give_disk;
 
@@ -55,6 +58,19 @@ impl Device for SealedDevice {
 
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
         give_disk(self.node, DiskOrder::LosePower(unsynced))
+    }
+
+    fn last_loss(&self) -> Option<LossReport> {
+        send(&Request::Disk(self.node.0, DiskRequest::LastLoss)).ok()
+    }
+
+    fn set_model(&self, model: DiskModel) -> Result<(), PlatformError> {
+        let set = send(&Request::Disk(self.node.0, DiskRequest::SetModel(model)));
+        set.map_err(|error| PlatformError::Unsupported(error.to_string()))
+    }
+
+    fn note_start(&self) {
+        let _ = send::<()>(&Request::Disk(self.node.0, DiskRequest::NoteStart));
     }
 
     fn remove(&self) -> Result<(), PlatformError> {

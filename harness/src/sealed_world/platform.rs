@@ -127,6 +127,15 @@ impl ProcessControl for Sealed {
         give(&Order::Kill(node.0)).map(state)
     }
 
+    fn power_off(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        let off = sealed::requests::send(&sealed::requests::Request::PowerOff(node.0));
+        off.map(state).map_err(|error| PlatformError::Unsupported(error.to_string()))
+    }
+
+    fn powers_off_silently(&self) -> bool {
+        true
+    }
+
     fn pause(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         give(&Order::Pause(node.0)).map(state)
     }

@@ -107,6 +107,15 @@ fn dqlite_is_valid_under_faults() -> Result<(), Skipped> {
     let options = format!("--workload append --faults {faults} --program single --time-limit 40s");
     let ended = run(&dir, "dqlite", &options, &[])?;
     assert_valid_under(&dir, &ended, faults);
+    let dir = TestFolder::new();
+    let faults = "partition,kill,power-loss";
+    let options = format!(
+        "--world sealed --workload append --faults {faults} --program single \
+         --time-limit 40s"
+    );
+    let ended = run(&dir, "dqlite", &options, &[])?;
+    crate::sealed::skip_if_forbidden(&ended.stderr)?;
+    assert_valid_under(&dir, &ended, faults);
     Ok(())
 }
 

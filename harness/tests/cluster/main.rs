@@ -20,6 +20,7 @@ mod bench;
 mod binary;
 mod bugs;
 mod described;
+mod disk_bugs;
 mod doctor;
 mod ended;
 mod examples;
@@ -32,6 +33,7 @@ mod nights;
 mod protocols;
 mod reruns;
 mod run_folder;
+mod saver;
 mod scripts;
 mod sealed;
 mod upgrades;
@@ -65,6 +67,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     bench::TESTS,
     reruns::TESTS,
     sealed::TESTS,
+    disk_bugs::TESTS,
 ];
 
 fn main() {
@@ -72,6 +75,10 @@ fn main() {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["liar", switch, number, ip] => liar::node(switch, number, ip),
         ["liar", switch] => liar::client(switch),
+        ["saver"] => saver::client(),
+        ["saver", bug, state, data, address, ref peers @ ..] => {
+            saver::node(bug, state, data, address, peers)
+        }
         ["stack", defect] => described::client(defect),
         _ => test(),
     }
@@ -86,5 +93,7 @@ fn test() {
     };
     let trials = TABLES.iter().copied().flatten().map(trial);
     let ignored = examples::FULL_TESTS.iter().map(|test| trial(test).with_ignored_flag(true));
-    common::run_side_by_side(lies::trials().chain(trials).chain(ignored).collect())
+    common::run_side_by_side(
+        lies::trials().chain(trials).chain(disk_bugs::trials()).chain(ignored).collect(),
+    )
 }

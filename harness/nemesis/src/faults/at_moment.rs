@@ -1,7 +1,7 @@
 //! Crashes at exact moments of a sealed world: right before or after a sync or an answer of a node.
 //!
 //! They are variants of `power-loss`, `kill` and `partition` that only scenarios have, such as
-//! `all, after answer 17 of n2`. The fault begins to count when it is installed, and the tracer
+//! `all, after answer 17 of n2`, for a power loss also with `, torn` at the end. The fault begins to count when it is installed, and the tracer
 //! crashes the nodes in the middle of a system call. The orders go straight to the tracer, because
 //! no other platform knows such moments.
 
@@ -11,14 +11,20 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use platform::{NodeId, ProcessState};
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use sealed::orders::{self, Crash, CrashPoint, Crashed, Milestone, Order};
+use sealed::requests::{self, Request};
 use serde_json::json;
 
+use super::power_loss::losses;
 use super::{KILL, PARTITION, POWER_LOSS};
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind};
 use crate::record::FaultRecord;
+
+/// The end of a variant whose power loss keeps a random part of the unsynced changes.
+const TORN: &str = ", torn";
 
 /// A moment in a run, as scenarios name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,32 +78,35 @@ impl FromStr for Moment {
 /// The fault of a kind at the moment that `variant` names; none if it names no moment in a cluster
 /// of this size, or the kind is no crash.
 pub fn at_moment(kind: &FaultKind, variant: &str, nodes: u16) -> Option<Arc<dyn Fault>> {
-    let moment: Moment = variant.parse().ok()?;
+    let torn = variant.strip_suffix(TORN).filter(|_| kind.name == POWER_LOSS.name);
+    let moment: Moment = torn.unwrap_or(variant).parse().ok()?;
+    let fault = AtMoment { kind: kind.name, moment, is_torn: torn.is_some() };
     let crashes = [&POWER_LOSS, &KILL, &PARTITION].iter().any(|crash| crash.name == kind.name);
     let exists = moment.number > 0 && (1..=nodes).contains(&moment.node);
-    (crashes && exists).then(|| Arc::new(AtMoment { kind: kind.name, moment }) as Arc<dyn Fault>)
+    (crashes && exists).then(|| Arc::new(fault) as Arc<dyn Fault>)
 }
 
 #[derive(Debug)]
 struct AtMoment {
     kind: &'static str,
     moment: Moment,
+    is_torn: bool,
 }
 
 impl Fault for AtMoment {
     fn variant(&self) -> String {
-        self.moment.to_string()
+        format!("{}{}", self.moment, if self.is_torn { TORN } else { "" })
     }
 
     fn install(
         &self,
         context: &FaultContext<'_>,
-        _: &mut ChaCha8Rng,
+        rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
         let Moment { on_all, is_after, milestone, number, node } = self.moment;
         let nodes = if on_all { context.nodes.to_vec() } else { vec![NodeId(node)] };
-        record.description = format!("{} of {}", self.kind, self.moment);
+        record.description = format!("{} of {}", self.kind, self.variant());
         record.targets.clone_from(&nodes);
         record.parameters = json!({ "moment": self.moment.to_string() });
         if let Some(held) = nodes.iter().find(|node| context.held().contains(node)) {
@@ -114,8 +123,14 @@ impl Fault for AtMoment {
             _ => Crash::Cut(links(context.nodes, &nodes)),
         };
         let is_cut = matches!(crash, Crash::Cut(_));
+        let loses_power = crash == Crash::PowerLoss;
         let crashing = nodes.iter().map(|node| node.0).collect();
         let point = CrashPoint { node, milestone, number, is_after, crash, nodes: crashing };
+        if self.is_torn {
+            // The scenarios of `crash-points` differ in their moment only.
+            let seed = rng.random::<u64>() ^ number.rotate_left(32);
+            let () = requests::send(&Request::TearAtCrash(seed))?;
+        }
         let () = orders::give(&Order::AwaitCrash(point))?;
         record.installed_time = Some(context.now());
         let seen = Observation::Confirmed {
@@ -123,7 +138,8 @@ impl Fault for AtMoment {
             summary: format!("the tracer waits for the moment: {}", self.moment),
         };
         let quorum_left = context.leaves_quorum(nodes.len());
-        Ok(Installed::new(Awaited { moment: self.moment, is_cut, nodes }, seen, quorum_left))
+        let awaited = Awaited { moment: self.moment, is_cut, loses_power, nodes };
+        Ok(Installed::new(awaited, seen, quorum_left))
     }
 }
 
@@ -140,6 +156,7 @@ fn links(all: &[NodeId], cut_off: &[NodeId]) -> BTreeSet<(u16, u16)> {
 struct Awaited {
     moment: Moment,
     is_cut: bool,
+    loses_power: bool,
     nodes: Vec<NodeId>,
 }
 
@@ -173,14 +190,20 @@ impl ActiveFault for Awaited {
                 return Observation::Unconfirmed { reason: error.to_string(), evidence: json!({}) };
             }
         };
-        let evidence = json!(crashed);
+        let mut evidence = json!(crashed);
+        let mut reports = Vec::new();
+        for &node in self.nodes.iter().filter(|_| self.loses_power && crashed.time.is_some()) {
+            let report = context.control.disk(node).ok().and_then(|disk| disk.last_loss());
+            evidence[node.to_string()] = json!({ "disk": report });
+            reports.extend(report);
+        }
         match crashed.time {
             Some(time) => Observation::Confirmed {
                 evidence,
                 summary: format!(
-                    "the crash came at {:.9} s of the world, with {} lost",
+                    "the crash came at {:.9} s of the world, with {}",
                     time as f64 / 1e9,
-                    workloads::plural::counted(crashed.lost, "unsynchronised change")
+                    losses(crashed.lost, &reports)
                 ),
             },
             None => Observation::Unconfirmed {
@@ -205,6 +228,9 @@ mod tests {
         for text in ["all", "one, after answer 0 of n1", "all, after answer 1 of n4", "all, now"] {
             assert!(at_moment(&KILL, text, 3).is_none(), "{text}");
         }
+        let torn = "all, before sync 2 of n1, torn";
+        assert_eq!(at_moment(&POWER_LOSS, torn, 3).unwrap().variant(), torn);
+        assert!(at_moment(&KILL, torn, 3).is_none());
         assert!(at_moment(&super::super::PAUSE, "all, after sync 1 of n1", 3).is_none());
     }
 

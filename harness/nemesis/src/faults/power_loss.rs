@@ -3,17 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use platform::disk::Unsynced;
+use platform::disk::{LossReport, Unsynced};
 use platform::{NodeId, PlatformError, ProcessState};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
+use workloads::plural::counted;
 
+use super::cut::links_of;
 use super::on_disks::choose;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault, FaultKind, Requirement};
 use crate::footprint::Footprint;
+use crate::network::NetworkClaim;
 use crate::record::FaultRecord;
 
 /// A power loss of whole nodes.
@@ -24,15 +27,14 @@ pub const POWER_LOSS: FaultKind = FaultKind {
             were acknowledged before they were durable.",
     help: "\
 How: the data directory is on a file system of the harness (FUSE), which passes all operations on \
-and records how to undo those without a later fsync. The nodes are killed together. Then all of \
-these operations are undone, the newest first, and a new file system is mounted, as after a boot. \
-In the variants `torn` a random part survives instead: of every file the first few writes and a \
-part of the next one, up to a multiple of 512 bytes; of new, moved and removed names the first \
-few. Any fsync makes all earlier names durable, as on ext4 and XFS. When the fault heals, the \
-nodes are started again.
+and records how to undo those that are not durable. The nodes are killed together, and their peers \
+hear nothing of it. Then all of these operations are undone, and a new file system is mounted, as \
+after a boot. In the variants `torn` a random part survives instead. --disk-model decides what is \
+durable without a sync, and which parts may survive. When the fault heals, the nodes are started \
+again.
 Evidence: the process is gone, and a file that the harness wrote just before, without fsync, has \
-its old content again when it is read through the mounted file system. The record has the amounts \
-of lost data.
+its old content again when it is read through the mounted file system. The record and the report \
+name the files and bytes that were lost.
 Finds: a missing fsync (`--fsync off`, `--bug missing-fsync`) of a file or, after new files and \
 renames, of a directory; and torn records that are read as complete ones.
 With --keep-quorum: at most a minority. Needs --storage rocksdb, and FUSE (`harness doctor`) or \
@@ -81,11 +83,12 @@ impl Fault for PlannedPowerLoss {
         let process = context.platform.process();
         let before: BTreeMap<NodeId, ProcessState> =
             chosen.iter().map(|&node| (node, process.state(node))).collect();
+        let (claim, silence) = silence(&chosen, context);
         let killed: Vec<(NodeId, Result<ProcessState, PlatformError>)> =
             std::thread::scope(|scope| {
                 let kills: Vec<_> = chosen
                     .iter()
-                    .map(|&node| (node, scope.spawn(move || process.kill(node))))
+                    .map(|&node| (node, scope.spawn(move || process.power_off(node))))
                     .collect();
                 let join = |(node, kill): (NodeId, std::thread::ScopedJoinHandle<'_, _>)| {
                     (node, kill.join().expect("a kill does not panic"))
@@ -93,9 +96,10 @@ impl Fault for PlannedPowerLoss {
                 kills.into_iter().map(join).collect()
             });
         record.installed_time = Some(context.now());
-        let mut active = PoweredOff { before, broken: BTreeMap::new(), nodes: chosen };
+        let mut active = PoweredOff { before, broken: BTreeMap::new(), nodes: chosen, claim };
         let mut evidence = BTreeMap::new();
         let mut lost = 0;
+        let mut reports = Vec::new();
         for (node, killed) in killed {
             let unsynced = if self.is_torn { Unsynced::Torn(rng.random()) } else { Unsynced::Lost };
             let loss = killed.and_then(|state| Ok((state, disks[&node].lose_power(unsynced)?)));
@@ -103,7 +107,10 @@ impl Fault for PlannedPowerLoss {
                 Ok((state @ ProcessState::Gone { .. }, loss)) => {
                     lost += loss.writes_lost + loss.names_lost;
                     let before = active.before[&node];
-                    let seen = json!({ "before": before, "after": state, "lost": loss });
+                    let report = disks[&node].last_loss();
+                    let seen =
+                        json!({ "before": before, "after": state, "lost": loss, "disk": report });
+                    reports.extend(report);
                     evidence.insert(node.to_string(), seen);
                 }
                 Ok((state, _)) => drop(active.broken.insert(node, format!("{node} is {state:?}"))),
@@ -114,9 +121,9 @@ impl Fault for PlannedPowerLoss {
         let seen = if active.broken.is_empty() {
             let names: Vec<String> = active.nodes.iter().map(NodeId::to_string).collect();
             let summary = format!(
-                "{} seen to be gone, {} lost",
+                "{} seen to be gone, {}{silence}",
                 names.join(", "),
-                workloads::plural::counted(lost, "unsynchronised change")
+                losses(lost, &reports)
             );
             Observation::Confirmed { evidence, summary }
         } else {
@@ -127,12 +134,43 @@ impl Fault for PlannedPowerLoss {
     }
 }
 
+/// Cuts the links of nodes that are about to be killed, unless the platform silences them itself.
+/// Also returns a remark if that has failed.
+fn silence(nodes: &[NodeId], context: &FaultContext<'_>) -> (NetworkClaim, String) {
+    let claim = context.network.claim();
+    if context.platform.process().powers_off_silently() {
+        return (claim, String::new());
+    }
+    let links = nodes.iter().flat_map(|&node| links_of(node, context.nodes)).collect();
+    let failure = claim.cut(&links).err();
+    let remark = failure.map(|error| format!("; their peers saw the connections close: {error}"));
+    (claim, remark.unwrap_or_default())
+}
+
+/// The losses of some disks in words, with the file that lost most.
+pub(super) fn losses(changes: u64, reports: &[LossReport]) -> String {
+    let files = || reports.iter().flat_map(|report| &report.files);
+    let mut text = format!("{} lost", counted(changes, "unsynchronised change"));
+    if let Some(file) = files().max_by_key(|file| file.unsynced.bytes)
+        && file.unsynced.bytes > 0
+    {
+        text += &format!(", such as {} of {}", counted(file.unsynced.bytes, "byte"), file.path);
+    }
+    if let Some(file) = files().find(|file| file.dropped.bytes > 0) {
+        let bytes = counted(file.dropped.bytes, "byte");
+        text += &format!(", and {bytes} of {} that a failed fsync had dropped", file.path);
+    }
+    text
+}
+
 /// Nodes without power.
 struct PoweredOff {
     before: BTreeMap<NodeId, ProcessState>,
     /// Nodes whose disk is in a state that no power loss leaves, with the reason.
     broken: BTreeMap<NodeId, String>,
     nodes: Vec<NodeId>,
+    /// The cut that keeps their kernels from closing connections.
+    claim: NetworkClaim,
 }
 
 impl PoweredOff {
@@ -149,6 +187,11 @@ impl ActiveFault for PoweredOff {
     fn heal(self: Box<Self>, context: &FaultContext<'_>, record: &mut FaultRecord) -> Observation {
         let mut states = BTreeMap::new();
         let mut problems = Vec::new();
+        if let Err(error) = self.claim.release() {
+            let reason = format!("connect the nodes again: {error}");
+            record.heal_failure = Some(reason.clone());
+            problems.push(reason);
+        }
         for (&node, before) in &self.before {
             // On such a disk the node might misbehave in a way that no power loss causes.
             if let Some(reason) = self.broken.get(&node) {

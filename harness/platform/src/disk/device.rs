@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{DiskConditions, DiskCounters, PowerLoss, Unsynced};
+use super::{DiskConditions, DiskCounters, DiskModel, LossReport, PowerLoss, Unsynced};
 use crate::PlatformError;
 
 /// A file system that can fail, mounted on the root of a [`super::Disk`]. Each platform has its own.
@@ -30,6 +30,22 @@ pub trait Device: Send + Sync {
 
     /// Reverts changes that were not synced, while it is not mounted.
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError>;
+
+    /// The report of the latest power loss, if the device makes one.
+    fn last_loss(&self) -> Option<LossReport> {
+        None
+    }
+
+    /// Sets the model, which is [`DiskModel::Ext4`] at first. Everything becomes durable.
+    fn set_model(&self, model: DiskModel) -> Result<(), PlatformError> {
+        if model == DiskModel::default() {
+            return Ok(());
+        }
+        Err(PlatformError::Unsupported(format!("the disks of this platform have no model {model}")))
+    }
+
+    /// Notes that its node is about to start; see [`disk::Tree::note_restart`].
+    fn note_start(&self) {}
 
     /// Unmounts it for good, and leaves the data directory at `data` beside the root.
     fn remove(&self) -> Result<(), PlatformError>;

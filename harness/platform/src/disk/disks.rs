@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-use super::NameRule;
 use super::node_disk::Disk;
+use super::{DiskModel, NameRule};
 use crate::NodeId;
 use crate::PlatformError;
 
@@ -44,6 +44,11 @@ impl Disks {
         let disk = |&node: &NodeId| Ok((node, Arc::new(create(node)?)));
         let disks = nodes.iter().map(disk).collect::<Result<_, PlatformError>>()?;
         Ok(Disks { disks, missing: String::new() })
+    }
+
+    /// Sets the model of all disks, before any node starts.
+    pub fn set_model(&self, model: DiskModel) -> Result<(), PlatformError> {
+        self.disks.values().try_for_each(|disk| disk.set_model(model))
     }
 
     /// The reason why there are no disks; none if there are.

@@ -1,11 +1,12 @@
 //! The FUSE interface: turns each request of the kernel into an operation on the files, and a
 //! reply.
 //!
-//! Not supported: symbolic links, special files and extended attributes, which no store needs.
+//! Not supported: devices, extended attributes and O_TMPFILE, without which programs cope.
 //! Locks are handled by the kernel.
 
 use std::ffi::OsStr;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -109,6 +110,30 @@ impl Filesystem for FileSystem {
         entry(self.add_name(|tree| tree.make_directory(parent.0, name, mode)), reply);
     }
 
+    fn mknod(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        _: u32,
+        reply: ReplyEntry,
+    ) {
+        entry(self.add_name(|tree| tree.make_node(parent.0, name, mode)), reply);
+    }
+
+    fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, to: &Path, reply: ReplyEntry) {
+        entry(self.add_name(|tree| tree.make_symlink(parent.0, name, to)), reply);
+    }
+
+    fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
+        match self.read_link(number.0) {
+            Ok(target) => reply.data(target.as_encoded_bytes()),
+            Err(error) => reply.error(error.into()),
+        }
+    }
+
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         entry(self.add_name(|tree| tree.link(number.0, parent.0, name)), reply);
     }
@@ -209,16 +234,23 @@ impl Filesystem for FileSystem {
         _: bool,
         reply: ReplyEmpty,
     ) {
-        self.0.lock().open_files.remove(&handle.0);
+        self.close_file(handle.0);
         reply.ok();
     }
 
-    fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.0.sync(number.0, reply);
+    fn fsync(&self, _: &Request, number: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.0.sync(number.0, handle.0, reply);
     }
 
-    fn fsyncdir(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.0.sync(number.0, reply);
+    fn fsyncdir(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        handle: FileHandle,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.0.sync(number.0, handle.0, reply);
     }
 
     fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {

@@ -10,7 +10,7 @@ use super::device::Device;
 use super::mount::Mounted;
 use super::node_disk::os;
 use super::state::Shared;
-use super::{DiskConditions, DiskCounters, NameRule, PowerLoss, Unsynced};
+use super::{DiskConditions, DiskCounters, DiskModel, LossReport, NameRule, PowerLoss, Unsynced};
 use crate::PlatformError;
 
 /// A file system, mounted until it is dropped.
@@ -85,6 +85,19 @@ impl Device for FuseDevice {
 
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
         self.shared.lose_power(unsynced).map_err(os("undo changes in", &self.folder))
+    }
+
+    fn last_loss(&self) -> Option<LossReport> {
+        Some(self.shared.lock().tree.last_loss().clone())
+    }
+
+    fn set_model(&self, model: DiskModel) -> Result<(), PlatformError> {
+        self.shared.lock().tree.set_model(model);
+        Ok(())
+    }
+
+    fn note_start(&self) {
+        self.shared.lock().tree.note_restart();
     }
 
     fn remove(&self) -> Result<(), PlatformError> {

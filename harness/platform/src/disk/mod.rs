@@ -14,8 +14,8 @@
 //! content of the backing directory. No request waits for ever, because an unmount drops all open
 //! requests. The undo log is limited; changes beyond the limit become durable.
 //!
-//! Requires a mount namespace of the harness and /dev/fuse. Not modelled: the order in which two
-//! files reach the disk, permissions and times, and bit rot under a running node.
+//! Requires a mount namespace of the harness and /dev/fuse. Not modelled: permissions and times, and
+//! bit rot under a running node. The kernel passes on neither sync(2) nor syncfs(2).
 
 mod damage;
 mod data_loss;
@@ -32,7 +32,9 @@ mod state;
 pub use damage::{Damage, DamageKind};
 pub use data_loss::{Baseline, DataLoss, LossKind};
 pub use device::Device;
-pub use disk::{DiskConditions, DiskCounters, NameRule, PowerLoss, Syncs, Unsynced};
+pub use disk::{
+    DiskConditions, DiskCounters, DiskModel, LossReport, NameRule, PowerLoss, Syncs, Unsynced,
+};
 pub use disks::Disks;
 pub use node_disk::Disk;
 pub use probe::SyncProbe;

@@ -11,17 +11,17 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use disk::PROBE;
 use rand_chacha::ChaCha8Rng;
 
 use super::damage::{Damage, DamageKind};
 use super::data_loss::{Baseline, DataLoss, LossKind};
 use super::device::Device;
 use super::fuse_device::FuseDevice;
-use super::{DiskConditions, DiskCounters, NameRule, PowerLoss, Unsynced};
+use super::{DiskConditions, DiskCounters, DiskModel, LossReport, NameRule, PowerLoss, Unsynced};
 use crate::PlatformError;
 
-/// A file of the harness on each disk, for probes.
-pub(super) const PROBE: &str = "probe";
+/// The content of the file of the harness on each disk.
 pub(super) const DURABLE: &str = "durable";
 const FLEETING: &str = "written just before the power failed";
 
@@ -70,6 +70,26 @@ impl Disk {
         self.device.check_mounted()
     }
 
+    /// Notes that a node is about to be started on the disk.
+    ///
+    /// # Errors
+    /// Fails like [`Disk::check_mounted`].
+    pub fn note_start(&self) -> Result<(), PlatformError> {
+        self.check_mounted()?;
+        self.device.note_start();
+        Ok(())
+    }
+
+    /// Sets the model of the disk. Everything becomes durable.
+    pub fn set_model(&self, model: DiskModel) -> Result<(), PlatformError> {
+        self.device.set_model(model)
+    }
+
+    /// The files, bytes and names that the latest power loss took.
+    pub fn last_loss(&self) -> Option<LossReport> {
+        self.device.last_loss()
+    }
+
     /// Sets the conditions of the disk. Random errors are drawn from `seed`.
     pub fn set_conditions(&self, conditions: DiskConditions, seed: u64) {
         self.device.set_conditions(conditions, seed);
@@ -99,7 +119,7 @@ impl Disk {
     pub fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
         self.check_mounted()?;
         let probe = self.root().join(PROBE);
-        fs::write(&probe, FLEETING).map_err(os("write", &probe))?;
+        self.overwrite_probe(FLEETING).map_err(os("write", &probe))?;
         self.device.unmount()?;
         let loss = self.device.lose_power(unsynced)?;
         self.device.mount()?;
@@ -182,6 +202,8 @@ impl Disk {
         self.sync_all();
         let data = self.device.content().join("data");
         let changed = change(&data).map_err(os("change a file in", &data));
+        // A sealed world records the changes of the harness too.
+        self.sync_all();
         self.device.mount()?;
         changed
     }

@@ -7,7 +7,9 @@ use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-use super::node_disk::{DURABLE, Disk, PROBE};
+use disk::{PROBE, ROOM};
+
+use super::node_disk::{DURABLE, Disk};
 use crate::PlatformError;
 
 /// An fsync in progress.
@@ -30,15 +32,20 @@ impl SyncProbe {
 impl Disk {
     /// Checks that a new file can be created.
     pub fn probe_room(&self) -> io::Result<()> {
-        let path = self.root().join("room");
+        let path = self.root().join(ROOM);
         File::create_new(&path)?;
         fs::remove_file(path)
     }
 
     /// Overwrites existing bytes.
     pub fn probe_write(&self) -> io::Result<()> {
+        self.overwrite_probe(DURABLE)
+    }
+
+    /// Writes to the file of the harness without a truncation, which any sync would make durable.
+    pub(super) fn overwrite_probe(&self, text: &str) -> io::Result<()> {
         let file = File::options().write(true).open(self.root().join(PROBE))?;
-        file.write_all_at(DURABLE.as_bytes(), 0)
+        file.write_all_at(text.as_bytes(), 0)
     }
 
     /// Starts an fsync of the root of the disk.

@@ -1,13 +1,13 @@
 //! The operations behind the FUSE requests, without their replies.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{File, Metadata};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use disk::{Inode, Tree};
+use disk::{Inode, SECTOR, Tree};
 use fuser::{FileAttr, FileType, INodeNo, OpenAccMode, OpenFlags};
 
 use super::file_system::FileSystem;
@@ -27,7 +27,7 @@ impl FileSystem {
             OpenAccMode::O_WRONLY | OpenAccMode::O_RDWR => inode.open()?,
         };
         let handle = state.new_handle();
-        state.open_files.insert(handle, OpenFile { inode, file: Arc::new(file) });
+        state.open_files.insert(handle, OpenFile::new(inode, file));
         Ok(handle)
     }
 
@@ -42,7 +42,7 @@ impl FileSystem {
         let (inode, file) = state.tree.create(parent, name, mode)?;
         let attributes = attributes(inode.number, &inode.metadata()?)?;
         let handle = state.new_handle();
-        state.open_files.insert(handle, OpenFile { inode, file: Arc::new(file) });
+        state.open_files.insert(handle, OpenFile::new(inode, file));
         Ok((attributes, handle))
     }
 
@@ -96,6 +96,10 @@ impl FileSystem {
     ) -> io::Result<()> {
         let mut state = self.0.lock();
         let open = state.open_file(handle)?;
+        let is_aligned = (offset | data.len() as u64).is_multiple_of(SECTOR);
+        if flags & libc::O_DIRECT != 0 && !is_aligned {
+            return Err(nix::errno::Errno::EINVAL.into());
+        }
         state.write(&open, offset, data)?;
         // O_SYNC contains O_DSYNC.
         if flags & libc::O_DSYNC != 0 {
@@ -103,6 +107,18 @@ impl FileSystem {
             state.tree.sync(open.inode.number, moment);
         }
         Ok(())
+    }
+
+    pub(super) fn close_file(&self, handle: u64) {
+        let mut state = self.0.lock();
+        if let Some(open) = state.open_files.remove(&handle) {
+            state.tree.note_closed(open.inode.number);
+        }
+    }
+
+    pub(super) fn read_link(&self, number: u64) -> io::Result<OsString> {
+        let link = self.0.lock().tree.inode(number)?;
+        Ok(nix::fcntl::readlinkat(&link, "")?)
     }
 
     pub(super) fn open_directory(&self, number: u64) -> io::Result<u64> {

@@ -31,6 +31,8 @@ pub(super) struct Shared {
     state: Mutex<State>,
     /// Signalled when late fsyncs or their conditions change.
     changed: Condvar,
+    /// The start of the time of the disk.
+    opened: Instant,
 }
 
 /// State of a mounted disk.
@@ -51,6 +53,14 @@ pub(super) struct State {
 pub(super) struct OpenFile {
     pub(super) inode: Arc<Inode>,
     pub(super) file: Arc<File>,
+    /// Whether its next fsync reports that one through another descriptor has failed.
+    has_error: bool,
+}
+
+impl OpenFile {
+    pub(super) fn new(inode: Arc<Inode>, file: File) -> OpenFile {
+        OpenFile { inode, file: Arc::new(file), has_error: false }
+    }
 }
 
 /// An fsync that is not answered yet.
@@ -76,11 +86,13 @@ impl Shared {
             late: Vec::new(),
             is_ending: false,
         };
-        Ok(Shared { state: Mutex::new(state), changed: Condvar::new() })
+        Ok(Shared { state: Mutex::new(state), changed: Condvar::new(), opened: Instant::now() })
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
+        let mut state = self.state.lock();
+        state.tree.advance(self.opened.elapsed());
+        state
     }
 
     /// Simulates a power loss. No file may be open, and the kernel must have dropped its caches.
@@ -114,11 +126,10 @@ impl Shared {
     }
 
     /// Syncs a file or directory, now or later.
-    pub(super) fn sync(&self, number: u64, reply: ReplyEmpty) {
+    pub(super) fn sync(&self, number: u64, handle: u64, reply: ReplyEmpty) {
         let mut state = self.lock();
         state.counters.syncs += 1;
-        let share = state.conditions.sync_errors;
-        if state.draw(share) {
+        if state.sync_fails(number, handle) {
             state.counters.failed_syncs += 1;
             reply.error(fuser::Errno::EIO);
             return;
@@ -174,6 +185,27 @@ impl State {
         }
         let next = self.late.iter().filter_map(|late| late.due).min();
         next.map(|due| due.saturating_duration_since(now))
+    }
+
+    /// Decides whether an fsync fails. As on Linux, each descriptor of the file reports the error
+    /// once.
+    fn sync_fails(&mut self, number: u64, handle: u64) -> bool {
+        let open = self.open_files.get_mut(&handle);
+        if open.is_some_and(|open| std::mem::take(&mut open.has_error)) {
+            return true;
+        }
+        if !self.draw(self.conditions.sync_errors) {
+            return false;
+        }
+        // Those that have begun will succeed, so their data must not be dropped.
+        for late in self.late.iter().filter(|late| late.number == number) {
+            self.tree.sync(number, late.moment);
+        }
+        self.tree.note_failed_sync(number);
+        for (&other, open) in &mut self.open_files {
+            open.has_error |= other != handle && open.inode.number == number;
+        }
+        true
     }
 
     fn draw(&mut self, share: f64) -> bool {

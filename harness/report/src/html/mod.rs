@@ -4,6 +4,7 @@
 //! ```text
 //! page ── head, verdict, the order of the sections
 //!  ├─ facts, tables, evidence     words and numbers
+//!  ├─ disks                       the files and bytes that power losses took
 //!  ├─ counterexample, anomaly     what broke, explained and drawn (lanes)
 //!  ├─ charts ── plot              throughput and latency, faults shaded
 //!  │   ├─ roles                   who led when, on the same axis
@@ -24,6 +25,7 @@ mod anomaly;
 mod charts;
 mod check_page;
 mod counterexample;
+mod disks;
 mod document;
 mod evidence;
 mod facts;

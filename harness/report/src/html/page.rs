@@ -7,8 +7,8 @@ use workloads::checker::Verdict;
 use crate::exit_code;
 use crate::html::document::document;
 use crate::html::{
-    ReportInput, all_operations, anomaly, charts, counterexample, evidence, facts, logs, tables,
-    timeline,
+    ReportInput, all_operations, anomaly, charts, counterexample, disks, evidence, facts, logs,
+    tables, timeline,
 };
 use crate::numbers::RecoveryOutcome;
 use crate::shown;
@@ -38,6 +38,7 @@ pub fn render(input: &ReportInput<'_>) -> String {
             (charts::latency_section(input))
             (tables::availability(input))
             (tables::faults(input))
+            (disks::section(input))
             (tables::coverage(input))
             (timeline::section(input))
             (all_operations::section(input))

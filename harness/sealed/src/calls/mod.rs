@@ -5,16 +5,20 @@
 
 #![allow(non_upper_case_globals, reason = "the names of system calls in patterns")]
 
+mod aio;
 mod datagrams;
 mod descriptors;
+mod file_io;
 mod files;
 mod futex;
+mod mappings;
 mod memory;
 mod names;
 mod on_disks;
 mod processes;
 mod signal_files;
 mod sockets;
+mod syncs;
 mod time;
 mod timers;
 mod transfers;
@@ -22,9 +26,10 @@ mod waits;
 
 use libc::*;
 
+pub(crate) use self::on_disks::FileCalls;
 use crate::call_names;
 use crate::orders::CALL as ORDER;
-use crate::tables::{Id, Kind, Next, Process, Thread, Wait};
+use crate::tables::{Id, Next, Process, Thread};
 use crate::tracee::{Tracee, arguments, set_arguments};
 use crate::world::{Action, Trouble, World};
 
@@ -122,7 +127,6 @@ impl World {
                 self.read_or_write(id, number)
             }
             SYS_sendfile | SYS_splice | SYS_tee | SYS_vmsplice => self.move_bytes(id, number),
-            SYS_fsync | SYS_fdatasync => self.sync_in_memory(id),
             SYS_flock | SYS_semop | SYS_msgsnd | SYS_msgrcv => self.perform_or_sleep(id),
             SYS_semtimedop | SYS_mq_timedsend | SYS_mq_timedreceive => {
                 self.try_until_timeout(id, number)
@@ -147,10 +151,8 @@ impl World {
             | SYS_sched_setaffinity => self.about_process(id, number),
             // Programs cope without these. They would hide waits from the tracer, or share time
             // and memory with the machine.
-            SYS_rseq | SYS_io_uring_setup | SYS_io_setup | SYS_perf_event_open
-            | SYS_userfaultfd | SYS_futex_waitv | SYS_openat2 => {
-                self.refused(id, &call_names::name(number), ENOSYS)
-            }
+            SYS_rseq | SYS_io_uring_setup | SYS_perf_event_open | SYS_userfaultfd
+            | SYS_futex_waitv | SYS_openat2 => self.refused(id, &call_names::name(number), ENOSYS),
             SYS_ptrace | SYS_clock_settime | SYS_settimeofday | SYS_adjtimex
             | SYS_clock_adjtime => self.refused(id, &call_names::name(number), EPERM),
             SYS_execve => {
@@ -206,17 +208,5 @@ impl World {
             _ => {}
         }
         if transfers::is_transfer(number) { self.end_transfer(id, number, result) } else { Ok(()) }
-    }
-
-    /// fsync(2) of a file that is on no disk that can fail. It only takes time.
-    fn sync_in_memory(&mut self, id: Id) -> Result<Action, Trouble> {
-        let descriptor = self.call_of(id)?.1[0] as i32;
-        let node = self.node_of(id);
-        match self.describe(id, descriptor)?.map(|known| known.kind) {
-            Some(Kind::File) => {
-                Ok(Action::Wait(Wait::Delayed(0), self.clock.now + self.schedule.sync_time(node)))
-            }
-            _ => self.leave(),
-        }
     }
 }

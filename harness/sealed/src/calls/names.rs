@@ -1,16 +1,15 @@
 //! Calls that create, move and remove names on disks that can fail. New names are recorded before
 //! the kernel creates them. The tracer itself moves and removes names, and keeps what they named.
-//!
-//! As on the disks of the real world, there are no symbolic links and no special files.
 
 use std::ffi::{OsStr, OsString};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
 use disk::Inode;
 use libc::*;
-use nix::fcntl::{OFlag, openat};
+use nix::fcntl::{OFlag, openat, readlinkat};
 use nix::sys::stat::Mode;
 
 use super::{answer, refuse};
@@ -19,10 +18,13 @@ use crate::world::{Action, Trouble, World};
 
 /// Longest path of the kernel.
 const PATH_BYTES_MAX: usize = 4096;
+/// Most symbolic links in a row that the kernel follows.
+const LINKS_MAX: usize = 40;
 /// Folders without disks, whose links mean something else for the tracer.
 const ELSEWHERE: [&[u8]; 3] = [b"/proc/", b"/dev/", b"/sys/"];
 /// The descriptor of the current folder, as an argument of a call.
 const HERE: u64 = AT_FDCWD as u64;
+const DIRECTORY: OFlag = OFlag::O_PATH.union(OFlag::O_DIRECTORY).union(OFlag::O_CLOEXEC);
 
 /// A path as a program gives it: the descriptor of a folder, and the address of the text.
 type Path = (u64, u64);
@@ -57,6 +59,28 @@ fn other_kind(found: Kind) -> i32 {
     if found == Kind::Directory { EISDIR } else { ENOTDIR }
 }
 
+/// The meaning of a symbolic link at the end of a path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LastLink {
+    Itself,
+    Target,
+}
+
+/// Opens the directory of a path that begins in `folder`, and returns it with the last name. None if
+/// the path has no such name, or the kernel is going to report an error.
+fn split(folder: &OwnedFd, mut path: Vec<u8>) -> Option<(OwnedFd, OsString)> {
+    while path.last() == Some(&b'/') {
+        path.pop();
+    }
+    let name = path.split_off(path.iter().rposition(|&byte| byte == b'/').map_or(0, |at| at + 1));
+    let is_elsewhere = ELSEWHERE.iter().any(|folder| path.starts_with(folder));
+    if is_elsewhere || matches!(name.as_slice(), b"" | b"." | b"..") {
+        return None;
+    }
+    let parent = OsStr::from_bytes(if path.is_empty() { b"." } else { &path });
+    Some((openat(folder, parent, DIRECTORY, Mode::empty()).ok()?, OsString::from_vec(name)))
+}
+
 impl World {
     /// The part of [`World::call_on_disk`] that is about names.
     pub(super) fn name_on_disk(&mut self, id: Id, number: i64) -> Result<Option<Action>, Trouble> {
@@ -65,13 +89,16 @@ impl World {
             SYS_open => self.note_open(id, (HERE, first), second as i32)?,
             SYS_openat => self.note_open(id, (first, second), third as i32)?,
             SYS_creat => self.note_open(id, (HERE, first), O_CREAT | O_TRUNC)?,
-            SYS_truncate => {
-                if let Some(place) = self.place(id, (HERE, first))? {
+            SYS_truncate if second.cast_signed() >= 0 => {
+                if let Some(place) = self.resolve(id, (HERE, first), LastLink::Target)? {
                     self.note_truncate(&place, second)?;
                 }
             }
-            SYS_mkdir => self.note_created(id, (HERE, first))?,
-            SYS_mkdirat => self.note_created(id, (first, second))?,
+            SYS_mkdir | SYS_mknod => self.note_created(id, (HERE, first))?,
+            SYS_mkdirat | SYS_mknodat => self.note_created(id, (first, second))?,
+            SYS_link | SYS_symlink => self.note_created(id, (HERE, second))?,
+            SYS_symlinkat => self.note_created(id, (second, third))?,
+            SYS_linkat => self.note_created(id, (third, fourth))?,
             SYS_unlink => return self.unlink(id, (HERE, first), Kind::File),
             SYS_rmdir => return self.unlink(id, (HERE, first), Kind::Directory),
             SYS_unlinkat => {
@@ -84,45 +111,41 @@ impl World {
             SYS_renameat2 => {
                 return self.rename(id, (first, second), (third, fourth), fifth as u32);
             }
-            SYS_link => return self.link(id, (HERE, first), (HERE, second)),
-            SYS_linkat => return self.link(id, (first, second), (third, fourth)),
-            SYS_symlink if self.place(id, (HERE, second))?.is_some() => return refuse(EPERM),
-            SYS_symlinkat if self.place(id, (second, third))?.is_some() => return refuse(EPERM),
-            SYS_mknod if self.place(id, (HERE, first))?.is_some() => return refuse(EPERM),
-            SYS_mknodat if self.place(id, (first, second))?.is_some() => return refuse(EPERM),
             _ => {}
         }
         Ok(None)
     }
 
     /// The place of a path; none if its directory is not on a disk.
-    fn place(&mut self, id: Id, (folder, text): Path) -> Result<Option<Place>, Trouble> {
+    fn place(&mut self, id: Id, path: Path) -> Result<Option<Place>, Trouble> {
+        self.resolve(id, path, LastLink::Itself)
+    }
+
+    fn resolve(
+        &mut self,
+        id: Id,
+        (folder, text): Path,
+        last_link: LastLink,
+    ) -> Result<Option<Place>, Trouble> {
         let thread = self.caller(id)?.tracee;
-        let mut path = thread.read_string(text, PATH_BYTES_MAX)?;
-        while path.last() == Some(&b'/') {
-            path.pop();
-        }
-        let name =
-            path.split_off(path.iter().rposition(|&byte| byte == b'/').map_or(0, |at| at + 1));
-        let is_elsewhere = ELSEWHERE.iter().any(|folder| path.starts_with(folder));
-        if is_elsewhere || matches!(name.as_slice(), b"" | b"." | b"..") {
-            return Ok(None);
-        }
-        let parent = OsStr::from_bytes(if path.is_empty() { b"." } else { &path });
-        let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
-        let folder = if folder as i32 == AT_FDCWD {
+        let path = thread.read_string(text, PATH_BYTES_MAX)?;
+        let folder = if folder as i32 == AT_FDCWD || path.starts_with(b"/") {
             let folder = format!("{}/cwd", thread.0);
-            openat(&self.enclosure.proc, folder.as_str(), flags, Mode::empty()).ok()
+            openat(&self.enclosure.proc, folder.as_str(), DIRECTORY, Mode::empty()).ok()
         } else {
             self.process_of(id)?.copy(folder as i32).ok()
         };
-        let directory = folder.and_then(|it| openat(&it, parent, flags, Mode::empty()).ok());
-        // The kernel reports a directory that does not exist.
-        let Some(directory) = directory else { return Ok(None) };
+        let mut found = folder.and_then(|folder| split(&folder, path));
+        for _ in (0..LINKS_MAX).take_while(|_| last_link == LastLink::Target) {
+            let Some((directory, name)) = &found else { break };
+            let Ok(target) = readlinkat(directory, name.as_os_str()) else { break };
+            found = split(directory, target.into_vec());
+        }
+        let Some((directory, name)) = found else { return Ok(None) };
         let directory = Inode::new(directory.into())?;
         let Some(node) = self.disks.node_of(directory.metadata()?.dev()) else { return Ok(None) };
         let directory = self.disks.get(node)?.tree.meet(directory);
-        Ok(Some(Place { node, directory, name: OsString::from_vec(name) }))
+        Ok(Some(Place { node, directory, name }))
     }
 
     fn note_open(&mut self, id: Id, path: Path, flags: i32) -> Result<(), Trouble> {
@@ -130,11 +153,13 @@ impl World {
         if !creates && flags & O_TRUNC == 0 {
             return Ok(());
         }
-        let Some(place) = self.place(id, path)? else { return Ok(()) };
+        let is_new = creates && flags & O_EXCL != 0;
+        let follows = !is_new && flags & O_NOFOLLOW == 0;
+        let last_link = if follows { LastLink::Target } else { LastLink::Itself };
+        let Some(place) = self.resolve(id, path, last_link)? else { return Ok(()) };
         if place.find().is_none() {
             return if creates { self.create(place) } else { Ok(()) };
         }
-        let is_new = creates && flags & O_EXCL != 0;
         if flags & O_TRUNC != 0 && !is_new { self.note_truncate(&place, 0) } else { Ok(()) }
     }
 
@@ -142,7 +167,7 @@ impl World {
         let Some(found) = place.find() else { return Ok(()) };
         if found.metadata()?.is_file() {
             let (file, found) = (found.open()?, Arc::new(found));
-            self.disks.get(place.node)?.tree.note_truncate(&found, &file, size)?;
+            self.disks.get(place.node)?.truncate(&found, &file, size)?;
         }
         Ok(())
     }
@@ -188,7 +213,8 @@ impl World {
         };
         let Some(kind) = from.find_kind()? else { return refuse(ENOENT) };
         if flags & !RENAME_NOREPLACE != 0 {
-            return refuse(EINVAL);
+            let what = "renameat2 that exchanges names on a disk that can fail";
+            return self.refused(id, what, EINVAL);
         }
         match to.find_kind()? {
             Some(_) if flags & RENAME_NOREPLACE != 0 => return refuse(EEXIST),
@@ -197,28 +223,12 @@ impl World {
         }
         let number = |place: &Place| place.find().map(|found| found.number);
         // Two names of one file stay as they are.
-        if number(&from) != number(&to) {
+        if let Some(moved) = number(&from).filter(|&moved| Some(moved) != number(&to)) {
             let disk = self.disks.get(from.node)?;
+            disk.record_mapped(moved, 0..u64::MAX)?;
             disk.tree
                 .rename((from.directory.number, &from.name), (to.directory.number, &to.name))?;
         }
-        answer(0).map(Some)
-    }
-
-    fn link(&mut self, id: Id, from: Path, to: Path) -> Result<Option<Action>, Trouble> {
-        let (from, to) = match (self.place(id, from)?, self.place(id, to)?) {
-            (_, None) => return Ok(None),
-            (Some(from), Some(to)) if from.node == to.node => (from, to),
-            _ => return refuse(EXDEV),
-        };
-        let Some(found) = from.find() else { return refuse(ENOENT) };
-        let disk = self.disks.get(to.node)?;
-        disk.refuse_if_full()?;
-        let number = disk.tree.meet(found).number;
-        let linked = disk.tree.link(number, to.directory.number, &to.name);
-        // Only directories stay known.
-        disk.tree.forget(number, 2);
-        linked?;
         answer(0).map(Some)
     }
 }

@@ -62,6 +62,8 @@ fn count(role: &str, milestone: Milestone, number: u64, is_after: bool, crash: C
     create_disk();
     start(1, role);
     let (mut socket, _) = connect();
+    // A node without power does not close its connections.
+    socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
     let point = CrashPoint { node: 1, milestone, number, is_after, crash, nodes: vec![1] };
     let () = orders::give(&Order::AwaitCrash(point)).unwrap();
     let ask = |socket: &mut TcpStream| {

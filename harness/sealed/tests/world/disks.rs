@@ -21,12 +21,12 @@ fn order<T: DeserializeOwned>(order: DiskOrder) -> T {
 }
 
 /// Mounts the disk of node 1, and enters it.
-fn enter() {
+pub(crate) fn enter() {
     let () = order(DiskOrder::Create);
     std::env::set_current_dir(format!("{}/n1/disk", sealed::NODES)).unwrap();
 }
 
-fn lose_power(unsynced: Unsynced) -> PowerLoss {
+pub(crate) fn lose_power(unsynced: Unsynced) -> PowerLoss {
     order(DiskOrder::LosePower(unsynced))
 }
 
@@ -44,7 +44,7 @@ fn contents(folder: &Path) -> BTreeMap<PathBuf, String> {
     found
 }
 
-fn sync(path: &str) {
+pub(crate) fn sync(path: &str) {
     File::open(path).unwrap().sync_all().unwrap();
 }
 
@@ -123,11 +123,11 @@ pub(crate) fn torn_writes() {
     for seed in 0..20 {
         fs::write("log", "").unwrap();
         sync("log");
-        File::options().write(true).open("log").unwrap().write_all(&[7; 5000]).unwrap();
+        File::options().write(true).open("log").unwrap().write_all(&[7; 50_000]).unwrap();
         lose_power(Unsynced::Torn(seed));
         let left = fs::read("log").unwrap();
         assert!(left.iter().all(|byte| *byte == 7));
-        assert!(left.len().is_multiple_of(512) || left.len() == 5000, "{}", left.len());
+        assert!(left.len().is_multiple_of(4096) || left.len() == 50_000, "{}", left.len());
         lengths.push(left.len());
     }
     println!("{lengths:?}");
@@ -135,7 +135,7 @@ pub(crate) fn torn_writes() {
     assert!(lengths.len() > 5);
 }
 
-fn set(conditions: DiskConditions) {
+pub(crate) fn set(conditions: DiskConditions) {
     order(DiskOrder::SetConditions(conditions, 7))
 }
 

@@ -13,6 +13,7 @@
 
 mod crashes;
 mod disks;
+mod durability;
 mod networks;
 mod programs;
 mod schedules;

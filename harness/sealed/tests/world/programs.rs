@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use sealed::orders::{self, NodeState, Order};
 
-use crate::{crashes, disks, networks, schedules, servers};
+use crate::{crashes, disks, durability, networks, schedules, servers};
 
 /// A program: its name, and what it does.
 type Program = (&'static str, fn());
@@ -45,6 +45,11 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("torn-writes", disks::torn_writes),
     ("failing-disks", disks::failing_disks),
     ("late-syncs", disks::late_syncs),
+    ("mapped-files", durability::mapped_files),
+    ("links-and-copies", durability::links_and_copies),
+    ("failed-syncs", durability::failed_syncs),
+    ("failing-aio", durability::failing_aio),
+    ("syncs-take-time", durability::syncs_take_time),
     ("crash-points", crashes::crash_points),
     ("crash-by-a-cut", crashes::crash_by_a_cut),
     ("redis-power-loss", servers::redis_power_loss),
@@ -305,6 +310,7 @@ fn node(role: &str) {
         "counter" => counter(),
         "echo" => networks::echo(),
         "racing" => schedules::racing(),
+        "syncs" => nix::unistd::sync(),
         "careful" => crashes::node(false),
         "hasty" => crashes::node(true),
         _ => panic!("there is no node {role}"),

@@ -10,11 +10,11 @@ use clap::{Args, ValueEnum};
 use nemesis::faults::Moment;
 use nix::sys::signal::Signal;
 use platform::output;
-use report::{exit_code, recorded_run, words};
+use report::{disk_losses, exit_code, recorded_run, words};
 use sealed::orders::{Crashed, Milestone};
 use workloads::plural::counted;
 
-use super::moments;
+use super::moments::{self, Point};
 use crate::commands::rerun::{Rerun, STDERR_LINES};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
@@ -50,7 +50,7 @@ pub struct CrashPointsArgs {
 /// A kind of crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum CrashKind {
-    /// Killed, and everything that was not synced is lost.
+    /// Killed, and everything that was not synced is lost or torn.
     PowerLoss,
     /// Killed.
     Kill,
@@ -79,7 +79,7 @@ pub enum Crashing {
 
 /// A crash after which the run was not valid.
 struct Finding {
-    moment: Moment,
+    moment: Point,
     why: String,
     scenario: PathBuf,
 }
@@ -118,16 +118,18 @@ struct Search {
 
 impl Search {
     /// The folder for the run with a crash at this moment.
-    fn out(&self, moment: Moment) -> PathBuf {
+    fn out(&self, moment: Point) -> PathBuf {
         self.folder.join(match moment.to_string().split_once(", ") {
             // The rest of the text, such as `after answer 17 of n2`.
-            Some((_, call)) if moment.number != NEVER => call.replace(' ', "-"),
+            Some((_, call)) if moment.moment.number != NEVER => {
+                call.replace(',', "").replace(' ', "-")
+            }
             _ => "without".to_owned(),
         })
     }
 
     /// Writes the scenario with a crash at this moment.
-    fn request(&self, moment: Moment) -> io::Result<Request> {
+    fn request(&self, moment: Point) -> io::Result<Request> {
         let out = self.out(moment);
         empty_folder(&out)?;
         let step = Step {
@@ -146,7 +148,7 @@ impl Search {
     }
 
     /// Fails if the harness could not make the run of this moment.
-    fn check(&self, moment: Moment, run: &ChildRun) -> anyhow::Result<()> {
+    fn check(&self, moment: Point, run: &ChildRun) -> anyhow::Result<()> {
         if matches!(run.exit_code, exit_code::BAD_USAGE | exit_code::HARNESS_FAILURE) {
             let stderr = run.stderr_tail(STDERR_LINES);
             bail!("the run in {} failed:\n{stderr}", self.out(moment).display());
@@ -155,9 +157,10 @@ impl Search {
     }
 
     /// Makes the run without a crash, and counts the calls of its nodes. None if it is undecided.
-    fn count(&self, pool: &mut Pool<Moment>) -> anyhow::Result<Option<BTreeMap<u16, [u64; 2]>>> {
+    fn count(&self, pool: &mut Pool<Point>) -> anyhow::Result<Option<BTreeMap<u16, [u64; 2]>>> {
         let (on_all, is_after, milestone) = (true, true, Milestone::Sync);
-        let never = Moment { on_all, is_after, milestone, number: NEVER, node: 1 };
+        let moment = Moment { on_all, is_after, milestone, number: NEVER, node: 1 };
+        let never = Point { moment, is_torn: false };
         let run = pool.one(never, self.request(never)?).context("make a run")?;
         self.check(never, &run)?;
         if run.interrupted {
@@ -207,7 +210,7 @@ pub(crate) fn crash_points_with(args: &CrashPointsArgs, rerun: &Rerun) -> anyhow
         folder: std::path::absolute(&args.run)?.join("crash-points"),
     };
     let Some(passed) = search.count(&mut pool)? else { return Ok(exit_code::UNKNOWN) };
-    let moments = moments::all(&passed, args.nodes == Crashing::All);
+    let moments = moments::all(&passed, args.nodes == Crashing::All, args.crash);
     let sum = |milestone: Milestone| {
         passed.values().map(|counts| counts[milestone as usize]).sum::<u64>()
     };
@@ -243,13 +246,22 @@ pub(crate) fn crash_points_with(args: &CrashPointsArgs, rerun: &Rerun) -> anyhow
             Outcome::Undecided(_) => tried.undecided += 1,
             Outcome::Invalid(_) | Outcome::NotRecovered => {
                 let scenario = search.out(moment).join("scenario.toml");
-                tried.findings.push(Finding { moment, why: outcome.to_string(), scenario });
+                tried.findings.push(Finding { moment, why: why(&outcome, &run), scenario });
             }
         }
     }
     pool.cancel(Signal::SIGKILL)?;
     output::result(&told(args, &tried, moments.len() as u64, began.elapsed()));
     Ok(tried.exit_code())
+}
+
+/// The outcome of a run with a finding, and the disk model that it needs.
+fn why(outcome: &Outcome, run: &ChildRun) -> String {
+    let faults = run.folder.as_ref().and_then(|folder| recorded_run::faults(folder).ok());
+    match disk_losses::model_of(&faults.unwrap_or_default()) {
+        Some(model) => format!("{outcome}\n  it {model}"),
+        None => outcome.to_string(),
+    }
 }
 
 fn told(args: &CrashPointsArgs, tried: &Tried, all: u64, took: Duration) -> String {
@@ -293,6 +305,7 @@ mod tests {
         assert_eq!(tried(5, 1).exit_code(), exit_code::UNKNOWN);
         let moment =
             Moment { on_all: true, is_after: true, milestone: Milestone::Sync, number: 1, node: 1 };
+        let moment = Point { moment, is_torn: false };
         let finding = Finding { moment, why: String::new(), scenario: PathBuf::new() };
         let found = Tried { findings: vec![finding], ..tried(0, 1) };
         assert_eq!(found.exit_code(), exit_code::INVALID);

@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::operations;
 use crate::run::cluster::{Cluster, ClusterControl, ClusterError};
+use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
 use crate::run::run_folder::RunFolder;
 use crate::run::stop::Stop;
@@ -71,7 +72,7 @@ impl Trial {
     ) -> anyhow::Result<Trial> {
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
         let folder = RunFolder::create(root, options.workload.name, &time, options.seed)?;
-        let (system, cluster) = run::assemble(&options, chosen, &folder)?;
+        let (system, cluster) = run::assemble(&options, &RunExtras::default(), chosen, &folder)?;
         Ok(Trial {
             description: options.description(),
             options,

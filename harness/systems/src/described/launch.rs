@@ -168,7 +168,10 @@ impl Launch {
 
 impl NodeFile {
     fn write(&self) -> io::Result<()> {
-        if let Some(folder) = self.path.parent() {
+        let path = std::path::absolute(&self.path)?;
+        // The folders that get a new name: those that are missing, and the first that exists.
+        let missing = path.ancestors().skip(1).take_while(|folder| !folder.exists()).count();
+        if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder)?;
         }
         // The file of the last start may be read-only.
@@ -180,6 +183,8 @@ impl NodeFile {
             file.set_permissions(std::fs::Permissions::from_mode(mode))?;
         }
         file.write_all(self.text.as_bytes())?;
-        file.sync_all()
+        file.sync_all()?;
+        let mut folders = path.ancestors().skip(1).take(missing + 1);
+        folders.try_for_each(|folder| std::fs::File::open(folder)?.sync_all())
     }
 }

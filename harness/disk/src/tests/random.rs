@@ -1,8 +1,6 @@
 //! Compares a disk with a model that stores whole states: random operations, then a power loss.
-//! Needs neither FUSE nor privileges; `tests/platform` tests the mounted file system.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -11,9 +9,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::power::Unsynced;
-use crate::tree::{ROOT, Tree};
-use crate::undo::NameRule;
+use crate::{Inode, NameRule, ROOT, Tree, Unsynced};
 
 /// One change of a file in the model.
 struct Step {
@@ -27,6 +23,8 @@ struct Step {
 struct Model {
     names: Vec<BTreeMap<String, u64>>,
     files: BTreeMap<u64, Vec<Step>>,
+    /// The number of steps of a file that the next commit of the journal makes durable.
+    flushes: BTreeMap<u64, usize>,
 }
 
 impl Model {
@@ -40,28 +38,33 @@ impl Model {
         self.names.push(names);
     }
 
-    fn sync_names(&mut self) {
+    fn flush(&mut self, number: u64) {
+        self.flushes.insert(number, self.files[&number].len() - 1);
+    }
+
+    fn commit(&mut self) {
         self.names.drain(..self.names.len() - 1);
+        for (number, steps) in std::mem::take(&mut self.flushes) {
+            self.files.get_mut(&number).unwrap().drain(..steps);
+        }
     }
 
-    fn sync_file(&mut self, number: u64) {
-        let steps = self.files.get_mut(&number).unwrap();
-        steps.drain(..steps.len() - 1);
-    }
-
-    /// Whether a power loss that tears writes may leave this content.
+    /// Whether each page has the content that it had at some time, and the size is one that the file
+    /// had, or a page border inside a write.
     fn may_hold(&self, number: u64, content: &[u8]) -> bool {
         let steps = &self.files[&number];
-        steps.iter().any(|step| step.state == content)
-            || steps.windows(2).any(|pair| {
-                let (before, next) = (&pair[0].state, &pair[1]);
-                let borders = (1..next.data.len()).filter(|part| (next.offset + part) % 512 == 0);
-                borders.into_iter().any(|part| {
-                    let mut torn = before.clone();
-                    overwrite(&mut torn, next.offset, &next.data[..part]);
-                    torn == content
-                })
+        let size = content.len();
+        let has_size = |step: &Step| {
+            let written = step.offset..step.offset + step.data.len();
+            step.state.len() == size || (size.is_multiple_of(4096) && written.contains(&size))
+        };
+        let has_page = |(index, page): (usize, &[u8])| {
+            steps.iter().any(|step| {
+                let old = step.state.iter().skip(index * 4096).chain(std::iter::repeat(&0));
+                page.iter().eq(old.take(page.len()))
             })
+        };
+        steps.iter().any(has_size) && content.chunks(4096).enumerate().all(has_page)
     }
 }
 
@@ -85,7 +88,7 @@ fn contents(backing: &Path) -> BTreeMap<String, (u64, Vec<u8>)> {
         .collect()
 }
 
-fn open(tree: &mut Tree, name: &str) -> (std::sync::Arc<super::inode::Inode>, File) {
+fn open(tree: &mut Tree, name: &str) -> (std::sync::Arc<Inode>, File) {
     let inode = tree.look_up(ROOT, name.as_ref()).unwrap();
     let file = inode.open().unwrap();
     (inode, file)
@@ -109,19 +112,20 @@ fn one_operation(tree: &mut Tree, model: &mut Model, rng: &mut ChaCha8Rng) {
     match rng.random_range(0..12) {
         0..=4 => {
             let append = rng.random_bool(0.5);
-            let offset = if append { state.len() } else { rng.random_range(0..3000) };
-            let length = *[1, 100, 700, 2000].choose(rng).unwrap();
+            let offset = if append { state.len() } else { rng.random_range(0..9000) };
+            let length = *[1, 100, 700, 5000].choose(rng).unwrap();
             let data: Vec<u8> = (0..length).map(|_| rng.random()).collect();
             tree.write(&inode, &file, offset as u64, &data).unwrap();
             overwrite(&mut state, offset, &data);
             model.files.get_mut(&number).unwrap().push(Step { state, offset, data });
         }
         5 => {
-            let size = rng.random_range(0..3000);
+            let size = rng.random_range(0..9000);
             tree.truncate(&inode, size as u64).unwrap();
             state.resize(size, 0);
             let step = Step { state, offset: size, data: Vec::new() };
             model.files.get_mut(&number).unwrap().push(step);
+            model.flush(number);
         }
         6 => {
             tree.remove(ROOT, name.as_ref()).unwrap();
@@ -136,6 +140,9 @@ fn one_operation(tree: &mut Tree, model: &mut Model, rng: &mut ChaCha8Rng) {
                 return;
             }
             tree.rename((ROOT, name.as_ref()), (ROOT, other.as_ref())).unwrap();
+            if model.now().contains_key(&other) {
+                model.flush(number);
+            }
             model.rename(|names| {
                 names.remove(&name);
                 names.insert(other, number);
@@ -153,13 +160,13 @@ fn one_operation(tree: &mut Tree, model: &mut Model, rng: &mut ChaCha8Rng) {
         10 => {
             let moment = tree.now();
             tree.sync(number, moment);
-            model.sync_file(number);
-            model.sync_names();
+            model.flush(number);
+            model.commit();
         }
         _ => {
             let moment = tree.now();
             tree.sync(ROOT, moment);
-            model.sync_names();
+            model.commit();
         }
     }
 }
@@ -168,7 +175,7 @@ fn after_random_operations(seed: u64, unsynced: Option<u64>) {
     let folder = tempfile::tempdir().unwrap();
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut tree = Tree::open(folder.path(), NameRule::Journal).unwrap();
-    let mut model = Model { names: vec![BTreeMap::new()], files: BTreeMap::new() };
+    let mut model = Model { names: vec![BTreeMap::new()], ..Model::default() };
     for round in 0..8 {
         for _ in 0..rng.random_range(1..60) {
             one_operation(&mut tree, &mut model, &mut rng);
@@ -176,6 +183,7 @@ fn after_random_operations(seed: u64, unsynced: Option<u64>) {
         tree.forget_all();
         let what = format!("seed {seed}, round {round}");
         tree.lose_power(unsynced.map_or(Unsynced::Lost, Unsynced::Torn)).unwrap();
+        assert_eq!(tree.last_loss().beyond_ext4, [""; 0], "{what}");
         let found = contents(folder.path());
         let names = found.iter().map(|(name, (number, _))| (name.clone(), *number)).collect();
         if unsynced.is_some() {
@@ -195,6 +203,7 @@ fn after_random_operations(seed: u64, unsynced: Option<u64>) {
         model.files =
             found.values().map(|(number, content)| (*number, vec![durable(content)])).collect();
         model.names = vec![names];
+        model.flushes.clear();
     }
 }
 
@@ -206,57 +215,59 @@ fn what_was_not_synchronised_is_lost_and_nothing_else() {
 }
 
 #[test]
-fn what_survives_by_chance_is_a_prefix_torn_at_a_sector() {
+fn what_survives_by_chance_on_ext4_is_whole_pages_and_the_first_names() {
     for seed in 0..60 {
         after_random_operations(seed, Some(seed));
     }
 }
 
-/// Creates `a`, writes, and syncs the file only. Returns whether it exists after a power loss.
-fn survives_without_its_directory(rule: NameRule) -> bool {
-    let folder = tempfile::tempdir().unwrap();
-    let mut tree = Tree::open(folder.path(), rule).unwrap();
-    let (inode, file) = tree.create(ROOT, OsStr::new("a"), 0o600).unwrap();
-    tree.write(&inode, &file, 0, b"text").unwrap();
-    let moment = tree.now();
-    tree.sync(inode.number, moment);
-    tree.lose_power(Unsynced::Lost).unwrap();
-    contents(folder.path()).contains_key("a")
-}
-
+/// Directories are created, moved, removed and synced at random, around a file that is durable.
 #[test]
-fn the_strict_rule_wants_the_directory_synchronised_too() {
-    assert!(survives_without_its_directory(NameRule::Journal));
-    assert!(!survives_without_its_directory(NameRule::Directory));
-}
-
-#[test]
-fn a_late_synchronisation_covers_only_what_came_before_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut tree = Tree::open(folder.path(), NameRule::Journal).unwrap();
-    let (inode, file) = tree.create(ROOT, OsStr::new("a"), 0o600).unwrap();
-    tree.write(&inode, &file, 0, b"before ").unwrap();
-    let moment = tree.now();
-    tree.write(&inode, &file, 7, b"after").unwrap();
-    tree.sync(inode.number, moment);
-    tree.lose_power(Unsynced::Lost).unwrap();
-    assert_eq!(contents(folder.path())["a"].1, b"before ");
-}
-
-#[test]
-fn memory_is_limited_and_the_oldest_changes_become_durable_first() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut tree = Tree::open(folder.path(), NameRule::Journal).unwrap();
-    let (inode, file) = tree.create(ROOT, OsStr::new("a"), 0o600).unwrap();
-    let block = vec![1; 1 << 20];
-    tree.write(&inode, &file, 0, &block).unwrap();
-    let moment = tree.now();
-    tree.sync(inode.number, moment);
-    for round in 2..=200_u8 {
-        tree.write(&inode, &file, 0, &vec![round; 1 << 20]).unwrap();
+fn any_subset_of_directory_operations_can_be_reverted() {
+    for seed in 0..150 {
+        let folder = tempfile::tempdir().unwrap();
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut tree = Tree::open(folder.path(), NameRule::Directory).unwrap();
+        let (kept, file) = tree.create(ROOT, "kept".as_ref(), 0o600).unwrap();
+        tree.write(&kept, &file, 0, b"durable").unwrap();
+        tree.sync_all();
+        let mut directories = vec![ROOT];
+        for _ in 0..120 {
+            let mut place = || {
+                let name = *["a", "b", "c"].choose(&mut rng).unwrap();
+                (*directories.choose(&mut rng).unwrap(), std::ffi::OsStr::new(name))
+            };
+            let ((parent, name), other) = (place(), place());
+            let number = |(parent, name)| {
+                Inode::find(tree.inode(parent).unwrap(), name).ok().map(|found| found.number)
+            };
+            let (moved, replaced) = (number((parent, name)), number(other));
+            let is_directory = |number: Option<u64>| directories.contains(&number.unwrap_or(0));
+            // The kernel sends no other renames. Other operations fail as often as not.
+            let may_move = replaced.is_none()
+                || (moved != replaced && is_directory(moved) == is_directory(replaced));
+            match rng.random_range(0..10) {
+                0 | 1 => {
+                    let made = tree.make_directory(parent, name, 0o700);
+                    directories.extend(made.map(|inode| inode.number));
+                }
+                2 | 3 => drop(tree.create(parent, name, 0o600)),
+                4 | 5 if tree.remove(parent, name).is_ok() => {
+                    directories.retain(|&directory| Some(directory) != moved);
+                }
+                6..=8 if may_move && tree.rename((parent, name), other).is_ok() => {
+                    directories.retain(|&directory| Some(directory) != replaced);
+                }
+                9 => {
+                    let moment = tree.now();
+                    tree.sync(parent, moment);
+                }
+                _ => {}
+            }
+        }
+        let unsynced = if seed % 5 == 0 { Unsynced::Lost } else { Unsynced::Torn(seed) };
+        tree.lose_power(unsynced).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+        assert_eq!(std::fs::read(folder.path().join("files/kept")).unwrap(), b"durable");
+        assert!(std::fs::read_dir(folder.path().join("lost")).unwrap().next().is_none());
     }
-    assert!(tree.written_back > 0);
-    tree.lose_power(Unsynced::Lost).unwrap();
-    let survivor = contents(folder.path())["a"].1[0];
-    assert!((2..200).contains(&survivor), "{survivor}");
 }

@@ -1,0 +1,135 @@
+//! The report of a power loss: the files, bytes and names that it took. Its size is limited.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::DirEntryExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::inode::Inode;
+use crate::model::DiskModel;
+use crate::names::DirectoryEntry;
+
+/// Most files in a report, and most names.
+const ENTRIES_MAX: usize = 12;
+/// Most ranges of a file in a report.
+const RANGES_MAX: usize = 4;
+/// Most characters of a path in a report.
+const PATH_CHARACTERS_MAX: usize = 120;
+
+/// The losses of one disk in one power loss.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LossReport {
+    /// The model of the disk.
+    pub model: DiskModel,
+    /// The files that lost most.
+    pub files: Vec<FileLoss>,
+    /// Number of further files that lost something.
+    pub more_files: u64,
+    /// The latest changes of names that were lost, in words.
+    pub names: Vec<String>,
+    /// Number of further ones.
+    pub more_names: u64,
+    /// The outcomes that [`DiskModel::Ext4`] does not allow, in words.
+    pub beyond_ext4: Vec<String>,
+}
+
+/// The losses of one file.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FileLoss {
+    /// Its path on the disk.
+    pub path: String,
+    /// Its size before the power loss.
+    pub size_before: u64,
+    /// Its size afterwards.
+    pub size_after: u64,
+    /// Bytes that were written, and not synced.
+    pub unsynced: ByteRanges,
+    /// Bytes that a failed fsync had dropped.
+    pub dropped: ByteRanges,
+}
+
+/// Some bytes of a file.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ByteRanges {
+    /// Their number.
+    pub bytes: u64,
+    /// The first ranges, each with its first offset and the one after its end.
+    pub ranges: Vec<(u64, u64)>,
+}
+
+impl ByteRanges {
+    pub(crate) fn of(mut parts: Vec<Range<u64>>) -> ByteRanges {
+        parts.sort_unstable_by_key(|part| part.start);
+        let mut ranges: Vec<(u64, u64)> = Vec::new();
+        for part in parts {
+            match ranges.last_mut() {
+                Some((_, end)) if part.start <= *end => *end = part.end.max(*end),
+                _ => ranges.push((part.start, part.end)),
+            }
+        }
+        let bytes = ranges.iter().map(|(start, end)| end - start).sum();
+        ranges.truncate(RANGES_MAX);
+        ByteRanges { bytes, ranges }
+    }
+}
+
+impl LossReport {
+    /// Leaves out what exceeds the limits.
+    pub(crate) fn shorten(&mut self) {
+        self.files.sort_by_key(|file| std::cmp::Reverse((file.dropped.bytes, file.unsynced.bytes)));
+        self.more_files = self.files.len().saturating_sub(ENTRIES_MAX) as u64;
+        self.files.truncate(ENTRIES_MAX);
+        self.more_names = self.names.len().saturating_sub(ENTRIES_MAX) as u64;
+        self.names.truncate(ENTRIES_MAX);
+    }
+}
+
+/// The paths of files and directories by their numbers.
+#[derive(Default)]
+pub(crate) struct Paths(BTreeMap<u64, PathBuf>);
+
+impl Paths {
+    /// Adds everything below `root` that has no path yet, except for the folder `lost`.
+    pub(crate) fn add(&mut self, root: &Inode, lost: &Inode) -> io::Result<()> {
+        self.0.insert(root.number, PathBuf::new());
+        let mut folders = vec![PathBuf::new()];
+        while let Some(folder) = folders.pop() {
+            // The content of a folder that cannot be read has no paths.
+            let Ok(entries) = std::fs::read_dir(root.path().join(&folder)) else { continue };
+            let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
+            entries.sort_by_key(std::fs::DirEntry::file_name);
+            for entry in entries.iter().filter(|entry| entry.ino() != lost.number) {
+                let path = folder.join(entry.file_name());
+                if entry.file_type()?.is_dir() {
+                    folders.push(path.clone());
+                }
+                self.0.entry(entry.ino()).or_insert(path);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn of_file(&self, number: u64) -> Option<String> {
+        self.0.get(&number).map(|path| shown(path))
+    }
+
+    pub(crate) fn of_entry(&self, entry: &DirectoryEntry) -> String {
+        let folder = self.0.get(&entry.directory.number).map_or(Path::new("…"), PathBuf::as_path);
+        shown(&folder.join(&entry.name))
+    }
+}
+
+/// A path as text of limited length. Its end tells most.
+fn shown(path: &Path) -> String {
+    let text = path.to_string_lossy().replace(char::is_control, "?");
+    match text.chars().count().saturating_sub(PATH_CHARACTERS_MAX) {
+        0 => text,
+        excess => ['…'].into_iter().chain(text.chars().skip(excess)).collect(),
+    }
+}

@@ -1,0 +1,120 @@
+//! The losses of disks in the power losses of a run, read from the evidence of its faults.
+
+use std::collections::BTreeSet;
+
+use record::FaultRecord;
+use serde::Deserialize;
+
+use crate::results::Results;
+use crate::{exit_code, words};
+
+/// The losses of one disk in one power loss, as the crate `disk` reports them.
+#[derive(Debug, Deserialize)]
+pub(crate) struct DiskLoss {
+    /// The index of the fault.
+    #[serde(skip)]
+    pub(crate) fault: u64,
+    #[serde(skip)]
+    pub(crate) node: String,
+    model: String,
+    files: Vec<FileLoss>,
+    more_files: u64,
+    names: Vec<String>,
+    more_names: u64,
+    pub(crate) beyond_ext4: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct FileLoss {
+    path: String,
+    size_before: u64,
+    size_after: u64,
+    unsynced: ByteRanges,
+    dropped: ByteRanges,
+}
+
+#[derive(Debug, Deserialize)]
+struct ByteRanges {
+    bytes: u64,
+    ranges: Vec<(u64, u64)>,
+}
+
+/// The losses in the order of the faults. Runs of earlier versions have none.
+pub(crate) fn of_faults(faults: &[FaultRecord]) -> Vec<DiskLoss> {
+    let mut losses = Vec::new();
+    for fault in faults {
+        let phases = ["install", "heal"].map(|phase| fault.evidence[phase].as_object());
+        for (node, seen) in phases.into_iter().flatten().flatten() {
+            if let Ok(loss) = DiskLoss::deserialize(&seen["disk"]) {
+                losses.push(DiskLoss { fault: fault.index, node: node.clone(), ..loss });
+            }
+        }
+    }
+    losses
+}
+
+/// Says which disk model a finding needs; none for a run without a finding or a power loss.
+pub(crate) fn needed_model(results: &Results, faults: &[FaultRecord]) -> Option<String> {
+    let has_finding = [exit_code::INVALID, exit_code::NOT_RECOVERED].contains(&results.exit_code);
+    model_of(faults).filter(|_| has_finding)
+}
+
+/// Says which disk model allows the power losses among these faults, as the predicate of a sentence
+/// about a finding; none without power losses.
+pub fn model_of(faults: &[FaultRecord]) -> Option<String> {
+    let losses = of_faults(faults);
+    let model = &losses.first()?.model;
+    let beyond: BTreeSet<&String> = losses.iter().flat_map(|loss| &loss.beyond_ext4).collect();
+    Some(if beyond.is_empty() && losses.iter().all(|loss| loss.lines().is_empty()) {
+        "does not depend on the disk model: no power loss took anything from a disk".to_owned()
+    } else if beyond.is_empty() {
+        let used = if model == "ext4" { String::new() } else { format!(", not only with {model}") };
+        format!(
+            "is possible with the disk model ext4{used}: it allows all that the power losses did"
+        )
+    } else {
+        format!(
+            "may need the disk model {model}: {}, which the model ext4 does not allow",
+            words::list(&Vec::from_iter(beyond))
+        )
+    })
+}
+
+impl DiskLoss {
+    /// One line for each file and name.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let more = |count, what| (count > 0).then(|| words::counted(count, what));
+        let files = self.files.iter().map(FileLoss::words);
+        let files = files.chain(more(self.more_files, "more file"));
+        files.chain(self.names.clone()).chain(more(self.more_names, "more name")).collect()
+    }
+}
+
+impl FileLoss {
+    fn words(&self) -> String {
+        let size = (self.size_before != self.size_after).then(|| {
+            let (before, after) = (words::count(self.size_before), words::count(self.size_after));
+            format!("its size went from {before} to {after}")
+        });
+        let parts = [
+            self.unsynced.words("that no sync had saved"),
+            self.dropped.words("that a failed fsync had dropped"),
+            size,
+        ];
+        let parts = Vec::from_iter(parts.into_iter().flatten());
+        let text =
+            if parts.is_empty() { "a change of its blocks".into() } else { parts.join("; ") };
+        format!("{}: {text}", self.path)
+    }
+}
+
+impl ByteRanges {
+    fn words(&self, why: &str) -> Option<String> {
+        let range = |&(start, end): &(u64, u64)| format!("{start}..{end}");
+        let shown: u64 = self.ranges.iter().map(|(start, end)| end.saturating_sub(*start)).sum();
+        let more = (shown < self.bytes).then(|| "more".to_owned());
+        let ranges = Vec::from_iter(self.ranges.iter().map(range).chain(more));
+        let bytes = words::counted(self.bytes, "byte");
+        (self.bytes > 0).then(|| format!("{bytes} {why}, at {}", words::list(&ranges)))
+    }
+}

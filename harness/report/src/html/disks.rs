@@ -1,0 +1,46 @@
+//! The section about the files and bytes that power losses took.
+
+use maud::{Markup, html};
+
+use crate::html::ReportInput;
+use crate::{disk_losses, shown, words};
+
+/// Most rows of the table; the rest is only in `schedule.jsonl`.
+const ROWS_MAX: usize = 200;
+
+pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
+    let mut losses = disk_losses::of_faults(input.faults);
+    if losses.is_empty() {
+        return html! {};
+    }
+    losses.retain(|loss| !loss.lines().is_empty());
+    html! {
+        section #disks {
+            h2 { "Lost in power losses" }
+            @if losses.is_empty() {
+                p { "No power loss took anything from the nodes." }
+            } @else {
+                table.stack {
+                    thead { tr { th { "Fault" } th { "Node" } th { "Lost" } th { "Not on ext4" } } }
+                    tbody { @for loss in losses.iter().take(ROWS_MAX) {
+                        tr {
+                            th scope="row" {
+                                a href={ "#fault-" (loss.fault) } {
+                                    span.only-phone { "Fault " } (loss.fault)
+                                }
+                            }
+                            td data-label="Node" { (loss.node) }
+                            td data-label="Lost" {
+                                @for line in loss.lines() { div { (shown::line(&line)) } }
+                            }
+                            td data-label="Not on ext4" { (words::list(&loss.beyond_ext4)) }
+                        }
+                    } }
+                }
+                @if losses.len() > ROWS_MAX {
+                    p.note { "The later ones are in " code { "schedule.jsonl" } "." }
+                }
+            }
+        }
+    }
+}

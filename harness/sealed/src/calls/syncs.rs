@@ -1,0 +1,149 @@
+//! Syncs of all kinds. Each takes time, during which other threads run and its data is not durable.
+
+use std::ptr;
+
+use disk::Inode;
+use libc::*;
+use nix::fcntl::{OFlag, openat};
+use nix::sys::stat::Mode;
+
+use super::{answer, refuse};
+use crate::crash_points::Passed;
+use crate::disks::{OpenFile, SyncTarget};
+use crate::orders::Milestone;
+use crate::tables::{Id, Wait};
+use crate::world::{Action, Trouble, World};
+
+/// A sync that has begun.
+#[derive(Clone, Copy)]
+pub(super) struct Syncing {
+    /// The node of the disk, or else of the caller.
+    node: u16,
+    end: SyncEnd,
+    /// Whether the awaited crash follows it.
+    pub(super) precedes_crash: bool,
+}
+
+#[derive(Clone, Copy)]
+enum SyncEnd {
+    At(u64),
+    /// When the sync with this number ends on the disk.
+    OnDisk(u64),
+}
+
+impl World {
+    /// fsync(2), fdatasync(2), sync(2) and syncfs(2).
+    pub(super) fn sync_call(&mut self, id: Id, number: i64) -> Result<Option<Action>, Trouble> {
+        let (_, [descriptor, ..]) = self.call_of(id)?;
+        let syncing = if number == SYS_sync {
+            let node = self.node_of(id);
+            let target = self.disks.get(node).ok().map(|_| (node, vec![SyncTarget::All]));
+            self.begin_sync(id, target, None)?
+        } else {
+            // The kernel answers for other descriptors.
+            let Some(open) = self.open_file(id, descriptor)? else { return Ok(None) };
+            match number {
+                SYS_syncfs => {
+                    let node = open.on_disk.as_ref().map(|file| file.node);
+                    self.begin_sync(id, node.map(|node| (node, vec![SyncTarget::All])), None)?
+                }
+                _ => self.begin_file_sync(id, &open)?,
+            }
+        };
+        self.wait_for_sync(id, syncing, 0).map(Some)
+    }
+
+    /// Begins the sync of a whole file or directory.
+    pub(super) fn begin_file_sync(&mut self, id: Id, open: &OpenFile) -> Result<Syncing, Trouble> {
+        let file = open.on_disk.as_ref();
+        let target = file.map(|file| (file.node, vec![SyncTarget::File(file.inode.number)]));
+        self.begin_sync(id, target, Some(open))
+    }
+
+    /// Begins a sync of the caller. `target` is the node of a disk that can fail and what is synced
+    /// there, and `open` the descriptor that the call names.
+    pub(super) fn begin_sync(
+        &mut self,
+        id: Id,
+        target: Option<(u16, Vec<SyncTarget>)>,
+        open: Option<&OpenFile>,
+    ) -> Result<Syncing, Trouble> {
+        let caller = self.node_of(id);
+        let precedes_crash = self.pass(caller, Milestone::Sync)? == Passed::CrashFollows;
+        // The crash may have killed the caller.
+        self.caller(id)?;
+        let node = target.as_ref().map_or(caller, |(node, _)| *node);
+        let (now, usual) = (self.clock.now, self.schedule.sync_time(node));
+        let Some((_, targets)) = target else {
+            return Ok(Syncing { node, end: SyncEnd::At(now + usual), precedes_crash });
+        };
+        if !open.is_some_and(OpenFile::take_error) {
+            if let Some(number) = self.disks.get(node)?.begin_sync(&targets, now, usual)? {
+                return Ok(Syncing { node, end: SyncEnd::OnDisk(number), precedes_crash });
+            }
+            self.spread_error([caller, node], &targets, open)?;
+        }
+        if precedes_crash {
+            self.crash_after(id);
+        }
+        refuse(EIO)
+    }
+
+    /// Lets the other descriptors of a file report its failed sync once, as on Linux.
+    fn spread_error(
+        &mut self,
+        [caller, node]: [u16; 2],
+        targets: &[SyncTarget],
+        reported: Option<&OpenFile>,
+    ) -> Result<(), Trouble> {
+        let processes = self.processes.iter();
+        let users = processes.filter(|(_, process)| [caller, node].contains(&process.node));
+        for (process, pid) in Vec::from_iter(users.map(|(id, process)| (*id, process.outside))) {
+            let (path, flags) = (format!("{pid}/fd"), OFlag::O_PATH | OFlag::O_CLOEXEC);
+            let folder = openat(&self.enclosure.proc, path.as_str(), flags, Mode::empty())?;
+            let folder = Inode::new(folder.into())?;
+            for entry in std::fs::read_dir(folder.path())? {
+                let Ok(descriptor) = entry?.file_name().to_string_lossy().parse() else { continue };
+                let Some(open) = self.file_of_process(process, descriptor)? else { continue };
+                let has_failed = open.on_disk.as_ref().is_some_and(|file| {
+                    let is_target = |target: &SyncTarget| target.file() == Some(file.inode.number);
+                    file.node == node && targets.iter().any(is_target)
+                });
+                let knows = reported.is_some_and(|reported| ptr::eq(reported, &*open));
+                if has_failed && !knows && !open.is_directory {
+                    open.set_error();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The time at which a sync ends, which is the greatest number on a stuck disk; none if it has
+    /// ended.
+    pub(super) fn sync_due(&mut self, syncing: Syncing) -> Option<u64> {
+        let now = self.clock.now;
+        match syncing.end {
+            SyncEnd::At(due) => (due > now).then_some(due),
+            SyncEnd::OnDisk(number) => self.disks.get(syncing.node).ok()?.sync_due(number, now),
+        }
+    }
+
+    /// Lets the caller wait for a sync, after which its call returns `result`.
+    pub(super) fn wait_for_sync(
+        &mut self,
+        id: Id,
+        syncing: Syncing,
+        result: i64,
+    ) -> Result<Action, Trouble> {
+        let Some(due) = self.sync_due(syncing) else {
+            if syncing.precedes_crash {
+                self.crash_after(id);
+            }
+            return answer(result);
+        };
+        let waiting = &mut self.file_calls.syncing;
+        waiting.retain(|thread, _| self.threads.get(thread).is_some());
+        waiting.insert(id, (syncing, result));
+        Ok(Action::Wait(Wait::Disk(syncing.node), due))
+    }
+}

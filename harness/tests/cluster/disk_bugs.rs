@@ -1,0 +1,209 @@
+//! Each class of disk bug against a server that has it (`saver`): a run finds it, and the repaired
+//! server is valid.
+
+use std::fs;
+
+use libtest_mimic::Trial;
+
+use crate::TestFn;
+use crate::binary::{Ended, Skipped, TestFolder};
+use crate::common::suite::{self, Outcome};
+use crate::sealed::skip_if_forbidden;
+
+/// Most seeds that are tried for a bug that only some torn states show.
+const SEEDS_MAX: u64 = 15;
+
+/// The faults of a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Faults {
+    None,
+    PowerLoss,
+    /// Failing fsyncs, then a power loss.
+    FailedSyncs,
+    /// Many power losses, each at the next moment of this kind.
+    At(&'static str),
+}
+
+const TORN: Faults = Faults::At("before sync {} of n1, torn");
+
+/// The world, the bug, the weakest model that shows it, and the faults.
+type Case = (&'static str, &'static str, &'static str, Faults);
+
+const CASES: &[Case] = &[
+    ("sealed", "missing-sync", "ext4", Faults::PowerLoss),
+    ("sealed", "early-answer", "ext4", Faults::At("after answer {} of n1")),
+    ("sealed", "rename-first", "ext4", Faults::PowerLoss),
+    ("sealed", "replace-first", "posix", Faults::PowerLoss),
+    ("sealed", "unsynced-rename", "ext4", Faults::At("after answer {} of n1")),
+    ("sealed", "unsynced-name", "posix", Faults::PowerLoss),
+    ("sealed", "reordered-names", "posix", TORN),
+    ("sealed", "half-rename", "posix", TORN),
+    ("sealed", "tail", "posix", TORN),
+    ("sealed", "sectors", "posix", TORN),
+    ("sealed", "pages", "ext4", TORN),
+    ("sealed", "torn-append", "ext4", TORN),
+    ("sealed", "fsync-retry", "ext4", Faults::FailedSyncs),
+    ("sealed", "msync-async", "ext4", Faults::PowerLoss),
+    ("sealed", "msync-range", "ext4", Faults::PowerLoss),
+    ("sealed", "msync-file", "ext4", Faults::PowerLoss),
+    ("sealed", "mapped-dsync", "ext4", Faults::PowerLoss),
+    ("sealed", "rwf-dsync", "ext4", Faults::PowerLoss),
+    ("sealed", "aio", "ext4", Faults::PowerLoss),
+    ("real", "rwf-dsync", "ext4", Faults::PowerLoss),
+    ("real", "unsynced-name", "posix", Faults::PowerLoss),
+    ("real", "fsync-retry", "ext4", Faults::FailedSyncs),
+    ("real", "msync-range", "ext4", Faults::PowerLoss),
+];
+
+pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("disk_bugs::a_race_around_a_sync_is_found", a_race_around_a_sync_is_found),
+    ("disk_bugs::crash_points_tear_writes", crash_points_tear_writes),
+    ("disk_bugs::sealed_peers_hear_nothing", || peers_hear_nothing("sealed")),
+    ("disk_bugs::real_peers_hear_nothing", || peers_hear_nothing("real")),
+];
+
+pub(crate) fn trials() -> impl Iterator<Item = Trial> {
+    CASES.iter().map(|case| {
+        suite::trial(&format!("disk_bugs::{}::{}", case.0, case.1), move || match find(case) {
+            Ok(()) => Outcome::Passed,
+            Err(Skipped(reason)) => Outcome::Skipped(reason),
+        })
+    })
+}
+
+fn step(at: u32, length: u32, fault: &str, variant: &str) -> String {
+    format!(
+        "[[step]]\nat = '{at}ms'\nfor = '{length}ms'\nfault = '{fault}'\nvariant = '{variant}'\n"
+    )
+}
+
+impl Faults {
+    /// The time limit in seconds, and the steps.
+    fn plan(self) -> (u32, String) {
+        match self {
+            Faults::None => (1, String::new()),
+            Faults::PowerLoss => (3, step(1500, 200, "power-loss", "all")),
+            Faults::FailedSyncs => {
+                let errors = step(300, 1000, "disk-error", "all, fsyncs");
+                (5, errors + &step(4000, 200, "power-loss", "all"))
+            }
+            Faults::At(moment) => {
+                let steps = (0..30).map(|number| {
+                    let moment = moment.replace("{}", &(2 + number % 2).to_string());
+                    step(200 + 200 * number, 150, "power-loss", &format!("all, {moment}"))
+                });
+                (7, steps.collect())
+            }
+        }
+    }
+}
+
+/// Runs the server in a folder of its own. `server` is its bug and its state.
+fn run(
+    server: [&str; 2],
+    (seconds, steps): (u32, String),
+    options: &str,
+) -> Result<(Ended, TestFolder), Skipped> {
+    let dir = TestFolder::new();
+    let program = std::env::current_exe().expect("a running program has a path");
+    let [bug, state] = server;
+    let adapter = format!(
+        "format = 2\nworkloads = ['set']\n\
+         node.start = [{program:?}, 'saver', '{bug}', '{state}', '{{{{ data }}}}', '{{{{ address }}}}', \
+         {{ for = 'peer in peers', args = ['{{{{ peer.address }}}}'] }}]\n\
+         client = {{ run = [{program:?}, 'saver'], follow-leader = true }}\n"
+    );
+    fs::write(dir.path().join("saver.toml"), adapter).expect("the folder is ours");
+    fs::write(dir.path().join("given.toml"), format!("format = 1\n{steps}"))
+        .expect("the folder is ours");
+    let arguments = format!(
+        "--scenario=given.toml --adapter=saver.toml --workload=set --nodes=1 --keys=1 --rate=100 \
+         --time-limit={seconds}s --recovery-limit=10s {options}"
+    );
+    let ended = dir.run(&arguments.split(' ').collect::<Vec<_>>()).unless_skipped()?;
+    skip_if_forbidden(&ended.stderr)?;
+    match ended.stderr.lines().find(|line| line.starts_with("disk faults will be skipped")) {
+        Some(reason) => Err(Skipped(reason.to_owned())),
+        None => Ok((ended, dir)),
+    }
+}
+
+fn find(&(world, bug, model, faults): &Case) -> Result<(), Skipped> {
+    let run = |state, model, seed| {
+        run(
+            [bug, state],
+            faults.plan(),
+            &format!("--world={world} --disk-model={model} --seed={seed}"),
+        )
+    };
+    let mut seed = 1;
+    let (found, dir) = loop {
+        let (ended, dir) = run("broken", model, seed)?;
+        if ended.code() != Some(0) || !matches!(faults, Faults::At(_)) || seed == SEEDS_MAX {
+            break (ended, dir);
+        }
+        seed += 1;
+    };
+    found.assert_code(1);
+    let needs = match model {
+        "ext4" => "finding is possible with the disk model ext4",
+        _ => "finding may need the disk model posix",
+    };
+    assert!(found.stdout.contains(needs), "{}", found.stdout);
+    let report = dir.only_run().text("report.html");
+    let lost = match bug {
+        "fsync-retry" => "that a failed fsync had dropped, at ",
+        "unsynced-name" => "the creation of data/",
+        "missing-sync" | "rwf-dsync" | "aio" => "that no sync had saved, at 0..",
+        _ => "data/",
+    };
+    assert!(report.contains(needs) && report.contains(lost), "{lost}");
+    assert!(dir.only_run().text("scenario.toml").contains(&format!("disk-model = \"{model}\"")));
+
+    run("repaired", "posix", seed)?.0.assert_code(0);
+    // Only the harsher model shows some bugs, and the repair holds under both.
+    let state = if model == "posix" { "broken" } else { "repaired" };
+    if world == "sealed" {
+        run(state, "ext4", seed)?.0.assert_code(0);
+    }
+    Ok(())
+}
+
+/// The server reads its count, writes there, syncs, and raises the count, all without a lock.
+fn a_race_around_a_sync_is_found() -> Result<(), Skipped> {
+    for seed in 1..=5 {
+        for (state, code) in [("broken", 1), ("repaired", 0)] {
+            let options = format!("--world=sealed --seed={seed} --rate=500 --time-limit=2s");
+            run(["race", state], Faults::None.plan(), &options)?.0.assert_code(code);
+        }
+    }
+    Ok(())
+}
+
+/// Only a torn state shows this bug.
+fn crash_points_tear_writes() -> Result<(), Skipped> {
+    let options = "--world=sealed --seed=1 --disk-model=posix";
+    let (ended, dir) = run(["tail", "broken"], Faults::None.plan(), options)?;
+    ended.assert_code(0);
+    let searched = dir.run(&["crash-points", dir.only_run().path(), "--findings=1"]);
+    searched.assert_code(1);
+    for text in [", torn: ", "it may need the disk model posix: an append left"] {
+        assert!(searched.stdout.contains(text), "{}", searched.stdout);
+    }
+    Ok(())
+}
+
+/// A kill closes the connections of a node at once, and a power loss does not.
+fn peers_hear_nothing(world: &str) -> Result<(), Skipped> {
+    for fault in ["kill", "power-loss"] {
+        let options = format!("--world={world} --seed=1 --nodes=3 --rate=20");
+        let plan = (6, step(1000, 2000, fault, "leader"));
+        let (ended, dir) = run(["missing-sync", "repaired"], plan, &options)?;
+        ended.assert_code(0);
+        let log = dir.only_run().text("nodes/n2/log");
+        let line = log.lines().find_map(|line| line.strip_prefix("10.77.0.1:7000 was silent for "));
+        let silence = line.and_then(|line| line.trim_end_matches(" ms").parse::<u64>().ok());
+        assert_eq!(silence.map(|silence| silence > 1500), Some(fault == "power-loss"), "{log}");
+    }
+    Ok(())
+}
