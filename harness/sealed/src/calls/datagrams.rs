@@ -8,7 +8,7 @@ use super::descriptors::is_blocking;
 use super::memory::{Message, read_address, read_bytes, total_length, write_address};
 use super::transfers::{is_ready, is_write};
 use super::{answer, perform, refuse};
-use crate::network::{Protocol, addresses};
+use crate::network::{Datagram, Protocol, addresses, control};
 use crate::tables::{Id, Kind};
 use crate::world::{Action, READABLE, Trouble, World};
 
@@ -16,7 +16,8 @@ use crate::world::{Action, READABLE, Trouble, World};
 const SIZE_MAX: u64 = 1 << 16;
 /// Most messages of one call (UIO_MAXIOV).
 const MESSAGES_MAX: u64 = 1024;
-/// Offsets of `msg_controllen` and `msg_flags` in `struct msghdr`, and of `msg_len` behind it.
+/// Offsets of `msg_control`, `msg_controllen` and `msg_flags` in `struct msghdr`, and of `msg_len` behind it.
+const CONTROL: u64 = 32;
 const CONTROL_LENGTH: u64 = 40;
 const FLAGS: u64 = 48;
 const LENGTH: u64 = 56;
@@ -107,7 +108,10 @@ impl World {
         if to.is_some_and(|to| to.ip().is_multicast()) {
             return self.refused(id, "multicast", ENETUNREACH);
         }
-        self.network.send_datagram(self.clock.now, (key, file.as_fd()), to, data)?;
+        let [at, size] =
+            message.header.map_or(Ok([0; 2]), |header| tracee.read_words(header + CONTROL))?;
+        let control = read_bytes(tracee, (at, size.min(SIZE_MAX)))?;
+        self.network.send_datagram(self.clock.now, (key, file.as_fd()), to, (data, &control))?;
         Ok(length)
     }
 
@@ -122,7 +126,7 @@ impl World {
         let tracee = self.caller(id)?.tracee;
         let socket = self.network.socket(key)?;
         let next = socket.next_datagram().filter(|_| message.flags & MSG_ERRQUEUE == 0);
-        let Some((data, sender)) = next.cloned() else { return Ok(None) };
+        let Some(Datagram { data, sender, control }) = next.cloned() else { return Ok(None) };
         if message.flags & MSG_PEEK == 0 {
             socket.drop_datagram(file.as_fd());
         }
@@ -134,11 +138,14 @@ impl World {
         }
         write_address(tracee, message.address.0, message.address.1, &sender)?;
         if let Some(header) = message.header {
-            tracee.write_words(header + CONTROL_LENGTH, &[0])?;
-            tracee.write(
-                header + FLAGS,
-                &(if rest.is_empty() { 0 } else { MSG_TRUNC }).to_ne_bytes(),
-            )?;
+            let [at, room] = tracee.read_words(header + CONTROL)?;
+            let (control, is_cut) =
+                control::pack(&control, if at == 0 { 0 } else { room as usize });
+            tracee.write(at, &control)?;
+            tracee.write_words(header + CONTROL_LENGTH, &[control.len() as u64])?;
+            let flags =
+                (i32::from(!rest.is_empty()) * MSG_TRUNC) | (i32::from(is_cut) * MSG_CTRUNC);
+            tracee.write(header + FLAGS, &flags.to_ne_bytes())?;
         }
         self.saw(id, &data);
         Ok(Some(data.len() - if message.flags & MSG_TRUNC == 0 { rest.len() } else { 0 }))
@@ -152,7 +159,7 @@ impl World {
         else {
             return perform();
         };
-        let length = self.network.socket(key)?.next_datagram().map_or(0, |(data, _)| data.len());
+        let length = self.network.socket(key)?.next_datagram().map_or(0, |next| next.data.len());
         tracee.write(at, &(length as u32).to_ne_bytes())?;
         answer(0)
     }

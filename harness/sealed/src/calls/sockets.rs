@@ -52,6 +52,9 @@ fn missing_option(level: i32, name: i32) -> Option<&'static str> {
             SO_ATTACH_FILTER | SO_ATTACH_BPF | SO_ATTACH_REUSEPORT_CBPF | SO_ATTACH_REUSEPORT_EBPF,
         ) => Some("socket filters"),
         (SOL_SOCKET, SO_BINDTODEVICE) => Some("SO_BINDTODEVICE"),
+        (SOL_SOCKET, SO_TIMESTAMP | SO_TIMESTAMPNS | SO_TIMESTAMPING) => {
+            Some("timestamps of packets")
+        }
         (SOL_SOCKET, SO_ZEROCOPY) => Some("SO_ZEROCOPY"),
         (IPPROTO_TCP, TCP_ULP) => Some("TCP_ULP"),
         (IPPROTO_UDP, _) => Some("UDP segmentation"),

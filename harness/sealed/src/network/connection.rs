@@ -114,7 +114,7 @@ impl End {
     /// so many writes since the last time.
     ///
     /// Removing data from a Unix socket wakes its writer with EPOLLOUT, which TCP does only after a
-    /// full buffer. Those wake-ups were a third of all, so data is removed in batches.
+    /// full buffer. So data is removed in batches.
     pub(super) fn receive(&mut self, buffer: &mut [u8], writes: usize) -> Option<Part> {
         let file = self.file.as_ref().filter(|_| self.has_room() && !self.is_finished)?;
         let part = match unix::peek(file, buffer) {

@@ -6,6 +6,7 @@ use std::os::fd::BorrowedFd;
 
 use libc::{EACCES, ECONNREFUSED, EDESTADDRREQ, EINVAL, EMSGSIZE, ENETUNREACH, SOL_SOCKET};
 
+use super::control::{Control, Header};
 use super::{Event, Network, Protocol, Socket, addresses, error, unix};
 
 /// Largest datagrams.
@@ -25,12 +26,21 @@ pub(super) struct Packet {
     from: SocketAddr,
     to: SocketAddr,
     /// None for the answer that nobody listens at `from`.
-    data: Option<Vec<u8>>,
+    data: Option<(Vec<u8>, Header)>,
+}
+
+/// A datagram that has arrived.
+#[derive(Debug, Clone)]
+pub(crate) struct Datagram {
+    pub(crate) data: Vec<u8>,
+    /// A `sockaddr`.
+    pub(crate) sender: Vec<u8>,
+    pub(crate) control: Vec<Control>,
 }
 
 impl Socket {
-    /// The oldest datagram, and the `sockaddr` of its sender.
-    pub(crate) fn next_datagram(&self) -> Option<&(Vec<u8>, Vec<u8>)> {
+    /// The oldest datagram.
+    pub(crate) fn next_datagram(&self) -> Option<&Datagram> {
         self.received.front()
     }
 
@@ -43,17 +53,17 @@ impl Socket {
     }
 
     /// Keeps a datagram for the program. Returns false if there is no room.
-    pub(super) fn receive(&mut self, data: Vec<u8>, sender: Vec<u8>) -> io::Result<bool> {
+    pub(super) fn receive(&mut self, datagram: Datagram) -> io::Result<bool> {
         let room = self.options.number(SOL_SOCKET, libc::SO_RCVBUF).map_or(BUFFER.0, |set| 2 * set);
-        let used: usize = self.received.iter().map(|(data, _)| data.len() + OVERHEAD).sum();
+        let used: usize = self.received.iter().map(|kept| kept.data.len() + OVERHEAD).sum();
         if used as u64 > room.min(BUFFER.1) {
             return Ok(false);
         }
-        self.received.push_back((data, sender));
+        self.received.push_back(datagram);
         unix::make_readable(self.name.as_deref().unwrap_or_default())
     }
 
-    /// The nodes that get what it sends to an address; none for a broadcast.
+    /// The node that gets what it sends to an address; none for a broadcast.
     fn target(&self, to: SocketAddr) -> io::Result<Option<u16>> {
         match addresses::node_at(self.node, to.ip()) {
             _ if to.is_ipv4() && self.is_v6_only() => error(ENETUNREACH),
@@ -88,7 +98,7 @@ impl Network {
         now: u64,
         (key, file): (u64, BorrowedFd<'_>),
         to: Option<SocketAddr>,
-        data: Vec<u8>,
+        (data, control): (Vec<u8>, &[u8]),
     ) -> io::Result<()> {
         let socket = self.socket(key)?;
         let Some(to) = to.map(addresses::destination).or(socket.peer) else {
@@ -101,6 +111,7 @@ impl Network {
             return error(EMSGSIZE);
         }
         let target = socket.target(to)?;
+        let header = socket.header(to.ip(), control)?;
         self.bind_if_needed(key, file)?;
         let socket = self.socket(key)?;
         let node = socket.node;
@@ -115,7 +126,7 @@ impl Network {
         for target in targets {
             self.send_packet(
                 now,
-                Packet { route: (node, target), from, to, data: Some(data.clone()) },
+                Packet { route: (node, target), from, to, data: Some((data.clone(), header)) },
             )?;
         }
         Ok(())
@@ -126,8 +137,11 @@ impl Network {
         if packet.route.0 == packet.route.1 {
             return self.deliver_packet(now, packet);
         }
-        for due in self.links.datagram(now, packet.route, packet.data.as_ref().map_or(0, Vec::len))
-        {
+        for due in self.links.datagram(
+            now,
+            packet.route,
+            packet.data.as_ref().map_or(0, |(data, _)| data.len()),
+        ) {
             if self.packets.len() >= UNDER_WAY_MAX {
                 self.links.packets.overflowed += 1;
                 break;
@@ -153,9 +167,11 @@ impl Network {
         }
         let receiver = self.receiver(Protocol::Udp, route.1, from, to);
         match (receiver, data) {
-            (Some(key), Some(data)) => {
+            (Some(key), Some((data, header))) => {
                 let socket = self.socket(key)?;
-                if !socket.receive(data, addresses::encode(socket.family, from))? {
+                let sender = addresses::encode(socket.family, from);
+                let control = socket.control(to.ip(), header);
+                if !socket.receive(Datagram { data, sender, control })? {
                     self.links.packets.overflowed += 1;
                 }
             }

@@ -6,7 +6,7 @@ use std::os::fd::BorrowedFd;
 
 use libc::*;
 
-use super::{Network, addresses, error};
+use super::{Datagram, Network, addresses, error};
 use crate::places::address;
 
 /// Sizes of `struct nlmsghdr` and `struct ifreq`, and of the name at the beginning of the second.
@@ -190,8 +190,8 @@ impl Network {
                 .concat()
         };
         let list = bodies.iter().flat_map(|body| message(kind, body)).collect();
-        for datagram in [list, message(NLMSG_DONE as u16, &[0; 4])] {
-            socket.receive(datagram, netlink_address(0))?;
+        for data in [list, message(NLMSG_DONE as u16, &[0; 4])] {
+            socket.receive(Datagram { data, sender: netlink_address(0), control: Vec::new() })?;
         }
         Ok(true)
     }

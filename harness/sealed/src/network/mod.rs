@@ -9,6 +9,7 @@
 
 pub(crate) mod addresses;
 mod connection;
+pub(crate) mod control;
 mod datagrams;
 pub(crate) mod interfaces;
 mod links;
@@ -27,6 +28,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::tables::Id;
 use connection::{Connection, Side};
+pub(crate) use datagrams::Datagram;
 use datagrams::Packet;
 use links::Links;
 pub(crate) use sockets::{Protocol, Socket, key_of};

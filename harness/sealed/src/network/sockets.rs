@@ -13,7 +13,7 @@ use nix::sys::stat::fstat;
 
 use super::connection::Side;
 use super::options::Options;
-use super::{Network, addresses, error, unix};
+use super::{Datagram, Network, addresses, error, unix};
 use crate::log::hash;
 use crate::tables::Id;
 
@@ -51,8 +51,7 @@ pub(crate) struct Socket {
     /// The errno that the next call gets; 0 for none.
     pub(crate) error: i32,
     pub(super) options: Options,
-    /// Datagrams that have arrived, each with the `sockaddr` of its sender.
-    pub(super) received: VecDeque<(Vec<u8>, Vec<u8>)>,
+    pub(super) received: VecDeque<Datagram>,
 }
 
 impl Socket {

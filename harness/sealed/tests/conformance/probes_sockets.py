@@ -200,6 +200,25 @@ def probe_udp_with_a_peer():
     return first, attempt(a.recv, 9), a.send(b"x"), unbound.getsockname()[0]
 
 
+def probe_control_messages_of_udp():
+    def seen(host, level, options, sent):
+        a, b = (bound((host, 0), SOCK_DGRAM) for _ in range(2))
+        for option in options:
+            a.setsockopt(level, option, 1)
+        control = [(level, kind, struct.pack("i", 4)) for kind in sent]
+        for _ in range(2):
+            b.sendmsg([b"x"], control, 0, a.getsockname())
+        return a.recvmsg(1, 200)[:3], a.recvmsg(1, 8)[:3]
+
+    v6 = [socket.IPV6_RECVPKTINFO, socket.IPV6_RECVHOPLIMIT, socket.IPV6_RECVTCLASS]
+    # IP_PKTINFO and IP_RECVTTL
+    v4 = [8, 12, socket.IP_RECVTOS]
+    return (
+        seen(V4, socket.IPPROTO_IP, v4, [socket.IP_TOS, socket.IP_TTL]),
+        seen("::1", socket.IPPROTO_IPV6, v6, [socket.IPV6_HOPLIMIT]),
+    )
+
+
 def probe_udp_drops_what_has_no_room():
     a, b = (bound(kind=SOCK_DGRAM) for _ in range(2))
     a.setsockopt(SOL_SOCKET, socket.SO_RCVBUF, 50_000)
