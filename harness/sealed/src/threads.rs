@@ -347,6 +347,13 @@ impl Threads {
         }
     }
 
+    /// The threads that wait at the private futexes of a process, each with its address.
+    pub(crate) fn at_own_futexes(&self, process: Id) -> impl Iterator<Item = (u64, Id)> {
+        let memory = u64::from(process);
+        let all = self.futexes.range(((memory, 0), 0, 0)..((memory + 1, 0), 0, 0));
+        all.map(|((_, address), _, id)| (*address, *id))
+    }
+
     /// The threads that wait at futexes between two keys; for each key in the order of their arrival.
     pub(crate) fn at_futexes(&self, first: FutexKey, last: FutexKey) -> impl Iterator<Item = Id> {
         self.futexes.range((first, 0, 0)..=(last, u64::MAX, Id::MAX)).map(|(_, _, id)| *id)

@@ -94,13 +94,13 @@ impl World {
             Next::Run | Next::Again | Next::BusyWait => {}
         }
         let thread = self.threads.get(&id).ok_or(WorldError::Lost)?;
-        let process = self.processes.get(&thread.process).ok_or(WorldError::Lost)?;
+        let process = thread.process;
         let node = thread.node;
         let until = if thread.in_call { Until::CallEnd } else { Until::Event };
         // A crash point counts writes.
         let direct_calls = if self.awaited.is_some() { 0 } else { turn.calls };
         self.clock.show(node, limit);
-        self.clock.allow_direct(node, direct_calls, &process.direct);
+        self.begin_direct(process, direct_calls);
         self.threads.note_run(node);
         let stop = if next == Next::BusyWait {
             self.continue_busy_wait(id)
@@ -113,7 +113,7 @@ impl World {
         };
         let stop = stop.map_err(|why| self.no_stop(id, why))?;
         self.clock.take(node);
-        turn.calls -= direct_calls.saturating_sub(self.clock.direct_calls_left(node));
+        turn.calls -= direct_calls.saturating_sub(self.end_direct(process, node));
         Ok(stop)
     }
 

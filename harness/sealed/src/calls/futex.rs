@@ -15,6 +15,9 @@ impl World {
     pub(super) fn futex(&mut self, id: Id) -> Result<Action, Trouble> {
         let (tracee, [address, operation, value, timeout, second, third]) = self.call_of(id)?;
         let operation = operation as i32;
+        if operation == crate::direct::PRIVATE_WAKE {
+            self.count_stop(id)?;
+        }
         let key = self.futex_key(id, address, operation & FUTEX_PRIVATE_FLAG != 0)?;
         let count = usize::try_from(value as u32).unwrap_or(usize::MAX);
         let all = u32::MAX;
@@ -102,7 +105,7 @@ impl World {
     /// Wakes the threads that wait for a robust mutex whose owner has just ended in this process. The
     /// kernel has marked the mutex, but does not know them.
     pub(crate) fn wake_robust_futexes(&mut self, process: Id) {
-        let own = self.threads.at_futexes((process.into(), 0), (process.into(), u64::MAX));
+        let own = self.threads.at_own_futexes(process).map(|(_, id)| id);
         let shared = self.threads.at_futexes((SHARED, 0), (u64::MAX, u64::MAX));
         let is_abandoned = |id: &Id| {
             let Some(thread) = self.threads.get(id) else { return false };

@@ -45,7 +45,7 @@ impl World {
             return self.leave();
         }
         if is_first && number != SYS_epoll_pwait2 {
-            self.try_epoll_directly(id)?;
+            self.count_stop(id)?;
         }
         let mut events = [epoll_event { events: 0, u64: 0 }; EVENTS_MAX];
         // SAFETY: `most` is at most the length of the array; no waiting.

@@ -19,7 +19,7 @@ use std::ptr::NonNull;
 
 pub(crate) use vdso::replace;
 
-use crate::direct::Direct;
+use crate::direct::Shared;
 
 /// Nanoseconds of a second.
 pub(crate) const SECOND: u64 = 1_000_000_000;
@@ -33,11 +33,9 @@ pub(crate) const READ_COST: u64 = 100;
 const PAGE: usize = 4096;
 /// Address of the page in every process. The code is behind it.
 pub(crate) const ADDRESS: u64 = 0x7000_0000_0000;
-/// Offsets in the page for [`crate::direct`]: the number of calls left, room for two registers,
-/// and the allowed descriptors.
-pub(crate) const DIRECT_CALLS_LEFT: usize = 40;
-pub(crate) const DIRECT_SAVED: usize = 48;
-pub(crate) const DIRECT_DESCRIPTORS: usize = 1024;
+/// Offset of [`Shared`] in the page.
+pub(crate) const SHARED: usize = 64;
+const _: () = assert!(SHARED + size_of::<Shared>() <= PAGE);
 
 /// Whether an address in a program is in the clock functions.
 pub(crate) fn is_own_code(address: u64) -> bool {
@@ -126,22 +124,11 @@ impl Clock {
         }
     }
 
-    /// Lets the process that runs next make so many calls without a stop.
-    pub(crate) fn allow_direct(&self, node: u16, calls: u32, direct: &Direct) {
-        let Some(clock) = self.nodes.get(&node) else { return };
-        // SAFETY: both places are within the page, which lives as long as the world.
-        unsafe {
-            clock.page.byte_add(DIRECT_CALLS_LEFT).write_volatile(calls.into());
-            clock.page.byte_add(DIRECT_DESCRIPTORS).cast().write(*direct.allowed);
-        }
-    }
-
-    /// The number of those calls that it has not made.
-    pub(crate) fn direct_calls_left(&self, node: u16) -> u32 {
-        // SAFETY: as in `allow_direct`.
-        let left =
-            |clock: &NodeClock| unsafe { clock.page.byte_add(DIRECT_CALLS_LEFT).read_volatile() };
-        self.nodes.get(&node).map_or(0, left) as u32
+    /// The rest of a node's page, which [`crate::direct`] shares with the process that runs.
+    pub(crate) fn shared(&mut self, node: u16) -> Option<&mut Shared> {
+        // SAFETY: the page lives as long as the world, any bytes are a valid value, and no thread of
+        // the world runs while the tracer has the reference.
+        self.nodes.get(&node).map(|clock| unsafe { clock.page.byte_add(SHARED).cast().as_mut() })
     }
 
     /// Takes over the time after a process of the node ran.

@@ -1,5 +1,5 @@
 //! Reads and writes that cannot block, without a stop. They are half of a server's system calls.
-//! An epoll_wait(2) that has events at once needs no stop either.
+//! An epoll_wait(2) that has events at once, and the wake-up of a futex, need no stop either.
 //!
 //! ```text
 //! program: jmp ──> stub: displaced instructions; is the descriptor allowed, are calls left?
@@ -9,13 +9,14 @@
 //! ```
 //!
 //! The jump replaces instructions in front of `syscall`. So a thread that waits is always at the
-//! original instruction, where debuggers and unwinders expect it. The allowed descriptors and the
-//! number of calls left in the turn are in the page of the node's clock.
+//! original instruction, where debuggers and unwinders expect it. The stubs find what they
+//! need in the page of the node's clock.
 
 use std::collections::BTreeMap;
+use std::mem::offset_of;
 
 use crate::clock;
-use crate::tables::Id;
+use crate::tables::{Id, Next, State};
 use crate::tracee::{Tracee, set_arguments};
 use crate::world::{Trouble, World};
 
@@ -40,6 +41,26 @@ const PAGE: u64 = 4096;
 const JUMP: usize = 5;
 const JMP: u8 = 0xe9;
 
+/// Room in the list of threads that wait at futexes.
+const WAITERS: usize = 256;
+/// Entries of that list besides addresses: its end, a woken thread, and a list that is too long.
+const END: u64 = 0;
+const WOKEN: u64 = 1;
+const TOO_MANY: u64 = u64::MAX;
+/// The only operation at futexes that a stub performs.
+pub(crate) const PRIVATE_WAKE: i32 = libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG;
+
+/// The memory that the stubs of the running process share with the tracer.
+#[repr(C)]
+pub(crate) struct Shared {
+    calls_left: u64,
+    /// Room for two registers.
+    saved: [u64; 2],
+    allowed: [u8; DESCRIPTORS],
+    /// The address of each thread that waits at a futex of the process, in the order of waking.
+    waiters: [u64; WAITERS],
+}
+
 const CALL_BITS: u64 = {
     let mut bits = 0;
     let mut index = 0;
@@ -57,10 +78,13 @@ std::arch::global_asm!(
     sendto = const libc::SYS_sendto,
     epoll_wait = const libc::SYS_epoll_wait,
     epoll_pwait = const libc::SYS_epoll_pwait,
-    saved = const clock::DIRECT_SAVED,
+    futex = const libc::SYS_futex,
+    wake = const PRIVATE_WAKE,
+    waiters = const clock::SHARED + offset_of!(Shared, waiters),
+    saved = const clock::SHARED + offset_of!(Shared, saved),
     page = const clock::ADDRESS,
-    allowed = const clock::DIRECT_DESCRIPTORS,
-    left = const clock::DIRECT_CALLS_LEFT,
+    allowed = const clock::SHARED + offset_of!(Shared, allowed),
+    left = const clock::SHARED + offset_of!(Shared, calls_left),
     cost = const crate::turns::CALL_COST,
     mark = const MARK,
 );
@@ -80,7 +104,7 @@ fn stub() -> &'static [u8] {
 /// The direct calls of one process.
 pub(crate) struct Direct {
     /// For each descriptor, 1 if it is allowed.
-    pub(crate) allowed: Box<[u8; DESCRIPTORS]>,
+    allowed: Box<[u8; DESCRIPTORS]>,
     /// The stops at each instruction, by the address behind it.
     stops: BTreeMap<u64, u32>,
 }
@@ -152,7 +176,7 @@ impl World {
     /// beginning of such a call.
     pub(crate) fn allow_direct(&mut self, id: Id, descriptor: i32) -> Result<(), Trouble> {
         let Some(thread) = self.threads.get(&id) else { return Ok(()) };
-        if self.options.full_log || !CALLS.contains(&thread.number) {
+        if !CALLS.contains(&thread.number) {
             return Ok(());
         }
         let Some(process) = self.processes.get_mut(&thread.process) else { return Ok(()) };
@@ -163,13 +187,44 @@ impl World {
         self.count_stop(id)
     }
 
-    /// Lets further calls of epoll_wait(2) return without a stop if they have events.
-    pub(crate) fn try_epoll_directly(&mut self, id: Id) -> Result<(), Trouble> {
-        if self.options.full_log { Ok(()) } else { self.count_stop(id) }
+    /// Lets the process that runs next make so many calls without a stop.
+    pub(crate) fn begin_direct(&mut self, id: Id, calls: u32) {
+        let Some(process) = self.processes.get(&id) else { return };
+        let Some(shared) = self.clock.shared(process.node) else { return };
+        shared.calls_left = calls.into();
+        shared.allowed = *process.direct.allowed;
+        let mut places = shared.waiters.iter_mut();
+        let addresses = self.threads.at_own_futexes(id).map(|(address, _)| address);
+        if !addresses
+            .chain([END])
+            .all(|address| places.next().map(|place| *place = address).is_some())
+        {
+            shared.waiters[0] = TOO_MANY;
+        }
     }
 
-    /// Patches the instruction at which a thread has stopped, if that happened often enough.
-    fn count_stop(&mut self, id: Id) -> Result<(), Trouble> {
+    /// Takes over what the stubs of that process did. Returns the number of calls that are left.
+    pub(crate) fn end_direct(&mut self, id: Id, node: u16) -> u32 {
+        let Some(shared) = self.clock.shared(node) else { return 0 };
+        let listed =
+            shared.waiters.iter().take_while(|address| !matches!(**address, END | TOO_MANY));
+        if listed.clone().any(|address| *address == WOKEN) {
+            let waiters = self.threads.at_own_futexes(id).zip(listed);
+            let woken: Vec<Id> =
+                waiters.filter(|(_, address)| **address == WOKEN).map(|((_, id), _)| id).collect();
+            for id in woken {
+                self.threads.set_state(id, State::Ready(Next::Answer(0)));
+            }
+        }
+        shared.calls_left as u32
+    }
+
+    /// Patches the instruction at which a thread has stopped, if that happened often enough. A stub
+    /// must be able to make such calls.
+    pub(crate) fn count_stop(&mut self, id: Id) -> Result<(), Trouble> {
+        if self.options.full_log {
+            return Ok(());
+        }
         let Some(thread) = self.threads.get(&id) else { return Ok(()) };
         let Some(process) = self.processes.get_mut(&thread.process) else { return Ok(()) };
         let stops = process.direct.stops.entry(thread.call.rip).or_default();

@@ -1,6 +1,6 @@
 # The code in front of a patched `syscall` instruction. It makes a read or write that cannot block
-# without a stop, and tries an epoll_wait without its timeout. Every other call is left to the original
-# instruction. Like that instruction it may change rcx and r11.
+# without a stop, tries an epoll_wait without its timeout, and notes the wake-up of a futex. Every other
+# call is left to the original instruction. Like that instruction it may change rcx and r11.
 
     .pushsection .rodata.breakwater_sealed_stub, "a", @progbits
     .globl breakwater_sealed_stub
@@ -8,6 +8,8 @@
     .globl breakwater_sealed_stub_end
     .hidden breakwater_sealed_stub_end
 breakwater_sealed_stub:
+    cmp rax, {futex}
+    je 7f
     cmp rax, {epoll_wait}
     je 3f
     cmp rax, {epoll_pwait}
@@ -35,6 +37,32 @@ breakwater_sealed_stub:
     bts rdi, {mark}
     syscall
     mov edi, edi
+    jmp 5f
+
+    # The page lists the address of each waiter, and then 0. A woken one gets the address 1.
+7:  cmp esi, {wake}
+    jne 2f
+    test edx, edx
+    jz 2f
+    movabs rcx, {page}
+    cmp qword ptr [rcx + {left}], 0
+    je 2f
+    cmp qword ptr [rcx + {waiters}], -1
+    je 2f
+    dec qword ptr [rcx + {left}]
+    add qword ptr [rcx], {cost}
+    xor eax, eax
+    add rcx, {waiters} - 8
+8:  add rcx, 8
+    mov r11, [rcx]
+    test r11, r11
+    jz 5f
+    cmp r11, rdi
+    jne 8b
+    mov qword ptr [rcx], 1
+    inc eax
+    cmp eax, edx
+    jb 8b
     jmp 5f
 
     # No signal handler runs in here, unless the call has a mask of its own.
