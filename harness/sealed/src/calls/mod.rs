@@ -147,6 +147,7 @@ impl World {
             SYS_set_tid_address
             | SYS_getrandom
             | SYS_getcpu
+            | SYS_sched_getscheduler
             | SYS_sched_getaffinity
             | SYS_sched_setaffinity => self.about_process(id, number),
             // Programs cope without these. They would hide waits from the tracer, or share time

@@ -10,7 +10,7 @@ use crate::direct::Direct;
 use crate::tables::Id;
 use crate::timers::Name;
 use crate::world::{Action, Trouble, World};
-use crate::{clock, places, replace_random};
+use crate::{WorldError, clock, places, replace_random};
 
 /// Keys of the auxiliary vector (getauxval(3)).
 const AUX_RANDOM: u64 = 25;
@@ -42,6 +42,8 @@ impl World {
                 }
                 answer(0)
             }
+            // The policy that makes switches cheap is the tracer's business.
+            SYS_sched_getscheduler => answer(SCHED_OTHER.into()),
             SYS_sched_getaffinity if second < 8 => refuse(EINVAL),
             SYS_sched_getaffinity => {
                 tracee
@@ -168,7 +170,14 @@ impl World {
             at += 2;
         }
         if let Some(vdso) = vdso {
-            clock::replace(tracee, vdso, &self.clock.file(node))?;
+            clock::replace(tracee, vdso, &self.clock.file(node)).map_err(|error| {
+                WorldError::Tracer(format!(
+                    "give {} the clock of the world: {error}\n\
+                     hint: a program that changes its root folder must keep {} there",
+                    self.program_of(id),
+                    places::ROOT
+                ))
+            })?;
         }
         self.replace_random(id, 0..u64::MAX)
     }

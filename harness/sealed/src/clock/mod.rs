@@ -11,9 +11,10 @@ mod functions;
 mod vdso;
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, Write};
 use std::os::fd::AsRawFd;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::ptr::NonNull;
 
@@ -80,6 +81,8 @@ impl Clock {
         let path = self.file(node);
         let mut file =
             File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+        // A program may change its user before it executes another one.
+        file.set_permissions(Permissions::from_mode(0o666))?;
         file.write_all(&[0; PAGE])?;
         file.write_all(functions::code())?;
         file.set_len(2 * PAGE as u64)?;

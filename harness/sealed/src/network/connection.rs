@@ -135,7 +135,9 @@ impl End {
                 let Ok(count @ 1..) = unix::receive(file, &mut buffer[..length]) else { break };
                 self.peeked -= count;
             }
-            self.peeked_cost = 0;
+            // The kernel frees the memory of a write only with its last byte.
+            let may_be_cut = matches!(&part, Part::Data(data) if data.len() == buffer.len());
+            self.peeked_cost = if may_be_cut { PEEKED_MAX } else { 0 };
         }
         Some(part)
     }

@@ -221,6 +221,15 @@ def probe_executing_with_threads():
     return exit_code(from_first), exit_code(from_other)
 
 
+def probe_executing_as_another_user():
+    def execute():
+        if os.getuid() == 0:
+            os.setuid(65534)
+        os.execv("/bin/sleep", ["sleep", "0.01"])
+
+    return exit_code(child(execute)), os.sched_getscheduler(0) == os.SCHED_BATCH
+
+
 def probe_children():
     sleeper = child(lambda: time.sleep(50))
     file = os.pidfd_open(sleeper)

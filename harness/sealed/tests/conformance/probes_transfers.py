@@ -69,6 +69,15 @@ def probe_sendfile():
         ), transferred(lambda to: os.sendfile(to.fileno(), file.fileno(), 0, 2 * MIB), tcp_pair)
 
 
+def probe_writable_after_a_large_transfer():
+    a, b = tcp_pair()
+    with open("file", "w+b") as file:
+        file.write(DATA)
+        sent = [a.send(b"x") + os.sendfile(a.fileno(), file.fileno(), 0, 1 << 16) for _ in range(3)]
+    arrived = len(b.recv(sum(sent), socket.MSG_WAITALL))
+    return arrived, len(select.select([], [a], [], 5)[1])
+
+
 def probe_splice():
     a, b = tcp_pair()
     reader, writer = os.pipe()
