@@ -63,6 +63,7 @@ const RUN_OPTIONS: &[Group] = &[
         common: &["system", "adapter", "settings", "nodes"],
         further: &[
             "programs",
+            "search_path",
             "upgrade_to",
             "read_mode",
             "storage",

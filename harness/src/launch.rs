@@ -12,7 +12,6 @@ use crate::commands::bench::BenchArgs;
 use crate::invocation::Invocation;
 use crate::run;
 use crate::run::extras::RunExtras;
-use crate::run::options::RunOptions;
 use crate::run::run_series;
 use crate::run::start::{self, log_to_stderr, runtime};
 use crate::scenario;
@@ -187,7 +186,7 @@ fn bench(args: BenchArgs) -> i32 {
 
 /// Makes one run, or several in sequence.
 fn run_command(args: RunArgs, extras: &RunExtras) -> i32 {
-    let options = match RunOptions::resolve(args) {
+    let options = match extras.resolve(args) {
         Ok(options) => options,
         Err(BadUsage(message)) => {
             output::note(&format!("error: {message}"));

@@ -18,7 +18,6 @@ use workloads::workload::{Interface, Workload};
 
 use crate::launch::guarded;
 use crate::run::command_line::{self, EMBEDDED};
-use crate::run::options::RunOptions;
 use crate::run::{Finished, RunSpec, exit_code_of, start};
 use crate::usage::BadUsage;
 
@@ -150,7 +149,7 @@ fn run_for_parent(registry: Registry, spec: &str) -> anyhow::Result<i32> {
             args.quiet = true;
             args.json = false;
         });
-    let finished = start::run(RunOptions::resolve(args)?, &extras)?;
+    let finished = start::run(extras.resolve(args)?, &extras)?;
     platform::output::result(&format!("\n{}\n", serde_json::to_string(&finished)?));
     Ok(exit_code_of(finished))
 }

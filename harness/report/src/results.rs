@@ -87,7 +87,16 @@ pub fn ignores_option(system: &str, option: &str) -> bool {
     }
 }
 
+/// The entry of [`RunInfo::host`] with sentences about a sealed world, such as the calls that it refused.
+pub const ABOUT_WORLD: &str = "world";
+
 impl RunInfo {
+    /// The sentences of [`ABOUT_WORLD`].
+    pub(crate) fn about_world(&self) -> Vec<&str> {
+        let sentences = self.host[ABOUT_WORLD].as_array().into_iter().flatten();
+        sentences.filter_map(Value::as_str).collect()
+    }
+
     /// Whether an option had no effect on the system of the run.
     pub(crate) fn ignores(&self, option: &str) -> bool {
         match self.options[DESCRIPTION]["ignores"].as_array() {

@@ -97,6 +97,9 @@ pub fn summary_with_faults(
     }
     line("latency", latency_text(results));
     line("recovery", shown::line(&results.recovery.summary));
+    for (position, sentence) in run.about_world().into_iter().enumerate() {
+        line(if position == 0 { "world" } else { "" }, one_line(sentence));
+    }
     if let Some(bug) = &run.bug {
         line("bug", format!("`{bug}` was planted"));
     }

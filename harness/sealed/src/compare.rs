@@ -5,7 +5,19 @@ use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use crate::call_names::name;
-use crate::log::{EVENT, MAGIC, RECORD, Record};
+use crate::log::{EVENT, MAGIC, OLD_MAGIC, PATH, RECORD, Record};
+
+/// Longest path in a log: one of the kernel below another.
+const PATH_MAX: usize = 2 * 4096;
+
+/// The result of a call whose file does not exist.
+const MISSING: i64 = -libc::ENOENT as i64;
+
+/// A record, with the file that its call names.
+struct Entry {
+    record: Record,
+    path: Option<String>,
+}
 
 /// The first difference of two worlds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,13 +38,13 @@ pub fn compare(before: &Path, now: &Path) -> io::Result<Option<Difference>> {
     loop {
         let sentence = match (next(&mut before)?, next(&mut now)?) {
             (None, None) => return Ok(None),
-            (Some(before), Some(now)) if before == now => {
+            (Some(before), Some(now)) if before.record == now.record => {
                 same += 1;
                 continue;
             }
-            (Some(before), Some(now)) => describe(before, now),
-            (Some(before), None) => format!("this time nothing more; before {}", call(before)),
-            (None, Some(now)) => format!("before nothing more; this time {}", call(now)),
+            (Some(before), Some(now)) => describe(&before, &now),
+            (Some(before), None) => format!("this time nothing more; before {}", call(&before)),
+            (None, Some(now)) => format!("before nothing more; this time {}", call(&now)),
         };
         return Ok(Some(Difference { same, sentence }));
     }
@@ -42,14 +54,27 @@ fn open(path: &Path) -> io::Result<BufReader<File>> {
     let mut file = BufReader::with_capacity(1 << 16, File::open(path)?);
     let mut magic = [0; MAGIC.len()];
     file.read_exact(&mut magic)?;
-    if magic == *MAGIC {
+    if magic == *MAGIC || magic == *OLD_MAGIC {
         Ok(file)
     } else {
         Err(io::Error::new(io::ErrorKind::InvalidData, "not a log of system calls"))
     }
 }
 
-fn next(file: &mut BufReader<File>) -> io::Result<Option<Record>> {
+fn next(file: &mut BufReader<File>) -> io::Result<Option<Entry>> {
+    let Some(record) = next_record(file)? else { return Ok(None) };
+    if record.call != PATH {
+        return Ok(Some(Entry { record, path: None }));
+    }
+    let length = usize::try_from(record.result).unwrap_or(0).min(PATH_MAX);
+    let mut bytes = Vec::new();
+    file.take(length.next_multiple_of(RECORD) as u64).read_to_end(&mut bytes)?;
+    bytes.truncate(length);
+    let path = Some(String::from_utf8_lossy(&bytes).into_owned());
+    Ok(next_record(file)?.map(|record| Entry { record, path }))
+}
+
+fn next_record(file: &mut BufReader<File>) -> io::Result<Option<Record>> {
     let mut bytes = [0; RECORD];
     match file.read_exact(&mut bytes) {
         Ok(()) => Ok(Some(Record::from_bytes(&bytes))),
@@ -58,10 +83,12 @@ fn next(file: &mut BufReader<File>) -> io::Result<Option<Record>> {
     }
 }
 
-fn describe(before: Record, now: Record) -> String {
-    let key = |it: Record| (it.node, it.thread, it.call);
-    if key(before) != key(now) {
-        return format!("before {}; this time {}", call(before), call(now));
+fn describe(old: &Entry, new: &Entry) -> String {
+    let (before, now) = (old.record, new.record);
+    let key = |record: Record| (record.node, record.thread, record.call);
+    let is_other_file = old.path.is_some() && new.path.is_some() && old.path != new.path;
+    if key(before) != key(now) || is_other_file {
+        return format!("before {}; this time {}", call(old), call(new));
     }
     let mut parts = Vec::new();
     if before.arguments != now.arguments {
@@ -77,7 +104,7 @@ fn describe(before: Record, now: Record) -> String {
         parts.push(format!("{} ns instead of {} ns", now.time, before.time));
     }
     let cause = likely_cause(before, now).map(|cause| format!("; likely cause: {cause}"));
-    format!("{} has {}{}", call(now), parts.join(", "), cause.unwrap_or_default())
+    format!("{} has {}{}", call(new), parts.join(", "), cause.unwrap_or_default())
 }
 
 /// The kind of leak that makes this call differ first, if it is a known one.
@@ -86,15 +113,21 @@ fn likely_cause(before: Record, now: Record) -> Option<&'static str> {
         return Some("another build of a program, or an input that is no system call");
     }
     Some(match name(i64::from(now.call)).as_str() {
+        _ if (before.result < 0) != (now.result < 0)
+            && before.result.min(now.result) == MISSING =>
+        {
+            "a file that was added or removed"
+        }
         "stat" | "lstat" | "fstat" | "newfstatat" | "statx" => "the size or a time of a file",
+        "open" | "openat" if before.result == now.result => "the content of the file",
         "getdents64" | "open" | "openat" | "access" => "a file that was added or removed",
         "read" | "pread64" => "the content of a file of the machine",
         _ => return None,
     })
 }
 
-/// Such as `fstat of n2, thread 17, at 3.204000000 s`.
-fn call(record: Record) -> String {
+/// Such as `fstat of n2, thread 17, at 3.204000000 s on /etc/passwd`.
+fn call(Entry { record, path }: &Entry) -> String {
     let node = match record.node {
         0 => "the harness".to_owned(),
         node => format!("n{node}"),
@@ -104,7 +137,8 @@ fn call(record: Record) -> String {
         EVENT => return format!("an event of {node} at {seconds}.{nanoseconds:09} s"),
         number => name(i64::from(number)),
     };
-    format!("{what} of {node}, thread {}, at {seconds}.{nanoseconds:09} s", record.thread)
+    let file = path.as_ref().map(|path| format!(" on {}", path.escape_debug())).unwrap_or_default();
+    format!("{what} of {node}, thread {}, at {seconds}.{nanoseconds:09} s{file}", record.thread)
 }
 
 #[cfg(test)]
@@ -116,6 +150,9 @@ mod tests {
         let path = folder.join(name);
         let mut log = Log::create(&path).unwrap();
         for record in records {
+            if record.call == 5 {
+                log.write_path("/a/path/that/is/longer/than/one/record".as_ref()).unwrap();
+            }
             log.write(*record).unwrap();
         }
         log.flush().unwrap();
@@ -135,11 +172,15 @@ mod tests {
         assert_eq!(found.same, 1);
         assert_eq!(
             found.sentence,
-            "fstat of n2, thread 7, at 3.204000000 s has other data; likely cause: the size or a time of a file"
+            "fstat of n2, thread 7, at 3.204000000 s on /a/path/that/is/longer/than/one/record has \
+             other data; likely cause: the size or a time of a file"
         );
         let short = log(folder.path(), "short", &[first]);
         let found = compare(&before, &short).unwrap().unwrap();
         assert!(found.sentence.starts_with("this time nothing more; before fstat"), "{found:?}");
+        let old = folder.path().join("old");
+        std::fs::write(&old, [*OLD_MAGIC, first.to_bytes(), second.to_bytes()].concat()).unwrap();
+        assert_eq!(compare(&old, &before).unwrap(), None, "the old format has no paths");
         assert!(compare(&before, Path::new("/dev/null")).is_err());
     }
 }

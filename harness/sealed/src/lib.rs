@@ -20,9 +20,11 @@
 //!
 //! Worlds need x86-64. On other processors [`run`] returns an error.
 
+mod cache;
 mod call_names;
 mod compare;
 mod fingerprint;
+mod host_files;
 mod log;
 pub mod orders;
 mod places;
@@ -44,6 +46,8 @@ mod direct;
 mod disks;
 #[cfg(target_arch = "x86_64")]
 mod enclosure;
+#[cfg(target_arch = "x86_64")]
+mod files;
 #[cfg(target_arch = "x86_64")]
 mod instructions;
 #[cfg(target_arch = "x86_64")]
@@ -94,7 +98,8 @@ use serde::{Deserialize, Serialize};
 
 pub use compare::{Difference, compare};
 pub use fingerprint::Fingerprint;
-pub use places::{CALLS, NODES, OUTPUT, RUN, TEMPORARY, address};
+pub use host_files::HostFiles;
+pub use places::{CALLS, NODES, OUTPUT, RUN, TEMPORARY, address, is_of_host};
 #[cfg(target_arch = "x86_64")]
 pub use run::run_with;
 
@@ -144,6 +149,10 @@ pub struct Outcome {
     pub processors: u32,
     /// The calls that Linux would have performed.
     pub refused: Vec<Refused>,
+    /// The files of the machine that programs used.
+    pub files: HostFiles,
+    /// The places of the machine that were read-only, because they could get no overlay.
+    pub read_only: Vec<String>,
 }
 
 /// A call that a program made, and that the world refused.

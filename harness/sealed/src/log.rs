@@ -1,7 +1,8 @@
 //! The log of a world: one record of fixed size for each system call that was traced.
 //!
 //! A record has hashes of the arguments and of the data instead of the bytes, so that the log of a
-//! long run stays small, and two logs can still be compared call by call.
+//! long run stays small, and two logs can still be compared call by call. A call that names a file
+//! has the path in front of it, which is shown but not compared.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
@@ -10,7 +11,9 @@ use std::path::Path;
 /// Size of a record in the file.
 pub(crate) const RECORD: usize = 32;
 /// First bytes of a log, with the version of its format.
-pub(crate) const MAGIC: &[u8; 32] = b"breakwater system calls format 1";
+pub(crate) const MAGIC: &[u8; 32] = b"breakwater system calls format 2";
+/// Those of a log without paths.
+pub(crate) const OLD_MAGIC: &[u8; 32] = b"breakwater system calls format 1";
 /// The multiplier of the hash.
 const FACTOR: u64 = 0x9fb2_1c65_1e98_df25;
 /// Bytes of a file that are hashed at once; a multiple of 8.
@@ -37,6 +40,10 @@ pub(crate) struct Record {
 
 /// Number of calls that stands for an event of the world, such as a fault.
 pub(crate) const EVENT: u16 = u16::MAX;
+
+/// Number of calls that stands for a path. `result` is its length, and its bytes follow, filled up
+/// to whole records.
+pub(crate) const PATH: u16 = u16::MAX - 2;
 
 impl Record {
     pub(crate) fn to_bytes(self) -> [u8; RECORD] {
@@ -87,6 +94,15 @@ impl Log {
         self.records += 1;
         self.hash = hash(self.hash, &bytes);
         self.file.write_all(&bytes)
+    }
+
+    /// Names the file of the next record.
+    pub(crate) fn write_path(&mut self, path: &Path) -> io::Result<()> {
+        let path = path.as_os_str().as_encoded_bytes();
+        let record = Record { call: PATH, result: path.len() as i64, ..Record::default() };
+        self.file.write_all(&record.to_bytes())?;
+        self.file.write_all(path)?;
+        self.file.write_all(&[0; RECORD][..path.len().next_multiple_of(RECORD) - path.len()])
     }
 
     pub(crate) fn flush(&mut self) -> io::Result<()> {

@@ -1,6 +1,7 @@
 //! Names of files and addresses in every world.
 
 use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
 
 /// The folder that belongs to the world.
 pub(crate) const ROOT: &str = "/mnt";
@@ -10,6 +11,15 @@ pub const RUN: &str = "/mnt/run";
 pub const NODES: &str = "/mnt/run/nodes";
 /// A folder for temporary files, in memory.
 pub const TEMPORARY: &str = "/mnt/tmp";
+
+/// The folders in which a world has its own files instead of those of the machine.
+pub(crate) const OF_THE_WORLD: [&str; 4] = [ROOT, "/dev", "/proc", "/sys"];
+/// The files with which a world resolves names.
+pub(crate) const NAME_FILES: [&str; 3] = ["/etc/hosts", "/etc/nsswitch.conf", "/etc/resolv.conf"];
+/// The folders in which all programs of the machine leave temporary files.
+pub(crate) const SHARED_TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/run/lock"];
+/// The beginning of the folders in which Java looks at the counters of other processes.
+pub(crate) const JAVA_COUNTERS: &str = "/tmp/hsperfdata_";
 
 /// Name of the log of system calls in the folder of the run.
 pub const CALLS: &str = "calls.log";
@@ -24,4 +34,21 @@ pub(crate) const FIRST_PROGRAM: u8 = 254;
 pub fn address(node: u16) -> Ipv4Addr {
     let last = u8::try_from(node).ok().filter(|&node| node > 0).unwrap_or(FIRST_PROGRAM);
     Ipv4Addr::new(PREFIX[0], PREFIX[1], PREFIX[2], last)
+}
+
+/// The folder in which the disk of a node keeps removed files, until no power loss can bring them back.
+pub(crate) fn removed_files(node: u16) -> PathBuf {
+    format!("{NODES}/n{node}/disk/lost").into()
+}
+
+/// The name of a node, which resolves to its address.
+pub(crate) fn host_name(node: u16) -> String {
+    if node == 0 { "harness".to_owned() } else { format!("n{node}") }
+}
+
+/// Whether a file of the machine at this absolute path shows in a world.
+pub fn is_of_host(path: &Path) -> bool {
+    !OF_THE_WORLD.iter().any(|own| path.starts_with(own))
+        && !NAME_FILES.iter().any(|own| path == Path::new(own))
+        && !path.as_os_str().as_encoded_bytes().starts_with(JAVA_COUNTERS.as_bytes())
 }

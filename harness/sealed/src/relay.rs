@@ -4,7 +4,7 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::places::{OUTPUT, RUN};
@@ -15,15 +15,17 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) struct Relay {
     is_on: bool,
+    /// The folder of the run outside of the world.
+    folder: String,
     file: Option<File>,
     looked: Duration,
 }
 
 impl Relay {
-    pub(crate) fn new(is_on: bool) -> Relay {
+    pub(crate) fn new(is_on: bool, folder: &Path) -> Relay {
         // Nothing is left of an earlier world in the same folder.
         let _ = std::fs::remove_file(PathBuf::from(RUN).join(OUTPUT));
-        Relay { is_on, file: None, looked: real_time() }
+        Relay { is_on, folder: folder.display().to_string(), file: None, looked: real_time() }
     }
 
     /// The file, as the world names it.
@@ -51,7 +53,8 @@ impl Relay {
         if let Some(file) = &mut self.file {
             // Output that cannot be shown is still in the file.
             let _ = file.read_to_end(&mut text);
-            let _ = std::io::stderr().write_all(&text);
+            let _ = std::io::stderr()
+                .write_all(String::from_utf8_lossy(&text).replace(RUN, &self.folder).as_bytes());
         }
     }
 }

@@ -11,13 +11,18 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, pipe, setpgid};
 use serde::{Deserialize, Serialize};
 
-use crate::{Outcome, Setup, WorldError, WorldOptions, signals, switches, world::World};
+use crate::cache::Cache;
+use crate::{
+    Fingerprint, Outcome, Setup, WorldError, WorldOptions, signals, switches, world::World,
+};
 
 /// Time between two looks for a request to stop, in milliseconds.
 const LOOK: u16 = 200;
 
 /// A second request to stop after this time ends the world at once.
 const REPEATED: Duration = Duration::from_millis(500);
+/// Time in which the tracer then has to save the logs.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An error, on its way from the process of the tracer.
 #[derive(Serialize, Deserialize)]
@@ -42,6 +47,7 @@ pub fn run_with(options: WorldOptions, setup: Setup) -> Result<Outcome, WorldErr
             let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
             // A signal from the terminal comes from the parent only.
             let _ = setpgid(Pid::from_raw(0), Pid::from_raw(0));
+            signals::listen_for_abort();
             let _core = switches::claim_core();
             switches::make_cheap();
             let ended = World::new(options, &setup).and_then(|world| world.run(setup.branch));
@@ -65,21 +71,36 @@ pub fn run_with(options: WorldOptions, setup: Setup) -> Result<Outcome, WorldErr
             let ended: Result<Outcome, Failure> = serde_json::from_slice(&text).map_err(|_| {
                 WorldError::Tracer(format!("the tracer ended without a result: {status:?}"))
             })?;
-            ended.map_err(|Failure { is_enclosure, text }| {
+            ended.map(with_fingerprint).map_err(|Failure { is_enclosure, text }| {
                 if is_enclosure { WorldError::Forbidden(text) } else { WorldError::Tracer(text) }
             })
         }
     }
 }
 
+/// Looks at the files that the tracer has named. It could see them only as the world has left them.
+fn with_fingerprint(mut outcome: Outcome) -> Outcome {
+    let cache = Cache::open();
+    outcome.ended.fingerprint = Fingerprint::now(outcome.ended.fingerprint.code.keys(), &cache);
+    outcome.files = outcome.files.now(&cache);
+    outcome
+}
+
 /// Reads everything that the tracer writes, and passes signals on to it meanwhile.
 fn read(mut answer: File, tracer: Pid) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     let mut requested: Option<Instant> = None;
+    let mut aborted: Option<Instant> = None;
     loop {
+        if aborted.is_some_and(|since| since.elapsed() > ABORT_TIMEOUT) {
+            let _ = kill(tracer, Signal::SIGKILL);
+        }
         if signals::stop_was_requested() {
             let signal = match requested {
-                Some(first) if first.elapsed() > REPEATED => Signal::SIGKILL,
+                Some(first) if first.elapsed() > REPEATED => {
+                    aborted.get_or_insert_with(Instant::now);
+                    signals::ABORT
+                }
                 _ => Signal::SIGINT,
             };
             requested.get_or_insert_with(Instant::now);

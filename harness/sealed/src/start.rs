@@ -26,7 +26,7 @@ pub(crate) struct Program {
 }
 
 /// System calls that depend on nothing and never wait. The tracer sees them in a full log only.
-const UNSEEN: [i64; 15] = [
+const UNSEEN: [i64; 14] = [
     libc::SYS_rt_sigaction,
     libc::SYS_rt_sigprocmask,
     libc::SYS_sigaltstack,
@@ -41,7 +41,6 @@ const UNSEEN: [i64; 15] = [
     libc::SYS_set_robust_list,
     libc::SYS_epoll_ctl,
     libc::SYS_sync_file_range,
-    libc::SYS_pread64,
 ];
 
 /// Forks a process that executes the program once it is resumed. The calling process must have one

@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::direct::Direct;
 use crate::disks::OpenFile;
+use crate::files::Opened;
 pub(crate) use crate::threads::{Next, State, Thread, Wait, Watched};
 
 /// Number of a thread or process in the order of their creation.
@@ -36,6 +37,7 @@ pub(crate) struct Descriptor {
     pub(crate) kind: Kind,
     /// False if it is known to be non-blocking.
     pub(crate) may_block: bool,
+    pub(crate) opened: Opened,
 }
 
 /// A process.

@@ -48,6 +48,12 @@ pub(crate) fn interrupt_waits() -> io::Result<()> {
     Ok(())
 }
 
+/// Ends these interrupts, which would also make the copying of a file fail.
+pub(crate) fn end_interrupts() {
+    // SAFETY: ignoring a signal has no further requirements.
+    unsafe { libc::signal(libc::SIGALRM, libc::SIG_IGN) };
+}
+
 /// Stops that the tracer has seen, but not asked for yet.
 #[derive(Debug, Default)]
 pub(crate) struct Waiter {
@@ -140,6 +146,7 @@ fn next_stop(wanted: i32, flags: i32) -> io::Result<Option<(Tracee, Stop)>> {
 }
 
 fn check_timeout(began: &mut Option<Duration>) -> Result<(), NoStop> {
+    crate::signals::check_abort()?;
     let waited = real_time().saturating_sub(*began.get_or_insert_with(real_time));
     if waited > TIMEOUT { Err(NoStop::Runs(waited)) } else { Ok(()) }
 }

@@ -14,11 +14,13 @@ use std::time::Duration;
 
 use nix::poll::PollFlags;
 
+use crate::cache::Cache;
 use crate::calls::FileCalls;
 use crate::clock::{Clock, WALL_START};
 use crate::crash_points::Awaited;
 use crate::disks::Disks;
 use crate::enclosure::{self, Enclosure};
+use crate::files::Files;
 use crate::fingerprint::Fingerprint;
 use crate::log::{EVENT, Log, Record, hash, short};
 use crate::network::Network;
@@ -31,7 +33,7 @@ use crate::tables::{Id, Next, Node, Process, State, Wait};
 use crate::threads::Threads;
 use crate::timers::Timers;
 use crate::tracee::Tracee;
-use crate::waiter::{Waiter, interrupt_waits};
+use crate::waiter::{Waiter, end_interrupts, interrupt_waits};
 use crate::{Branch, Ended, Outcome, Setup, WorldError, WorldOptions, places};
 
 /// The consequence of a system call.
@@ -102,8 +104,8 @@ pub(crate) struct World {
     pub(crate) processes: BTreeMap<Id, Process>,
     pub(crate) nodes: BTreeMap<u16, Node>,
     pub(crate) waiter: Waiter,
-    /// Virtual inode numbers, in the order in which files were first seen.
-    pub(crate) inodes: BTreeMap<(u64, u64), u64>,
+    pub(crate) files: Files,
+    pub(crate) cache: Cache,
     /// Instructions that draw random numbers, by inode, offset and length of the mapped code.
     pub(crate) random_places: BTreeMap<(u64, u64, u64), Vec<u64>>,
     /// Programs and libraries that ran.
@@ -122,12 +124,13 @@ impl World {
     pub(crate) fn new(options: WorldOptions, setup: &Setup) -> Result<World, WorldError> {
         let log = Log::create(&options.folder.join(places::CALLS)).map_err(WorldError::Log)?;
         let schedule = Schedule::new(options.seed, setup.processors);
-        let enclosure = enclosure::enter(&options.folder)?;
+        let cache = Cache::open();
+        let enclosure = enclosure::enter(&options.folder, schedule.processors() as usize)?;
         if options.has_disks {
             enclosure.find_own_descriptors()?;
         }
         let network = Network::new(random(options.seed, "network"));
-        let relay = Relay::new(options.shows_output);
+        let relay = Relay::new(options.shows_output, &options.folder);
         let program = Program {
             file: options.program.clone(),
             arguments: options.arguments.clone(),
@@ -149,7 +152,8 @@ impl World {
             processes: BTreeMap::new(),
             nodes: BTreeMap::new(),
             waiter: Waiter::default(),
-            inodes: BTreeMap::new(),
+            files: Files::default(),
+            cache,
             random_places: BTreeMap::new(),
             code: BTreeSet::new(),
             futex_waits: 0,
@@ -165,10 +169,50 @@ impl World {
     }
 
     /// Runs until the first program has ended.
-    pub(crate) fn run(mut self, mut branch: Option<Branch>) -> Result<Outcome, WorldError> {
+    pub(crate) fn run(mut self, branch: Option<Branch>) -> Result<Outcome, WorldError> {
         let began = real_time();
+        let status = self.run_to_end(branch);
+        let status = self.finish(status)?;
+        let ended = Ended {
+            status,
+            virtual_time: Duration::from_nanos(self.clock.now),
+            real_time: real_time() - began,
+            calls: self.log.records,
+            hash: self.log.hash,
+            fingerprint: Fingerprint::naming(self.code),
+        };
+        let read_only = self.enclosure.read_only.iter().map(|place| place.display().to_string());
+        Ok(Outcome {
+            ended,
+            processors: self.schedule.processors(),
+            refused: self.refusals.list(),
+            files: self.files.of_host,
+            read_only: read_only.collect(),
+        })
+    }
+
+    /// Ends all programs and saves the logs, also of a world that has failed.
+    fn finish(&mut self, status: Result<i32, WorldError>) -> Result<i32, WorldError> {
+        // After a failure the threads may be in any state. They end with the tracer.
+        if status.is_ok() {
+            self.end_all();
+        }
+        end_interrupts();
+        self.relay.finish();
+        let saved = self.log.flush().and(self.enclosure.save(self.options.keeps_data));
+        if status.is_err() && crate::signals::check_abort().is_err() {
+            return Err(WorldError::Tracer(
+                "the world was stopped twice, and has no result".into(),
+            ));
+        }
+        let status = status?;
+        saved.map(|()| status).map_err(WorldError::Log)
+    }
+
+    /// Returns the status of the first program.
+    fn run_to_end(&mut self, mut branch: Option<Branch>) -> Result<i32, WorldError> {
         interrupt_waits().map_err(WorldError::Trace)?;
-        let status = loop {
+        loop {
             self.relay.pass_on();
             // A running thread is not interrupted for the branch, which would change the past.
             if let Some(branch) = branch.take_if(|it| it.at <= WALL_START + self.clock.now) {
@@ -177,11 +221,12 @@ impl World {
             }
             self.catch_up()?;
             if let Some(Node { main: None, status: Some(status), .. }) = self.nodes.get(&0) {
-                break *status;
+                return Ok(*status);
             }
             if self.clock.now >= self.options.limit.as_nanos() as u64 {
                 return Err(WorldError::TimeLimit(self.options.limit));
             }
+            crate::signals::check_abort().map_err(WorldError::Trace)?;
             if crate::signals::stop_was_requested() {
                 self.signal_first_program(libc::SIGINT);
             }
@@ -193,20 +238,7 @@ impl World {
                     self.clock.now = next_event.ok_or(WorldError::Deadlock)?.min(branches_at);
                 }
             }
-        };
-        self.end_all();
-        self.relay.finish();
-        self.log.flush().map_err(WorldError::Log)?;
-        self.enclosure.save(self.options.keeps_data).map_err(WorldError::Log)?;
-        let ended = Ended {
-            status,
-            virtual_time: Duration::from_nanos(self.clock.now),
-            real_time: real_time() - began,
-            calls: self.log.records,
-            hash: self.log.hash,
-            fingerprint: Fingerprint::now(&self.code),
-        };
-        Ok(Outcome { ended, processors: self.schedule.processors(), refused: self.refusals.list() })
+        }
     }
 
     /// Lets everything happen that is due, and wakes the threads that waited for it.
@@ -259,6 +291,9 @@ impl World {
 
     /// Adds the current call of a thread to the log.
     pub(crate) fn record(&mut self, id: Id, result: i64) -> Result<(), WorldError> {
+        if let Some(path) = self.end_on_file(id, result) {
+            self.log.write_path(&path).map_err(WorldError::Log)?;
+        }
         let Some(thread) = self.threads.get(&id) else { return Ok(()) };
         let call = &thread.call;
         // A node's first program is executed from the memory of this process.

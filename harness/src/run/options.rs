@@ -77,7 +77,7 @@ impl RunOptions {
         }
         let workload = subject.workload(&args.workload)?;
         promise::check_models(workload).map_err(BadUsage)?;
-        let mut faults = parse_faults(&args.faults).map_err(|error| BadUsage(error.to_string()))?;
+        let faults = parse_faults(&args.faults).map_err(|error| BadUsage(error.to_string()))?;
         let all_faults = is_all(&faults);
         let promise = promise(&mut args, workload, description)?;
         if let Some(external) = &description.external {
@@ -85,8 +85,7 @@ impl RunOptions {
         }
         check_faults(&faults, &args, description)?;
         if args.world == World::Sealed {
-            faults.retain(|kind| !all_faults || crate::sealed_world::missing(kind).is_none());
-            crate::sealed_world::check(&args, description, &faults)?;
+            crate::sealed_world::check(&args, description)?;
         }
         let settings = settings(&args, description)?;
         check_nodes(description, &settings, &args)?;
@@ -472,18 +471,5 @@ mod tests {
         let many: Vec<&str> =
             FAULTS[1..].iter().filter(|kind| !kind.needs_adapter()).map(|kind| kind.name).collect();
         assert_eq!(named(&many.join(",")), Ok(format!("{}-faults", many.len())));
-    }
-
-    #[test]
-    fn all_faults_are_those_that_the_world_has() {
-        let resolve = |faults: &str| {
-            let given = ["--world", "sealed", "--faults", faults];
-            RunOptions::resolve(RunSpec::try_parse_from(given).unwrap().args)
-        };
-        let all = resolve("all").unwrap();
-        assert_eq!(all.promised_faults(), ["all"]);
-        assert!(all.faults.iter().any(|kind| kind.name == "kill"));
-        assert!(all.faults.iter().all(|kind| !["duplicate", "reset"].contains(&kind.name)));
-        assert!(resolve("kill,duplicate").is_err());
     }
 }

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use systems::Adapter;
 
-use super::args::{RunArgs, World};
+use super::args::RunArgs;
 use super::cluster::NodeProgram;
 use crate::usage::BadUsage;
 
@@ -33,9 +33,6 @@ pub(super) fn find(args: &RunArgs, option: &str, given: &Path) -> Result<NodePro
     let refuse = |reason: &str, hint: &str| {
         BadUsage(format!("{option} {}: {reason}\nhint: {hint}", given.display()))
     };
-    if args.world == World::Sealed {
-        return Err(refuse("a sealed world runs the built-in store only", "--world real"));
-    }
     let expected = "a breakwater-server or breakwater program, its folder, or `built-in`";
     let path = file(given).ok_or_else(|| refuse("there is no program of the store", expected))?;
     let version = Command::new(&path).arg("--version").stdin(Stdio::null()).output();

@@ -14,7 +14,9 @@ mod outside;
 mod platform;
 mod refusals;
 pub(crate) mod repetition;
+pub(crate) mod search_path;
+mod summary;
 
 pub(crate) use inside::{is_inside, run as run_inside};
 pub(crate) use outside::run;
-pub(crate) use refusals::{check, check_run, missing};
+pub(crate) use refusals::{check, check_run};

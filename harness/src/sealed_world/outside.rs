@@ -1,6 +1,8 @@
 //! The part of a run that happens outside of its sealed world.
 
 use std::ffi::OsString;
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,9 +11,12 @@ use nemesis::fault::Requirement;
 use platform::{output, own_process};
 use report::exit_code;
 use report::files;
-use sealed::{Branch, Ended, WorldOptions};
+use report::results::ABOUT_WORLD;
+use sealed::{Branch, Ended, Setup, WorldError, WorldOptions};
 
 use super::platform::NOTES;
+use super::repetition::WorldFile;
+use super::{refusals, search_path, summary};
 use crate::run::command_line;
 use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
@@ -28,15 +33,24 @@ const LAST_WORDS: usize = 12;
 
 /// Makes one run in a sealed world. Must be called while the process has one thread.
 pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Option<Finished>> {
+    let folders = extras.search_path.clone().unwrap_or_else(|| {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        search_path::needed(&options.description().program_names(), &path)
+    });
+    let args = &options.args;
+    let given = [&args.adapter, &args.programs, &args.upgrade_to].into_iter().flatten();
+    refusals::check_visible(given.map(AsRef::as_ref).chain(folders.split(':').map(Path::new)))?;
+    let extras = &RunExtras { search_path: Some(folders.clone()), ..extras.clone() };
     let notes = NOTES.map(str::to_owned).to_vec();
-    let (run_folder, info) = run::begin(options, extras, "platform sealed: --world sealed", notes)?;
+    let (run_folder, mut info) =
+        run::begin(options, extras, "platform sealed: --world sealed", notes)?;
     ProgressPrinter::new(options.is_silent(), options.args.time_limit).header(&info);
     let folder = run_folder.path();
     let world = WorldOptions {
         folder: folder.clone(),
         program: own_process::own_binary(),
         arguments: arguments(options)?,
-        environment: environment(),
+        environment: environment(&folders),
         seed: options.seed,
         limit: options.args.time_limit
             + options.recovery_limit()
@@ -49,17 +63,41 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
         shows_output: !options.is_silent(),
         leaks_clock: options.args.leak_clock,
     };
-    let branch = options.args.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
-    let ended = sealed::run_branch(world, branch)?;
-    files::write_json(&folder.join(WORLD), &ended)?;
+    let mut setup = Setup::default();
+    setup.branch = options.args.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
+    let outcome = sealed::run_with(world, setup);
+    rename_paths(&folder)?;
+    let outcome = outcome.map_err(|error| match error {
+        WorldError::Tracer(text) if folder.join("nodes/n1").exists() => {
+            anyhow::anyhow!("{text}\nhint: the logs are in {}", folder.join("nodes").display())
+        }
+        error => error.into(),
+    })?;
+    info.host[ABOUT_WORLD] = summary::sentences(&outcome).into();
+    files::write_run(&folder, &info)?;
+    let limits = summary::limits(&outcome);
+    let world = WorldFile { ended: outcome.ended, files: outcome.files };
+    files::write_json(&folder.join(WORLD), &world)?;
+    let ended = world.ended;
     match ended.status {
         exit_code::VALID => {}
         exit_code::UNKNOWN => return Ok(None),
-        status => anyhow::bail!(
-            "the harness inside of the sealed world ended with code {status}:\n{}",
-            node_logs::tail(&folder.join(sealed::OUTPUT), LAST_WORDS)
-                .replace(sealed::RUN, &folder.to_string_lossy())
-        ),
+        status => {
+            let last_words = node_logs::tail(&folder.join(sealed::OUTPUT), LAST_WORDS);
+            let mut text = format!(
+                "the harness inside of the sealed world ended with code {status}:\n{}",
+                last_words.trim_end()
+            );
+            for limit in limits {
+                text += &format!("\nhint: {}", output::one_line(&limit));
+            }
+            if ["status 127", "not on the PATH"].iter().any(|sign| last_words.contains(sign)) {
+                let path = search_path::with_usual(&folders);
+                text +=
+                    &format!("\nhint: the PATH of the world is {path}; --search-path adds folders");
+            }
+            anyhow::bail!(text)
+        }
     }
     say(options, &ended);
     let RecordedRun { events, facts, faults, .. } = RecordedRun::read(&folder)?;
@@ -67,6 +105,25 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
     let recorded = Recorded { events: Arc::new(events), faults, facts, node_checks };
     let runtime = tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
     Ok(Some(runtime.block_on(run::conclude(options, &info, recorded, &run_folder))))
+}
+
+/// Replaces the name that the folder of the run had inside. Files that a replay repeats get paths
+/// relative to the folder.
+fn rename_paths(folder: &Path) -> anyhow::Result<()> {
+    let absolute = format!("{}/", folder.display());
+    let relative =
+        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS].map(|name| (name, ""));
+    for (name, outside) in relative.into_iter().chain([(sealed::OUTPUT, absolute.as_str())]) {
+        let path = folder.join(name);
+        // A world that failed has not written all of them.
+        let Ok(bytes) = fs::read(&path) else { continue };
+        let text = String::from_utf8_lossy(&bytes);
+        let renamed = text.replace(&format!("{}/", sealed::RUN), outside);
+        if renamed != text {
+            files::write_atomically(&path, renamed.as_bytes())?;
+        }
+    }
+    Ok(())
 }
 
 /// The command line of the harness inside. The scenario has all options that matter; others must
@@ -84,9 +141,9 @@ fn arguments(options: &RunOptions) -> anyhow::Result<Vec<OsString>> {
 
 /// The environment of all programs. Nothing is taken from this process, so that a run can be
 /// repeated from any shell.
-fn environment() -> Vec<(OsString, OsString)> {
+fn environment(folders: &str) -> Vec<(OsString, OsString)> {
     let mut variables = vec![
-        ("PATH".into(), "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".into()),
+        ("PATH".into(), search_path::with_usual(folders).into()),
         ("HOME".into(), sealed::TEMPORARY.into()),
         ("TMPDIR".into(), sealed::TEMPORARY.into()),
         ("LANG".into(), "C.UTF-8".into()),

@@ -2,22 +2,14 @@
 
 use std::path::Path;
 
-use nemesis::fault::FaultKind;
 use report::results::RunInfo;
 use systems::Adapter;
 
 use crate::run::args::{RunArgs, World};
 use crate::usage::BadUsage;
 
-/// It damages files that have not changed for a while.
-const CORRUPT_FILE: &str = "corrupt-file";
-
 /// Refuses what a sealed world does not have, with the reason.
-pub(crate) fn check(
-    args: &RunArgs,
-    description: &Adapter,
-    faults: &[&'static FaultKind],
-) -> Result<(), BadUsage> {
+pub(crate) fn check(args: &RunArgs, description: &Adapter) -> Result<(), BadUsage> {
     let refuse = |text: String| Err(BadUsage(format!("--world sealed {text}")));
     check_description(description)?;
     if args.hold {
@@ -25,14 +17,18 @@ pub(crate) fn check(
             "has no --hold: nobody outside can reach the nodes\nhint: --keep-data".to_owned(),
         );
     }
-    let refused = faults.iter().find_map(|kind| Some((kind.name, missing(kind)?)));
-    if let Some((name, why)) = refused {
-        return refuse(format!(
-            "does not have the fault {name}: {why}\n\
-             hint: such as --faults partition,kill,pause,delay,clock, or --world real"
-        ));
-    }
     Ok(())
+}
+
+/// Refuses files that a run needs in a folder which the world has for itself.
+pub(super) fn check_visible<'a>(paths: impl Iterator<Item = &'a Path>) -> Result<(), BadUsage> {
+    let mut hidden =
+        paths.filter(|path| path.canonicalize().is_ok_and(|real| !sealed::is_of_host(&real)));
+    let Some(path) = hidden.next() else { return Ok(()) };
+    Err(BadUsage(format!(
+        "--world sealed cannot see {}: it has its own /mnt and /dev\nhint: move it, or --world real",
+        path.display()
+    )))
 }
 
 fn check_description(description: &Adapter) -> Result<(), BadUsage> {
@@ -53,13 +49,4 @@ pub(crate) fn check_run(folder: &Path, info: &RunInfo) -> Result<(), BadUsage> {
          hint: make it with --world sealed",
         folder.display()
     )))
-}
-
-/// The reason why a sealed world does not have this fault, or none if it has it.
-pub(crate) fn missing(kind: &FaultKind) -> Option<&'static str> {
-    if kind.name == CORRUPT_FILE {
-        Some("files have no times there, so the ones at rest are not known")
-    } else {
-        None
-    }
 }

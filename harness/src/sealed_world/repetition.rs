@@ -3,13 +3,35 @@
 use std::io;
 use std::path::Path;
 
-use report::words;
-use sealed::Ended;
+use platform::{output, own_process};
+use report::{recorded_run, words};
+use sealed::{Ended, HostFiles};
+use serde::{Deserialize, Serialize};
 
 use super::outside::WORLD;
 
 /// The files that a seed repeats.
 const REPEATED: [&str; 3] = ["history.jsonl", "schedule.jsonl", "facts.json"];
+
+/// Most changed files that are named.
+const CHANGES_MAX: usize = 12;
+
+/// The content of `world.json`.
+#[derive(Serialize, Deserialize)]
+pub(super) struct WorldFile {
+    #[serde(flatten)]
+    pub(super) ended: Ended,
+    /// Earlier versions did not record them.
+    #[serde(default)]
+    pub(super) files: HostFiles,
+}
+
+/// The build of the harness that made a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Maker {
+    This,
+    Another,
+}
 
 /// The result of a comparison.
 pub(crate) struct Repetition {
@@ -21,14 +43,47 @@ pub(crate) struct Repetition {
 
 /// The end of a run's world; none for runs in the real world.
 pub(crate) fn ended(run: &Path) -> Option<Ended> {
-    let text = std::fs::read(run.join(WORLD)).ok()?;
-    serde_json::from_slice(&text).ok()
+    read(run).map(|world| world.ended)
+}
+
+fn read(run: &Path) -> Option<WorldFile> {
+    serde_json::from_slice(&std::fs::read(run.join(WORLD)).ok()?).ok()
+}
+
+/// Says if another build of the harness made the run. Its bytes tell, because a version number
+/// stays the same over many builds.
+pub(crate) fn warn_of_maker(run: &Path) -> Maker {
+    if ended(run).is_none_or(|ended| ended.fingerprint.includes(&own_process::own_binary())) {
+        return Maker::This;
+    }
+    let before = recorded_run::info(run).map(|info| info.version).unwrap_or_default();
+    let now = crate::host::version();
+    let versions = if before == now {
+        format!("another build of {now}")
+    } else {
+        format!("{before}, and this is {now}")
+    };
+    output::note(&format!(
+        "warning: another version of the harness made this run ({}), so other bytes are expected",
+        output::one_line(&versions)
+    ));
+    Maker::Another
 }
 
 /// Warns of each input of the run that has changed since.
 pub(crate) fn warn_of_changes(run: &Path) {
-    for change in ended(run).map(|ended| ended.fingerprint.changes()).unwrap_or_default() {
-        platform::output::note(&format!("warning: the run may not repeat exactly: {change}"));
+    let Some(WorldFile { ended, files }) = read(run) else { return };
+    let mut changes = ended.fingerprint.changes();
+    let of_files: Vec<String> =
+        files.changes().into_iter().filter(|change| !changes.contains(change)).collect();
+    changes.extend(of_files);
+    if changes.len() > CHANGES_MAX {
+        let others = changes.split_off(CHANGES_MAX - 1).len();
+        changes.push(format!("{others} further files differ"));
+    }
+    for change in changes {
+        let change = output::one_line(&change);
+        output::note(&format!("warning: the run may not repeat exactly: {change}"));
     }
 }
 

@@ -68,6 +68,11 @@ pub(super) fn program(name: &str) -> PathBuf {
     find(&places).unwrap_or_else(|| name.into())
 }
 
+/// The same as [`program`], for a name that may not be one of a program.
+pub(super) fn locate(name: &str) -> PathBuf {
+    folder().and_then(|folder| program_in(folder, name)).unwrap_or_else(|| name.into())
+}
+
 /// Finds a program in a folder, which may be the root of an unpacked package or archive.
 pub fn program_in(folder: &Path, name: &str) -> Option<PathBuf> {
     PLACES.iter().map(|place| absolute(folder).join(place).join(name)).find(|path| path.is_file())

@@ -36,6 +36,7 @@ mod run_folder;
 mod saver;
 mod scripts;
 mod sealed;
+mod sealed_host;
 mod upgrades;
 mod valid_runs;
 
@@ -68,6 +69,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     reruns::TESTS,
     sealed::TESTS,
     disk_bugs::TESTS,
+    sealed_host::TESTS,
 ];
 
 fn main() {

@@ -372,10 +372,11 @@ fn a_crash_point_is_found_and_repeated() -> Result<(), Skipped> {
 fn what_does_not_work_there_is_refused() -> Result<(), Skipped> {
     let dir = TestFolder::new();
     for (options, words) in [
-        (["--faults", "corrupt-file"], "files have no times there"),
-        (["--system", "consul"], "its nodes need UDP"),
+        ("--hold", "nobody outside can reach the nodes"),
+        ("--search-path /dev/shm", "cannot see /dev/shm"),
+        ("--system rabbitmq", "does not run the system rabbitmq"),
     ] {
-        let refused = dir.run(&["--world", "sealed", options[0], options[1]]);
+        let refused = dir.run(&format!("--world sealed {options}").split(' ').collect::<Vec<_>>());
         refused.assert_code(254);
         assert!(refused.stderr.contains(words), "{}", refused.stderr);
         assert!(refused.stderr.contains("hint: "), "{}", refused.stderr);

@@ -4,12 +4,17 @@ use maud::{Markup, html};
 use serde_json::Value;
 
 use crate::html::{ReportInput, evidence};
-use crate::results::{DESCRIPTION, RunInfo};
+use crate::results::{ABOUT_WORLD, DESCRIPTION, RunInfo};
 use crate::words;
 
 pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
     let (run, facts) = (input.run, input.facts);
     let duration = words::duration(facts.end.saturating_sub(facts.workload_start));
+    let about_world = run.about_world();
+    let mut host = run.host.clone();
+    if let Value::Object(fields) = &mut host {
+        fields.retain(|name, _| name != ABOUT_WORLD);
+    }
     html! {
         section #facts {
             h2 { "The run" }
@@ -26,10 +31,13 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                 }
                 (fact("Duration", html! { (duration) }))
                 (fact("Seed", html! { code { (run.seed) } }))
-                (fact("World", html! { (run.world) }))
+                (fact("World", html! { (about_world.first().copied().unwrap_or(&run.world)) }))
                 (fact("Started", html! { (run.started.replace('T', " ").replace('Z', " UTC")) }))
                 @if let Some(bug) = &run.bug {
                     (fact("Planted bug", html! { strong { (bug) } }))
+                }
+                @if let [_, limits @ ..] = about_world.as_slice() {
+                    @for limit in limits { div.broad { dt { "Limit of the world" } dd { (limit) } } }
                 }
                 div.broad {
                     dt { "Platform" }
@@ -40,8 +48,8 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                         }
                     }
                 }
-                @if !evidence::is_empty(&run.host) {
-                    div.broad { dt { "Host" } dd { (evidence::inline(&run.host)) } }
+                @if !evidence::is_empty(&host) {
+                    div.broad { dt { "Host" } dd { (evidence::inline(&host)) } }
                 }
                 div.broad {
                     dt { "Repeat it" }

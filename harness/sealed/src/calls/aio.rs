@@ -181,7 +181,10 @@ impl World {
             (READ | READ_VECTORED, _) => {
                 self.perform_read(id, &open, &transfer).map(|length| (length, None))
             }
-            (WRITE | WRITE_VECTORED, _) => self.perform_write(id, &open, &transfer),
+            (WRITE | WRITE_VECTORED, _) => {
+                self.note_modified(id, descriptor)?;
+                self.perform_write(id, &open, &transfer)
+            }
             (SYNC | SYNC_DATA, _) if buffer | length | offset == 0 && flags == 0 => {
                 self.begin_file_sync(id, &open).map(|syncing| (0, Some(syncing)))
             }

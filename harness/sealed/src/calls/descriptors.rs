@@ -8,6 +8,7 @@ use nix::sys::socket::{SockType, getsockopt, sockopt};
 use nix::sys::stat::fstat;
 
 use super::perform;
+use crate::files::Opened;
 use crate::network::Protocol;
 use crate::tables::{Descriptor, Id, Kind};
 use crate::timers::Name;
@@ -51,7 +52,8 @@ impl World {
             S_IFCHR if major(status.st_rdev) != 1 => Kind::Pipe,
             _ => Kind::File,
         };
-        let known = Descriptor { kind, may_block: kind != Kind::File && is_blocking(&file)? };
+        let may_block = kind != Kind::File && is_blocking(&file)?;
+        let known = Descriptor { kind, may_block, opened: Opened::of(&status) };
         self.process_of_mut(id)?.descriptors.insert(descriptor, known);
         Ok(Some(known))
     }

@@ -9,6 +9,8 @@ mod aio;
 mod datagrams;
 mod descriptors;
 mod file_io;
+mod file_status;
+mod file_uses;
 mod files;
 mod futex;
 mod mappings;
@@ -18,6 +20,7 @@ mod on_disks;
 mod processes;
 mod signal_files;
 mod sockets;
+mod stand_ins;
 mod syncs;
 mod time;
 mod timers;
@@ -105,6 +108,9 @@ impl World {
     /// Decides about the current call of a thread.
     pub(crate) fn begin_call(&mut self, id: Id) -> Result<Action, Trouble> {
         let number = self.caller(id)?.number;
+        if let Some(action) = self.call_on_file(id, number)? {
+            return Ok(action);
+        }
         if let Some(action) = self.call_on_disk(id, number)? {
             return Ok(action);
         }
@@ -137,7 +143,8 @@ impl World {
             SYS_accept | SYS_accept4 => self.accept(id, number),
             SYS_bind | SYS_connect | SYS_listen | SYS_shutdown | SYS_getsockname
             | SYS_getpeername | SYS_setsockopt | SYS_getsockopt => self.at_socket(id, number),
-            SYS_open | SYS_openat | SYS_readlink | SYS_readlinkat => self.open(id, number),
+            SYS_open | SYS_openat => self.open(id, number),
+            SYS_getdents64 => self.list(id),
             SYS_fallocate => self.allocate(id),
             SYS_close | SYS_close_range | SYS_dup2 | SYS_dup3 => self.close(id, number),
             SYS_ioctl | SYS_fcntl => self.control(id, number),
@@ -156,12 +163,6 @@ impl World {
             | SYS_futex_waitv | SYS_openat2 => self.refused(id, &call_names::name(number), ENOSYS),
             SYS_ptrace | SYS_clock_settime | SYS_settimeofday | SYS_adjtimex
             | SYS_clock_adjtime => self.refused(id, &call_names::name(number), EPERM),
-            SYS_execve => {
-                let (tracee, [path, ..]) = self.call_of(id)?;
-                let path = tracee.read_string(path, 512)?;
-                self.saw(id, &path);
-                perform()
-            }
             _ => perform(),
         }
     }
@@ -199,7 +200,6 @@ impl World {
             {
                 let descriptor = i32::try_from(result).unwrap_or(-1);
                 self.process_of_mut(id)?.forget(descriptor);
-                self.end_open(id);
             }
             SYS_read | SYS_recvfrom | SYS_pread64 if result > 0 && self.options.full_log => {
                 let mut bytes = vec![0; usize::try_from(result).unwrap_or(0)];

@@ -194,7 +194,10 @@ impl World {
                 Some(places) => places.clone(),
                 None => {
                     self.code.insert(mapping.file.to_owned());
-                    let found = replace_random::find(tracee, mapping.start, mapping.end)?;
+                    let Mapping { start, end, offset, file, .. } = mapping;
+                    let question = format!("RDRAND in {} bytes at {offset}", end - start);
+                    let find = || replace_random::find(tracee, start, end);
+                    let found = self.cache.get(file.as_ref(), &question, find)?;
                     self.random_places.insert(mapping.key(), found.clone());
                     found
                 }

@@ -21,7 +21,7 @@ use super::DiskFile;
 use super::mapped::{Mapped, WHOLE};
 use crate::clock::SECOND;
 use crate::enclosure::memory;
-use crate::places::NODES;
+use crate::places::{NODES, removed_files};
 use crate::world::Trouble;
 
 /// Time between two searches for changes of mapped files, from which these get their age.
@@ -80,10 +80,10 @@ impl Disk {
         setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
         let folder = PathBuf::from(format!("{NODES}/n{node}/disk"));
         fs::create_dir_all(&folder)?;
-        memory(&folder.to_string_lossy())?;
+        memory(&folder)?;
         let mut disk = Disk {
             device: fs::metadata(&folder)?.dev(),
-            tree: Tree::over(&folder, &folder.join("lost"), NameRule::Journal)?,
+            tree: Tree::over(&folder, &removed_files(node), NameRule::Journal)?,
             folder,
             conditions: DiskConditions::NONE,
             rng: ChaCha8Rng::seed_from_u64(0),

@@ -14,6 +14,7 @@
 mod crashes;
 mod disks;
 mod durability;
+mod host;
 mod networks;
 mod programs;
 mod schedules;
@@ -41,6 +42,7 @@ fn main() {
             let ended = world(seed.parse().expect("a number"), folder, program, true);
             println!("{ended:?}");
         }
+        ["as-user", folder] => host::as_user(folder.as_ref()),
         ["compare", before, now] => {
             println!("{:#?}", sealed::compare(before.as_ref(), now.as_ref()));
         }
@@ -56,9 +58,18 @@ fn test() {
             Err(Failure::Failed(reason)) => panic!("{reason}"),
         })
     });
+    let of_host = host::TESTS.iter().map(|&(name, test)| {
+        suite::trial(name, move || {
+            match test(tempfile::tempdir().expect("a temporary folder").path()) {
+                Ok(()) => Outcome::Passed,
+                Err(WorldError::Forbidden(reason)) => Outcome::Skipped(reason),
+                Err(error) => panic!("{error}"),
+            }
+        })
+    });
     // With one thread the tests run on the main thread, from which a world can be forked.
     let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
-    libtest_mimic::run(&arguments, trials.collect()).exit();
+    libtest_mimic::run(&arguments, trials.chain(of_host).collect()).exit();
 }
 
 enum Failure {
@@ -112,7 +123,11 @@ fn world(
     program: &[&str],
     shows_output: bool,
 ) -> Result<Ended, WorldError> {
-    sealed::run(WorldOptions {
+    sealed::run(options(seed, folder, program, shows_output))
+}
+
+fn options(seed: u64, folder: &Path, program: &[&str], shows_output: bool) -> WorldOptions {
+    WorldOptions {
         folder: folder.to_owned(),
         program: program[0].into(),
         arguments: program.iter().map(Into::into).collect(),
@@ -124,5 +139,5 @@ fn world(
         keeps_data: false,
         shows_output,
         leaks_clock: false,
-    })
+    }
 }

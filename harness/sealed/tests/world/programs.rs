@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::{SocketAddrV4, TcpListener, TcpStream};
+use std::net::{SocketAddrV4, TcpListener, TcpStream, ToSocketAddrs};
 use std::os::fd::AsRawFd;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -34,6 +34,7 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("signals-from-a-file", signals_from_a_file),
     ("random", random),
     ("files", files),
+    ("host-names", host_names),
     ("nodes", nodes),
     ("cuts", cuts),
     ("datagrams-under-faults", networks::datagrams_under_faults),
@@ -258,7 +259,13 @@ fn random() {
     let got = unsafe { libc::getrandom(bytes.as_mut_ptr().cast(), bytes.len(), 0) };
     assert_eq!(got, 16);
     let mut more = [0; 16];
-    std::fs::File::open("/dev/urandom").unwrap().read_exact(&mut more).unwrap();
+    println!("{bytes:?}");
+    let mut device = std::fs::File::open("/dev/urandom").unwrap();
+    device.read_exact(&mut more).unwrap();
+    std::os::unix::fs::FileExt::read_exact_at(&device, &mut bytes, 1 << 20).unwrap();
+    let copied =
+        Command::new("/bin/sh").args(["-c", "head -c 100000 | cksum"]).stdin(device).output();
+    println!("{:?}", copied.unwrap().stdout);
     let uuid = std::fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap();
     println!("{bytes:?} {more:?} {uuid}");
     assert_ne!(bytes, more);
@@ -283,6 +290,9 @@ fn files() {
     for name in ["self/maps", "self/stat", "self/status", "meminfo", "stat", "loadavg", "uptime"] {
         println!("{}", std::fs::read_to_string(format!("/proc/{name}")).unwrap());
     }
+    for name in ["1/stat", "1/cmdline", "self/schedstat", "interrupts", "sys/fs/file-nr"] {
+        println!("{:?}", std::fs::read_to_string(format!("/proc/{name}")).ok());
+    }
     let names = std::fs::read_dir("/proc").unwrap().map(|entry| entry.unwrap().file_name());
     println!("{:?}", names.collect::<BTreeSet<_>>());
     let file = std::fs::File::options().append(true).open("nodes/a").unwrap();
@@ -290,6 +300,18 @@ fn files() {
     assert_eq!(unsafe { libc::posix_fallocate(file.as_raw_fd(), 0, 1 << 40) }, 0);
     assert_eq!(file.metadata().unwrap().len(), 1 << 40);
     std::fs::remove_file("nodes/a").unwrap();
+}
+
+fn host_names() {
+    let resolve = |name: &str| Some((name, 0).to_socket_addrs().ok()?.next()?.ip());
+    assert_eq!(resolve("n2"), Some(sealed::address(2).into()));
+    let own = nix::unistd::gethostname().unwrap();
+    assert_eq!(resolve(own.to_str().unwrap()), Some(sealed::address(0).into()));
+    let began = Instant::now();
+    assert_eq!(resolve("name.invalid"), None);
+    assert!(began.elapsed() < Duration::from_millis(100));
+    // Each seed gives other bytes.
+    println!("{}", std::fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap());
 }
 
 pub(crate) const PORT: u16 = 4000;

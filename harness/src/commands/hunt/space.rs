@@ -14,7 +14,6 @@ use super::trial::Trial;
 use crate::cli::World;
 use crate::commands::suite::{Case, missing_fault, run_args};
 use crate::run::subject::Subject;
-use crate::sealed_world;
 use crate::usage::{BadUsage, unknown};
 
 /// Number of nodes of a run without the option.
@@ -91,9 +90,7 @@ impl Space {
 
     /// The kinds of fault in a world. The commands of a `[[fault]]` are written for the real one.
     pub(super) fn faults(&self, world: World) -> Vec<&'static str> {
-        let exists = |kind: &&&FaultKind| {
-            world == World::Real || !kind.needs_adapter() && sealed_world::missing(kind).is_none()
-        };
+        let exists = |kind: &&&FaultKind| world == World::Real || !kind.needs_adapter();
         self.faults.iter().filter(exists).map(|kind| kind.name).collect()
     }
 

@@ -13,7 +13,7 @@ use crate::run::child_runs::ChildRuns;
 use crate::run::outcome::{Faults, Outcome};
 use crate::run::pool::{Pool, Request};
 use crate::scenario::{Scenario, ScenarioError};
-use crate::sealed_world::repetition;
+use crate::sealed_world::repetition::{self, Maker};
 use report::recorded_run::{self, ReadRunError};
 
 /// Options of `replay`.
@@ -63,6 +63,7 @@ pub(crate) fn replay_with(args: &ReplayArgs, rerun: &Rerun) -> Result<i32, Repla
     let before = recorded_run::results(&args.run)?;
     let before_faults = recorded_run::faults(&args.run)?;
     let runs = ChildRuns::prepare()?;
+    let maker = repetition::warn_of_maker(&args.run);
     output::note(&format!("replaying {}", info.run));
     // The adapter and its path are inputs of a sealed world.
     let must_repeat = rerun::is_sealed(&scenario) && !rerun.replaces_adapter();
@@ -99,7 +100,7 @@ pub(crate) fn replay_with(args: &ReplayArgs, rerun: &Rerun) -> Result<i32, Repla
         if must_repeat {
             let repetition = repetition::compare(&args.run, folder)?;
             output::result(&format!("{}\n", repetition.lines.join("\n")));
-            if !repetition.is_exact {
+            if !repetition.is_exact && maker == Maker::This {
                 codes.push(exit_code::HARNESS_FAILURE);
             }
         }

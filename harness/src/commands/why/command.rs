@@ -207,6 +207,7 @@ pub(crate) fn run_with(args: &WhyArgs, rerun: &Rerun) -> anyhow::Result<i32> {
         let run = folder.display();
         bail!(BadUsage(format!("{run} is not invalid: there is no violation to explain")));
     }
+    repetition::warn_of_maker(&folder);
     repetition::warn_of_changes(&folder);
     let mut futures = Futures {
         folder: &folder,

@@ -13,6 +13,7 @@ mod field_check;
 pub(crate) mod mistake;
 mod own_workload;
 mod placeholders;
+mod program_names;
 pub(crate) mod scope;
 pub(crate) mod sections;
 mod template_check;
@@ -118,6 +119,8 @@ struct Facts {
     workloads: Vec<OwnWorkload>,
     /// The variables that templates name.
     variables: BTreeSet<String>,
+    /// The words of all commands, as templates.
+    command_words: BTreeSet<String>,
     fault_commands: Vec<FaultCommand>,
     tls: Option<Tls>,
 }
@@ -218,7 +221,7 @@ impl Adapter {
         field_check::workloads(self)?;
         self.inherit();
         self.facts.settings = self.settings_in_order().leak();
-        self.facts.variables = template_check::check(self)?;
+        (self.facts.variables, self.facts.command_words) = template_check::check(self)?;
         self.check_client_program(&self.sample_options())?;
         let tls = self.client.tls.as_ref().map(|files| files.read(&self.here)).transpose();
         self.facts.tls = tls.map_err(|reason| Mistake::new("client.tls", reason))?;

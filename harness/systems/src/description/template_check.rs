@@ -16,8 +16,9 @@ const OF_RUNS: [&str; 5] = ["protocol", "setup", "find", "in_programs", "options
 /// Variables that single sections add to those of a run and a node.
 const OF_SECTIONS: [&str; 6] = ["protocol", "setup", "leader", "target", "nodes", "version"];
 
-/// Checks the templates. Returns the variables that they name, such as `options.fsync`.
-pub(super) fn check(adapter: &Adapter) -> Result<BTreeSet<String>, Mistake> {
+/// Checks the templates. Returns the variables that they name, such as `options.fsync`, and the
+/// words of all commands.
+pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<String>), Mistake> {
     let address = |number: u8| SocketAddr::from(([10, 0, 0, number], 7001));
     let nodes: BTreeMap<_, _> =
         (1..=3).map(|number| (NodeId(number.into()), address(number))).collect();
@@ -46,7 +47,8 @@ pub(super) fn check(adapter: &Adapter) -> Result<BTreeSet<String>, Mistake> {
         machine.clone().with_settings(&options.settings).with("nodes", 3).with("version", "1.0");
 
     let own = adapter.variables.keys().cloned().collect();
-    let mut checker = Checker { syntax: adapter.format, own, named: BTreeSet::new() };
+    let mut checker =
+        Checker { syntax: adapter.format, own, named: BTreeSet::new(), words: BTreeSet::new() };
     let without_variables = Adapter::default();
     let taken = Scope::new(&without_variables).of_run(&options).of_start(&context, true);
     for (name, expression) in adapter.own_variables() {
@@ -93,7 +95,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<BTreeSet<String>, Mistake> {
         checker.expression(&refusal, &format!("refuse[{index}].if"), Some(&refused.condition))?;
         checker.text(&refusal, &format!("refuse[{index}].reason"), &refused.reason)?;
     }
-    Ok(checker.named)
+    Ok((checker.named, checker.words))
 }
 
 impl Adapter {
@@ -122,6 +124,7 @@ struct Checker {
     /// The names in `[variables]`, whose values may depend on the installed programs.
     own: BTreeSet<String>,
     named: BTreeSet<String>,
+    words: BTreeSet<String>,
 }
 
 impl Checker {
@@ -140,6 +143,7 @@ impl Checker {
             let group = match word {
                 Argument::Group(group) => group,
                 Argument::One(text) => {
+                    self.words.insert(text.clone());
                     can_render &= self.word(scope, &field, text)?;
                     continue;
                 }

@@ -2,25 +2,38 @@
 //! run to run, and nothing of the world reaches the machine.
 //!
 //! ```text
-//! /mnt          memory: files of the world itself
-//! /mnt/run      the folder of the run
+//! /               the files of the machine; writes go to memory (`layers`)
+//! /mnt            memory: files of the world itself
+//! /mnt/run        the folder of the run
 //! /mnt/run/nodes  memory: the data of the nodes
-//! /proc         of a pid namespace that begins with this world
-//! /sys          empty
+//! /proc           of a pid namespace that begins with this world
+//! /dev, /sys      a few devices, and the processors (`machine`)
 //! ```
 
+mod layers;
+mod machine;
+
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::Signal;
-use nix::unistd::{ForkResult, fork, getgid, getuid, pipe, sethostname};
+use nix::sys::statvfs::{FsFlags, statvfs};
+use nix::unistd::{ForkResult, chroot, fork, getgid, getuid, pipe, sethostname};
 
+use self::layers::{Layers, Mounts};
+pub(crate) use self::machine::{processor_list, processor_mask};
 use crate::WorldError;
-use crate::places::{NODES, ROOT, RUN, TEMPORARY};
+use crate::places::{NODES, OF_THE_WORLD, ROOT, RUN, TEMPORARY};
+
+/// The parts of /proc through which root could change the machine.
+const SETTINGS: [&str; 5] =
+    ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
 /// The parts of the machine that the tracer keeps open.
 pub(crate) struct Enclosure {
@@ -28,12 +41,16 @@ pub(crate) struct Enclosure {
     pub(crate) proc: File,
     /// The folder of the nodes outside, over which the memory is mounted.
     nodes: OwnedFd,
+    /// The devices on which files come from the machine.
+    host_devices: BTreeSet<u64>,
+    /// Places of the machine that could not get a layer for writes.
+    pub(crate) read_only: Vec<PathBuf>,
     /// The first process of the pid namespace. All others end with it.
     _keeper: OwnedFd,
 }
 
 /// Enters fresh namespaces. The calling process must have one thread, and cannot go back.
-pub(crate) fn enter(folder: &Path) -> Result<Enclosure, WorldError> {
+pub(crate) fn enter(folder: &Path, processors: usize) -> Result<Enclosure, WorldError> {
     let failed = |what: &'static str| move |source| WorldError::Enclosure { what, source };
     let folder = folder.canonicalize().map_err(failed("find the folder of the run"))?;
     let proc = File::open("/proc").map_err(failed("open /proc"))?;
@@ -60,20 +77,44 @@ pub(crate) fn enter(folder: &Path) -> Result<Enclosure, WorldError> {
     mounted(None, "/", private).map_err(failed("separate the mounts"))?;
     // It may be below the folder that is hidden now.
     let run = File::open(&folder).map_err(failed("open the folder of the run"))?;
-    memory(ROOT).map_err(failed("mount the memory of the world on /mnt"))?;
-    for folder in [RUN, TEMPORARY] {
-        fs::create_dir(folder).map_err(failed("create a folder of the world"))?;
+    let mounts = Mounts::read().map_err(failed("read the mounts of the machine"))?;
+    memory(ROOT).map_err(failed("mount memory on /mnt"))?;
+    let layers = Layers::build(mounts, ROOT.as_ref());
+    let layers = layers.map_err(failed("make a private copy of the file systems"))?;
+    let inside = |path: &str| layers.target(path.as_ref());
+    for own in OF_THE_WORLD {
+        fs::create_dir_all(inside(own)).map_err(failed("create a folder of the world"))?;
     }
-    let source = format!("/proc/self/fd/{}", run.as_raw_fd());
-    mounted(Some(&source), RUN, MsFlags::MS_BIND).map_err(failed("mount the folder of the run"))?;
+    machine::make_devices(&inside("/dev")).map_err(failed("make /dev for the world"))?;
+    memory(inside(ROOT)).map_err(failed("mount the memory of the world"))?;
+    for folder in [RUN, TEMPORARY] {
+        fs::create_dir(inside(folder)).map_err(failed("create a folder of the world"))?;
+    }
+    let source = PathBuf::from(format!("/proc/self/fd/{}", run.as_raw_fd()));
+    bind(&source, &inside(RUN)).map_err(failed("mount the folder of the run"))?;
+    change_root(&layers.root).map_err(failed("enter the private copy"))?;
     fs::create_dir_all(NODES).map_err(failed("create the folder of the nodes"))?;
     let nodes = File::open(NODES).map_err(failed("open the folder of the nodes"))?;
     memory(NODES).map_err(failed("mount the memory of the nodes"))?;
-    if Path::new("/dev/shm").is_dir() {
-        memory("/dev/shm").map_err(failed("mount /dev/shm"))?;
+    machine::make_names().map_err(failed("make /etc/hosts for the world"))?;
+    machine::make_processors(processors).map_err(failed("make /sys for the world"))?;
+    let keeper = keep_processes().map_err(failed("mount /proc for the world"))?;
+    for settings in SETTINGS.map(Path::new).into_iter().filter(|settings| settings.exists()) {
+        let protected = bind(settings, settings).and_then(|()| remount_read_only(settings));
+        protected.map_err(failed("protect the settings of the kernel"))?;
     }
-    let keeper = keep_processes().map_err(failed("mount /proc and /sys for the world"))?;
-    Ok(Enclosure { proc, nodes: nodes.into(), _keeper: keeper })
+    let Layers { devices: mut host_devices, read_only, .. } = layers;
+    let others = [RUN, "/proc"].into_iter().filter_map(|folder| fs::metadata(folder).ok());
+    host_devices.extend(others.map(|metadata| metadata.dev()));
+    Ok(Enclosure { proc, nodes: nodes.into(), host_devices, read_only, _keeper: keeper })
+}
+
+/// Unlike pivot_root(2), this also works on a machine that runs from its initial RAM disk.
+fn change_root(root: &Path) -> io::Result<()> {
+    std::env::set_current_dir(root)?;
+    mounted(Some("."), "/", MsFlags::MS_MOVE)?;
+    chroot(".")?;
+    std::env::set_current_dir("/")
 }
 
 impl Enclosure {
@@ -89,6 +130,16 @@ impl Enclosure {
         let mut bytes = Vec::new();
         File::from(opened).read_to_end(&mut bytes)?;
         Ok(bytes)
+    }
+
+    /// Reads a link of /proc about a traced thread, such as `cwd`.
+    pub(crate) fn link(&self, thread: i32, link: &str) -> io::Result<PathBuf> {
+        Ok(nix::fcntl::readlinkat(&self.proc, format!("{thread}/{link}").as_str())?.into())
+    }
+
+    /// Whether the files on this device come from the machine.
+    pub(crate) fn is_host_device(&self, device: u64) -> bool {
+        self.host_devices.contains(&device)
     }
 
     /// Lets the crate `disk` find the descriptors of this process, which is not in the new /proc.
@@ -136,9 +187,28 @@ fn mounted(source: Option<&str>, target: &str, flags: MsFlags) -> io::Result<()>
     Ok(mount(source, target, None::<&str>, flags, None::<&str>)?)
 }
 
-pub(crate) fn memory(target: &str) -> io::Result<()> {
+/// Shows a file, or a folder with the mounts below it, at another place too.
+fn bind(source: &Path, target: &Path) -> io::Result<()> {
+    Ok(mount(Some(source), target, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)?)
+}
+
+fn remount_read_only(target: &Path) -> io::Result<()> {
+    // A user namespace must keep these flags.
+    let kept = [
+        (FsFlags::ST_NOSUID, MsFlags::MS_NOSUID),
+        (FsFlags::ST_NODEV, MsFlags::MS_NODEV),
+        (FsFlags::ST_NOEXEC, MsFlags::MS_NOEXEC),
+    ];
+    let before = statvfs(target)?.flags();
+    let kept = kept.into_iter().filter_map(|(set, flag)| before.contains(set).then_some(flag));
+    let flags =
+        kept.collect::<MsFlags>() | MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
+    Ok(mount(None::<&str>, target, None::<&str>, flags, None::<&str>)?)
+}
+
+pub(crate) fn memory(target: impl AsRef<Path>) -> io::Result<()> {
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    Ok(mount(Some("tmpfs"), target, Some("tmpfs"), flags, Some("mode=755"))?)
+    Ok(mount(Some("tmpfs"), target.as_ref(), Some("tmpfs"), flags, Some("mode=755"))?)
 }
 
 /// Starts the first process of the pid namespace, which mounts what belongs to it.
@@ -165,10 +235,8 @@ fn keep_processes() -> io::Result<OwnedFd> {
                 nix::sys::signal::signal(Signal::SIGCHLD, nix::sys::signal::SigHandler::SigIgn)
             };
             let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-            let done = mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>)
-                .map_err(io::Error::from)
-                .and_then(|()| memory("/sys"));
-            let errno = done.err().and_then(|error| error.raw_os_error()).unwrap_or(0);
+            let done = mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>);
+            let errno = done.err().map_or(0, |errno| errno as i32);
             let _ = File::from(answers).write_all(&errno.to_ne_bytes());
             // Ends when the tracer does, which holds the other end.
             let _ = File::from(waits).read(&mut [0]);

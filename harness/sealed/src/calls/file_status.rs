@@ -1,0 +1,239 @@
+//! Replaces the facts of the machine in the status of files and in the entries of folders.
+
+use std::fs::{self, File};
+use std::io::{Seek, SeekFrom};
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::{DirEntryExt, MetadataExt};
+use std::path::Path;
+
+use libc::*;
+
+use super::{answer, perform, refuse};
+use crate::clock::SECOND;
+use crate::files::{Key, Time, Times, key};
+use crate::host_files::Use;
+use crate::log::hash;
+use crate::places::{SHARED_TEMPORARY, is_of_host, removed_files};
+use crate::tables::Id;
+use crate::world::{Action, Trouble, World};
+
+/// Size of a block, and of every folder.
+const BLOCK: u64 = 4096;
+/// Bytes of a `struct linux_dirent64` before its name: inode, offset, length and type.
+const ENTRY_HEADER: usize = 19;
+
+/// The fields of a status that the world may replace.
+struct Status {
+    file: Key,
+    mode: u32,
+    links: u64,
+    size: u64,
+    /// Seconds since 1970.
+    modified: u64,
+}
+
+/// The values of these fields in the world.
+struct Shown {
+    number: u64,
+    links: u64,
+    size: u64,
+    /// Units of 512 bytes.
+    blocks: u64,
+    times: Times,
+}
+
+/// A time as a `struct timespec`.
+fn words(time: Time) -> [u64; 2] {
+    let second = Time::from(SECOND);
+    [time.div_euclid(second) as u64, time.rem_euclid(second) as u64]
+}
+
+impl World {
+    /// The path of the file that the current call names.
+    pub(super) fn named_path(&self, id: Id) -> Option<&Path> {
+        self.files.calls.get(&id).map(|call| call.path.as_path())
+    }
+
+    fn shown(&mut self, id: Id, status: &Status) -> Shown {
+        let is_folder = status.mode & S_IFMT == S_IFDIR;
+        let known = self.files.get(status.file);
+        let (number, mut times, is_changed) = (known.number, known.times, known.is_changed);
+        // Links on the machine come and go with other installations. For a folder, one link means
+        // that they are not counted.
+        let hides_links =
+            self.enclosure.is_host_device(status.file.0) && (is_folder || !is_changed);
+        let dated = self.named_path(id).filter(|path| !is_changed && has_compiled_form(path));
+        if let Some(path) = dated.map(Path::to_owned) {
+            self.files.of_host.note(&path, Use::Time);
+            times.modified = Time::from(status.modified.cast_signed()) * Time::from(SECOND);
+        }
+        let size = if is_folder { BLOCK } else { status.size };
+        Shown {
+            number,
+            links: if hides_links { status.links.min(1) } else { self.links(id, status) },
+            size,
+            blocks: size.div_ceil(BLOCK) * (BLOCK / 512),
+            times,
+        }
+    }
+
+    /// The number of names of a file, without those under which a disk keeps it after a removal.
+    fn links(&self, id: Id, status: &Status) -> u64 {
+        let Some(kept) = self.disks.node_of(status.file.0).map(removed_files) else {
+            return status.links;
+        };
+        if status.links == 1 && !self.named_path(id).is_some_and(|path| path.starts_with(&kept)) {
+            return 1;
+        }
+        let entries = fs::read_dir(kept).into_iter().flatten().flatten();
+        let removed = entries.filter(|entry| entry.ino() == status.file.1).count();
+        status.links.saturating_sub(removed as u64)
+    }
+
+    /// `struct stat`.
+    pub(super) fn hide_status(&mut self, id: Id, at: u64) -> Result<(), Trouble> {
+        let mut status: [u64; 18] = self.caller(id)?.tracee.read_words(at)?;
+        let real = Status {
+            file: (status[0], status[1]),
+            mode: status[3] as u32,
+            links: status[2],
+            size: status[6],
+            modified: status[11],
+        };
+        let Shown { number, links, size, blocks, times } = self.shown(id, &real);
+        status[..3].copy_from_slice(&[1, number, links]);
+        status[6..9].copy_from_slice(&[size, BLOCK, blocks]);
+        if !self.options.leaks_clock {
+            let times = [times.accessed, times.modified, times.changed].map(words);
+            status[9..15].copy_from_slice(times.as_flattened());
+        }
+        self.show(id, at, &status)
+    }
+
+    /// `struct statx`, with fields of other sizes.
+    pub(super) fn hide_extended_status(&mut self, id: Id, at: u64) -> Result<(), Trouble> {
+        let mut status: [u64; 32] = self.caller(id)?.tracee.read_words(at)?;
+        let real = Status {
+            file: (makedev(status[17] as u32, (status[17] >> 32) as u32), status[4]),
+            mode: (status[3] >> 32) as u32,
+            links: status[2] & 0xffff_ffff,
+            size: status[5],
+            modified: status[14],
+        };
+        let Shown { number, links, size, blocks, times } = self.shown(id, &real);
+        // The known fields and the size of a block, then the attributes.
+        status[..2].copy_from_slice(&[u64::from(STATX_BASIC_STATS | STATX_BTIME) | BLOCK << 32, 0]);
+        status[2] = status[2] & !0xffff_ffff | links;
+        status[4..8].copy_from_slice(&[number, size, blocks, 0]);
+        if !self.options.leaks_clock {
+            let times = [times.accessed, times.born, times.changed, times.modified].map(words);
+            status[8..16].copy_from_slice(times.as_flattened());
+        }
+        // The device 0:1, and no further fields.
+        status[17] = 1 << 32;
+        status[18..].fill(0);
+        self.show(id, at, &status)
+    }
+
+    /// `struct statfs`.
+    pub(super) fn hide_file_system(&mut self, id: Id, at: u64) -> Result<(), Trouble> {
+        let free = if self.disks.is_full(self.node_of(id)) { 0 } else { 2 << 20 };
+        // Blocks, free ones, available ones, files, free ones, and the id.
+        self.show(id, at + 16, &[4 << 20, free, free, 1 << 20, 1 << 20, 1])
+    }
+
+    fn show(&mut self, id: Id, at: u64, words: &[u64]) -> Result<(), Trouble> {
+        let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
+        self.caller(id)?.tracee.write(at, &bytes)?;
+        self.saw(id, &bytes);
+        Ok(())
+    }
+
+    /// getdents64(2). A shared folder for temporary files lists only those of the world, unless a
+    /// program has read a file of the machine there, and may look for its neighbours.
+    pub(super) fn list(&mut self, id: Id) -> Result<Action, Trouble> {
+        let Some(path) = self.named_path(id).map(Path::to_owned) else { return perform() };
+        let shared = SHARED_TEMPORARY.iter().find(|shared| path == Path::new(shared));
+        if shared.is_some_and(|shared| !self.files.temporary_in_use.contains(shared)) {
+            return self.list_own_files(id, &path);
+        }
+        if is_of_host(&path) {
+            self.files.of_host.note(&path, Use::Content);
+        }
+        perform()
+    }
+
+    /// Lists the entries that the world has made or changed, by their numbers. The position in the
+    /// folder is the number of the last entry, so it survives removals.
+    fn list_own_files(&mut self, id: Id, path: &Path) -> Result<Action, Trouble> {
+        let (tracee, [descriptor, at, room, ..]) = self.call_of(id)?;
+        let mut folder = File::from(self.process_of(id)?.copy(descriptor as i32)?);
+        let mut position = folder.stream_position()?;
+        let mut entries = Vec::new();
+        for entry in fs::read_dir(path)?.flatten() {
+            let Ok(metadata) = entry.metadata() else { continue };
+            if let Some(known) = self.files.changed(key(&metadata)) {
+                entries.push((known.number, entry.file_name().into_vec(), metadata.mode()));
+            }
+        }
+        entries.retain(|(number, ..)| *number > position);
+        entries.sort_unstable();
+        let mut bytes = Vec::new();
+        for (number, name, mode) in entries {
+            let length = (ENTRY_HEADER + name.len() + 1).next_multiple_of(8);
+            let end = bytes.len() + length;
+            if end > room as u32 as usize {
+                if bytes.is_empty() {
+                    return refuse(EINVAL);
+                }
+                break;
+            }
+            bytes.extend([number.to_le_bytes(); 2].as_flattened());
+            bytes.extend((length as u16).to_le_bytes());
+            bytes.push((mode >> 12) as u8);
+            bytes.extend(name);
+            bytes.resize(end, 0);
+            position = number;
+        }
+        tracee.write(at, &bytes)?;
+        folder.seek(SeekFrom::Start(position))?;
+        self.saw(id, &bytes);
+        answer(bytes.len() as i64)
+    }
+
+    /// Gives the entries that the kernel has listed the inode numbers of the world.
+    pub(super) fn hide_entries(&mut self, id: Id, length: i64) -> Result<(), Trouble> {
+        let (tracee, [descriptor, at, ..]) = self.call_of(id)?;
+        let mut entries = vec![0; usize::try_from(length).unwrap_or(0)];
+        tracee.read(at, &mut entries)?;
+        let device = File::from(self.process_of(id)?.copy(descriptor as i32)?).metadata()?.dev();
+        // The kernel numbers the entries of /proc anew whenever they leave its cache.
+        let is_proc = self.named_path(id).is_some_and(|path| path.starts_with("/proc"));
+        let mut rest = entries.as_mut_slice();
+        while let Some(header) = rest.first_chunk::<ENTRY_HEADER>() {
+            let size = usize::from(u16::from_le_bytes([header[16], header[17]]));
+            let real = u64::from_le_bytes(std::array::from_fn(|byte| header[byte]));
+            let entry;
+            (entry, rest) = rest.split_at_mut(size.clamp(ENTRY_HEADER, rest.len()));
+            let name = entry[ENTRY_HEADER..].split(|&byte| byte == 0).next().unwrap_or_default();
+            let number = if is_proc {
+                hash(0, name) >> 32 | 1
+            } else {
+                self.files.get((device, real)).number
+            };
+            entry[..8].copy_from_slice(&number.to_le_bytes());
+        }
+        tracee.write(at, &entries)?;
+        self.saw(id, &entries);
+        Ok(())
+    }
+}
+
+/// Whether this is a Python source of the machine whose compiled form may be beside it. That form
+/// is valid only with the true time of the source. All other files of the machine are as old as the
+/// world, so that touching one changes no run.
+fn has_compiled_form(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "py")
+        && is_of_host(path)
+        && path.with_file_name("__pycache__").is_dir()
+}

@@ -1,0 +1,347 @@
+//! Follows the use of files: the ones that programs read from the machine, the times of those that
+//! they change, and reads of the random devices.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use libc::*;
+
+use super::files::stand_in_file;
+use super::{answer, refuse};
+use crate::cache::LARGE;
+use crate::clock::SECOND;
+use crate::files::{FileCall, Key, Opened, Time, key};
+use crate::host_files::Use;
+use crate::log::hash_file;
+use crate::places::{SHARED_TEMPORARY, is_of_host};
+use crate::tables::Id;
+use crate::world::{Action, Trouble, World};
+
+/// The descriptor of the current folder, as an argument of a call.
+const HERE: u64 = AT_FDCWD as u64;
+/// Most random bytes of one read.
+const RANDOM_MAX: u64 = 32 << 20;
+
+/// A file as a program names it: the descriptor of a folder, and the address of a path. Without a
+/// path it is the file of the descriptor.
+type Name = (u64, u64);
+
+/// The effect of a call on the file that it names.
+#[derive(Clone, Copy)]
+enum Effect {
+    /// It opens the file with these flags.
+    Opens(i32),
+    Executes,
+    Examines,
+    Creates,
+    /// It gives this other file a further name.
+    Links(Name),
+    Removes,
+    /// It moves this other file here.
+    Moves(Name),
+    Truncates,
+    /// It changes the mode or the owner.
+    ChangesStatus,
+    /// It sets the times to two values at this address, whose fractions have this many nanoseconds.
+    SetsTimes(u64, Option<i64>),
+}
+
+/// The file that a call names, and its effect there.
+fn named(number: i64, arguments: [u64; 6]) -> Option<(Name, Effect)> {
+    let [first, second, third, fourth, ..] = arguments;
+    let (path, path_at, descriptor) = ((HERE, first), (first, second), (first, 0));
+    Some(match number {
+        SYS_open => (path, Effect::Opens(second as i32)),
+        SYS_openat => (path_at, Effect::Opens(third as i32)),
+        SYS_creat => (path, Effect::Opens(O_WRONLY | O_CREAT | O_TRUNC)),
+        SYS_execve => (path, Effect::Executes),
+        SYS_execveat => (path_at, Effect::Executes),
+        SYS_stat | SYS_lstat | SYS_access | SYS_readlink => (path, Effect::Examines),
+        SYS_newfstatat | SYS_statx | SYS_faccessat | SYS_faccessat2 | SYS_readlinkat => {
+            (path_at, Effect::Examines)
+        }
+        SYS_fstat | SYS_getdents64 => (descriptor, Effect::Examines),
+        SYS_mkdir | SYS_mknod => (path, Effect::Creates),
+        SYS_mkdirat | SYS_mknodat => (path_at, Effect::Creates),
+        SYS_symlink => ((HERE, second), Effect::Creates),
+        SYS_symlinkat => ((second, third), Effect::Creates),
+        SYS_link => ((HERE, second), Effect::Links(path)),
+        SYS_linkat => ((third, fourth), Effect::Links(path_at)),
+        SYS_unlink | SYS_rmdir => (path, Effect::Removes),
+        SYS_unlinkat => (path_at, Effect::Removes),
+        SYS_rename => ((HERE, second), Effect::Moves(path)),
+        SYS_renameat | SYS_renameat2 => ((third, fourth), Effect::Moves(path_at)),
+        SYS_truncate => (path, Effect::Truncates),
+        SYS_chmod | SYS_chown | SYS_lchown => (path, Effect::ChangesStatus),
+        SYS_fchmodat | SYS_fchownat => (path_at, Effect::ChangesStatus),
+        SYS_fchmod | SYS_fchown => (descriptor, Effect::ChangesStatus),
+        SYS_utime => (path, Effect::SetsTimes(second, None)),
+        SYS_utimes => (path, Effect::SetsTimes(second, Some(1_000))),
+        SYS_futimesat => (path_at, Effect::SetsTimes(third, Some(1_000))),
+        SYS_utimensat => (path_at, Effect::SetsTimes(third, Some(1))),
+        _ => return None,
+    })
+}
+
+fn is_missing(path: &Path) -> bool {
+    // These lead to the descriptors of the caller, and nowhere for the tracer.
+    !path.starts_with("/proc") && !path.starts_with("/dev/fd") && path.symlink_metadata().is_err()
+}
+
+impl World {
+    /// Looks at a call that may use a file. Returns none if the call goes on.
+    pub(super) fn call_on_file(&mut self, id: Id, number: i64) -> Result<Option<Action>, Trouble> {
+        let (_, arguments @ [first, second, third, ..]) = self.call_of(id)?;
+        match number {
+            SYS_read | SYS_pread64 | SYS_readv | SYS_preadv | SYS_preadv2 => {
+                if self.opened(id, first)? == Opened::Random {
+                    return self.read_random(id, number).map(Some);
+                }
+            }
+            SYS_write | SYS_pwrite64 | SYS_writev | SYS_pwritev | SYS_pwritev2 if third != 0 => {
+                self.note_modified(id, first)?;
+            }
+            SYS_ftruncate | SYS_fallocate => self.note_modified(id, first)?,
+            SYS_sendfile | SYS_splice | SYS_copy_file_range => {
+                let (from, to) =
+                    if number == SYS_sendfile { (second, first) } else { (first, third) };
+                if self.opened(id, from)? == Opened::Random {
+                    // Programs read the bytes themselves then.
+                    return refuse(EINVAL);
+                }
+                self.note_modified(id, to)?;
+            }
+            _ => {
+                if let Some((name, effect)) = named(number, arguments) {
+                    self.begin_named(id, name, effect);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn begin_named(&mut self, id: Id, name: Name, effect: Effect) {
+        // The kernel reports a bad address or descriptor.
+        let Some(path) = self.absolute(id, name) else { return };
+        let creates = match effect {
+            Effect::Opens(flags) if flags & O_TMPFILE == O_TMPFILE => true,
+            Effect::Opens(flags) => flags & O_CREAT != 0 && is_missing(&path),
+            _ => false,
+        };
+        if name.1 != 0 && is_of_host(&path) {
+            let used = if matches!(effect, Effect::Executes) { Use::Content } else { Use::Status };
+            self.files.of_host.note(&path, used);
+        }
+        if matches!(effect, Effect::Opens(_) | Effect::Executes) {
+            self.saw(id, path.as_os_str().as_bytes());
+        }
+        self.files.calls.insert(id, FileCall { path, creates, has_stand_in: false });
+    }
+
+    /// Notes the effect of a call that has ended. Returns the file that the call named.
+    pub(crate) fn end_on_file(&mut self, id: Id, result: i64) -> Option<PathBuf> {
+        let call = self.files.calls.remove(&id)?;
+        if call.has_stand_in {
+            // The program keeps it open.
+            let _ = fs::remove_file(stand_in_file(id));
+        }
+        let number = self.caller(id).ok()?.number;
+        let (name, effect) = named(number, self.call_of(id).ok()?.1)?;
+        if result >= 0 {
+            // A file that is gone by now needs no times.
+            let _ = self.note_effect(id, &call, name, effect, result);
+        }
+        Some(call.path)
+    }
+
+    fn note_effect(
+        &mut self,
+        id: Id,
+        call: &FileCall,
+        name: Name,
+        effect: Effect,
+        result: i64,
+    ) -> Result<(), Trouble> {
+        let now = self.file_time(id);
+        let path = &call.path;
+        match effect {
+            Effect::Opens(flags) => self.note_opened(id, call, flags, result.cast_unsigned())?,
+            Effect::Executes | Effect::Examines => {}
+            Effect::Creates => {
+                self.files.create(key(&path.symlink_metadata()?), now);
+                self.note_entry(path, now)?;
+            }
+            Effect::Removes => self.note_entry(path, now)?,
+            Effect::Links(other) | Effect::Moves(other) => {
+                self.files.change(key(&path.symlink_metadata()?), now);
+                self.note_entry(path, now)?;
+                if let (Effect::Moves(_), Some(before)) = (effect, self.absolute(id, other)) {
+                    self.note_entry(&before, now)?;
+                }
+            }
+            Effect::Truncates => self.files.modify(key(&path.metadata()?), now),
+            Effect::ChangesStatus => {
+                let file = self.changed_file(id, name, path)?;
+                self.files.change(file, now);
+            }
+            Effect::SetsTimes(address, unit) => {
+                let [accessed, modified] = self.given_times(id, address, unit)?;
+                let file = self.changed_file(id, name, path)?;
+                let times = self.files.change(file, now);
+                times.accessed = accessed.unwrap_or(times.accessed);
+                times.modified = modified.unwrap_or(times.modified);
+            }
+        }
+        Ok(())
+    }
+
+    fn note_opened(
+        &mut self,
+        id: Id,
+        call: &FileCall,
+        flags: i32,
+        descriptor: u64,
+    ) -> Result<(), Trouble> {
+        let path = &call.path;
+        let is_read = is_of_host(path) && flags & (O_WRONLY | O_PATH | O_DIRECTORY) == 0;
+        if !call.creates && flags & O_TRUNC == 0 && !is_read {
+            return Ok(());
+        }
+        let metadata = File::from(self.process_of(id)?.copy(descriptor as i32)?).metadata()?;
+        let (file, now) = (key(&metadata), self.file_time(id));
+        if !metadata.is_file() {
+            return Ok(());
+        } else if call.creates {
+            self.files.create(file, now);
+            if flags & O_TMPFILE != O_TMPFILE {
+                self.note_entry(path, now)?;
+            }
+        } else if flags & O_TRUNC != 0 {
+            self.files.modify(file, now);
+        } else if self.files.changed(file).is_none() {
+            self.files.of_host.note(path, Use::Content);
+            let shared =
+                SHARED_TEMPORARY.iter().find(|shared| path.parent() == Some(shared.as_ref()));
+            self.files.temporary_in_use.extend(shared);
+            // The data of reads is in a full log only. This shows a changed file in every log.
+            if metadata.len() < LARGE {
+                let known = self.files.get(file);
+                let content = known.content.map_or_else(|| hash_file(path), Ok)?;
+                known.content = Some(content);
+                self.saw(id, &content.to_le_bytes());
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes that the folder of this path has gained or lost the entry.
+    fn note_entry(&mut self, path: &Path, now: Time) -> Result<(), Trouble> {
+        self.files.modify(key(&fs::metadata(path.parent().unwrap_or(path))?), now);
+        Ok(())
+    }
+
+    /// Notes that the caller changes the file of a descriptor.
+    pub(super) fn note_modified(&mut self, id: Id, descriptor: u64) -> Result<(), Trouble> {
+        if let Opened::File(file) = self.opened(id, descriptor)? {
+            let now = self.file_time(id);
+            self.files.modify(file, now);
+        }
+        Ok(())
+    }
+
+    /// The file whose status the current call has changed.
+    fn changed_file(&mut self, id: Id, name: Name, path: &Path) -> Result<Key, Trouble> {
+        if let (Opened::File(file), 0) = (self.opened(id, name.0)?, name.1) {
+            return Ok(file);
+        }
+        let (_, [.., fourth, fifth, _]) = self.call_of(id)?;
+        let follows = match self.caller(id)?.number {
+            SYS_lchown => false,
+            SYS_utimensat => fourth & AT_SYMLINK_NOFOLLOW as u64 == 0,
+            SYS_fchownat => fifth & AT_SYMLINK_NOFOLLOW as u64 == 0,
+            _ => true,
+        };
+        Ok(key(&if follows { path.metadata() } else { path.symlink_metadata() }?))
+    }
+
+    /// The times of access and modification that a program gives; none for one that stays.
+    fn given_times(
+        &self,
+        id: Id,
+        address: u64,
+        unit: Option<i64>,
+    ) -> Result<[Option<Time>; 2], Trouble> {
+        let tracee = self.caller(id)?.tracee;
+        let now = self.file_time(id);
+        let time = |seconds: u64, fraction: u64| match fraction.cast_signed() {
+            UTIME_NOW => Some(now),
+            UTIME_OMIT => None,
+            fraction => Some(
+                Time::from(seconds.cast_signed()) * Time::from(SECOND)
+                    + Time::from(fraction * unit.unwrap_or(0)),
+            ),
+        };
+        Ok(match (address, unit) {
+            (0, _) => [Some(now); 2],
+            (_, None) => tracee.read_words(address)?.map(|seconds| time(seconds, 0)),
+            (_, Some(_)) => {
+                let words: [u64; 4] = tracee.read_words(address)?;
+                [time(words[0], words[1]), time(words[2], words[3])]
+            }
+        })
+    }
+
+    /// The wall clock of the caller's node.
+    fn file_time(&self, id: Id) -> Time {
+        self.clock.read(self.node_of(id), CLOCK_REALTIME as u64).into()
+    }
+
+    /// The absolute path of a file; none for a descriptor without one, such as a socket.
+    fn absolute(&self, id: Id, (folder, address): Name) -> Option<PathBuf> {
+        let tracee = self.caller(id).ok()?.tracee;
+        let given = match address {
+            0 => Vec::new(),
+            _ => tracee.read_string(address, PATH_MAX as usize).ok()?,
+        };
+        let given = Path::new(OsStr::from_bytes(&given));
+        let base = match folder as i32 {
+            _ if given.is_absolute() => PathBuf::new(),
+            AT_FDCWD => self.enclosure.link(tracee.0, "cwd").ok()?,
+            descriptor => self.enclosure.link(tracee.0, &format!("fd/{descriptor}")).ok()?,
+        };
+        let path: PathBuf = base.join(given).components().collect();
+        path.is_absolute().then_some(path)
+    }
+
+    /// The thing behind a descriptor of the caller.
+    fn opened(&mut self, id: Id, descriptor: u64) -> Result<Opened, Trouble> {
+        // The kernel reports a descriptor that does not exist.
+        Ok(self.describe(id, descriptor as i32)?.map_or(Opened::Other, |known| known.opened))
+    }
+
+    /// Answers a read of a random device from the seed.
+    fn read_random(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
+        let (tracee, [_, address, count, ..]) = self.call_of(id)?;
+        let mut parts = Vec::new();
+        if matches!(number, SYS_read | SYS_pread64) {
+            parts.push([address, count]);
+        } else if count > UIO_MAXIOV as u64 {
+            return refuse(EINVAL);
+        } else {
+            for part in 0..count {
+                parts.push(tracee.read_words(address + part * size_of::<iovec>() as u64)?);
+            }
+        }
+        let mut total = 0;
+        for [address, length] in parts {
+            let length = length.min(RANDOM_MAX - total);
+            let bytes = self.random_bytes(self.node_of(id), length as usize);
+            tracee.write(address, &bytes)?;
+            self.saw(id, &bytes);
+            total += length;
+        }
+        answer(total.cast_signed())
+    }
+}
