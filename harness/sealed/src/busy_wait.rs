@@ -5,14 +5,16 @@
 //! earlier state, it cannot leave the loop by itself, and other threads run.
 //!
 //! Runs still repeat, although the moment of the interrupt depends on the machine: a thread that
-//! makes progress continues unchanged, and a thread that waits stops at a fixed place in its loop.
+//! makes progress continues unchanged, and a thread that waits stops at a place in its loop that
+//! follows from the virtual time. That place varies, because the loop may hold a lock at some.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::{io, mem};
 
 use iced_x86::{Decoder, DecoderOptions, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 
 use crate::WorldError;
+use crate::log::hash;
 use crate::tables::Id;
 use crate::tracee::{Registers, Stop, Tracee, Until, rewind_to_call};
 use crate::waiter::{NoStop, Waiter};
@@ -33,6 +35,8 @@ struct Step {
     registers: State,
     /// The bytes that the instruction may overwrite, each with its address.
     overwritten: Vec<(u64, u8)>,
+    /// Whether the instruction is atomic, and so may take or release a lock.
+    is_atomic: bool,
 }
 
 /// The instruction pointer, the flags, and the general registers in the order of their numbers.
@@ -91,7 +95,7 @@ impl World {
         // The kernel would unblock the signal of a step for good, and remove its handler.
         let blocked = thread.blocked_signals()?;
         thread.block_signals(blocked & !(1 << (libc::SIGTRAP - 1)))?;
-        let stop = find_loop(&mut self.waiter, thread)?;
+        let stop = find_loop(&mut self.waiter, thread, hash(0, &self.clock.now.to_le_bytes()))?;
         if !matches!(stop, Some(Stop::Ended(_))) {
             thread.block_signals(blocked)?;
         }
@@ -135,24 +139,24 @@ fn interrupt(waiter: &mut Waiter, thread: Tracee) -> Result<Option<Stop>, NoStop
     }
 }
 
-/// Steps a thread until its state repeats, and then on to the lowest state of that loop.
-fn find_loop(waiter: &mut Waiter, thread: Tracee) -> Result<Option<Stop>, NoStop> {
+/// Steps a thread until its state repeats, and then on to the chosen place of that loop.
+fn find_loop(waiter: &mut Waiter, thread: Tracee, choice: u64) -> Result<Option<Stop>, NoStop> {
     let mut steps: Vec<Step> = Vec::new();
-    let mut lowest = None;
-    while steps.len() < STEPS_MAX || lowest.is_some() && steps.len() < 2 * STEPS_MAX {
+    let mut place = None;
+    while steps.len() < STEPS_MAX || place.is_some() && steps.len() < 2 * STEPS_MAX {
         let registers = thread.registers()?;
         let now = state(&registers);
-        if lowest.is_none()
+        if place.is_none()
             && let Some(earlier) = steps.iter().rposition(|step| step.registers == now)
             && memory_is_as_before(thread, &steps[earlier..])
         {
-            lowest = steps[earlier..].iter().map(|step| step.registers).min();
+            place = place_to_wait(&steps[earlier..], choice);
         }
-        if lowest == Some(now) {
+        if place == Some(now) {
             return Ok(Some(Stop::BusyWait));
         }
-        let Some(overwritten) = overwritten(thread, &registers) else { return Ok(None) };
-        steps.push(Step { registers: now, overwritten });
+        let Some(step) = next_step(thread, &registers) else { return Ok(None) };
+        steps.push(step);
         thread.resume(Until::Instruction, 0)?;
         match waiter.wait(thread)? {
             Stop::Signal(libc::SIGTRAP) => {}
@@ -160,6 +164,15 @@ fn find_loop(waiter: &mut Waiter, thread: Tracee) -> Result<Option<Stop>, NoStop
         }
     }
     Ok(None)
+}
+
+/// Chooses the lowest state of a loop or one after an atomic instruction, wherever the steps begin.
+fn place_to_wait(steps: &[Step], choice: u64) -> Option<State> {
+    let following = steps.iter().zip(steps.iter().cycle().skip(1));
+    let after_atomic = following.filter(|(step, _)| step.is_atomic).map(|(_, next)| next.registers);
+    let lowest = steps.iter().map(|step| step.registers).min()?;
+    let places: BTreeSet<State> = after_atomic.chain([lowest]).collect();
+    places.iter().nth((choice % places.len() as u64) as usize).copied()
 }
 
 fn state(of: &Registers) -> State {
@@ -177,9 +190,9 @@ fn memory_is_as_before(thread: Tracee, steps: &[Step]) -> bool {
     before.into_iter().all(|(address, byte)| read_byte(thread, address).ok() == Some(byte))
 }
 
-/// The bytes that the next instruction may overwrite. None if the instruction has effects that a
+/// The step of the next instruction. None if the instruction has effects that a
 /// [`Step`] does not record, or would show the program that it is being stepped.
-fn overwritten(thread: Tracee, registers: &Registers) -> Option<Vec<(u64, u8)>> {
+fn next_step(thread: Tracee, registers: &Registers) -> Option<Step> {
     let code: [u8; INSTRUCTION_MAX] = thread.read_code(registers.rip);
     let instruction = Decoder::with_ip(64, &code, registers.rip, DecoderOptions::NONE).decode();
     let mut factory = InstructionInfoFactory::new();
@@ -209,7 +222,8 @@ fn overwritten(thread: Tracee, registers: &Registers) -> Option<Vec<(u64, u8)>> 
             bytes.push((address, read_byte(thread, address).ok()?));
         }
     }
-    Some(bytes)
+    let is_atomic = instruction.has_lock_prefix() || instruction.mnemonic() == Mnemonic::Xchg;
+    Some(Step { registers: state(registers), overwritten: bytes, is_atomic })
 }
 
 fn read_byte(thread: Tracee, address: u64) -> io::Result<u8> {

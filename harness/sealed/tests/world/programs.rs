@@ -26,6 +26,7 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("threads", threads),
     ("waiting-for-the-clock", waiting_for_the_clock),
     ("busy-wait", busy_wait),
+    ("busy-wait-with-a-lock", busy_wait_with_a_lock),
     ("long-computation", long_computation),
     ("sockets", sockets),
     ("nobody-listens", nobody_listens),
@@ -152,6 +153,35 @@ fn busy_wait() {
     println!("locked after {:?}", began.elapsed());
     assert!((100..105).contains(&began.elapsed().as_millis()));
     other.join().unwrap();
+}
+
+/// The loop holds the lock that the other thread needs at its lowest address, as MongoDB's does when it
+/// shuts down.
+fn busy_wait_with_a_lock() {
+    static LOCK: AtomicU32 = AtomicU32::new(0);
+    static IS_DONE: AtomicU32 = AtomicU32::new(0);
+    let began = Instant::now();
+    let other = thread::spawn(|| {
+        thread::sleep(Duration::from_millis(5));
+        while LOCK.load(Ordering::Acquire) != 0 {
+            thread::sleep(Duration::from_millis(1));
+        }
+        IS_DONE.store(1, Ordering::Release);
+    });
+    // SAFETY: the addresses are those of two atomic numbers.
+    unsafe {
+        std::arch::asm!(
+            "lock or dword ptr [{lock}], 1",
+            "2: lock and dword ptr [{lock}], 0",
+            "lock or dword ptr [{lock}], 1",
+            "cmp dword ptr [{is_done}], 0",
+            "je 2b",
+            lock = in(reg) LOCK.as_ptr(),
+            is_done = in(reg) IS_DONE.as_ptr(),
+        );
+    }
+    other.join().unwrap();
+    println!("done after {:?}", began.elapsed());
 }
 
 /// The registers of this loop repeat, but its counter in memory does not. It runs long enough to be
