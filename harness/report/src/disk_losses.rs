@@ -73,10 +73,8 @@ pub fn model_of(faults: &[FaultRecord]) -> Option<String> {
             "is possible with the disk model ext4{used}: it allows all that the power losses did"
         )
     } else {
-        format!(
-            "may need the disk model {model}: {}, which the model ext4 does not allow",
-            words::list(&Vec::from_iter(beyond))
-        )
+        let outcomes = Vec::from_iter(beyond.into_iter().map(String::as_str)).join("; ");
+        format!("may need the disk model {model}: {outcomes} (not possible with the model ext4)")
     })
 }
 

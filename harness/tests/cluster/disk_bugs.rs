@@ -111,6 +111,7 @@ fn run(
         "format = 2\nworkloads = ['set']\n\
          node.start = [{program:?}, 'saver', '{bug}', '{state}', '{{{{ data }}}}', '{{{{ address }}}}', \
          {{ for = 'peer in peers', args = ['{{{{ peer.address }}}}'] }}]\n\
+         node.files = [{{ path = 'settings/of/node', text = 'text' }}]\n\
          client = {{ run = [{program:?}, 'saver'], follow-leader = true }}\n"
     );
     fs::write(dir.path().join("saver.toml"), adapter).expect("the folder is ours");
@@ -158,6 +159,7 @@ fn find(&(world, bug, model, faults): &Case) -> Result<(), Skipped> {
         _ => "data/",
     };
     assert!(report.contains(needs) && report.contains(lost), "{lost}");
+    assert!(!report.contains("data/settings"), "the files of the harness are durable");
     assert!(dir.only_run().text("scenario.toml").contains(&format!("disk-model = \"{model}\"")));
 
     run("repaired", "posix", seed)?.0.assert_code(0);
@@ -197,11 +199,15 @@ fn crash_points_tear_writes() -> Result<(), Skipped> {
 fn peers_hear_nothing(world: &str) -> Result<(), Skipped> {
     for fault in ["kill", "power-loss"] {
         let options = format!("--world={world} --seed=1 --nodes=3 --rate=20");
-        let plan = (6, step(1000, 2000, fault, "leader"));
+        let plan = (6, step(1000, 2000, fault, "one"));
         let (ended, dir) = run(["missing-sync", "repaired"], plan, &options)?;
         ended.assert_code(0);
-        let log = dir.only_run().text("nodes/n2/log");
-        let line = log.lines().find_map(|line| line.strip_prefix("10.77.0.1:7000 was silent for "));
+        let folder = dir.only_run();
+        let target = folder.installed(fault)[0]["targets"][0].to_string();
+        let number = target.trim_matches(['"', 'n']);
+        let log = folder.text(if number == "2" { "nodes/n3/log" } else { "nodes/n2/log" });
+        let prefix = format!("10.77.0.{number}:7000 was silent for ");
+        let line = log.lines().find_map(|line| line.strip_prefix(&prefix));
         let silence = line.and_then(|line| line.trim_end_matches(" ms").parse::<u64>().ok());
         assert_eq!(silence.map(|silence| silence > 1500), Some(fault == "power-loss"), "{log}");
     }

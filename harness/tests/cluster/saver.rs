@@ -22,6 +22,7 @@ const ALLOCATED: usize = 4 << 20;
 /// The last byte of each record.
 const COMMIT_MARK: u8 = b'!';
 const HEARTBEAT: Duration = Duration::from_millis(50);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A key and a value.
 type Element = [u64; 2];
@@ -79,6 +80,9 @@ fn recover(bug: &str, is_repaired: bool) -> Vec<Element> {
     let mut elements = Vec::new();
     for entry in fs::read_dir(".").unwrap() {
         let path = entry.unwrap().path();
+        if path.is_dir() {
+            continue;
+        }
         let bytes = fs::read(&path).unwrap();
         let intact = decode(&bytes, size);
         let rest = &bytes[intact.len() * size..];
@@ -353,7 +357,8 @@ pub(crate) fn client() {
     while io::stdout().write_all(reply.as_bytes()).is_ok()
         && let Some(line) = lines.next()
     {
-        connection = connection.or_else(|| TcpStream::connect_timeout(&address, HEARTBEAT).ok());
+        connection =
+            connection.or_else(|| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).ok());
         reply.clear();
         if let Some(mut node) = connection.as_ref() {
             let sent = node.write_all(format!("{line}\n").as_bytes());

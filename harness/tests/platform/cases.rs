@@ -58,6 +58,7 @@ pub(crate) const CASES: &[Case] = &[
     inside("loopback_nodes_inherit_nothing"),
     inside("loopback_two_runs_do_not_collide"),
     inside("namespaces_disk_power_is_lost"),
+    inside("namespaces_disk_special_files_come_and_go"),
     inside("namespaces_disk_conditions_come_and_go"),
     inside("namespaces_disk_nobody_waits_for_ever"),
     inside("namespaces_clocks_move_alone"),

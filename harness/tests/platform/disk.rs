@@ -2,7 +2,9 @@
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::FileExt;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileExt, OpenOptionsExt, symlink};
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -100,6 +102,37 @@ impl DiskScenario<'_> {
             assert!(is_torn || durable(synced) || durable(synced + 1), "round {round}: {loss:?}");
         }
         assert_eq!(disk.counters().power_losses, ROUNDS);
+    }
+
+    /// Symbolic links and special files work, and a power loss takes those that were not synced.
+    pub(crate) fn special_files_come_and_go(&self) {
+        let disk = self.disk();
+        let path = |name: &str| disk.data().join(name);
+        symlink("file", path("link")).expect("a link");
+        fs::write(path("link"), "text").expect("writes through the link");
+        File::open(path("file")).and_then(|file| file.sync_all()).expect("syncs");
+        fs::remove_file(path("link")).expect("removes");
+        nix::unistd::mkfifo(&path("fifo"), nix::sys::stat::Mode::S_IRWXU).expect("a FIFO");
+        {
+            // The whole path may be too long for a socket.
+            let folder = File::open(disk.data()).expect("opens");
+            let socket = format!("/proc/self/fd/{}/socket", folder.as_raw_fd());
+            let _listener = UnixListener::bind(&socket).expect("a socket");
+            UnixStream::connect(&socket).expect("connects");
+            let mut direct = File::options();
+            let direct = direct.write(true).custom_flags(libc::O_DIRECT).open(path("file"));
+            let unaligned = direct.expect("opens").write(b"x");
+            assert_eq!(unaligned.expect_err("fails").kind(), ErrorKind::InvalidInput);
+        }
+        disk.lose_power(Unsynced::Lost).expect("loses power");
+        assert_eq!(fs::read_to_string(path("link")).expect("the link is back"), "text");
+        let lost = [
+            "the creation of data/socket",
+            "the creation of data/fifo",
+            "the removal of data/link",
+        ];
+        assert_eq!(disk.last_loss().expect("a report").names, lost);
+        assert!(!path("fifo").exists());
     }
 
     /// The disk has the configured space, errors and delays, and works as before afterwards.

@@ -111,6 +111,7 @@ pub(crate) fn run(name: &str, folder: &Path) {
         "clocks_move_alone" => scenario.clocks_move_alone(),
         "two_runs_do_not_collide" => scenario.two_runs_do_not_collide(),
         "disk_power_is_lost" => scenario.disk().power_is_lost(),
+        "disk_special_files_come_and_go" => scenario.disk().special_files_come_and_go(),
         "disk_conditions_come_and_go" => scenario.disk().conditions_come_and_go(),
         "disk_nobody_waits_for_ever" => scenario.disk().nobody_waits_for_ever(),
         "count_interrupts" => count_interrupts(),

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use crate::html::ReportInput;
-use crate::{disk_losses, shown, words};
+use crate::{disk_losses, shown};
 
 /// Most rows of the table; the rest is only in `schedule.jsonl`.
 const ROWS_MAX: usize = 200;
@@ -21,7 +21,7 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
                 p { "No power loss took anything from the nodes." }
             } @else {
                 table.stack {
-                    thead { tr { th { "Fault" } th { "Node" } th { "Lost" } th { "Not on ext4" } } }
+                    thead { tr { th { "Fault" } th { "Node" } th { "Lost" } th { "Only with posix" } } }
                     tbody { @for loss in losses.iter().take(ROWS_MAX) {
                         tr {
                             th scope="row" {
@@ -33,7 +33,7 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
                             td data-label="Lost" {
                                 @for line in loss.lines() { div { (shown::line(&line)) } }
                             }
-                            td data-label="Not on ext4" { (words::list(&loss.beyond_ext4)) }
+                            td data-label="Only with posix" { (loss.beyond_ext4.join("; ")) }
                         }
                     } }
                 }

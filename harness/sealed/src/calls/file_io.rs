@@ -2,7 +2,7 @@
 //! it has something to do: a sync, or an update of its copy of a mapped file.
 
 use std::io;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::{FileExt, MetadataExt};
 
 use disk::{PAGE, SECTOR};
@@ -102,6 +102,14 @@ fn with_buffer<T>(length: u64, work: impl FnOnce(&mut [u8]) -> T) -> T {
     let mut memory = vec![0_u8; (length + PAGE) as usize];
     let start = memory.as_ptr().align_offset(PAGE as usize);
     work(&mut memory[start..][..length as usize])
+}
+
+/// The number of bytes in a pipe.
+fn waiting_bytes(pipe: &OwnedFd) -> u64 {
+    let mut count: c_int = 0;
+    // SAFETY: the kernel writes one number, or none if the descriptor has no such count.
+    unsafe { ioctl(pipe.as_raw_fd(), FIONREAD, &raw mut count) };
+    u64::try_from(count).unwrap_or(0)
 }
 
 impl World {
@@ -247,21 +255,26 @@ impl World {
         if target.flags()? & O_APPEND != 0 {
             return Ok(None);
         }
-        let is_plain = target.flags()? & (O_DSYNC | O_DIRECT) == 0 && !self.is_mapped(&target);
-        let Some(source) = self.open_file(id, source)?.filter(|_| is_plain) else {
-            let what = "a copy by the kernel from a pipe to a disk that can fail, or to a mapped, \
-                        direct or synchronous file there";
+        if target.flags()? & (O_DSYNC | O_DIRECT) != 0 || self.is_mapped(&target) {
+            let what = "a copy by the kernel to a mapped, direct or synchronous file on a disk that \
+                        can fail";
             return self.refused(id, what, EINVAL);
-        };
-        let metadata = source.descriptor.metadata()?;
-        if number == SYS_copy_file_range && metadata.dev() != file.file.metadata()?.dev() {
-            return refuse(EXDEV);
         }
         let offset = |open: &OpenFile, address| match address {
             0 => open.position(),
             _ => tracee.read_words(address).map(|[offset]| offset),
         };
-        let length = length.min(metadata.len().saturating_sub(offset(&source, source_offset)?));
+        let available = match self.open_file(id, source)? {
+            None => waiting_bytes(&self.process_of(id)?.copy(source as i32)?),
+            Some(source) => {
+                let metadata = source.descriptor.metadata()?;
+                if number == SYS_copy_file_range && metadata.dev() != file.file.metadata()?.dev() {
+                    return refuse(EXDEV);
+                }
+                metadata.len().saturating_sub(offset(&source, source_offset)?)
+            }
+        };
+        let length = length.min(available);
         if length > 0 {
             self.disks.get(file.node)?.write(file, offset(&target, target_offset)?, length)?;
         }

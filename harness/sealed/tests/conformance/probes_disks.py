@@ -235,4 +235,6 @@ def probe_copies() -> object:
     source, target = new_file(name="source"), new_file()
     os.write(source, b"abcdef")
     copied = os.sendfile(target, source, 2, 100), os.copy_file_range(source, target, 2, 0, 5)
-    return copied, content()
+    reader, writer = os.pipe()
+    later(os.write, writer, b"pipe")
+    return copied, os.splice(reader, target, 100, offset_dst=9), content()

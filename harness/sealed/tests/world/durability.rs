@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "the output is compared")]
 
 use std::fs::{self, File};
+use std::io::Write;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt, symlink};
 use std::path::Path;
@@ -129,6 +130,13 @@ pub(crate) fn links_and_copies() {
     let target = durable("target", 0);
     source.write_all_at(b"copy", 0).unwrap();
     assert_eq!(std::io::copy(&mut &source, &mut &target).unwrap(), 2 * PAGE as u64);
+    assert_eq!(survivors("target"), "..");
+
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    writer.write_all(b"pipe").unwrap();
+    let (from, to, none) = (reader.as_raw_fd(), target.as_raw_fd(), std::ptr::null_mut());
+    // SAFETY: the kernel reads and writes one offset.
+    assert_eq!(unsafe { libc::splice(from, none, to, &mut 0, 100, 0) }, 4);
     assert_eq!(survivors("target"), "..");
 
     for (name, is_synced, expected) in [("synced", true, "t"), ("unsynced", false, "")] {

@@ -5,7 +5,7 @@ use super::mistake::Mistake;
 use crate::protocol;
 
 /// Options that `hunt` may be given values for.
-const HUNT_OPTIONS: [&str; 16] = [
+const HUNT_OPTIONS: [&str; 17] = [
     "workload",
     "faults",
     "time-limit",
@@ -22,6 +22,7 @@ const HUNT_OPTIONS: [&str; 16] = [
     "fsync",
     "storage",
     "read-mode",
+    "disk-model",
 ];
 
 fn require(holds: bool, field: &str, reason: &str) -> Result<(), Mistake> {
