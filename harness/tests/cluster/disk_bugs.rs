@@ -85,7 +85,7 @@ impl Faults {
             Faults::PowerLoss => (3, step(1500, 200, "power-loss", "all")),
             Faults::FailedSyncs => {
                 let errors = step(300, 1000, "disk-error", "all, fsyncs");
-                (5, errors + &step(4000, 200, "power-loss", "all"))
+                (4, errors + &step(2300, 200, "power-loss", "all"))
             }
             Faults::At(moment) => {
                 let steps = (0..30).map(|number| {

@@ -12,6 +12,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
+use super::POWER_LOSS;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault};
@@ -28,6 +29,8 @@ const STUCK: Duration = Duration::from_millis(200);
 const ATTEMPTS_MAX: usize = 64;
 /// Time for a node to end after an I/O error.
 const END_PATIENCE: Duration = Duration::from_secs(2);
+/// Time for the rest of a heal after that.
+const HEAL_MARGIN: Duration = Duration::from_millis(100);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 /// Draws nodes, with their disks.
@@ -210,9 +213,11 @@ impl ActiveFault for ActiveOnDisks {
         let mut evidence = BTreeMap::new();
         let mut problems = Vec::new();
         let mut sentences = Vec::new();
+        let deadline = end_deadline(context);
         for (&node, (disk, before)) in &self.disks {
             let done = disk.counters().since(*before);
-            match self.is_sound(node, disk).and_then(|()| bring_back(node, done, context)) {
+            match self.is_sound(node, disk).and_then(|()| bring_back(node, done, deadline, context))
+            {
                 Ok(sentence) => sentences.push(sentence),
                 Err(HealProblem::Unconfirmed(reason)) => problems.push(format!("{node}: {reason}")),
                 Err(HealProblem::NotStarted(reason)) => {
@@ -257,15 +262,24 @@ impl ActiveOnDisks {
     }
 }
 
-/// Starts a node that gave up on its disk. Returns a description of its exit.
+/// The time until which nodes may end after errors of their disks. A power loss that is planned
+/// earlier must find them free, because it shows the data that failed fsyncs have dropped.
+fn end_deadline(context: &FaultContext<'_>) -> Instant {
+    let now = Instant::now();
+    let losses = context.plan.iter().filter(|planned| planned.kind.name == POWER_LOSS.name);
+    let starts = losses.map(|planned| context.began + planned.start).filter(|start| *start > now);
+    starts.map(|start| start - HEAL_MARGIN).fold(now + END_PATIENCE, Instant::min)
+}
+
+/// Starts a node that gave up on its disk by the deadline. Returns a description of its exit.
 fn bring_back(
     node: NodeId,
     done: DiskCounters,
+    deadline: Instant,
     context: &FaultContext<'_>,
 ) -> Result<String, HealProblem> {
     let process = context.platform.process();
     let failures = done.refused_full + done.failed_writes + done.failed_syncs;
-    let deadline = Instant::now() + END_PATIENCE;
     // The node may be about to end.
     while failures > 0
         && !matches!(process.state(node), ProcessState::Gone { .. })
