@@ -186,7 +186,7 @@ def probe_syncs() -> object:
     os.pwrite(file, b"B", 1)
     start = ctypes.c_long(address(mapping))
     return [
-        mapping.flush(),
+        c_call("msync", start, PAGE, 4),
         c_call("msync", start, PAGE, 5),
         c_call("msync", ctypes.c_long(start.value + 1), PAGE, 4),
         attempt(os.fsync, os.pipe()[0]),
