@@ -113,7 +113,7 @@ impl World {
         };
         let stop = stop.map_err(|why| self.no_stop(id, why))?;
         self.clock.take(node);
-        turn.calls -= direct_calls.saturating_sub(self.end_direct(process, node));
+        turn.calls -= direct_calls.saturating_sub(self.end_direct(id, process, node));
         Ok(stop)
     }
 

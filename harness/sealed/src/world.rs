@@ -243,7 +243,9 @@ impl World {
 
     /// Lets everything happen that is due, and wakes the threads that waited for it.
     fn catch_up(&mut self) -> Result<(), WorldError> {
-        let has_timer = self.timers.next().is_some_and(|due| due <= self.clock.now);
+        let is_due = |time: Option<u64>| time.is_some_and(|time| time <= self.clock.now);
+        let has_timer = is_due(self.timers.next());
+        let has_aio = is_due(self.next_aio_event());
         let has_changed = self.network.carry(self.clock.now).map_err(WorldError::Trace)?;
         for node in self.network.take_nodes_with_errors() {
             // Only the tracer knows the error, so it must see the next call at that socket.
@@ -257,7 +259,7 @@ impl World {
         self.fire_aio()?;
         self.notice_wakes_in_kernel()?;
         self.threads.wake_due(self.clock.now);
-        if has_changed || has_timer {
+        if has_changed || has_timer || has_aio {
             self.threads.wake_polled();
         }
         let is_open =

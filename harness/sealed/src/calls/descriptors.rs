@@ -100,7 +100,9 @@ impl World {
         };
         let Some(before) = self.describe(id, descriptor)? else { return self.leave() };
         self.process_of_mut(id)?.descriptors.remove(&descriptor);
-        if blocks && before.kind != Kind::File {
+        let is_direct = number == SYS_fcntl && value as i32 & O_DIRECT != 0;
+        let needs_tracer = if before.kind == Kind::File { is_direct } else { blocks };
+        if needs_tracer {
             // Other descriptors and processes may share the flag.
             let node = self.node_of(id);
             for process in self.processes.values_mut().filter(|process| process.node == node) {

@@ -243,7 +243,7 @@ impl World {
     }
 
     /// Notes that the caller changes the file of a descriptor.
-    pub(super) fn note_modified(&mut self, id: Id, descriptor: u64) -> Result<(), Trouble> {
+    pub(crate) fn note_modified(&mut self, id: Id, descriptor: u64) -> Result<(), Trouble> {
         if let Opened::File(file) = self.opened(id, descriptor)? {
             let now = self.file_time(id);
             self.files.modify(file, now);

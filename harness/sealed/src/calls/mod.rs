@@ -161,7 +161,7 @@ impl World {
             // and memory with the machine.
             SYS_rseq | SYS_io_uring_setup | SYS_perf_event_open | SYS_userfaultfd
             | SYS_futex_waitv | SYS_openat2 => self.refused(id, &call_names::name(number), ENOSYS),
-            SYS_ptrace | SYS_clock_settime | SYS_settimeofday | SYS_adjtimex
+            SYS_ptrace | SYS_sethostname | SYS_clock_settime | SYS_settimeofday | SYS_adjtimex
             | SYS_clock_adjtime => self.refused(id, &call_names::name(number), EPERM),
             _ => perform(),
         }

@@ -18,6 +18,8 @@ use super::memory::{
 };
 use super::{answer, perform, refuse};
 use crate::clock::SECOND;
+use crate::direct::Allowed;
+use crate::files::Opened;
 use crate::tables::{Id, Kind, Next, State, Wait, Watched};
 use crate::threads::poll_now;
 use crate::world::{Action, READABLE, Trouble, World};
@@ -135,16 +137,16 @@ impl World {
         let Some(known) = self.describe(id, descriptor)? else { return self.leave() };
         let flags = message_flags(number, arguments);
         match known.kind {
-            _ if matches!(number, SYS_pread64 | SYS_pwrite64) => return self.leave(),
             Kind::File => {
-                // The history and the output of the harness.
-                let process = self.process_of(id)?;
-                let is_on_disk = process.on_disks.get(&descriptor).is_some_and(Option::is_some);
-                if self.caller(id)?.process == 0 && number == SYS_write && !is_on_disk {
-                    self.allow_direct(id, descriptor)?;
+                if writes
+                    && matches!(known.opened, Opened::File(_))
+                    && self.is_plain_file(id, descriptor)?
+                {
+                    self.allow_direct(id, descriptor, Allowed::File)?;
                 }
                 return self.leave();
             }
+            _ if matches!(number, SYS_pread64 | SYS_pwrite64) => return self.leave(),
             Kind::Datagram(key) => return self.send_or_receive(id, number, key),
             Kind::Tcp(key) => {
                 if let Some(action) = self.prepare_tcp(id, number, key)? {
@@ -161,7 +163,7 @@ impl World {
         }
         if !known.may_block {
             if !self.needs_tracer(known.kind) {
-                self.allow_direct(id, descriptor)?;
+                self.allow_direct(id, descriptor, Allowed::Stream)?;
             }
             return self.leave_transfer(id, known.kind);
         }
@@ -184,6 +186,12 @@ impl World {
             return self.leave_transfer(id, known.kind);
         }
         self.attempt(id, number)
+    }
+
+    /// Whether writes to a file are neither recorded for a disk, nor checked, nor synced.
+    fn is_plain_file(&mut self, id: Id, descriptor: i32) -> Result<bool, Trouble> {
+        let Some(open) = self.open_file(id, descriptor as u64)? else { return Ok(false) };
+        Ok(open.on_disk.is_none() && open.flags()? & (O_DSYNC | O_DIRECT) == 0)
     }
 
     /// Whether a later call at this socket gets an answer that only the tracer knows.

@@ -1,4 +1,4 @@
-//! Reads and writes that cannot block, without a stop. They are half of a server's system calls.
+//! Reads and writes that cannot block or fail by a fault, without a stop. They are half of a server's system calls.
 //! An epoll_wait(2) that has events at once, and the wake-up of a futex, need no stop either.
 //!
 //! ```text
@@ -23,7 +23,8 @@ use crate::world::{Trouble, World};
 /// Descriptors below this number can be allowed.
 pub(crate) const DESCRIPTORS: usize = 1024;
 /// The calls that a stub makes.
-pub(crate) const CALLS: [i64; 6] = [
+pub(crate) const CALLS: [i64; 7] = [
+    libc::SYS_pwrite64,
     libc::SYS_read,
     libc::SYS_write,
     libc::SYS_readv,
@@ -31,6 +32,7 @@ pub(crate) const CALLS: [i64; 6] = [
     libc::SYS_sendto,
     libc::SYS_recvfrom,
 ];
+const WRITES: [i64; 3] = [libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64];
 /// The bit of the first argument that marks them.
 pub(crate) const MARK: u32 = 62;
 
@@ -56,25 +58,34 @@ pub(crate) struct Shared {
     calls_left: u64,
     /// Room for two registers.
     saved: [u64; 2],
+    /// The descriptor of the file that was written, or the greatest number.
+    written: u64,
     allowed: [u8; DESCRIPTORS],
     /// The address of each thread that waits at a futex of the process, in the order of waking.
     waiters: [u64; WAITERS],
 }
 
-const CALL_BITS: u64 = {
-    let mut bits = 0;
-    let mut index = 0;
-    while index < CALLS.len() {
-        bits |= 1 << CALLS[index];
-        index += 1;
+/// The kinds of descriptors that can be allowed; 0 stands for none.
+#[derive(Clone, Copy)]
+pub(crate) enum Allowed {
+    Stream = 1,
+    File = 2,
+}
+
+const fn bits(calls: &[i64]) -> u64 {
+    match calls {
+        [] => 0,
+        [call, others @ ..] => 1 << *call | bits(others),
     }
-    bits
-};
+}
 
 std::arch::global_asm!(
     include_str!("stub.s"),
     descriptors = const DESCRIPTORS,
-    calls = const CALL_BITS,
+    calls = const bits(&CALLS),
+    writes = const bits(&WRITES),
+    stream = const Allowed::Stream as u8,
+    written = const clock::SHARED + offset_of!(Shared, written),
     sendto = const libc::SYS_sendto,
     epoll_wait = const libc::SYS_epoll_wait,
     epoll_pwait = const libc::SYS_epoll_pwait,
@@ -103,7 +114,7 @@ fn stub() -> &'static [u8] {
 
 /// The direct calls of one process.
 pub(crate) struct Direct {
-    /// For each descriptor, 1 if it is allowed.
+    /// For each descriptor, a number of [`Allowed`].
     allowed: Box<[u8; DESCRIPTORS]>,
     /// The stops at each instruction, by the address behind it.
     stops: BTreeMap<u64, u32>,
@@ -174,7 +185,12 @@ fn distance(from: u64, to: u64) -> [u8; 4] {
 impl World {
     /// Lets further reads and writes at a descriptor pass without a stop. The thread must be at the
     /// beginning of such a call.
-    pub(crate) fn allow_direct(&mut self, id: Id, descriptor: i32) -> Result<(), Trouble> {
+    pub(crate) fn allow_direct(
+        &mut self,
+        id: Id,
+        descriptor: i32,
+        kind: Allowed,
+    ) -> Result<(), Trouble> {
         let Some(thread) = self.threads.get(&id) else { return Ok(()) };
         if !CALLS.contains(&thread.number) {
             return Ok(());
@@ -183,7 +199,7 @@ impl World {
         let Some(allowed) = process.direct.allowed.get_mut(descriptor as usize) else {
             return Ok(());
         };
-        *allowed = 1;
+        *allowed = kind as u8;
         self.count_stop(id)
     }
 
@@ -192,6 +208,7 @@ impl World {
         let Some(process) = self.processes.get(&id) else { return };
         let Some(shared) = self.clock.shared(process.node) else { return };
         shared.calls_left = calls.into();
+        shared.written = u64::MAX;
         shared.allowed = *process.direct.allowed;
         let mut places = shared.waiters.iter_mut();
         let addresses = self.threads.at_own_futexes(id).map(|(address, _)| address);
@@ -203,20 +220,26 @@ impl World {
         }
     }
 
-    /// Takes over what the stubs of that process did. Returns the number of calls that are left.
-    pub(crate) fn end_direct(&mut self, id: Id, node: u16) -> u32 {
+    /// Takes over what the stubs did for a thread of that process. Returns the number of calls that
+    /// are left.
+    pub(crate) fn end_direct(&mut self, thread: Id, process: Id, node: u16) -> u32 {
         let Some(shared) = self.clock.shared(node) else { return 0 };
         let listed =
             shared.waiters.iter().take_while(|address| !matches!(**address, END | TOO_MANY));
         if listed.clone().any(|address| *address == WOKEN) {
-            let waiters = self.threads.at_own_futexes(id).zip(listed);
+            let waiters = self.threads.at_own_futexes(process).zip(listed);
             let woken: Vec<Id> =
                 waiters.filter(|(_, address)| **address == WOKEN).map(|((_, id), _)| id).collect();
             for id in woken {
                 self.threads.set_state(id, State::Ready(Next::Answer(0)));
             }
         }
-        shared.calls_left as u32
+        let Shared { calls_left, written, .. } = *shared;
+        if written != u64::MAX {
+            // A process that has ended meanwhile has no descriptors.
+            let _ = self.note_modified(thread, written);
+        }
+        calls_left as u32
     }
 
     /// Patches the instruction at which a thread has stopped, if that happened often enough. A stub

@@ -27,11 +27,21 @@ breakwater_sealed_stub:
     test r8, r8
     jnz 2f
 1:  movabs rcx, {page}
-    cmp byte ptr [rcx + rdi + {allowed}], 0
-    je 2f
     cmp qword ptr [rcx + {left}], 0
     je 2f
-    dec qword ptr [rcx + {left}]
+    cmp byte ptr [rcx + rdi + {allowed}], {stream}
+    je 9f
+    jb 2f
+    # A file gets a new time when it is written. There is room to note one until the next stop.
+    movabs r11, {writes}
+    bt r11, rax
+    jnc 9f
+    cmp [rcx + {written}], rdi
+    je 9f
+    cmp qword ptr [rcx + {written}], -1
+    jne 2f
+    mov [rcx + {written}], rdi
+9:  dec qword ptr [rcx + {left}]
     add qword ptr [rcx], {cost}
     # The kernel ignores the upper half of a descriptor, and the seccomp filter looks for it.
     bts rdi, {mark}

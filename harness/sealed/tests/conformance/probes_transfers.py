@@ -201,3 +201,22 @@ def probe_descriptors_over_a_unix_socket():
     socket.send_fds(a, [b"x"], [server.fileno()])
     wait_for(client)
     return client.recv(9), exit_code(pid)
+
+
+def probe_many_writes_to_files():
+    """The tracer stops seeing these too, and must still move the times of the files."""
+    files = [os.open(name, os.O_CREAT | os.O_RDWR) for name in "ab"]
+
+    def moved(change):
+        before = [os.fstat(file).st_mtime_ns for file in files]
+        time.sleep(0.03)
+        change()
+        return [os.fstat(file).st_mtime_ns > old for file, old in zip(files, before, strict=True)]
+
+    def write(*chosen):
+        for file in chosen * 50:
+            os.pwrite(file, b"x", 0)
+
+    write(*files)
+    changes = [lambda: write(*files), lambda: write(files[1]), lambda: os.read(files[0], 1)]
+    return [moved(change) for change in changes]
