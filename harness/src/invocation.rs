@@ -10,6 +10,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Subcommand};
 
 use crate::cli::{Cli, Command, RunArgs};
 use crate::commands::archive::{self, PruneArgs, SiteArgs};
+use crate::commands::debug::{self, DebugArgs};
 use crate::commands::doctor::DoctorArgs;
 use crate::commands::findings::{FindingsArgs, FindingsExtras};
 use crate::commands::hunt::{HuntArgs, HuntExtras};
@@ -41,6 +42,8 @@ pub(crate) enum PrivateCommand {
     Site(SiteArgs),
     /// Remove old results of suites and searches
     Prune(PruneArgs),
+    /// Repeat a sealed run up to a time or a function, and open gdb there
+    Debug(DebugArgs),
     /// Write a description, a client and a small server to start from
     Init(InitArgs),
     /// Print the description of a built-in system, to copy and change
@@ -67,6 +70,7 @@ impl PrivateCommand {
         match self {
             PrivateCommand::Site(args) => archive::site(args),
             PrivateCommand::Prune(args) => archive::prune(args),
+            PrivateCommand::Debug(args) => debug::run(args),
             PrivateCommand::Init(args) => init::run(args),
             PrivateCommand::Describe { system } => describe::run(system),
             PrivateCommand::Completions { shell } => Ok(manual::completions(*shell, command())),

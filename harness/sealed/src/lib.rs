@@ -24,6 +24,7 @@ mod cache;
 mod call_names;
 mod compare;
 mod fingerprint;
+pub mod halt;
 mod host_files;
 mod log;
 pub mod orders;
@@ -48,6 +49,10 @@ mod disks;
 mod enclosure;
 #[cfg(target_arch = "x86_64")]
 mod files;
+#[cfg(target_arch = "x86_64")]
+mod functions;
+#[cfg(target_arch = "x86_64")]
+mod halting;
 #[cfg(target_arch = "x86_64")]
 mod instructions;
 #[cfg(target_arch = "x86_64")]
@@ -135,6 +140,8 @@ pub fn run_with(_: WorldOptions, _: Setup) -> Result<Outcome, WorldError> {
 pub struct Setup {
     /// Another future.
     pub branch: Option<Branch>,
+    /// The place at which the world stops for a debugger.
+    pub halt: Option<halt::Halt>,
     /// The number of processors that programs see, up to 64. By default it follows from the seed.
     pub processors: Option<u32>,
 }

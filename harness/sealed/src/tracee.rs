@@ -122,6 +122,12 @@ impl Tracee {
         check(unsafe { libc::ptrace(request, self.0, 0, libc::c_long::from(signal)) }).map(drop)
     }
 
+    /// Ends the tracing of a thread that is stopped.
+    pub(crate) fn detach(self) -> io::Result<()> {
+        // SAFETY: passes numbers only.
+        check(unsafe { libc::ptrace(libc::PTRACE_DETACH, self.0, 0, 0) }).map(drop)
+    }
+
     /// Sends SIGSTOP to this thread alone.
     pub(crate) fn send_stop(self) -> io::Result<()> {
         // SAFETY: passes numbers only.

@@ -22,6 +22,7 @@ use crate::disks::Disks;
 use crate::enclosure::{self, Enclosure};
 use crate::files::Files;
 use crate::fingerprint::Fingerprint;
+use crate::halting::Halting;
 use crate::log::{EVENT, Log, Record, hash, short};
 use crate::network::Network;
 use crate::refusals::Refusals;
@@ -96,6 +97,7 @@ pub(crate) struct World {
     pub(crate) disks: Disks,
     pub(crate) file_calls: FileCalls,
     pub(crate) awaited: Option<Awaited>,
+    pub(crate) halting: Option<Halting>,
     pub(crate) schedule: Schedule,
     pub(crate) refusals: Refusals,
     pub(crate) threads: Threads,
@@ -146,6 +148,7 @@ impl World {
             disks: Disks::default(),
             file_calls: FileCalls::default(),
             awaited: None,
+            halting: setup.halt.clone().map(Halting::new),
             refusals: Refusals::default(),
             threads: Threads::default(),
             receivers: VecDeque::new(),
@@ -199,7 +202,11 @@ impl World {
         }
         end_interrupts();
         self.relay.finish();
-        let saved = self.log.flush().and(self.enclosure.save(self.options.keeps_data));
+        let saved = self
+            .log
+            .flush()
+            .and(self.write_missed_halt())
+            .and(self.enclosure.save(self.options.keeps_data));
         if status.is_err() && crate::signals::check_abort().is_err() {
             return Err(WorldError::Tracer(
                 "the world was stopped twice, and has no result".into(),
@@ -219,6 +226,7 @@ impl World {
                 self.reseed(branch.seed);
                 self.signal_first_program(libc::SIGUSR1);
             }
+            self.halt_if_due()?;
             self.catch_up()?;
             if let Some(Node { main: None, status: Some(status), .. }) = self.nodes.get(&0) {
                 return Ok(*status);
@@ -235,7 +243,10 @@ impl World {
                 Some(id) => self.run_thread(id, next_event.unwrap_or(u64::MAX))?,
                 None => {
                     let branches_at = branch.map_or(u64::MAX, |branch| branch.at - WALL_START);
-                    self.clock.now = next_event.ok_or(WorldError::Deadlock)?.min(branches_at);
+                    let halts_at =
+                        self.halting.as_ref().and_then(Halting::begins).unwrap_or(u64::MAX);
+                    self.clock.now =
+                        next_event.ok_or(WorldError::Deadlock)?.min(branches_at).min(halts_at);
                 }
             }
         }

@@ -5,6 +5,7 @@ pub mod bench;
 pub mod checker_bench;
 pub mod compare;
 pub mod crash_points;
+pub(crate) mod debug;
 pub(crate) mod describe;
 pub(crate) mod doctor;
 pub mod exec;

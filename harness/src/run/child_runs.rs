@@ -58,7 +58,6 @@ impl ChildRuns {
         arguments: impl IntoIterator<Item = OsString>,
         output: Option<(Stdio, Stdio)>,
     ) -> io::Result<Child> {
-        let before = self.before;
         let mut command = Command::new(&self.own);
         command
             .args(arguments)
@@ -68,15 +67,19 @@ impl ChildRuns {
         if let Some((stdout, stderr)) = output {
             command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
         }
-        // SAFETY: prctl and sigprocmask are async-signal-safe.
-        unsafe {
-            command.pre_exec(move || {
-                prctl::set_pdeathsig(Signal::SIGKILL)?;
-                sigprocmask(SigmaskHow::SIG_SETMASK, Some(&before), None)?;
-                Ok(())
-            });
-        }
+        // SAFETY: prctl is async-signal-safe.
+        unsafe { command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)) };
+        self.unblock_signals_for(&mut command);
         command.spawn()
+    }
+
+    /// Lets another program receive the signals that this process blocks.
+    pub(crate) fn unblock_signals_for(&self, command: &mut Command) {
+        let before = self.before;
+        // SAFETY: sigprocmask is async-signal-safe.
+        unsafe {
+            command.pre_exec(move || Ok(sigprocmask(SigmaskHow::SIG_SETMASK, Some(&before), None)?))
+        };
     }
 
     /// Waits until a run may have ended, a signal arrives, or the deadline has passed.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use platform::disk::DiskModel;
+use sealed::halt::Halt;
 use serde_json::Value;
 
 use super::args::RunArgs;
@@ -29,6 +30,9 @@ pub(crate) struct RunExtras {
     /// ones; by default they are those of your PATH with a program that the description names
     #[arg(long, value_parser = search_path::parse, value_name = "FOLDERS")]
     pub(crate) search_path: Option<String>,
+    /// The place at which a sealed world halts, as `debug` gives it
+    #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Halt>(text))]
+    pub(crate) halt: Option<Halt>,
 }
 
 impl RunExtras {

@@ -65,6 +65,7 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
     };
     let mut setup = Setup::default();
     setup.branch = options.args.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
+    setup.halt = extras.halt.clone();
     let outcome = sealed::run_with(world, setup);
     rename_paths(&folder)?;
     let outcome = outcome.map_err(|error| match error {

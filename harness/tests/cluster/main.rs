@@ -19,6 +19,7 @@ mod bad_input;
 mod bench;
 mod binary;
 mod bugs;
+mod debugging;
 mod described;
 mod disk_bugs;
 mod doctor;
@@ -70,6 +71,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     sealed::TESTS,
     disk_bugs::TESTS,
     sealed_host::TESTS,
+    debugging::TESTS,
 ];
 
 fn main() {

@@ -30,6 +30,7 @@ mod waits;
 use libc::*;
 
 pub(crate) use self::on_disks::FileCalls;
+pub(crate) use self::processes::Mapping;
 use crate::call_names;
 use crate::orders::CALL as ORDER;
 use crate::tables::{Id, Next, Process, Thread};
@@ -186,7 +187,7 @@ impl World {
             SYS_timerfd_create if result >= 0 => self.end_timer_file(id, result as i32)?,
             SYS_mmap if result > 0 && arguments[2] & PROT_EXEC as u64 != 0 => {
                 let start = result.cast_unsigned();
-                self.replace_random(id, start..start + arguments[1])?;
+                self.prepare_code(id, start..start + arguments[1])?;
             }
             SYS_stat | SYS_lstat | SYS_fstat | SYS_newfstatat | SYS_statx | SYS_getdents64
             | SYS_statfs | SYS_fstatfs | SYS_uname

@@ -179,11 +179,12 @@ impl World {
                 ))
             })?;
         }
-        self.replace_random(id, 0..u64::MAX)
+        self.prepare_code(id, 0..u64::MAX)
     }
 
-    /// Replaces instructions that draw random numbers in the code that is mapped here.
-    pub(super) fn replace_random(&mut self, id: Id, within: Range<u64>) -> Result<(), Trouble> {
+    /// Prepares the code that was mapped here: replaces instructions that draw random numbers, and sets
+    /// breakpoints.
+    pub(super) fn prepare_code(&mut self, id: Id, within: Range<u64>) -> Result<(), Trouble> {
         let tracee = self.caller(id)?.tracee;
         let maps = self.enclosure.about(tracee.0, "maps")?;
         for mapping in String::from_utf8_lossy(&maps).lines().filter_map(Mapping::parse) {
@@ -206,23 +207,23 @@ impl World {
                 replace_random::replace(tracee, mapping.start + place)?;
             }
         }
-        Ok(())
+        Ok(self.set_breakpoints(id)?)
     }
 }
 
 /// A line of /proc/PID/maps about a file.
-struct Mapping<'a> {
+pub(crate) struct Mapping<'a> {
     start: u64,
     end: u64,
-    is_code: bool,
+    pub(crate) is_code: bool,
     offset: u64,
     inode: u64,
-    file: &'a str,
+    pub(crate) file: &'a str,
 }
 
 impl Mapping<'_> {
     /// `7f0000000000-7f0000021000 r-xp 00001000 00:01 12345   /lib/x.so`; none for other memory.
-    fn parse(line: &str) -> Option<Mapping<'_>> {
+    pub(crate) fn parse(line: &str) -> Option<Mapping<'_>> {
         let number = |text| u64::from_str_radix(text, 16).ok();
         let mut words = line.split_ascii_whitespace();
         let (start, end) = words.next()?.split_once('-')?;
@@ -233,6 +234,11 @@ impl Mapping<'_> {
         let (start, end) = (number(start)?, number(end)?);
         let is_clock = file.starts_with(places::ROOT);
         (inode != 0 && !is_clock).then_some(Mapping { start, end, is_code, offset, inode, file })
+    }
+
+    /// The address of a place in the file, if it is in this mapping.
+    pub(crate) fn address_of(&self, offset: u64) -> Option<u64> {
+        Some(self.start + offset.checked_sub(self.offset)?).filter(|address| *address < self.end)
     }
 
     /// Identifies the code, which other processes map too.

@@ -132,6 +132,14 @@ impl Enclosure {
         Ok(bytes)
     }
 
+    /// Opens the memory of a traced thread for writing, which works while it sleeps too.
+    pub(crate) fn memory_of(&self, thread: i32) -> io::Result<File> {
+        let flags = nix::fcntl::OFlag::O_WRONLY | nix::fcntl::OFlag::O_CLOEXEC;
+        let path = format!("{thread}/mem");
+        Ok(nix::fcntl::openat(&self.proc, path.as_str(), flags, nix::sys::stat::Mode::empty())?
+            .into())
+    }
+
     /// Reads a link of /proc about a traced thread, such as `cwd`.
     pub(crate) fn link(&self, thread: i32, link: &str) -> io::Result<PathBuf> {
         Ok(nix::fcntl::readlinkat(&self.proc, format!("{thread}/{link}").as_str())?.into())
