@@ -87,11 +87,7 @@ impl World {
             if self.network.ask_netlink((key, file.as_fd()), port, &data)? {
                 return Ok(length);
             }
-            return self.refused(
-                id,
-                "netlink, except for lists of links and addresses",
-                EOPNOTSUPP,
-            );
+            return self.refused(id, "a netlink request", EOPNOTSUPP);
         }
         let to = match message.address {
             (0, _) | (_, 0) => None,

@@ -87,6 +87,22 @@ impl Interface {
         body
     }
 
+    /// The body of RTM_NEWROUTE for the network of an address. There is no default route.
+    fn route(&self, ip: IpAddr, prefix: u8) -> Vec<u8> {
+        let (family, own) = match ip {
+            IpAddr::V4(ip) => (AF_INET, ip.octets().to_vec()),
+            IpAddr::V6(ip) => (AF_INET6, ip.octets().to_vec()),
+        };
+        let mut network = own.clone();
+        network[usize::from(prefix / 8)..].fill(0);
+        let mut body = vec![family as u8, prefix, 0, 0, RT_TABLE_MAIN, RTPROT_KERNEL];
+        body.extend([RT_SCOPE_LINK, RTN_UNICAST, 0, 0, 0, 0]);
+        attribute(&mut body, RTA_DST, &network);
+        attribute(&mut body, RTA_PREFSRC, &own);
+        attribute(&mut body, RTA_OIF, &self.index.to_ne_bytes());
+        body
+    }
+
     /// The body of RTM_NEWADDR.
     fn address(&self, ip: IpAddr, prefix: u8) -> Vec<u8> {
         let family = if ip.is_ipv4() { AF_INET } else { AF_INET6 };
@@ -152,7 +168,7 @@ pub(crate) fn netlink_address(port: u32) -> Vec<u8> {
 
 impl Network {
     /// Answers a netlink request of the socket with this port. Returns false unless it asks for the
-    /// list of all links or addresses.
+    /// list of all links, addresses or routes.
     pub(crate) fn ask_netlink(
         &mut self,
         (key, file): (u64, BorrowedFd<'_>),
@@ -165,21 +181,23 @@ impl Network {
         self.give_name(key, file)?;
         let socket = self.socket(key)?;
         let all = interfaces(socket.node);
+        let is_wanted =
+            |body: &Vec<u8>| !matches!(wanted, AF_INET | AF_INET6) || i32::from(body[0]) == wanted;
+        let for_each_address =
+            |interfaces: &[Interface], body: fn(&Interface, IpAddr, u8) -> Vec<u8>| {
+                let v4 = interfaces
+                    .iter()
+                    .map(|interface| body(interface, interface.v4.0.into(), interface.v4.1));
+                let v6 = interfaces
+                    .iter()
+                    .map(|interface| body(interface, interface.v6.0.into(), interface.v6.1));
+                v4.chain(v6).filter(is_wanted).collect()
+            };
         let (kind, bodies): (u16, Vec<Vec<u8>>) = match half(4) {
             _ if i32::from(half(6)) & NLM_F_DUMP == 0 => return Ok(false),
             RTM_GETLINK => (RTM_NEWLINK, all.iter().map(Interface::link).collect()),
-            RTM_GETADDR => {
-                let v4 = all
-                    .iter()
-                    .map(|interface| interface.address(interface.v4.0.into(), interface.v4.1));
-                let v6 = all
-                    .iter()
-                    .map(|interface| interface.address(interface.v6.0.into(), interface.v6.1));
-                let is_wanted = |body: &Vec<u8>| {
-                    !matches!(wanted, AF_INET | AF_INET6) || i32::from(body[0]) == wanted
-                };
-                (RTM_NEWADDR, v4.chain(v6).filter(is_wanted).collect())
-            }
+            RTM_GETADDR => (RTM_NEWADDR, for_each_address(&all, Interface::address)),
+            RTM_GETROUTE => (RTM_NEWROUTE, for_each_address(&all[1..], Interface::route)),
             _ => return Ok(false),
         };
         let message = |kind: u16, body: &[u8]| {

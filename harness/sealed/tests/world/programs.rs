@@ -403,7 +403,8 @@ fn nodes() {
     thread::sleep(Duration::from_millis(100));
     assert_eq!(ask(1, Duration::from_secs(1)).unwrap(), 0, "it is another process");
     let _: NodeState = orders::give(&Order::Terminate(1)).unwrap();
-    thread::sleep(Duration::from_millis(1));
+    // Longer than any stall.
+    thread::sleep(Duration::from_millis(100));
     let state: NodeState = orders::give(&Order::State(1)).unwrap();
     assert_eq!(state, NodeState::Gone { status: Some(143) });
 }
