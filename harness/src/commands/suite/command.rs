@@ -95,9 +95,7 @@ pub(crate) fn run_with(args: &SuiteArgs, extras: &SuiteExtras) -> anyhow::Result
     let side_by_side = match args.jobs {
         // Its runs would meet in one cluster.
         0 if has_external => 1,
-        0 => {
-            side_by_side(&suite.cases, std::thread::available_parallelism().map_or(1, usize::from))
-        }
+        0 => side_by_side(&suite.cases, crate::run::pool::cores()),
         given => usize::from(given),
     };
     output::note(&format!(

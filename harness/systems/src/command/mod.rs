@@ -24,6 +24,7 @@ use tokio::time::Instant;
 use workloads::generator::Invocation;
 use workloads::workload::Interface;
 
+pub(crate) use self::program::shortened;
 use self::program::{Program, ReplyKind, Request, RunContext};
 use self::status::StatusPrograms;
 use super::outcome::{Change, Failure, completion};

@@ -271,7 +271,7 @@ fn ended(error: io::Error) -> io::Error {
 /// Number of characters of a program's output that are shown in an error.
 const LINE_SHOWN: usize = 200;
 
-fn shortened(line: &str) -> String {
+pub(crate) fn shortened(line: &str) -> String {
     match line.char_indices().nth(LINE_SHOWN) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line.to_owned(),

@@ -29,6 +29,7 @@ use workloads::workload::Interface;
 use self::commands::{Addresses, Commands};
 use self::launch::{Launch, Launcher};
 use self::operators::CommandOperators;
+use crate::command::shortened;
 use crate::command::{self, ClientPrograms};
 use crate::{
     Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, FaultCommand, LogRules,
@@ -89,7 +90,7 @@ impl Described {
             Some(ReplicaState::of_digest(position.parse().ok()?, digest.trim()))
         });
         parsed.ok_or_else(|| {
-            let shown: String = output.chars().take(200).collect();
+            let shown = shortened(&output);
             format!("replica.digest printed {shown:?}; expected a number and a digest")
         })
     }

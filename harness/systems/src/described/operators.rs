@@ -10,6 +10,7 @@ use serde::de::value::{Error, StrDeserializer};
 use tokio::time::Instant;
 
 use super::commands::{Addresses, Commands};
+use crate::command::shortened;
 use crate::description::scope::peer;
 use crate::{
     Admin, AdminAction, AdminError, BoxFuture, MemberChange, MemberRole, Members, NodeStatus,
@@ -96,7 +97,7 @@ impl CommandOperators {
             return self.await_other_leader(nodes, leader, self.timeout(timeout)).await;
         }
         let done = || format!("operators.{name} for {target} ended with status 0");
-        Ok(output.lines().next_back().map_or_else(done, |line| line.chars().take(200).collect()))
+        Ok(output.lines().next_back().map_or_else(done, shortened))
     }
 
     /// The exit status of a command does not show that the leader has changed.
@@ -140,7 +141,7 @@ fn parse_members(output: &str, nodes: &Addresses) -> Result<Members, String> {
             format!(
                 "operators.members printed {:?}; expected a node's name or address, and leader, \
                  voter, learner or changing",
-                line.chars().take(200).collect::<String>()
+                shortened(line)
             )
         })
     });

@@ -155,11 +155,13 @@ fn only_the_store_is_searched_with_local_reads() {
 }
 
 #[test]
-fn sealed_runs_have_no_faults_of_packets() {
+fn both_worlds_have_faults_of_packets() {
     let (mut search, mut corpus) = (search(None, 1), Corpus::default());
     let jobs = (0..400).map(|_| search.next(&mut corpus, &NONE));
     let of_packets: Vec<_> = jobs.filter(|job| job.case.faults.contains("reset")).collect();
-    assert!(!of_packets.is_empty() && of_packets.iter().all(|job| has(job, "--world=real")));
+    for world in ["--world=real", "--world=sealed"] {
+        assert!(of_packets.iter().any(|job| has(job, world)), "{world}");
+    }
 }
 
 #[test]
@@ -191,7 +193,9 @@ fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
     findings.add_repetition(0, &[]);
     let jobs: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &findings)).collect();
     assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
-    assert!(jobs.iter().filter(|job| job.case.faults == "slow-disk,client-pause").count() > 15);
+    assert!(
+        jobs.iter().filter(|job| job.case.faults == "reset,slow-disk,client-pause").count() > 15
+    );
 }
 
 #[test]
