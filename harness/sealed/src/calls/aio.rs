@@ -80,7 +80,9 @@ impl World {
             // Linux cannot cancel requests for files either.
             SYS_io_cancel => refuse(EINVAL),
             SYS_io_destroy if context.running.is_empty() => {
+                let waiters = std::mem::take(&mut context.waiters);
                 self.file_calls.contexts.all.remove(&key);
+                waiters.into_iter().for_each(|waiter| self.wake_for_event(waiter));
                 answer(0)
             }
             SYS_io_destroy => {

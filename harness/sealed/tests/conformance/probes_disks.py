@@ -8,6 +8,7 @@ import os
 import socket
 import stat
 import struct
+import time
 from pathlib import Path
 
 from common import attempt, c_call, later, wait_for
@@ -120,6 +121,12 @@ def probe_aio_waits() -> object:
     event = aio.events(1)
     aio.submit(aio.request(FSYNC, file))
     return nothing, event, call(IO_DESTROY, aio.handle), aio.events(0)
+
+
+def probe_aio_destroy_ends_a_wait() -> object:
+    aio, began = Aio(), time.monotonic()
+    later(call, IO_DESTROY, aio.handle)
+    return aio.events(1), time.monotonic() - began < 20
 
 
 def probe_aio_errors() -> object:
