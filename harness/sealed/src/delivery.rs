@@ -172,6 +172,10 @@ impl World {
                     self.clock.pass(crate::turns::CALL_COST);
                     return Ok(());
                 }
+                Emulated::Throw => {
+                    self.clock.pass(crate::throws::COST);
+                    return Ok(());
+                }
                 Emulated::Random => return Ok(()),
             }
         }

@@ -8,6 +8,7 @@ use std::io;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
+use crate::throws;
 use crate::tracee::{Registers, Tracee};
 
 /// Longest instruction that is looked at.
@@ -23,6 +24,8 @@ pub(crate) enum Emulated {
     Clock,
     /// A random number was drawn.
     Random,
+    /// An exception is thrown.
+    Throw,
 }
 
 /// Performs the instruction that caused a signal, if it is one of these.
@@ -45,6 +48,10 @@ pub(crate) fn emulate(
             registers.rcx = 0;
             registers.rip += 3;
             Emulated::Clock
+        }
+        (libc::SIGILL, code) if code.starts_with(&throws::REPLACED) => {
+            registers.rip += throws::REPLACED.len() as u64;
+            Emulated::Throw
         }
         (libc::SIGILL, code) => match replaced(&code) {
             Some(draw) => {

@@ -84,6 +84,8 @@ mod tables;
 #[cfg(target_arch = "x86_64")]
 mod threads;
 #[cfg(target_arch = "x86_64")]
+mod throws;
+#[cfg(target_arch = "x86_64")]
 mod timers;
 #[cfg(target_arch = "x86_64")]
 mod tracee;

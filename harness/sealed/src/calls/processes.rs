@@ -10,7 +10,7 @@ use crate::direct::Direct;
 use crate::tables::Id;
 use crate::timers::Name;
 use crate::world::{Action, Trouble, World};
-use crate::{WorldError, clock, places, replace_random};
+use crate::{WorldError, clock, places, replace_random, throws};
 
 /// Keys of the auxiliary vector (getauxval(3)).
 const AUX_RANDOM: u64 = 25;
@@ -182,8 +182,8 @@ impl World {
         self.prepare_code(id, 0..u64::MAX)
     }
 
-    /// Prepares the code that was mapped here: replaces instructions that draw random numbers, and sets
-    /// breakpoints.
+    /// Prepares the code that was mapped here: replaces instructions that draw random numbers or throw,
+    /// and sets breakpoints.
     pub(super) fn prepare_code(&mut self, id: Id, within: Range<u64>) -> Result<(), Trouble> {
         let tracee = self.caller(id)?.tracee;
         let maps = self.enclosure.about(tracee.0, "maps")?;
@@ -206,6 +206,7 @@ impl World {
             for place in places {
                 replace_random::replace(tracee, mapping.start + place)?;
             }
+            throws::replace(tracee, mapping.file, mapping.offset, mapping.start..mapping.end)?;
         }
         Ok(self.set_breakpoints(id)?)
     }

@@ -27,6 +27,7 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("waiting-for-the-clock", waiting_for_the_clock),
     ("busy-wait", busy_wait),
     ("busy-wait-with-a-lock", busy_wait_with_a_lock),
+    ("waiting-with-exceptions", waiting_with_exceptions),
     ("long-computation", long_computation),
     ("sockets", sockets),
     ("nobody-listens", nobody_listens),
@@ -182,6 +183,22 @@ fn busy_wait_with_a_lock() {
     }
     other.join().unwrap();
     println!("done after {:?}", began.elapsed());
+}
+
+/// A panic of Rust has the unwinder of C++. The loop counts, and makes no system call.
+fn waiting_with_exceptions() {
+    static IS_DONE: AtomicBool = AtomicBool::new(false);
+    let other = thread::spawn(|| {
+        thread::sleep(Duration::from_millis(50));
+        IS_DONE.store(true, Ordering::Release);
+    });
+    let mut caught = 0;
+    while !IS_DONE.load(Ordering::Acquire) {
+        let thrown = std::panic::catch_unwind(|| std::panic::resume_unwind(Box::new(())));
+        caught += u32::from(thrown.is_err());
+    }
+    other.join().unwrap();
+    println!("{caught} exceptions");
 }
 
 /// The registers of this loop repeat, but its counter in memory does not. It runs long enough to be
