@@ -85,10 +85,12 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
         exit_code::UNKNOWN => return Ok(None),
         status => {
             let last_words = node_logs::tail(&folder.join(sealed::OUTPUT), LAST_WORDS);
-            let mut text = format!(
-                "the harness inside of the sealed world ended with code {status}:\n{}",
-                last_words.trim_end()
-            );
+            let mut text =
+                format!("the harness inside of the sealed world ended with code {status}");
+            // Otherwise they were just shown.
+            if options.is_silent() {
+                text += &format!(":\n{}", last_words.trim_end());
+            }
             for limit in limits {
                 text += &format!("\nhint: {}", output::one_line(&limit));
             }

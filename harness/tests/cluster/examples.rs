@@ -22,7 +22,7 @@ pub(crate) const FULL_TESTS: &[(&str, TestFn)] = &[
     ("examples::mongodb_is_valid_under_operators", mongodb_is_valid_under_operators),
 ];
 
-const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
+pub(crate) const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
 const MAELSTROM_NODE: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/maelstrom_node.py");
 
@@ -119,14 +119,20 @@ fn dqlite_is_valid_under_faults() -> Result<(), Skipped> {
     Ok(())
 }
 
-/// Runs the MongoDB that `.ci/setup --full` has installed.
-fn run_mongodb(dir: &TestFolder, options: &str) -> Result<Ended, Skipped> {
+/// The folder with a program that `.ci/setup --full` has installed.
+pub(crate) fn installed_tool(tool: &str, program: &str) -> Result<PathBuf, Skipped> {
     let default = || std::env::home_dir().unwrap_or_default().join(".cache/breakwater-tools");
     let tools = std::env::var_os("BREAKWATER_TOOLS").map_or_else(default, PathBuf::from);
-    let programs = tools.join("mongodb/bin");
-    if !programs.join("mongod").exists() {
-        return Err(Skipped("mongod is missing; .ci/setup --full installs it".to_owned()));
+    let programs = tools.join(tool).join("bin");
+    match programs.join(program).exists() {
+        true => Ok(programs),
+        false => Err(Skipped(format!("{program} is missing; .ci/setup --full installs it"))),
     }
+}
+
+/// Runs the MongoDB that `.ci/setup --full` has installed.
+fn run_mongodb(dir: &TestFolder, options: &str) -> Result<Ended, Skipped> {
+    let programs = installed_tool("mongodb", "mongod")?;
     std::os::unix::fs::symlink(programs, dir.path().join("bin")).expect("the folder is ours");
     run(dir, "mongodb", &format!("--programs bin --workload set {options}"), &[])
 }

@@ -96,7 +96,8 @@ fn test() {
         })
     };
     let trials = TABLES.iter().copied().flatten().map(trial);
-    let ignored = examples::FULL_TESTS.iter().map(|test| trial(test).with_ignored_flag(true));
+    let ignored = examples::FULL_TESTS.iter().chain(sealed_host::FULL_TESTS);
+    let ignored = ignored.map(|test| trial(test).with_ignored_flag(true));
     common::run_side_by_side(
         lies::trials().chain(trials).chain(disk_bugs::trials()).chain(ignored).collect(),
     )

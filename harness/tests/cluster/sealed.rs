@@ -376,10 +376,17 @@ fn a_crash_point_is_found_and_repeated() -> Result<(), Skipped> {
 
 fn what_does_not_work_there_is_refused() -> Result<(), Skipped> {
     let dir = TestFolder::new();
+    let own = r#"
+        format = 2
+        workloads = ["register"]
+        node = { start = ["sleep", "9"], sealed = "it needs io_uring" }
+        client.run = ["cat"]
+    "#;
+    fs::write(dir.path().join("own.toml"), own).expect("the folder is ours");
     for (options, words) in [
         ("--hold", "nobody outside can reach the nodes"),
         ("--search-path /dev/shm", "cannot see /dev/shm"),
-        ("--system rabbitmq", "does not run the system rabbitmq"),
+        ("--adapter own.toml", "does not run the system own: it needs io_uring"),
     ] {
         let refused = dir.run(&format!("--world sealed {options}").split(' ').collect::<Vec<_>>());
         refused.assert_code(254);

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::TestFn;
 use crate::binary::{Ended, Skipped, TestFolder};
+use crate::examples::{EXAMPLES, installed_tool};
 use crate::sealed::{run_scenario, skip_if_forbidden};
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
@@ -14,7 +15,12 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("sealed_host::a_file_at_rest_is_damaged", a_file_at_rest_is_damaged),
 ];
 
-const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/adapter");
+/// Tests that are ignored by default. `.ci/full` installs their servers and runs them.
+pub(crate) const FULL_TESTS: &[(&str, TestFn)] = &[
+    ("sealed_host::mongodb_repeats_under_faults", mongodb_repeats_under_faults),
+    ("sealed_host::consul_repeats_under_faults", consul_repeats_under_faults),
+];
+
 const PYTHON: &str = "/usr/bin/python3";
 
 /// Runs the example with a program `own-python`, which only this PATH has. Its nodes first import a
@@ -29,7 +35,8 @@ fn run_example(dir: &TestFolder, module: &str) -> Result<Ended, Skipped> {
         fs::write(&path, text).expect("the folder is ours");
         fs::set_permissions(path, PermissionsExt::from_mode(0o755)).expect("the file is ours");
     };
-    let example = |name: &str| fs::read_to_string(format!("{EXAMPLE}/{name}")).expect("a file");
+    let example =
+        |name: &str| fs::read_to_string(format!("{EXAMPLES}/adapter/{name}")).expect("a file");
     write("own/adapter.toml", &example("adapter.toml").replace("python3", "own-python"));
     write("own/client.py", &example("client.py"));
     write("own/store.py", &format!("import first\n{}", example("store.py")));
@@ -101,4 +108,31 @@ fn a_file_at_rest_is_damaged() -> Result<(), Skipped> {
     let run = run_scenario(&dir, scenario, 0)?;
     assert_eq!(run.installed("corrupt-file").len(), 1, "{}", run.text("schedule.jsonl"));
     Ok(())
+}
+
+/// Runs a system whose programs only this folder on the PATH has, and repeats it without that PATH.
+fn repeats_under_faults(system: [&str; 2], programs: &Path) -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let options = "--world sealed --nodes 3 --keys 1 --faults kill,partition --interval 6s \
+                   --time-limit 18s --rate 20 --seed 1";
+    let mut command = dir.command(&system);
+    command.args(options.split(' ')).env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
+    let ended = dir.start_command(command).wait();
+    skip_if_forbidden(&ended.stderr)?;
+    ended.assert_code(0);
+    let run = dir.only_run();
+    assert!(!run.installed("kill").is_empty() && !run.installed("partition").is_empty());
+    let replayed = dir.run(&["replay", run.path()]);
+    replayed.assert_code(0);
+    assert!(replayed.stdout.contains("system calls   the same"), "{}", replayed.stdout);
+    Ok(())
+}
+
+fn mongodb_repeats_under_faults() -> Result<(), Skipped> {
+    let adapter = format!("{EXAMPLES}/mongodb/adapter.toml");
+    repeats_under_faults(["--adapter", &adapter], &installed_tool("mongodb", "mongod")?)
+}
+
+fn consul_repeats_under_faults() -> Result<(), Skipped> {
+    repeats_under_faults(["--system", "consul"], &installed_tool("consul", "consul")?)
 }

@@ -269,7 +269,7 @@ mod tests {
         assert_eq!(first().in_world(World::Real).command().ok(), first().command().ok());
         let sealed = first().in_world(World::Sealed);
         assert!(sealed.command().unwrap().ends_with(" --world sealed"));
-        let refused = Row { system: "consul".to_owned(), ..sealed };
-        assert!(cannot_run(&refused).unwrap().contains("its nodes need UDP"));
+        let refused = Row { system: "galera".to_owned(), ..sealed };
+        assert!(cannot_run(&refused).unwrap().contains("`ss`"));
     }
 }

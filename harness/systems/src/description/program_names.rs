@@ -81,6 +81,7 @@ mod tests {
         write("client.py", "#!/usr/bin/env python3\nimport time\n");
         let text = r#"
             format = 2
+            workloads = ["register"]
             node.start = ["sh", "{{ here }}/start.sh", "{{ node }}", "{{ program('proxy') }}"]
             client.run = ["sh", "-c", "setup; ./client.py"]
         "#;
