@@ -204,5 +204,6 @@ fn run_command(args: RunArgs, extras: &RunExtras) -> i32 {
         1 => start::run(options, extras).map(run::exit_code_of),
         _ => run_series::run(&options).map_err(Into::into),
     };
-    code_or_report(result, exit_code::HARNESS_FAILURE)
+    let (result, code_of_errors) = usage_or_failure(result);
+    code_or_report(result, code_of_errors)
 }
