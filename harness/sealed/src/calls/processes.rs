@@ -206,7 +206,7 @@ impl World {
             for place in places {
                 replace_random::replace(tracee, mapping.start + place)?;
             }
-            throws::replace(tracee, mapping.file, mapping.offset, mapping.start..mapping.end)?;
+            throws::replace(tracee, &mapping)?;
         }
         Ok(self.set_breakpoints(id)?)
     }
