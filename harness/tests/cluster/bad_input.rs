@@ -50,7 +50,7 @@ fn options_of_a_run() -> Result<(), Skipped> {
         (&["--concurrency", "2"], &["--concurrency 2 is too few", "hint: "]),
         (&["--upgrade-to", "new"], &["new: there is no program of the store", "`built-in`"]),
         (&["--programs", "/bin/true"], &["names no program of the store", "hint: "]),
-        (&["--world", "sealed", "--programs", "old"], &["built-in store only", "--world real"]),
+        (&["--world", "sealed", "--programs", "old"], &["old: there is no program of the store"]),
         (
             &["--system", "omnipaxos", "--upgrade-to", "new"],
             &["does not work for the system omnipaxos", "a section [upgrade]"],
