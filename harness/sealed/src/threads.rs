@@ -30,6 +30,8 @@ pub(crate) struct Thread {
     pub(crate) in_call: bool,
     /// Whether that call may sleep in the kernel until another thread wakes it.
     pub(crate) may_sleep: bool,
+    /// Whether the current call is known to wait, which holds until another thread runs.
+    pub(crate) must_wait: bool,
     /// Whether the kernel got other arguments than the program gave.
     pub(crate) rewritten: bool,
     /// Memory to restore at the end of the call.
@@ -217,6 +219,7 @@ impl Threads {
             number: -1,
             in_call: false,
             may_sleep: false,
+            must_wait: false,
             rewritten: false,
             borrowed: None,
             unblocked: Vec::new(),

@@ -23,6 +23,9 @@ impl World {
         let Some(node) = self.threads.get(&id).map(|thread| thread.node) else { return Ok(()) };
         let mut turn = self.schedule.turn(node, self.clock.now);
         let calls = turn.calls;
+        if let Some(thread) = self.threads.get_mut(&id) {
+            thread.must_wait = false;
+        }
         self.run_turn(id, next_event, &mut turn)?;
         self.threads.note_run(node);
         // One call may have begun in an earlier turn.

@@ -15,7 +15,7 @@ impl World {
     pub(super) fn futex(&mut self, id: Id) -> Result<Action, Trouble> {
         let (tracee, [address, operation, value, timeout, second, third]) = self.call_of(id)?;
         let operation = operation as i32;
-        if operation == crate::direct::PRIVATE_WAKE {
+        if operation & FUTEX_PRIVATE_FLAG != 0 && self.caller(id)?.deadline.is_none() {
             self.count_stop(id)?;
         }
         let key = self.futex_key(id, address, operation & FUTEX_PRIVATE_FLAG != 0)?;
@@ -26,7 +26,7 @@ impl World {
                 if self.caller(id)?.deadline.is_some_and(|deadline| deadline <= self.clock.now) {
                     return refuse(ETIMEDOUT);
                 }
-                if tracee.read_u32(address)? != value as u32 {
+                if !self.caller(id)?.must_wait && tracee.read_u32(address)? != value as u32 {
                     return refuse(EAGAIN);
                 }
                 let timeout = match timeout {

@@ -48,8 +48,12 @@ impl World {
             self.count_stop(id)?;
         }
         let mut events = [epoll_event { events: 0, u64: 0 }; EVENTS_MAX];
-        // SAFETY: `most` is at most the length of the array; no waiting.
-        let count = unsafe { epoll_wait(epoll.as_raw_fd(), events.as_mut_ptr(), most as i32, 0) };
+        let count = if self.caller(id)?.must_wait {
+            0
+        } else {
+            // SAFETY: `most` is at most the length of the array; no waiting.
+            unsafe { epoll_wait(epoll.as_raw_fd(), events.as_mut_ptr(), most as i32, 0) }
+        };
         let Ok(count) = usize::try_from(count) else {
             return Err(std::io::Error::last_os_error().into());
         };

@@ -50,7 +50,7 @@ const END: u64 = 0;
 const WOKEN: u64 = 1;
 const TOO_MANY: u64 = u64::MAX;
 /// The only operation at futexes that a stub performs.
-pub(crate) const PRIVATE_WAKE: i32 = libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG;
+const PRIVATE_WAKE: i32 = libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG;
 
 /// The memory that the stubs of the running process share with the tracer.
 #[repr(C)]
@@ -58,6 +58,8 @@ pub(crate) struct Shared {
     calls_left: u64,
     /// Room for two registers.
     saved: [u64; 2],
+    /// 1 if a stub has seen that the call at which the thread stops has to wait.
+    must_wait: u64,
     /// The descriptor of the file that was written, or the greatest number.
     written: u64,
     allowed: [u8; DESCRIPTORS],
@@ -91,6 +93,9 @@ std::arch::global_asm!(
     epoll_pwait = const libc::SYS_epoll_pwait,
     futex = const libc::SYS_futex,
     wake = const PRIVATE_WAKE,
+    wait = const libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG,
+    wait_bitset = const libc::FUTEX_WAIT_BITSET | libc::FUTEX_PRIVATE_FLAG,
+    must_wait = const clock::SHARED + offset_of!(Shared, must_wait),
     waiters = const clock::SHARED + offset_of!(Shared, waiters),
     saved = const clock::SHARED + offset_of!(Shared, saved),
     page = const clock::ADDRESS,
@@ -208,6 +213,7 @@ impl World {
         let Some(process) = self.processes.get(&id) else { return };
         let Some(shared) = self.clock.shared(process.node) else { return };
         shared.calls_left = calls.into();
+        shared.must_wait = 0;
         shared.written = u64::MAX;
         shared.allowed = *process.direct.allowed;
         let mut places = shared.waiters.iter_mut();
@@ -234,7 +240,10 @@ impl World {
                 self.threads.set_state(id, State::Ready(Next::Answer(0)));
             }
         }
-        let Shared { calls_left, written, .. } = *shared;
+        let Shared { calls_left, must_wait, written, .. } = *shared;
+        if let Some(thread) = self.threads.get_mut(&thread) {
+            thread.must_wait = must_wait == 1;
+        }
         if written != u64::MAX {
             // A process that has ended meanwhile has no descriptors.
             let _ = self.note_modified(thread, written);

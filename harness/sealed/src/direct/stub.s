@@ -49,9 +49,19 @@ breakwater_sealed_stub:
     mov edi, edi
     jmp 5f
 
+    # A wait at a futex whose value is as expected.
+10: cmp esi, {wait}
+    je 11f
+    cmp esi, {wait_bitset}
+    jne 2f
+11: cmp [rdi], edx
+    jne 2f
+    movabs rcx, {page}
+    jmp 12f
+
     # The page lists the address of each waiter, and then 0. A woken one gets the address 1.
 7:  cmp esi, {wake}
-    jne 2f
+    jne 10b
     test edx, edx
     jz 2f
     movabs rcx, {page}
@@ -92,6 +102,7 @@ breakwater_sealed_stub:
     test rax, rax
     jnz 6f
     mov rax, [rcx + {saved}]
+12: mov qword ptr [rcx + {must_wait}], 1
     jmp 2f
 6:  dec qword ptr [rcx + {left}]
     add qword ptr [rcx], {cost}
