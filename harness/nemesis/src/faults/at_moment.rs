@@ -1,9 +1,9 @@
 //! Crashes at exact moments of a sealed world: right before or after a sync or an answer of a node.
 //!
 //! They are variants of `power-loss`, `kill` and `partition` that only scenarios have, such as
-//! `all, after answer 17 of n2`, for a power loss also with `, torn` at the end. The fault begins to count when it is installed, and the tracer
-//! crashes the nodes in the middle of a system call. The orders go straight to the tracer, because
-//! no other platform knows such moments.
+//! `all, after answer 17 of n2`, for a power loss also with `, torn` at the end. The fault begins to
+//! count when it is installed, and the tracer crashes the nodes in the middle of a system call. The
+//! requests go straight to the tracer, because no other platform knows such moments.
 
 use std::collections::BTreeSet;
 use std::fmt;
