@@ -81,6 +81,7 @@ fn every_planted_bug_has_a_row_with_options_that_exist() {
         "## Found by simulation",
         "## Found by a workload",
         "## Found under a fault",
+        "## Modelled on published bugs",
         "## Rare bugs",
     ];
     let rows: Vec<_> = headings.iter().flat_map(|it| table(PLANTED_BUGS, it)).collect();

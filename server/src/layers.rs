@@ -3,7 +3,8 @@
 //! ```text
 //! client ──> api ──[request]──> driver ──[ReplicaLayer]──> replica
 //!             └──[forward]──> leader    ├──[StateMachineLayer]──> state machine
-//!                                       └──[log_store]──> log store
+//!                                       ├──[log_store]──> log store
+//!                                       └──[peer_sender]──> transport
 //! ```
 //!
 //! A layer gets the calls that are meant for the part behind it. It can observe, change or delay
@@ -18,10 +19,13 @@ use proto::client::{Pipeline, PipelineCut, PipelineSink};
 use proto::kv::pipelined_request::Request;
 use tonic::metadata::MetadataMap;
 
+use crate::driver::PeerSender;
 use crate::log_store::LogStore;
 use crate::replica::{CommittedEntry, Effects, Input, Replica};
+use crate::snapshot::SnapshotStaging;
 use crate::state_machine::{
-    AnyStateMachine, Applied, Query, QueryReply, StateMachineError, StateStore, StateStoreError,
+    AnyStateMachine, Applied, Query, QueryReply, SnapshotWork, StateMachineError, StateStore,
+    StateStoreError,
 };
 use crate::types::{GroupId, NodeId};
 
@@ -30,6 +34,11 @@ pub trait Layers: Debug + Send + Sync {
     /// The log store that the node uses in the place of `store`.
     fn log_store(&self, store: Box<dyn LogStore>) -> Box<dyn LogStore> {
         store
+    }
+
+    /// The sender that the node uses in the place of `peers`.
+    fn peer_sender(&self, peers: Box<dyn PeerSender>) -> Box<dyn PeerSender> {
+        peers
     }
 
     /// The layer in front of a group's replica.
@@ -103,6 +112,21 @@ pub trait StateMachineLayer: Debug + Send {
         query: &Query,
     ) -> Result<QueryReply, StateMachineError> {
         machine.query(query)
+    }
+
+    /// Called with the state when it was opened, before the state machine reads it.
+    fn after_open(&mut self, _state: &mut dyn StateStore) -> Result<(), StateStoreError> {
+        Ok(())
+    }
+
+    /// The work that finishes a snapshot of `state`, in the place of `work`.
+    fn snapshot_work(&self, _state: &dyn StateStore, work: SnapshotWork) -> SnapshotWork {
+        work
+    }
+
+    /// The staging area that the transport uses in the place of `staging`.
+    fn staging(&self, staging: Arc<dyn SnapshotStaging>) -> Arc<dyn SnapshotStaging> {
+        staging
     }
 
     /// Called with the old state before a snapshot takes its place.

@@ -92,6 +92,12 @@ bugs! {
     TokenGoesBack, "token-goes-back", "every other token of a lock is smaller by 1000 than it should be";
     TokenShared, "token-shared", "locks that are taken within 10000 log entries have the same token";
     KeepAliveIgnored, "keep-alive-ignored", "a keep-alive is answered, but the lease ends as if there had been none";
+    SnapshotUnreported, "snapshot-unreported", "a leader is not told that a snapshot was sent, and relies on the follower's answer";
+    TransferSticks, "transfer-sticks", "a node that has a part of one snapshot refuses all others";
+    ShortLogRefused, "short-log-refused", "a node does not start if its log ends before the snapshot that it has installed";
+    PositionApart, "position-apart", "the applied position is saved apart from the state, and before it";
+    MapRewritten, "map-rewritten", "a start writes the file of the shard map again, in place";
+    QueuedEntriesKept, "queued-entries-kept", "entries that replace others in the same group commit are not written";
     ChangeClearsVote, "change-clears-vote", "a node that switched its configuration in a term votes a second time in that term";
     InstallClearsVote, "install-clears-vote", "a node that is installing a snapshot votes a second time in a term";
     TransferOverridesVote, "transfer-overrides-vote", "a candidate to which leadership is handed over gets votes that were cast already";

@@ -9,6 +9,8 @@
 //! raft                  the same, for bugs in the state of raft-rs
 //! commands, old_state   log entries, their outcomes, and queries
 //! log                   the log store
+//! transfers             snapshots on their way between nodes
+//! saved_position        the opening of a state on disk, and its snapshots
 //! process               what surrounds a node: signals, its data directory, its peers
 //! rare                  a replica, its state machine and its log, for the rare bugs
 //! ```
@@ -40,6 +42,10 @@ mod rare;
 mod replica;
 #[cfg(feature = "plant")]
 mod requests;
+#[cfg(all(feature = "plant", feature = "store"))]
+mod saved_position;
+#[cfg(feature = "plant")]
+mod transfers;
 
 pub use bug::{BUGS, Bug, RARE_BUGS};
 #[cfg(feature = "plant")]

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use proto::client::{Pipeline, PipelineCut};
 use proto::kv::pipelined_request::Request;
+use server::driver::PeerSender;
 use server::layers::{Forwarded, Layers, NoLayers, ReplicaLayer, StateMachineLayer};
 use server::log_store::LogStore;
 use server::types::{GroupId, NodeId};
@@ -16,6 +17,7 @@ use crate::commands::Commands;
 use crate::log::BuggyLog;
 use crate::old_state::KeptState;
 use crate::rare::RareState;
+use crate::transfers::{OneTransfer, ReportsFailures};
 use crate::{Bug, RARE_BUGS, replica, requests};
 
 /// A write of the log, with its sync, that takes longer than this is late.
@@ -82,15 +84,29 @@ impl Layers for Planted {
         Box::new(BuggyLog::new(Arc::clone(&self.shared), store))
     }
 
+    fn peer_sender(&self, peers: Box<dyn PeerSender>) -> Box<dyn PeerSender> {
+        match self.shared.bug {
+            Bug::SnapshotUnreported => Box::new(ReportsFailures(peers)),
+            _ => peers,
+        }
+    }
+
     fn replica(&self, _group: GroupId) -> Box<dyn ReplicaLayer> {
         replica::layer(&self.shared)
     }
 
-    fn state_machine(&self, _group: GroupId) -> Box<dyn StateMachineLayer> {
+    #[cfg_attr(not(feature = "store"), expect(unused_variables, reason = "nothing is on disk"))]
+    fn state_machine(&self, group: GroupId) -> Box<dyn StateMachineLayer> {
         match self.shared.bug {
             Bug::RestoreWithoutClear | Bug::SnapshotIgnored => {
                 Box::new(KeptState::new(self.shared.bug))
             }
+            Bug::TransferSticks => Box::new(OneTransfer),
+            #[cfg(feature = "store")]
+            Bug::PositionApart => match self.process.state_directory(group) {
+                Some(directory) => Box::new(crate::saved_position::SavedPosition { directory }),
+                None => Box::new(NoLayers),
+            },
             bug if Commands::has(bug) => Box::new(Commands::new(Arc::clone(&self.shared))),
             bug if RARE_BUGS.contains(&bug) => Box::new(RareState::new(bug)),
             _ => Box::new(NoLayers),
@@ -224,6 +240,6 @@ pub(crate) struct Lease {
     until: AtomicU64,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

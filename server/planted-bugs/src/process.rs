@@ -4,7 +4,7 @@
 use std::error::Error;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,6 +14,7 @@ use server::cli::{self, ServeArgs};
 use server::layers::Forwarded;
 use server::log_store::LogStore;
 use server::state_machine::{Changes, RocksdbStateStores, StateStore, StateStores};
+use server::types::GroupId;
 use server::{ServerConfig, Storage};
 
 use crate::datagrams::Datagrams;
@@ -86,6 +87,11 @@ impl Process {
                 // Without the copy the bug does not show.
                 let _ = fs::copy(data.join("meta.json"), data.with_extension("identity"));
             }
+            Bug::MapRewritten => {
+                // The first start has no map yet.
+                let file = data.join("shards");
+                let _ = fs::read(&file).and_then(|map| fs::write(&file, map));
+            }
             Bug::DamagedStateAnew => {
                 if let Err(error) = begin_damaged_states_anew(config, data, &mut *log) {
                     tracing::warn!("begin the states anew: {error}");
@@ -94,6 +100,11 @@ impl Process {
             _ => {}
         }
         log
+    }
+
+    /// The directory of a group's state and snapshots, if they are on disk.
+    pub(crate) fn state_directory(&self, group: GroupId) -> Option<PathBuf> {
+        Some(data(self.config.as_ref()?)?.join("state").join(group.0.to_string()))
     }
 
     /// Sends a request as datagrams, if it goes that way; otherwise returns it.

@@ -63,11 +63,13 @@ impl<S: StateStores> Machine<S> {
         group: GroupId,
         config: &MachinesConfig,
     ) -> Result<Machine<S>, StateMachineError> {
-        let mut machine = StateMachine::new(states.open(group)?, StateMachineConfig::default())?;
+        let mut store = states.open(group)?;
+        let mut layer = config.layers.state_machine(group);
+        layer.after_open(&mut store)?;
+        let mut machine = StateMachine::new(store, StateMachineConfig::default())?;
         machine.report_events();
         let feed = WatchFeed::new(config.watch, LogIndex(machine.revision()));
         let metrics = config.metrics.group(group.0);
-        let layer = config.layers.state_machine(group);
         let mut opened = Machine { machine, layer, feed, metrics, scattered: None };
         opened.end_watches();
         opened.measure();
@@ -116,7 +118,8 @@ impl<S: StateStores> Machine<S> {
 
     /// Begins a snapshot; see [`StateMachine::begin_snapshot`].
     pub fn begin_snapshot(&mut self, first: &Configuration) -> SnapshotWork {
-        self.machine.begin_snapshot(first)
+        let work = self.machine.begin_snapshot(first);
+        self.layer.snapshot_work(self.machine.store(), work)
     }
 
     fn measure(&self) {
@@ -147,7 +150,8 @@ impl<S: StateStores> Machine<S> {
             leases: self.machine.living_leases()?,
             snapshot: snapshots.first().map(|it| (it.position(), it.configuration().clone())),
         };
-        Ok(AddedState { state, watches: self.feed.hub(), snapshots, staging: store.staging() })
+        let staging = self.layer.staging(store.staging());
+        Ok(AddedState { state, watches: self.feed.hub(), snapshots, staging })
     }
 }
 

@@ -137,6 +137,7 @@ impl Node {
         on_damage: OnDamage,
     ) -> Result<Node, StartError> {
         let mut log = config.layers.log_store(log);
+        let peers = config.layers.peer_sender(peers);
         let groups = bootstrap(&config, &mut *log)?;
         let machines_config = MachinesConfig {
             watch: watch_limits(groups.len()),
