@@ -14,6 +14,7 @@ use std::{io, mem};
 use iced_x86::{Decoder, DecoderOptions, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 
 use crate::WorldError;
+use crate::breakpoints::BREAKPOINT;
 use crate::log::hash;
 use crate::tables::Id;
 use crate::tracee::{Registers, Stop, Tracee, Until, rewind_to_call};
@@ -130,6 +131,14 @@ fn interrupt(waiter: &mut Waiter, thread: Tracee) -> Result<Option<Stop>, NoStop
                 let number = mem::replace(&mut registers.orig_rax, u64::MAX);
                 rewind_to_call(&mut registers, number);
                 thread.set_registers(&registers)?;
+            }
+            // It ran into a breakpoint just before the signal arrived, and does so again later.
+            Stop::Signal(libc::SIGTRAP) => {
+                let mut registers = thread.registers()?;
+                registers.rip -= 1;
+                if thread.read_code(registers.rip) == [BREAKPOINT] {
+                    thread.set_registers(&registers)?;
+                }
             }
             // An instruction faulted just before the signal arrived, and faults again later.
             Stop::Signal(_) => {}

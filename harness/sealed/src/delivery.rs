@@ -152,9 +152,6 @@ impl World {
 
     /// Handles a signal that a thread is about to receive.
     pub(crate) fn signalled(&mut self, id: Id, signal: i32) -> Result<(), WorldError> {
-        if signal == libc::SIGTRAP {
-            self.halt_at_breakpoint(id)?;
-        }
         let Some(thread) = self.threads.get_mut(&id) else { return Ok(()) };
         let node = thread.node;
         if std::mem::take(&mut thread.restarts) {

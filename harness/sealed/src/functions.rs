@@ -12,25 +12,136 @@ use object::{
 };
 
 /// The sections with Go's table: in programs with fixed addresses, and in the others.
-const GO_SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];
+pub(crate) const GO_SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];
 /// The first number of that table in Go 1.18, and since 1.20.
 const GO_MAGIC: [u32; 2] = [0xffff_fff0, 0xffff_fff1];
 
+/// Names the result of [`own`] in the cache. Must change with its rules.
+#[cfg(target_arch = "x86_64")]
+pub(crate) const OWN_VERSION: &str = "own functions, version 1";
+/// The beginnings of the names of the operating system's libraries.
+const SYSTEM_LIBRARIES: [&str; 12] = [
+    "ld-",
+    "libc.",
+    "libc-",
+    "libc++",
+    "libdl",
+    "libgcc_s",
+    "libm.",
+    "libm-",
+    "libnss",
+    "libpthread",
+    "librt",
+    "libstdc++",
+];
+/// Programs whose functions say nothing about the code that they run. A version may follow.
+#[cfg(target_arch = "x86_64")]
+const INTERPRETERS: [&str; 12] = [
+    "bash", "beam.smp", "dash", "dotnet", "java", "lua", "node", "perl", "php", "pypy", "python",
+    "ruby",
+];
+/// The standard libraries of Rust and C++, and the first names of Go's packages.
+const RUNTIMES: &str = "alloc compiler_builtins core hashbrown std __gnu_cxx __rustc";
+const GO_RUNTIME: &str = "bufio bytes cmp compress container context crypto database embed encoding \
+    errors expvar flag fmt go hash html internal io iter log maps math mime net os path reflect regexp \
+    runtime slices sort strconv strings sync syscall text time type unicode unique vendor weak";
+/// Traits of Rust that are mostly derived.
+const DERIVED: [&str; 5] = ["clone", "cmp", "default", "fmt", "hash"];
+
 /// A function.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Function {
+#[non_exhaustive]
+pub struct Function {
     /// The place of its first instruction in the file.
-    pub(crate) offset: u64,
+    pub offset: u64,
     /// As in the source code, without parameters.
-    pub(crate) name: String,
+    pub name: String,
 }
 
 impl Function {
-    /// Whether its name is this one, or ends with it after a module, type or package.
+    #[cfg(target_arch = "x86_64")]
     pub(crate) fn is_named(&self, wanted: &str) -> bool {
-        let before = self.name.strip_suffix(wanted);
-        before.is_some_and(|before| before.is_empty() || before.ends_with(['.', ':', '/']))
+        is_named(&self.name, wanted)
     }
+}
+
+/// Whether a name is the wanted one, or ends with it after a module, type or package.
+pub(crate) fn is_named(name: &str, wanted: &str) -> bool {
+    let before = name.strip_suffix(wanted);
+    before.is_some_and(|before| before.is_empty() || before.ends_with(['.', ':', '/']))
+}
+
+/// A number for the name of a function, which is the same in every run and version of its program.
+pub fn id(name: &str) -> u64 {
+    // JSON readers keep 53 bits.
+    crate::log::hash(0, name.as_bytes()) >> 11
+}
+
+/// The package of a function of Go, the first two parts of a path in Rust or C++, or the first word
+/// of a name in C.
+pub fn module(name: &str) -> &str {
+    let name = match name.split_once(" as ") {
+        // A trait for a type parameter or a primitive type belongs to the module of the trait.
+        Some((of_type, of_trait)) if !of_type.contains("::") => of_trait,
+        _ => name,
+    };
+    let name = name.trim_start_matches(['<', '&', '*', '(', '[']);
+    let name =
+        ["mut ", "const ", "dyn "].iter().fold(name, |name, word| name.trim_start_matches(word));
+    let path = name.split(['<', '[', '(', ' ', '{']).next().unwrap_or(name);
+    let end = if path.contains("::") {
+        path.match_indices("::").take(2).last().map(|(end, _)| end)
+    } else {
+        let last = path.rfind('/').unwrap_or(0);
+        path[last..]
+            .find('.')
+            .map(|dot| last + dot)
+            .or_else(|| path.find('_').filter(|end| *end > 0))
+    };
+    &path[..end.unwrap_or(path.len())]
+}
+
+/// Whether a function belongs to the runtime or the standard library of its language.
+pub(crate) fn is_of_runtime(name: &str) -> bool {
+    let first = module(name).split([':', '/']).next().unwrap_or_default();
+    let is_among = |names: &str| names.split(' ').any(|known| known == first);
+    if name.contains("::") {
+        let of_core = name.split_once(" as core::").map_or("", |(_, of_core)| of_core);
+        is_among(RUNTIMES) || DERIVED.iter().any(|module| of_core.starts_with(module))
+    } else {
+        name.starts_with(['_', '.']) || name.contains('.') && is_among(GO_RUNTIME)
+    }
+}
+
+fn file_name(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+/// Whether this file is a library of the operating system.
+pub(crate) fn is_of_system(path: &Path) -> bool {
+    SYSTEM_LIBRARIES.iter().any(|start| file_name(path).starts_with(start))
+}
+
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn is_interpreter(program: &Path) -> bool {
+    INTERPRETERS.contains(
+        &file_name(program).trim_end_matches(|sign: char| sign.is_ascii_digit() || sign == '.'),
+    )
+}
+
+/// Reads the functions of a file that coverage watches: those that belong neither to its language nor
+/// to the operating system. A function with several names has the first one.
+///
+/// # Errors
+/// Fails if the file cannot be read, or is no program or library.
+pub fn own(path: &Path) -> io::Result<Vec<Function>> {
+    if is_of_system(path) {
+        return Ok(Vec::new());
+    }
+    let mut own =
+        Vec::from_iter(read(path)?.into_iter().filter(|function| !is_of_runtime(&function.name)));
+    own.dedup_by_key(|function| function.offset);
+    Ok(own)
 }
 
 /// Reads the functions of a file, in the order of their places.
@@ -118,6 +229,25 @@ mod tests {
         let address = std::hint::black_box(demangle as fn(&str) -> String) as *const [u8; 16];
         // SAFETY: code can be read.
         assert_eq!(code, unsafe { *address });
+    }
+
+    #[test]
+    fn functions_belong_to_modules_and_those_of_the_language_are_left_out() {
+        for (name, expected, is_own) in [
+            ("go.etcd.io/etcd/wal.(*WAL).cut", "go.etcd.io/etcd/wal", true),
+            ("main.main.func1", "main", true),
+            ("net/http.(*conn).serve", "net/http", false),
+            ("type:.eq.a/b.T", "type:", false),
+            ("server::log::Log<T>::sync", "server::log", true),
+            ("<server::log::Log as core::ops::drop::Drop>::drop", "server::log", true),
+            ("<server::log::Log as core::fmt::Debug>::fmt", "server::log", false),
+            ("<&mut T as core::future::Future>::poll", "core::future", false),
+            ("rocksdb::DBImpl::Flush", "rocksdb::DBImpl", true),
+            ("raft_recover", "raft", true),
+            ("log_append", "log", true),
+        ] {
+            assert_eq!((module(name), !is_of_runtime(name)), (expected, is_own), "{name}");
+        }
     }
 
     #[test]

@@ -1,26 +1,19 @@
-//! Performs a [`Halt`]: sets breakpoints, and lets go of a process.
+//! Performs a [`Halt`]: lets go of a process at its time or function.
 //!
 //! Nothing here takes virtual time or draws a number, so the world is the same up to its halt.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::calls::Mapping;
+use crate::breakpoints::{Breakpoints, NAMES_MAX, Search};
 use crate::clock::WALL_START;
-use crate::functions::{self, Function};
 use crate::halt::{HALTED, Halt, Halted};
 use crate::tables::Id;
 use crate::tracee::{Tracee, rewind_to_call};
 use crate::world::World;
 use crate::{WorldError, places, signals};
 
-/// The instruction `int3`.
-const BREAKPOINT: u8 = 0xcc;
-/// Most names in a result.
-const NAMES_MAX: usize = 10;
 /// Time between two looks for the request to stop.
 const LOOK: Duration = Duration::from_millis(50);
 
@@ -28,22 +21,11 @@ const LOOK: Duration = Duration::from_millis(50);
 pub(crate) struct Halting {
     halt: Halt,
     has_begun: bool,
-    /// The functions with the wanted name, by file.
-    found: BTreeMap<String, Vec<Function>>,
-    similar: BTreeSet<String>,
-    /// The name and the replaced byte at each address, in any process of the node.
-    breakpoints: BTreeMap<u64, (String, u8)>,
 }
 
 impl Halting {
     pub(crate) fn new(halt: Halt) -> Halting {
-        Halting {
-            halt,
-            has_begun: false,
-            found: BTreeMap::new(),
-            similar: BTreeSet::new(),
-            breakpoints: BTreeMap::new(),
-        }
+        Halting { halt, has_begun: false }
     }
 
     /// The time of the world at which it begins, if that is still to come.
@@ -51,29 +33,21 @@ impl Halting {
         (!self.has_begun).then_some(self.halt.from.saturating_sub(WALL_START))
     }
 
-    fn functions_in(&mut self, file: &str, wanted: &str) -> Vec<Function> {
-        let found = self.found.entry(file.to_owned()).or_insert_with(|| {
-            // A file without readable symbols has no function to stop at.
-            let all = functions::read(file.as_ref()).unwrap_or_default();
-            let last_part = wanted.rsplit(['.', ':']).next().unwrap_or(wanted).to_lowercase();
-            let similar =
-                all.iter().filter(|function| function.name.to_lowercase().contains(&last_part));
-            self.similar.extend(similar.take(NAMES_MAX).map(|function| function.name.clone()));
-            all.into_iter().filter(|function| function.is_named(wanted)).collect()
-        });
-        found.clone()
+    /// The function of this node at which it halts now, if there is one.
+    pub(crate) fn awaited_function(&self, node: u16) -> Option<&str> {
+        self.halt.function.as_deref().filter(|_| self.has_begun && node == self.halt.node)
     }
 
     /// The result if the world ends first.
-    fn missed(&self) -> Halted {
-        let names = self.found.values().flatten().map(|function| function.name.clone());
-        let names = BTreeSet::from_iter(names);
-        match (self.found.is_empty(), names.is_empty()) {
-            (true, _) => Halted::NotRunning,
-            (false, true) => {
-                Halted::NoFunction(self.similar.iter().take(NAMES_MAX).cloned().collect())
+    fn missed(&self, breakpoints: &Breakpoints) -> Halted {
+        match self.halt.function.as_ref().and_then(|name| breakpoints.searches.get(name)) {
+            None => Halted::NotRunning,
+            Some(Search { found, similar }) if found.is_empty() => {
+                Halted::NoFunction(similar.iter().take(NAMES_MAX).cloned().collect())
             }
-            (false, false) => Halted::NotCalled(names.into_iter().take(NAMES_MAX).collect()),
+            Some(Search { found, .. }) => {
+                Halted::NotCalled(found.values().take(NAMES_MAX).cloned().collect())
+            }
         }
     }
 }
@@ -87,7 +61,7 @@ fn write(halted: &Halted) -> io::Result<()> {
 }
 
 impl World {
-    /// Halts, or sets the breakpoints, if the time has come.
+    /// Halts, or begins to wait for the function, if the time has come.
     pub(crate) fn halt_if_due(&mut self) -> Result<(), WorldError> {
         let is_due =
             |halting: &&mut Halting| halting.begins().is_some_and(|time| time <= self.clock.now);
@@ -95,12 +69,6 @@ impl World {
         halting.has_begun = true;
         let node = halting.halt.node;
         if halting.halt.function.is_some() {
-            let own = self.processes.values().filter(|process| process.node == node);
-            for thread in
-                own.filter_map(|process| process.threads.last().copied()).collect::<Vec<Id>>()
-            {
-                self.set_breakpoints(thread).map_err(WorldError::Trace)?;
-            }
             return Ok(());
         }
         let main = self.nodes.get(&node).and_then(|node| self.processes.get(&node.main?));
@@ -112,57 +80,12 @@ impl World {
         }
     }
 
-    /// Sets the breakpoints in the code of a thread's process that has none yet.
-    pub(crate) fn set_breakpoints(&mut self, id: Id) -> io::Result<()> {
-        let (Some(halting), Some(thread)) = (&mut self.halting, self.threads.get(&id)) else {
-            return Ok(());
-        };
-        let is_wanted = halting.has_begun && thread.node == halting.halt.node;
-        let Some(wanted) = halting.halt.function.clone().filter(|_| is_wanted) else {
-            return Ok(());
-        };
-        let maps = self.enclosure.about(thread.tracee.0, "maps")?;
-        let maps = String::from_utf8_lossy(&maps);
-        let memory = self.enclosure.memory_of(thread.tracee.0)?;
-        for mapping in maps.lines().filter_map(Mapping::parse).filter(|mapping| mapping.is_code) {
-            for function in halting.functions_in(mapping.file, &wanted) {
-                let Some(address) = mapping.address_of(function.offset) else { continue };
-                let [byte] = thread.tracee.read_code(address);
-                if byte != BREAKPOINT {
-                    memory.write_all_at(&[BREAKPOINT], address)?;
-                    halting.breakpoints.insert(address, (function.name, byte));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Halts if a thread that has got SIGTRAP is at a breakpoint.
-    pub(crate) fn halt_at_breakpoint(&mut self, id: Id) -> Result<(), WorldError> {
-        let (Some(halting), Some(thread)) = (&self.halting, self.threads.get(&id)) else {
-            return Ok(());
-        };
-        let tracee = thread.tracee;
-        let mut registers = tracee.registers().map_err(WorldError::Trace)?;
-        registers.rip -= 1;
-        let breakpoint = halting.breakpoints.get(&registers.rip);
-        let Some((name, _)) = breakpoint.filter(|_| thread.node == halting.halt.node) else {
-            return Ok(());
-        };
-        for (&address, (_, byte)) in &halting.breakpoints {
-            if tracee.read_code(address) == [BREAKPOINT] {
-                tracee.overwrite(address, &[*byte]).map_err(WorldError::Trace)?;
-            }
-        }
-        tracee.set_registers(&registers).map_err(WorldError::Trace)?;
-        self.hand_over(id, Some(name.clone()))
-    }
-
     /// Lets go of the process of a thread, and waits until the world is asked to stop.
-    fn hand_over(&mut self, id: Id, function: Option<String>) -> Result<(), WorldError> {
+    pub(crate) fn hand_over(&mut self, id: Id, function: Option<String>) -> Result<(), WorldError> {
         self.halting = None;
         let thread = self.threads.get(&id).ok_or(WorldError::Lost)?;
         let process = self.processes.get(&thread.process).ok_or(WorldError::Lost)?;
+        process.armed.remove(thread.tracee).map_err(WorldError::Trace)?;
         for other in process.threads.iter().filter_map(|other| self.threads.get(other)) {
             if self.sleeps(other.tracee) {
                 other
@@ -187,7 +110,7 @@ impl World {
 
     /// Tells why a world that ends has not halted.
     pub(crate) fn write_missed_halt(&self) -> io::Result<()> {
-        self.halting.as_ref().map_or(Ok(()), |halting| write(&halting.missed()))
+        self.halting.as_ref().map_or(Ok(()), |halting| write(&halting.missed(&self.breakpoints)))
     }
 }
 

@@ -12,6 +12,8 @@
 //!        ├─ lifecycle  threads and processes         network    TCP and UDP that the tracer carries
 //!        ├─ delivery   signals                       clock      one time, and a wall clock per node
 //!        ├─ log        every call, for comparisons   enclosure  namespaces and mounts
+//!        ├─ observing  events of nodes               striking   faults that begin at them
+//!        ├─ breakpoints  first calls of functions    stacks     the callers of an event
 //!        └─ disks      what was not synced, and their faults
 //! ```
 //!
@@ -23,14 +25,19 @@
 mod cache;
 mod call_names;
 mod compare;
+pub mod events;
 mod fingerprint;
+pub mod functions;
 pub mod halt;
 mod host_files;
 mod log;
 pub mod orders;
 mod places;
 pub mod requests;
+pub mod triggers;
 
+#[cfg(target_arch = "x86_64")]
+mod breakpoints;
 #[cfg(target_arch = "x86_64")]
 mod busy_wait;
 #[cfg(target_arch = "x86_64")]
@@ -50,8 +57,6 @@ mod enclosure;
 #[cfg(target_arch = "x86_64")]
 mod files;
 #[cfg(target_arch = "x86_64")]
-mod functions;
-#[cfg(target_arch = "x86_64")]
 mod halting;
 #[cfg(target_arch = "x86_64")]
 mod instructions;
@@ -63,6 +68,8 @@ mod lifecycle;
 mod network;
 #[cfg(target_arch = "x86_64")]
 mod nodes;
+#[cfg(target_arch = "x86_64")]
+mod observing;
 #[cfg(target_arch = "x86_64")]
 mod refusals;
 #[cfg(target_arch = "x86_64")]
@@ -76,7 +83,11 @@ mod schedule;
 #[cfg(target_arch = "x86_64")]
 mod signals;
 #[cfg(target_arch = "x86_64")]
+mod stacks;
+#[cfg(target_arch = "x86_64")]
 mod start;
+#[cfg(target_arch = "x86_64")]
+mod striking;
 #[cfg(target_arch = "x86_64")]
 mod switches;
 #[cfg(target_arch = "x86_64")]
@@ -146,6 +157,10 @@ pub struct Setup {
     pub halt: Option<halt::Halt>,
     /// The number of processors that programs see, up to 64. By default it follows from the seed.
     pub processors: Option<u32>,
+    /// The faults that begin at events.
+    pub strikes: Vec<triggers::Strike>,
+    /// Asks for records of events.
+    pub observe: Option<events::Observe>,
 }
 
 /// The end of a world, and what it noticed.
@@ -162,6 +177,8 @@ pub struct Outcome {
     pub files: HostFiles,
     /// The places of the machine that were read-only, because they could get no overlay.
     pub read_only: Vec<String>,
+    /// The records that [`Setup::observe`] asked for.
+    pub observed: Option<events::Observed>,
 }
 
 /// A call that a program made, and that the world refused.

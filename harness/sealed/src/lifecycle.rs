@@ -28,8 +28,10 @@ impl World {
         } else {
             let node = self.processes.get(&old).map_or(0, |process| process.node);
             let new = self.add_process(node, made)?;
+            let armed = self.processes.get(&old).map(|process| process.armed.clone());
             if let Some(process) = self.processes.get_mut(&new) {
                 process.parent = Some(old);
+                process.armed = armed.unwrap_or_default();
             }
             new
         };

@@ -6,10 +6,12 @@ use libc::SIGTERM;
 use serde_json::Value;
 
 use crate::WorldError;
+use crate::events::Kind;
 use crate::orders::{ANSWER_MAX, DiskOrder, NodeState, Order};
 use crate::places::RUN;
 use crate::requests::{PacketFaults, Request};
 use crate::start::Program;
+use crate::striking::Occurrence;
 use crate::tables::{Id, Next, Wait};
 use crate::world::{Action, Trouble, World};
 
@@ -25,7 +27,12 @@ impl World {
         tracee.read(call.rdi, &mut request)?;
         let obeyed = match serde_json::from_slice(&request) {
             Ok(order) => Ok(self.obey(order)),
-            Err(_) => serde_json::from_slice(&request).map(|request| self.serve(request)),
+            Err(_) => match serde_json::from_slice(&request) {
+                Ok(Request::NextStrike) if self.striking.lets_wait() => {
+                    return Ok(Action::Wait(Wait::Strike, u64::MAX));
+                }
+                request => request.map(|request| self.serve(request)),
+            },
         };
         let answer = match obeyed {
             Ok(obeyed) => match obeyed {
@@ -65,21 +72,25 @@ impl World {
                     folder: RUN.into(),
                     log,
                 };
+                self.striking.down.remove(&node);
                 self.start_node(node, &program)?;
                 json(serde_json::to_value(self.state(node)))
             }
             Order::Kill(node) => {
+                self.striking.down.remove(&node);
                 self.kill_node(node)?;
                 json(serde_json::to_value(self.state(node)))
             }
             Order::Pause(node) | Order::Resume(node) => {
                 let is_pause = matches!(order, Order::Pause(_));
+                let is_struck = self.striking.down.contains_key(&node);
                 if let Some(node) = self.nodes.get_mut(&node) {
-                    node.is_paused = is_pause && node.main.is_some();
+                    node.is_paused = is_pause && (node.main.is_some() || is_struck);
                 }
                 json(serde_json::to_value(self.state(node)))
             }
             Order::Terminate(node) => {
+                self.striking.down.remove(&node);
                 let own = self.processes.iter().filter(|(_, process)| process.node == node);
                 for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
                     self.send_signal(process, SIGTERM);
@@ -134,6 +145,7 @@ impl World {
         let now = self.clock.now;
         let answer = match request {
             Request::PowerOff(node) => {
+                self.striking.down.remove(&node);
                 self.power_off(node)?;
                 serde_json::to_value(self.state(node))
             }
@@ -146,8 +158,19 @@ impl World {
                 serde_json::to_value(self.network.links.probe(now, link, packets, size, spacing))
             }
             Request::Disk(node, request) => self.disks.answer(node, request)?,
-            Request::TearAtCrash(seed) => {
-                self.disks.tear_seed = Some(seed);
+            Request::Begin => {
+                self.striking.begin(now);
+                Ok(Value::Null)
+            }
+            Request::Role(node, name) => {
+                let event = Occurrence { node, thread: None, kind: Kind::Role, name };
+                self.observe(event)?.map_or(Ok(()), |strike| self.strike(strike))?;
+                Ok(Value::Null)
+            }
+            Request::NextStrike => serde_json::to_value(self.striking.struck.pop_front()),
+            Request::HealStrike(index) => serde_json::to_value(self.heal_strike(index)),
+            Request::EndStrikes => {
+                self.end_strikes();
                 Ok(Value::Null)
             }
             Request::PacketCounters => serde_json::to_value(&self.network.links.packets),
@@ -156,9 +179,10 @@ impl World {
     }
 
     fn state(&self, node: u16) -> NodeState {
+        let struck = self.striking.down.get(&node).map(|(_, process)| *process);
         let Some(node) = self.nodes.get(&node) else { return NodeState::Gone { status: None } };
         let main = node.main.and_then(|main| self.processes.get(&main));
-        match main.map(|process| process.inside) {
+        match main.map(|process| process.inside).or(struck) {
             None => NodeState::Gone { status: node.status },
             Some(pid) if node.is_paused => NodeState::Paused { pid },
             Some(pid) => NodeState::Running { pid },

@@ -33,9 +33,19 @@ pub enum Request {
     PacketCounters,
     /// Concerns the disk of a node.
     Disk(u16, DiskRequest),
-    /// Lets the next crash point keep a random part of the unsynced changes, drawn from this seed,
-    /// if it is a power loss. Answered by nothing.
-    TearAtCrash(u64),
+    /// Says that the run begins, from which the times of strikes and events count. Answered by
+    /// nothing.
+    Begin,
+    /// Says that a node was seen in another role. Answered by nothing.
+    Role(u16, String),
+    /// Waits for the next strike. Answered by [`Struck`](crate::triggers::Struck), and by nothing
+    /// after the last one.
+    NextStrike,
+    /// Ends the cut or the pause of the strike with this index. Answered by the nodes that it has
+    /// killed, and that are to be started now.
+    HealStrike(usize),
+    /// Gives up the strikes whose event has not come. Answered by nothing.
+    EndStrikes,
 }
 
 /// A request about the disk of a node.

@@ -111,7 +111,7 @@ fn read(mut answer: File, tracer: Pid) -> io::Result<Vec<u8>> {
         if !matches!(poll(&mut polled, PollTimeout::from(LOOK)), Ok(1..)) {
             continue;
         }
-        let mut part = [0; 4096];
+        let mut part = [0; 64 << 10];
         match answer.read(&mut part)? {
             0 => return Ok(text),
             count => text.extend_from_slice(&part[..count]),

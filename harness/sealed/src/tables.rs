@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use rand_chacha::ChaCha8Rng;
 
+use crate::breakpoints::Armed;
 use crate::direct::Direct;
 use crate::disks::OpenFile;
 use crate::files::Opened;
@@ -56,6 +57,7 @@ pub(crate) struct Process {
     pub(crate) on_disks: BTreeMap<i32, Option<Arc<OpenFile>>>,
     pub(crate) descriptors: BTreeMap<i32, Descriptor>,
     pub(crate) direct: Direct,
+    pub(crate) armed: Armed,
     /// Descriptors from which it reads signals, each with the set of its signals.
     pub(crate) signal_files: BTreeMap<i32, u64>,
 }
@@ -75,6 +77,7 @@ impl Process {
             on_disks: BTreeMap::new(),
             descriptors: BTreeMap::new(),
             direct: Direct::default(),
+            armed: Armed::default(),
             signal_files: BTreeMap::new(),
         })
     }

@@ -44,7 +44,7 @@ pub(crate) struct Thread {
     pub(crate) deadline: Option<u64>,
     /// Hash of the data of the current call.
     pub(crate) data: u64,
-    /// Whether the current call was counted for a crash.
+    /// Whether the current call was looked at for events.
     pub(crate) is_counted: bool,
     /// Whether a signal has ended the current call, and `SA_RESTART` applies to it.
     pub(crate) restarts: bool,
@@ -114,6 +114,8 @@ pub(crate) enum Wait {
     Disk(u16),
     /// Something that only the kernel knows, such as a lock. The thread sleeps there.
     Kernel,
+    /// The next strike.
+    Strike,
     /// Nothing: the first thread of a process has left before the others.
     Left,
 }

@@ -1,7 +1,9 @@
 //! The turn of one thread: it runs from stop to stop until it waits, ends, or must give way.
 
 use crate::WorldError;
+use crate::breakpoints::Trap;
 use crate::clock::SECOND;
+use crate::events::Kind;
 use crate::schedule::Turn;
 use crate::tables::{Id, Next, State, Wait};
 use crate::tracee::{Stop, Until, set_arguments};
@@ -35,7 +37,9 @@ impl World {
 
     fn run_turn(&mut self, id: Id, next_event: u64, turn: &mut Turn) -> Result<(), WorldError> {
         for _ in 0..STOPS_MAX {
-            let state = self.threads.get(&id).map(|thread| thread.state());
+            let thread =
+                self.threads.get(&id).filter(|thread| !self.striking.holds(thread.node, id));
+            let state = thread.map(|thread| thread.state());
             let Some(&State::Ready(next)) = state else { return Ok(()) };
             self.threads.set_state(id, State::Ready(Next::Run));
             if next == Next::Again {
@@ -45,8 +49,12 @@ impl World {
                 continue;
             }
             let limit = next_event.min(self.clock.now + CLOCK_SLICE);
-            let stop = self.resume(id, next, limit, turn)?;
+            let (stop, awaited) = self.resume(id, next, limit, turn)?;
             self.notice_wakes_in_kernel()?;
+            if let Some(function) = awaited {
+                self.reached(id, function)?;
+                continue;
+            }
             match stop {
                 Stop::Ended(status) => return self.thread_ended(id, status),
                 Stop::Call => {
@@ -73,14 +81,15 @@ impl World {
         Ok(())
     }
 
-    /// Continues a thread, and waits for its next stop.
+    /// Continues a thread, and waits for its next stop. Also returns the function there, if
+    /// something waits for it.
     fn resume(
         &mut self,
         id: Id,
         next: Next,
         limit: u64,
         turn: &mut Turn,
-    ) -> Result<Stop, WorldError> {
+    ) -> Result<(Stop, Option<String>), WorldError> {
         let thread = self.threads.get_mut(&id).ok_or(WorldError::Lost)?;
         let tracee = thread.tracee;
         let signal = std::mem::take(&mut thread.signal);
@@ -93,15 +102,18 @@ impl World {
             }
             Next::Perform => thread.in_call = true,
             Next::Leave => self.record(id, 0)?,
-            Next::Woken => return self.waiter.wait(tracee).map_err(|why| self.no_stop(id, why)),
+            Next::Woken => {
+                let stop = self.waiter.wait(tracee).map_err(|why| self.no_stop(id, why))?;
+                return Ok((stop, None));
+            }
             Next::Run | Next::Again | Next::BusyWait => {}
         }
+        self.set_breakpoints(id).map_err(WorldError::Trace)?;
         let thread = self.threads.get(&id).ok_or(WorldError::Lost)?;
         let process = thread.process;
         let node = thread.node;
         let until = if thread.in_call { Until::CallEnd } else { Until::Event };
-        // A crash point counts writes.
-        let direct_calls = if self.awaited.is_some() { 0 } else { turn.calls };
+        let direct_calls = if self.heeds(Kind::is_of_socket) { 0 } else { turn.calls };
         self.clock.show(node, limit);
         self.begin_direct(process, direct_calls);
         self.threads.note_run(node);
@@ -110,14 +122,25 @@ impl World {
         } else {
             tracee.resume(until, signal).map_err(WorldError::Trace)?;
             if self.leaves_first(id) {
-                return Ok(Stop::Other);
+                return Ok((Stop::Other, None));
             }
             self.wait_for_stop(id, signal != 0)
         };
-        let stop = stop.map_err(|why| self.no_stop(id, why))?;
+        let mut stop = stop.map_err(|why| self.no_stop(id, why))?;
+        let mut awaited = None;
+        while stop == Stop::Signal(libc::SIGTRAP) && awaited.is_none() {
+            match self.trapped(id).map_err(WorldError::Trace)? {
+                Trap::Foreign => break,
+                Trap::Awaited(function) => awaited = Some(function),
+                Trap::Passed => {
+                    tracee.resume(until, 0).map_err(WorldError::Trace)?;
+                    stop = self.wait_for_stop(id, false).map_err(|why| self.no_stop(id, why))?;
+                }
+            }
+        }
         self.clock.take(node);
         turn.calls -= direct_calls.saturating_sub(self.end_direct(id, process, node));
-        Ok(stop)
+        Ok((stop, awaited))
     }
 
     /// Explains why a thread did not stop.
@@ -159,8 +182,8 @@ impl World {
 
     /// Decides about the current call of a thread. Returns whether another thread should run.
     fn look_at_call(&mut self, id: Id) -> Result<bool, WorldError> {
-        let number = self.threads.get(&id).map_or(-1, |thread| thread.number);
-        if self.crashes_before(id, number)? {
+        if self.observe_call(id)? {
+            self.threads.set_state(id, State::Ready(Next::Again));
             return Ok(true);
         }
         let action = match self.begin_call(id).and_then(|action| self.unless_signalled(id, action))
@@ -169,7 +192,7 @@ impl World {
             Err(Trouble::Errno(errno)) => Action::Go(Next::Answer(-i64::from(errno))),
             Err(Trouble::World(error)) => return Err(error),
         };
-        let Some(action) = self.crashes_after(id, action)? else { return Ok(true) };
+        let Some(action) = self.strikes_after(id, action)? else { return Ok(true) };
         let gives_way = !matches!(action, Action::Go(_));
         self.threads.set_state(id, action.into());
         Ok(gives_way)
@@ -198,6 +221,6 @@ impl World {
         self.record(id, result)?;
         let state = self.threads.get(&id).map(|thread| thread.state());
         // Otherwise the call is repeated.
-        if matches!(state, Some(State::Ready(Next::Run))) { self.crash_at_end(id) } else { Ok(()) }
+        if matches!(state, Some(State::Ready(Next::Run))) { self.strike_at_end(id) } else { Ok(()) }
     }
 }

@@ -14,21 +14,25 @@ use std::time::Duration;
 
 use nix::poll::PollFlags;
 
+use crate::breakpoints::Breakpoints;
 use crate::cache::Cache;
 use crate::calls::FileCalls;
 use crate::clock::{Clock, WALL_START};
-use crate::crash_points::Awaited;
 use crate::disks::Disks;
 use crate::enclosure::{self, Enclosure};
-use crate::files::Files;
+use crate::events::PACKETS;
+use crate::files::{Files, key};
 use crate::fingerprint::Fingerprint;
 use crate::halting::Halting;
 use crate::log::{EVENT, Log, Record, hash, short};
-use crate::network::Network;
+use crate::network::{Capture, Network};
+use crate::observing::Observing;
+use crate::orders::Crashed;
 use crate::refusals::Refusals;
 use crate::relay::Relay;
 use crate::schedule::{Schedule, random};
 use crate::start::{Program, start};
+use crate::striking::Striking;
 use crate::switches::real_time;
 use crate::tables::{Id, Next, Node, Process, State, Wait};
 use crate::threads::Threads;
@@ -96,7 +100,11 @@ pub(crate) struct World {
     pub(crate) timers: Timers,
     pub(crate) disks: Disks,
     pub(crate) file_calls: FileCalls,
-    pub(crate) awaited: Option<Awaited>,
+    /// The counts since the order to await a crash.
+    pub(crate) awaited: Option<Crashed>,
+    pub(crate) striking: Striking,
+    pub(crate) observing: Observing,
+    pub(crate) breakpoints: Breakpoints,
     pub(crate) halting: Option<Halting>,
     pub(crate) schedule: Schedule,
     pub(crate) refusals: Refusals,
@@ -127,11 +135,14 @@ impl World {
         let log = Log::create(&options.folder.join(places::CALLS)).map_err(WorldError::Log)?;
         let schedule = Schedule::new(options.seed, setup.processors);
         let cache = Cache::open();
+        let details = setup.observe.as_ref().filter(|observe| observe.has_details);
+        let capture = details.map(|_| Capture::create(&options.folder.join(PACKETS)));
+        let capture = capture.transpose().map_err(WorldError::Log)?;
         let enclosure = enclosure::enter(&options.folder, schedule.processors() as usize)?;
         if options.has_disks {
             enclosure.find_own_descriptors()?;
         }
-        let network = Network::new(random(options.seed, "network"));
+        let network = Network::new(random(options.seed, "network"), capture);
         let relay = Relay::new(options.shows_output, &options.folder);
         let program = Program {
             file: options.program.clone(),
@@ -148,6 +159,9 @@ impl World {
             disks: Disks::default(),
             file_calls: FileCalls::default(),
             awaited: None,
+            striking: Striking::new(&setup.strikes),
+            observing: Observing::new(setup.observe.clone()),
+            breakpoints: Breakpoints::default(),
             halting: setup.halt.clone().map(Halting::new),
             refusals: Refusals::default(),
             threads: Threads::default(),
@@ -176,6 +190,7 @@ impl World {
         let began = real_time();
         let status = self.run_to_end(branch);
         let status = self.finish(status)?;
+        let observed = self.observed()?;
         let ended = Ended {
             status,
             virtual_time: Duration::from_nanos(self.clock.now),
@@ -191,6 +206,7 @@ impl World {
             refused: self.refusals.list(),
             files: self.files.of_host,
             read_only: read_only.collect(),
+            observed,
         })
     }
 
@@ -224,6 +240,7 @@ impl World {
             // A running thread is not interrupted for the branch, which would change the past.
             if let Some(branch) = branch.take_if(|it| it.at <= WALL_START + self.clock.now) {
                 self.reseed(branch.seed);
+                self.striking.disarm();
                 self.signal_first_program(libc::SIGUSR1);
             }
             self.halt_if_due()?;
@@ -288,6 +305,7 @@ impl World {
 
     fn can_run(&self, id: Id) -> bool {
         let thread = self.threads.get(&id).filter(|thread| thread.wait().is_none());
+        let thread = thread.filter(|thread| !self.striking.holds(thread.node, id));
         thread.and_then(|thread| self.nodes.get(&thread.node)).is_some_and(|node| !node.is_paused)
     }
 
@@ -346,6 +364,8 @@ impl World {
         self.clock.create(node).map_err(WorldError::Trace)?;
         self.network.power_on(node);
         let tracee = start(program, &self.options)?;
+        let log = std::fs::metadata(&program.log).map_err(WorldError::Log)?;
+        self.observing.note_start(node, key(&log));
         let process = self.add_process(node, tracee)?;
         self.add_thread(tracee, process);
         let seed = self.options.seed;

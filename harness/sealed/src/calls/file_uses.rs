@@ -12,6 +12,7 @@ use super::files::stand_in_file;
 use super::{answer, refuse};
 use crate::cache::LARGE;
 use crate::clock::SECOND;
+use crate::events::Kind;
 use crate::files::{FileCall, Key, Opened, Time, key};
 use crate::host_files::Use;
 use crate::log::hash_file;
@@ -120,6 +121,32 @@ impl World {
             }
         }
         Ok(None)
+    }
+
+    /// The operation on a file that a call is going to be, unless it is a sync or will surely fail.
+    pub(super) fn file_event(
+        &self,
+        id: Id,
+        number: i64,
+        arguments: [u64; 6],
+    ) -> Option<(Kind, PathBuf)> {
+        let (name, effect) = match number {
+            SYS_ftruncate => ((arguments[0], 0), Effect::Truncates),
+            _ => named(number, arguments)?,
+        };
+        // The kind of event if the file is missing, and if it exists.
+        let kinds = match effect {
+            Effect::Opens(flags) => [(O_CREAT, Kind::Create), (O_TRUNC, Kind::Truncate)]
+                .map(|(flag, kind)| (flags & flag != 0).then_some(kind)),
+            Effect::Creates | Effect::Links(_) => [Some(Kind::Create), None],
+            Effect::Removes => [None, Some(Kind::Unlink)],
+            Effect::Moves(_) => [Some(Kind::Rename); 2],
+            Effect::Truncates => [None, Some(Kind::Truncate)],
+            _ => return None,
+        };
+        let path = kinds.iter().any(Option::is_some).then(|| self.absolute(id, name))??;
+        let is_special = ["/dev", "/proc"].iter().any(|folder| path.starts_with(folder));
+        Some((kinds[usize::from(!is_missing(&path))].filter(|_| !is_special)?, path))
     }
 
     fn begin_named(&mut self, id: Id, name: Name, effect: Effect) {
@@ -247,6 +274,10 @@ impl World {
         if let Opened::File(file) = self.opened(id, descriptor)? {
             let now = self.file_time(id);
             self.files.modify(file, now);
+            let node = self.node_of(id);
+            if !self.observing.is_log(node, file) {
+                self.observing.note_change(node);
+            }
         }
         Ok(())
     }

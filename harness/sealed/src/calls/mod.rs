@@ -8,6 +8,7 @@
 mod aio;
 mod datagrams;
 mod descriptors;
+mod events;
 mod file_io;
 mod file_status;
 mod file_uses;

@@ -2,7 +2,7 @@
 //! are also recorded before they are performed, or refused.
 //!
 //! ```text
-//! call_on_disk ─┬─ file_io    reads and writes       ─┬─ syncs   their time, errors and crash points
+//! call_on_disk ─┬─ file_io    reads and writes       ─┬─ syncs   their time, errors and strikes
 //!               ├─ aio        the same in the background ─┤
 //!               ├─ mappings   mmap, mprotect, msync  ─────┘
 //!               └─ names      create, move, remove

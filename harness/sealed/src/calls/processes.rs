@@ -6,6 +6,7 @@ use libc::*;
 use rand::Rng;
 
 use super::{answer, perform, refuse};
+use crate::breakpoints::Armed;
 use crate::direct::Direct;
 use crate::tables::Id;
 use crate::timers::Name;
@@ -147,6 +148,7 @@ impl World {
         known.forget_all();
         known.signal_files.clear();
         known.direct = Direct::default();
+        known.armed = Armed::default();
         let tracee = self.caller(id)?.tracee;
         let stack = tracee.registers()?.rsp;
         let word = |index: u64| tracee.read_words::<1>(stack + 8 * index).map(|[word]| word);
@@ -182,8 +184,7 @@ impl World {
         self.prepare_code(id, 0..u64::MAX)
     }
 
-    /// Prepares the code that was mapped here: replaces instructions that draw random numbers or throw,
-    /// and sets breakpoints.
+    /// Prepares the code that was mapped here: replaces instructions that draw random numbers or throw.
     pub(super) fn prepare_code(&mut self, id: Id, within: Range<u64>) -> Result<(), Trouble> {
         let tracee = self.caller(id)?.tracee;
         let maps = self.enclosure.about(tracee.0, "maps")?;
@@ -208,16 +209,17 @@ impl World {
             }
             throws::replace(tracee, &mapping)?;
         }
-        Ok(self.set_breakpoints(id)?)
+        self.process_of_mut(id)?.armed.note_code();
+        Ok(())
     }
 }
 
 /// A line of /proc/PID/maps about a file.
 pub(crate) struct Mapping<'a> {
-    start: u64,
-    end: u64,
+    pub(crate) start: u64,
+    pub(crate) end: u64,
     pub(crate) is_code: bool,
-    offset: u64,
+    pub(crate) offset: u64,
     inode: u64,
     pub(crate) file: &'a str,
 }

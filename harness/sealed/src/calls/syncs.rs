@@ -8,9 +8,7 @@ use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
 
 use super::{answer, refuse};
-use crate::crash_points::Passed;
 use crate::disks::{OpenFile, SyncTarget};
-use crate::orders::Milestone;
 use crate::tables::{Id, Wait};
 use crate::world::{Action, Trouble, World};
 
@@ -20,8 +18,8 @@ pub(super) struct Syncing {
     /// The node of the disk, or else of the caller.
     node: u16,
     end: SyncEnd,
-    /// Whether the awaited crash follows it.
-    pub(super) precedes_crash: bool,
+    /// The strike that follows it.
+    pub(super) strike: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -69,22 +67,22 @@ impl World {
         open: Option<&OpenFile>,
     ) -> Result<Syncing, Trouble> {
         let caller = self.node_of(id);
-        let precedes_crash = self.pass(caller, Milestone::Sync)? == Passed::CrashFollows;
-        // The crash may have killed the caller.
+        let strike = self.observe_sync(id, open)?;
+        // A strike may have killed the caller.
         self.caller(id)?;
         let node = target.as_ref().map_or(caller, |(node, _)| *node);
         let (now, usual) = (self.clock.now, self.schedule.sync_time(node));
         let Some((_, targets)) = target else {
-            return Ok(Syncing { node, end: SyncEnd::At(now + usual), precedes_crash });
+            return Ok(Syncing { node, end: SyncEnd::At(now + usual), strike });
         };
         if !open.is_some_and(OpenFile::take_error) {
             if let Some(number) = self.disks.get(node)?.begin_sync(&targets, now, usual)? {
-                return Ok(Syncing { node, end: SyncEnd::OnDisk(number), precedes_crash });
+                return Ok(Syncing { node, end: SyncEnd::OnDisk(number), strike });
             }
             self.spread_error([caller, node], &targets, open)?;
         }
-        if precedes_crash {
-            self.crash_after(id);
+        if let Some(strike) = strike {
+            self.striking.follow(strike, id);
         }
         refuse(EIO)
     }
@@ -136,8 +134,8 @@ impl World {
         result: i64,
     ) -> Result<Action, Trouble> {
         let Some(due) = self.sync_due(syncing) else {
-            if syncing.precedes_crash {
-                self.crash_after(id);
+            if let Some(strike) = syncing.strike {
+                self.striking.follow(strike, id);
             }
             return answer(result);
         };

@@ -138,8 +138,10 @@ impl World {
         let flags = message_flags(number, arguments);
         match known.kind {
             Kind::File => {
+                // Log lines are events, whether anything observes them or not.
                 if writes
-                    && matches!(known.opened, Opened::File(_))
+                    && let Opened::File(file) = known.opened
+                    && !self.observing.is_log(self.node_of(id), file)
                     && self.is_plain_file(id, descriptor)?
                 {
                     self.allow_direct(id, descriptor, Allowed::File)?;

@@ -38,13 +38,11 @@ pub(crate) struct Disks {
     disks: BTreeMap<u16, Disk>,
     closed: (Sender<ClosedFile>, Receiver<ClosedFile>),
     next_tick: u64,
-    /// The seed with which the next crash point tears writes; none if it loses all.
-    pub(crate) tear_seed: Option<u64>,
 }
 
 impl Default for Disks {
     fn default() -> Disks {
-        Disks { disks: BTreeMap::new(), closed: channel(), next_tick: 0, tear_seed: None }
+        Disks { disks: BTreeMap::new(), closed: channel(), next_tick: 0 }
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn address_v6(node: u16) -> Ipv6Addr {
 }
 
 /// The node that a program of `from` reaches at an address; none outside of the world.
-pub(super) fn node_at(from: u16, ip: IpAddr) -> Option<u16> {
+pub(crate) fn node_at(from: u16, ip: IpAddr) -> Option<u16> {
     let last = match ip {
         _ if ip.is_loopback() || ip.is_unspecified() => return Some(from),
         IpAddr::V4(ip) if ip.octets()[..3] == PREFIX => u16::from(ip.octets()[3]),

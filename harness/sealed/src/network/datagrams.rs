@@ -137,11 +137,13 @@ impl Network {
         if packet.route.0 == packet.route.1 {
             return self.deliver_packet(now, packet);
         }
-        for due in self.links.datagram(
-            now,
-            packet.route,
-            packet.data.as_ref().map_or(0, |(data, _)| data.len()),
-        ) {
+        let data = packet.data.as_ref().map(|(data, _)| data);
+        let arrivals = self.links.datagram(now, packet.route, data.map_or(0, Vec::len));
+        if let Some((capture, data)) = self.capture.as_mut().zip(data) {
+            let ports = (packet.from.port(), packet.to.port());
+            capture.datagram(now, packet.route, ports, data, arrivals.first().copied());
+        }
+        for due in arrivals {
             if self.packets.len() >= UNDER_WAY_MAX {
                 self.links.packets.overflowed += 1;
                 break;

@@ -8,6 +8,7 @@
 //! The tracer keeps its addresses, options and error, and decides when something arrives.
 
 pub(crate) mod addresses;
+mod capture;
 mod connection;
 pub(crate) mod control;
 mod datagrams;
@@ -27,6 +28,7 @@ use nix::sys::epoll::{Epoll, EpollCreateFlags};
 use rand_chacha::ChaCha8Rng;
 
 use crate::tables::Id;
+pub(crate) use capture::Capture;
 use connection::{Connection, Side};
 pub(crate) use datagrams::Datagram;
 use datagrams::Packet;
@@ -47,6 +49,7 @@ enum Event {
 /// The network.
 pub(crate) struct Network {
     pub(crate) links: Links,
+    pub(crate) capture: Option<Capture>,
     /// By [`key_of`], which differs from run to run: the order of keys must never matter.
     sockets: HashMap<u64, Socket>,
     sockets_made: usize,
@@ -78,9 +81,10 @@ fn error<T>(errno: i32) -> io::Result<T> {
 }
 
 impl Network {
-    pub(crate) fn new(random: ChaCha8Rng) -> io::Result<Network> {
+    pub(crate) fn new(random: ChaCha8Rng, capture: Option<Capture>) -> io::Result<Network> {
         Ok(Network {
             links: Links::new(random),
+            capture,
             sockets: HashMap::new(),
             sockets_made: 0,
             bound: BTreeMap::new(),

@@ -58,6 +58,16 @@ impl Network {
     ) -> io::Result<()> {
         while let Some(connection) = self.connections.get_mut(&id) {
             let route = connection.route(side);
+            let client = &connection.ends[Side::Client as usize];
+            let ports = self.capture.as_ref().and_then(|_| self.sockets.get(&client.socket)).map(
+                |socket| {
+                    [socket.local, socket.peer]
+                        .map(|address| address.map_or(0, |address| address.port()))
+                },
+            );
+            let ends = Side::BOTH.map(|side| {
+                (connection.ends[side as usize].node, ports.unwrap_or_default()[side as usize])
+            });
             let end = &mut connection.ends[side as usize];
             let Some(mut part) = end.receive(&mut self.buffer, writes) else { break };
             let size = if let Part::Data(data) = &part { data.len() } else { 0 };
@@ -69,6 +79,9 @@ impl Network {
                 && end.file.as_ref().is_some_and(unix::is_hung_up)
             {
                 part = Part::Reset;
+            }
+            if let Some(capture) = &mut self.capture {
+                capture.segment(now, (id, side), ends, &part);
             }
             let Some(due) = self.links.segment(now, route, size) else {
                 for side in Side::BOTH {
@@ -125,7 +138,11 @@ impl Network {
             self.hold(now, id, from);
             return false;
         }
-        match connection.deliver(now, from) {
+        let delivery = connection.deliver(now, from);
+        if let Some(capture) = self.capture.as_mut().filter(|_| delivery != Delivery::NoRoom) {
+            capture.delivered((id, from), (delivery == Delivery::Done).then_some(now));
+        }
+        match delivery {
             Delivery::Done => {}
             Delivery::NoRoom => {
                 self.full.insert(id);
