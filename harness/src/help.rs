@@ -32,7 +32,7 @@ const COMMANDS: &[Group] = &[
     },
     Group {
         heading: "Examine results",
-        common: &["shrink", "why", "replay", "serve"],
+        common: &["shrink", "why", "trace", "replay", "serve"],
         further: &["debug", "compare", "report", "site", "prune"],
     },
     Group {
@@ -77,12 +77,20 @@ const RUN_OPTIONS: &[Group] = &[
     Group {
         heading: "Workload",
         common: &["workload"],
-        further: &["rate", "concurrency", "keys", "operation_timeout"],
+        further: &["rate", "concurrency", "keys", "read_only_nodes", "operation_timeout"],
     },
     Group {
         heading: "Faults",
         common: &["faults", "scenario"],
-        further: &["interval", "program", "faults_at_once", "keep_quorum", "disk_model"],
+        further: &[
+            "interval",
+            "program",
+            "faults_at_once",
+            "keep_quorum",
+            "disk_model",
+            "steps",
+            "ending",
+        ],
     },
     Group {
         heading: "Judging",
@@ -92,6 +100,8 @@ const RUN_OPTIONS: &[Group] = &[
             "judge_as",
             "recovery_limit",
             "settle",
+            "final_reads",
+            "compare_every",
             "check_time_budget",
             "check_memory_budget",
         ],

@@ -18,6 +18,7 @@ use crate::commands::init::{self, InitArgs};
 use crate::commands::partial::{PartialArgs, PartialExtras};
 use crate::commands::rerun::RerunExtras;
 use crate::commands::suite::{SuiteArgs, SuiteExtras};
+use crate::commands::trace::{self, TraceArgs};
 use crate::commands::{describe, manual};
 use crate::help;
 use crate::run::extras::RunExtras;
@@ -44,6 +45,8 @@ pub(crate) enum PrivateCommand {
     Prune(PruneArgs),
     /// Repeat a sealed run up to a time or a function, and open gdb there
     Debug(DebugArgs),
+    /// Replay a sealed run, and add diagrams of its nodes and a pcap file to its report
+    Trace(TraceArgs),
     /// Write a description, a client and a small server to start from
     Init(InitArgs),
     /// Print the description of a built-in system, to copy and change
@@ -71,6 +74,7 @@ impl PrivateCommand {
             PrivateCommand::Site(args) => archive::site(args),
             PrivateCommand::Prune(args) => archive::prune(args),
             PrivateCommand::Debug(args) => debug::run(args),
+            PrivateCommand::Trace(args) => trace::run(args),
             PrivateCommand::Init(args) => init::run(args),
             PrivateCommand::Describe { system } => describe::run(system),
             PrivateCommand::Completions { shell } => Ok(manual::completions(*shell, command())),

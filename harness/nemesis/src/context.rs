@@ -134,6 +134,9 @@ pub trait NodeControl: Send + Sync {
 
     /// Starts a node again if it outlived errors of its disk, and has given up since.
     fn restart_if_given_up(&self, _node: NodeId) {}
+
+    /// Notes that a fault has begun at an event, perhaps before the first planned one.
+    fn note_strike(&self) {}
 }
 
 fn no_admin(what: impl fmt::Display) -> AdminError {
@@ -246,7 +249,7 @@ impl FaultContext<'_> {
     /// The footprints of the other faults that hold nodes.
     fn others_in_force(&self) -> impl Iterator<Item = Footprint> {
         let holders = self.holds.other_holders(self.index).into_iter();
-        holders.map(|index| self.plan[index].fault.footprint(self.nodes.len()))
+        holders.filter_map(|index| Some(self.plan.get(index)?.fault.footprint(self.nodes.len())))
     }
 
     /// The nodes that must catch up before a fault takes another copy.

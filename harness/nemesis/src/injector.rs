@@ -30,13 +30,13 @@ pub enum Action {
 
 /// Performs the actions of the nemesis. Every call blocks.
 pub struct Injector {
-    platform: Arc<dyn Platform>,
+    pub(super) platform: Arc<dyn Platform>,
     network: Arc<Network>,
-    control: Arc<dyn NodeControl>,
+    pub(super) control: Arc<dyn NodeControl>,
     pub(super) nodes: Vec<NodeId>,
     pub(super) plan: Vec<PlannedFault>,
     pub(super) began: Instant,
-    holds: Holds,
+    pub(super) holds: Holds,
     /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
     behind: Mutex<BTreeSet<NodeId>>,
     /// The faults in force, by their index in the plan. One that is being healed is not among them.
@@ -204,7 +204,7 @@ impl Injector {
     }
 }
 
-fn skipped(mut record: FaultRecord, reason: String) -> FaultRecord {
+pub(super) fn skipped(mut record: FaultRecord, reason: String) -> FaultRecord {
     tracing::info!(fault = %record.description, reason, "fault skipped");
     record.outcome = FaultOutcome::Skipped;
     record.evidence = json!({ "install": {}, "summary": reason });
@@ -220,7 +220,7 @@ impl Drop for Injector {
 
 /// Merges an observation into the record. A fault counts as installed only if probes confirmed both
 /// its effect and its end.
-fn note(record: &mut FaultRecord, phase: &str, observation: Observation) {
+pub(super) fn note(record: &mut FaultRecord, phase: &str, observation: Observation) {
     let is_heal = phase == "heal";
     let (evidence, sentence) = match observation {
         Observation::Confirmed { evidence, summary } => {

@@ -21,6 +21,7 @@ mod network;
 pub mod pausable;
 pub mod plan;
 mod side_by_side;
+mod strikes;
 
 pub use context::NodeControl;
 pub use injector::{Action, Injector};

@@ -61,6 +61,15 @@ impl Injector {
         let record = &|record: FaultRecord| report(Report::Record(Box::new(record)));
         std::thread::scope(|scope| {
             let mut threads: BTreeMap<usize, FaultThread<'_>> = BTreeMap::new();
+            let is_sealed = self.platform.name() == "sealed";
+            let mut strikes = is_sealed.then(|| scope.spawn(move || self.follow_strikes(record)));
+            let mut end_strikes = || {
+                if let Some(Err(panic)) =
+                    strikes.take().inspect(|_| self.end_strikes()).map(ScopedJoinHandle::join)
+                {
+                    std::panic::resume_unwind(panic);
+                }
+            };
             for action in actions {
                 match action {
                     Action::Install(index) => {
@@ -84,6 +93,7 @@ impl Injector {
                         }
                     }
                     Action::HealAll => {
+                        end_strikes();
                         join(std::mem::take(&mut threads).into_values());
                         self.heal_all().into_iter().for_each(record);
                     }
@@ -92,6 +102,7 @@ impl Injector {
                 join(ended.map(|(_, thread)| thread));
                 report(Report::Accepted);
             }
+            end_strikes();
         });
     }
 

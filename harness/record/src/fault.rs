@@ -8,6 +8,9 @@ use serde_json::Value;
 
 use crate::NodeId;
 
+/// The parameter with the trigger of a fault that begins at an event.
+pub const EVENT: &str = "event";
+
 /// Outcome of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

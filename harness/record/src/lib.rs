@@ -8,6 +8,6 @@ mod node_id;
 pub mod output;
 mod read_mode;
 
-pub use fault::{FaultOutcome, FaultRecord, replace_or_push};
+pub use fault::{EVENT, FaultOutcome, FaultRecord, replace_or_push};
 pub use node_id::NodeId;
 pub use read_mode::ReadMode;

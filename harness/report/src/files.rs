@@ -10,6 +10,7 @@ use thiserror::Error;
 use workloads::history::Event;
 
 use crate::results::{Results, RunFacts, RunInfo};
+use crate::trace::Trace;
 use crate::{html, junit, node_log};
 
 /// A file of a run that could not be written.
@@ -82,11 +83,23 @@ pub fn write_results(
     let xml = junit::render(run, facts, results, faults)
         .map_err(|source| WriteError::Xml { path: path.clone(), source })?;
     write_atomically(&path, xml.as_bytes())?;
+    write_report(folder, run, facts, results, events, faults)
+}
+
+/// Writes `report.html` alone, with the trace in the folder if there is one. Returns its path.
+pub fn write_report(
+    folder: &Path,
+    run: &RunInfo,
+    facts: &RunFacts,
+    results: &Results,
+    events: &[Event],
+    faults: &[FaultRecord],
+) -> Result<PathBuf, WriteError> {
     let logs = node_logs(folder);
     let lines = node_log::of_run(folder, facts);
     let input =
         html::ReportInput { run, facts, results, events, faults, logs: &logs, lines: &lines };
-    let page = html::render(&input);
+    let page = html::render_with(&input, Trace::read(folder).as_ref());
     let path = folder.join("report.html");
     write_atomically(&path, page.as_bytes())?;
     Ok(path)

@@ -9,8 +9,8 @@
 //! recorded_run: reads the files again
 //! ```
 //!
-//! Invariants: all modules except `files`, `recorded_run`, `shell` and the readers of logs and
-//! assertions are pure; renderers return text or write to a `Write`.
+//! Invariants: all modules except `files`, `recorded_run`, `shell` and the readers of logs,
+//! traces and assertions are pure; renderers return text or write to a `Write`.
 //! Reports only show data that is also in the files beside them. Colour alone never carries
 //! meaning. The caller runs the checkers and passes their results in.
 
@@ -39,4 +39,5 @@ mod run_checks;
 pub mod shell;
 pub mod shown;
 pub mod terminal;
+pub mod trace;
 pub mod words;

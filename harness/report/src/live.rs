@@ -11,6 +11,15 @@ use crate::words;
 /// Interval of the lines if the output is not a terminal.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Returns to the start of a terminal's line, and clears it.
+pub const CLEAR: &str = "\r\x1b[2K";
+
+/// The text that replaces the current line of a terminal. Wrapping is off meanwhile, so that a long
+/// line is cut instead of doubled.
+pub fn rewritten(line: &str) -> String {
+    format!("{CLEAR}\x1b[?7l{line}\x1b[?7h")
+}
+
 /// The numbers of the live line.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LiveNumbers {
@@ -66,10 +75,8 @@ impl LiveLine {
     /// Shows the numbers if it is time to. May be called at any rate.
     pub fn update(&mut self, out: &mut impl Write, numbers: &LiveNumbers) -> io::Result<()> {
         match self.mode {
-            // Return and clear the line. Wrapping is off meanwhile, so that a long line is cut
-            // instead of doubled.
             LiveMode::Rewrite(colour) => {
-                write!(out, "\r\x1b[2K\x1b[?7l{}\x1b[?7h", line(numbers, colour))?;
+                out.write_all(rewritten(&line(numbers, colour)).as_bytes())?;
             }
             LiveMode::Lines => {
                 let due = self.shown.as_ref().is_none_or(|shown| {
@@ -90,7 +97,7 @@ impl LiveLine {
     /// Removes the line, so that other output can follow. The next update shows it again.
     pub fn clear(&mut self, out: &mut impl Write) -> io::Result<()> {
         if let (LiveMode::Rewrite(_), Some(_)) = (self.mode, &self.shown) {
-            write!(out, "\r\x1b[2K")?;
+            out.write_all(CLEAR.as_bytes())?;
             out.flush()?;
         }
         Ok(())

@@ -98,7 +98,7 @@ impl RunInfo {
     }
 
     /// Whether an option had no effect on the system of the run.
-    pub(crate) fn ignores(&self, option: &str) -> bool {
+    pub fn ignores(&self, option: &str) -> bool {
         match self.options[DESCRIPTION]["ignores"].as_array() {
             Some(ignored) => ignored.iter().any(|name| name == option),
             None => ignores_option(&self.system, option),

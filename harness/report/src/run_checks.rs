@@ -25,7 +25,8 @@ pub(crate) fn requested_kinds(run: &RunInfo) -> Vec<&str> {
     kinds
 }
 
-/// The check `faults`: unknown if the effect of a requested kind was never confirmed.
+/// The check `faults`: unknown if the effect of a requested kind was never confirmed, or the event of
+/// a step never came.
 pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultRecord]) -> Check {
     let requested = requested_kinds(run);
     if requested.is_empty() {
@@ -39,10 +40,23 @@ pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultReco
         [] => "no fault was attempted".to_owned(),
         counts => counts.iter().map(counts_text).collect::<Vec<_>>().join("; "),
     };
-    if never.is_empty() {
+    let mut reasons: Vec<String> = never.iter().map(|kind| why_never(kind, records)).collect();
+    // A step at an event tests one place, for which no other fault of its kind stands in.
+    let missed = records.iter().filter(|fault| {
+        fault.parameters.get(record::EVENT).is_some()
+            && fault.installed_time.is_none()
+            && !never.contains(&fault.kind.as_str())
+    });
+    reasons.extend(missed.map(|fault| {
+        format!(
+            "`{}` did not begin: {}",
+            fault.description,
+            fault.reason.as_deref().unwrap_or_default()
+        )
+    }));
+    if reasons.is_empty() {
         return check("faults", Verdict::Valid, summary, None);
     }
-    let reasons: Vec<String> = never.iter().map(|kind| why_never(kind, records)).collect();
     check("faults", Verdict::Unknown, summary, Some(reasons.join("; ")))
 }
 

@@ -170,7 +170,7 @@ impl Breakpoints {
                 };
                 format!("no program has this function; {hint}{similar}")
             }
-            _ => "the function was not called".to_owned(),
+            _ => "the function was not called, or only where it is inlined".to_owned(),
         }
     }
 }
@@ -209,7 +209,8 @@ impl World {
     /// The purposes that the processes of a node need breakpoints for now, each with its function.
     fn purposes(&self, node: u16) -> impl Iterator<Item = (Purpose, &str)> {
         let now = self.clock.now;
-        let has_begun = |from: u64| self.striking.began.is_some_and(|began| began + from <= now);
+        let has_begun =
+            |from: u64| self.striking.began.is_some_and(|began| began.saturating_add(from) <= now);
         let observe = self.observing.wanted.as_ref().filter(|_| node > 0);
         let coverage = observe.filter(|observe| observe.functions_from.is_none_or(has_begun));
         let strikes = self.striking.awaited_functions(now, node).filter(move |_| node > 0);

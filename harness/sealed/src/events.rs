@@ -93,7 +93,7 @@ pub struct Observed {
     pub programs: BTreeSet<String>,
     /// The first call of each function in each process.
     pub calls: Vec<Call>,
-    /// File operations, log lines, roles, and any event at which a fault began.
+    /// File operations, log lines and roles, and other events while a strike waits for their kind.
     pub events: Vec<Event>,
     /// The data that programs sent.
     pub messages: Vec<Message>,

@@ -95,9 +95,7 @@ impl World {
             self.observing.note_change(event.node);
         }
         let due = self.striking.count(self.clock.now, &event);
-        if due.is_some() || !event.kind.is_of_socket() {
-            self.record_occurrence(event, due.is_some());
-        }
+        self.record_occurrence(event, due.is_some());
         match due {
             Some(index) if !self.striking.is_after(index) => self.strike(index).map(|()| None),
             due => Ok(due),

@@ -15,7 +15,7 @@ use crate::tracee::Tracee;
 
 /// Most frames that are looked at, and most that are named.
 const FRAMES_MAX: usize = 128;
-const NAMES_MAX: usize = 12;
+const NAMES_MAX: usize = 16;
 
 type Sections = ExplicitModuleSectionInfo<Rc<[u8]>>;
 

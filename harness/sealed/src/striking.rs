@@ -208,13 +208,15 @@ impl World {
         let strike = pending.strike.clone();
         let seen = pending.seen;
         let all: Vec<u16> = self.nodes.keys().copied().filter(|node| *node > 0).collect();
-        let count = match strike.trigger.scope {
-            Scope::Thread | Scope::One => 1,
-            Scope::Majority => all.len() / 2 + 1,
-            Scope::All => all.len(),
-        };
         let first = all.iter().position(|node| *node == event.node).unwrap_or(0);
-        let mut nodes: Vec<u16> = all.iter().copied().cycle().skip(first).take(count).collect();
+        let from_first = all.iter().copied().cycle().skip(first).take(all.len());
+        let mut nodes: Vec<u16> = match strike.trigger.scope {
+            Scope::Thread | Scope::One => vec![event.node],
+            Scope::Majority => from_first.take(all.len() / 2 + 1).collect(),
+            Scope::All => from_first.collect(),
+            Scope::Peer => Vec::from_iter(self.network.last_senders.get(&event.node).copied()),
+            Scope::Others => from_first.skip(1).collect(),
+        };
         nodes.sort_unstable();
         let mut lost = 0;
         match (strike.effect, event.thread) {
@@ -243,7 +245,12 @@ impl World {
             }
         }
         let time = self.clock.now - self.striking.began.unwrap_or(0);
-        let hit = Ok(Hit { time, node: event.node, name: event.name, nodes, lost });
+        let hit = Hit { time, node: event.node, name: event.name, nodes, lost };
+        let hit = if hit.nodes.is_empty() {
+            Err("no node was there to be hit".to_owned())
+        } else {
+            Ok(hit)
+        };
         self.striking.struck.push_back(Struck { index, strike, seen, hit });
         self.threads.wake_where(|wait| matches!(wait, Wait::Strike));
         self.record_event(0, "a strike")

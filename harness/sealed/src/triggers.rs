@@ -30,13 +30,19 @@ pub enum Scope {
     Majority,
     /// All nodes.
     All,
+    /// The node from which that of the event has heard last.
+    Peer,
+    /// All nodes but that of the event.
+    Others,
 }
 
-const SCOPES: [(Scope, &str); 4] = [
+const SCOPES: [(Scope, &str); 6] = [
     (Scope::Thread, "thread"),
     (Scope::One, "one"),
     (Scope::Majority, "majority"),
     (Scope::All, "all"),
+    (Scope::Peer, "peer"),
+    (Scope::Others, "others"),
 ];
 
 /// An event, and the nodes that are hit there. Its text is the variant of a step, such as

@@ -57,7 +57,7 @@ fn node(text: &str) -> Result<u16, String> {
 }
 
 /// Reports show a time as `3.204 s`.
-fn time(text: &str) -> Result<Duration, String> {
+pub(super) fn time(text: &str) -> Result<Duration, String> {
     duration(&text.replace(' ', ""))
 }
 

@@ -1,4 +1,4 @@
-//! `summary.md`: the result of a suite or a search in Markdown, for the page of a CI job.
+//! Markdown: `summary.md` of a suite or a search for the page of a CI job, and the text of a finding.
 
 use std::fs::File;
 use std::io::Write;
@@ -34,12 +34,19 @@ impl JobSummary {
         self.0 += &format!("{}\n\n", escaped(text));
     }
 
+    pub(crate) fn heading(&mut self, text: &str) {
+        self.0 += &format!("### {}\n\n", escaped(text));
+    }
+
+    /// Adds lines in a font of fixed width. They must follow a paragraph or a heading.
+    pub(crate) fn code(&mut self, text: &str) {
+        self.0 += &block(&output::printable(text.trim_end()));
+    }
+
     /// Adds a section, unless there are no failures.
     pub(crate) fn failures(&mut self, heading: &str, failures: &[Failure]) {
         self.section(heading, failures, |Failure { title, details, command }| {
-            // Unlike a fenced block, an indented one cannot be closed by its content.
-            let command = command.replace(['\r', '\n'], "\n    ");
-            format!("#### {}\n\n{}\n\n    {command}\n\n", escaped(title), escaped(details))
+            format!("#### {}\n\n{}\n\n{}", escaped(title), escaped(details), block(command))
         });
     }
 
@@ -75,6 +82,11 @@ impl JobSummary {
         }
         files::write_atomically(&folder.join(FILE), bytes)
     }
+}
+
+/// Unlike a fenced block, an indented one cannot be closed by its content.
+fn block(text: &str) -> String {
+    format!("    {}\n\n", text.replace(['\r', '\n'], "\n    "))
 }
 
 /// The text as one line without markup.

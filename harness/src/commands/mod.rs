@@ -23,6 +23,7 @@ pub mod sealed_check;
 pub mod serve;
 pub mod shrink;
 pub mod suite;
+pub(crate) mod trace;
 pub mod why;
 
 #[doc(hidden)]

@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use parking_lot::{Mutex, MutexGuard};
 use platform::disk::Disks;
 use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
+use sealed::requests::{self, Request};
 use systems::{
     Admin, AdminError, ClockReading, LogRules, NodeContext, NodeStatus, Nodes, STATUS_PATIENCE,
     System,
@@ -116,6 +117,8 @@ pub struct Cluster {
     moves: bool,
     /// Whether they are still at those addresses.
     is_elsewhere: AtomicBool,
+    /// Whether a fault has begun at an event.
+    pub(super) was_struck: AtomicBool,
     excuses: Mutex<BTreeMap<NodeId, Excuses>>,
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
@@ -145,6 +148,7 @@ impl Cluster {
             upgraded: Mutex::default(),
             moves: false,
             is_elsewhere: AtomicBool::new(false),
+            was_struck: AtomicBool::new(false),
             excuses: Mutex::default(),
             known_leaders: Mutex::default(),
             runtime,
@@ -176,6 +180,14 @@ impl Cluster {
     pub fn moved(self, moved: bool) -> Cluster {
         let moves = moved && self.platform.name() == "namespaces";
         Cluster { moves, ..self }
+    }
+
+    /// Tells the tracer something, if the nodes run in a sealed world.
+    pub(super) fn tell_world(&self, request: &Request) {
+        if self.platform.name() == "sealed" {
+            // A world that does not answer has ended.
+            let _ = requests::send::<()>(request);
+        }
     }
 
     /// All nodes, in ascending order.

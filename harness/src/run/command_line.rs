@@ -53,7 +53,7 @@ fn without_seed_and_runs(mut given: impl Iterator<Item = OsString>) -> Vec<OsStr
         let text = argument.to_string_lossy();
         if text == "--seed" || text == "--runs" {
             given.next();
-        } else if !text.starts_with("--seed=") && !text.starts_with("--runs=") {
+        } else if !["--seed=", "--runs=", "--observe="].iter().any(|name| text.starts_with(name)) {
             kept.push(argument);
         }
     }

@@ -5,6 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use platform::NodeId;
@@ -68,7 +69,7 @@ async fn watch(
                 recorder.append(&Arrival::new(node, time.as_nanos() as u64, length))?;
                 count += 1;
             }
-            if time < first_fault {
+            if time < first_fault && !cluster.was_struck.load(Ordering::Relaxed) {
                 quiet.entry(node).or_insert(length..length).end = length;
             }
         }

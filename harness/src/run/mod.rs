@@ -18,6 +18,7 @@ pub mod args;
 pub(crate) mod child_runs;
 pub mod cluster;
 pub mod command_line;
+mod each_leader;
 mod excuses;
 pub(crate) mod extras;
 mod fatal_lines;
@@ -34,9 +35,11 @@ pub(crate) mod outcome;
 pub(crate) mod pool;
 pub mod progress;
 mod proof_of_service;
+pub(crate) mod read_only;
 pub mod recorder;
 mod recording;
 mod recovery;
+mod replica_watch;
 pub(crate) mod replicas;
 pub mod role_watch;
 pub mod run_folder;
@@ -209,7 +212,11 @@ pub(crate) fn assemble(
         run_folder.file("nodes"),
         tokio::runtime::Handle::current(),
     );
-    let disks = disks(options, chosen, cluster.nodes(), &run_folder.file("nodes"));
+    let disks = if extras.has_disks(options) {
+        disks(chosen, cluster.nodes(), &run_folder.file("nodes"))
+    } else {
+        Disks::none("this run has no disks that can fail")
+    };
     disks.set_model(extras.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
     let cluster = cluster.with_positions_of(system.clone());
@@ -313,11 +320,8 @@ pub(crate) async fn release(options: &RunOptions, system: &Arc<dyn System>, clus
     output::note(&format!("warning: {reason}"));
 }
 
-/// Creates disks that can fail, if a fault of the run needs them and this machine supports them.
-fn disks(options: &RunOptions, chosen: &ChosenPlatform, nodes: &[NodeId], root: &Path) -> Disks {
-    if !options.needs(Requirement::Disk) {
-        return Disks::none("this run has no disks that can fail");
-    }
+/// Creates disks that can fail, if this machine supports them.
+fn disks(chosen: &ChosenPlatform, nodes: &[NodeId], root: &Path) -> Disks {
     let created = match (chosen.platform.disks(nodes, root), &chosen.namespaces) {
         (Some(created), _) => created,
         (None, Some(_)) => Disks::new(nodes, root),

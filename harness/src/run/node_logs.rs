@@ -80,8 +80,10 @@ pub(super) fn cause_of_end(log: &Path) -> Option<String> {
     let mut reader = FatalLines::default();
     let is_cause = |line: &&str| reader.read(line) == Some(Alarm::Fatal) || line.contains("FATAL");
     let fatal = tail.lines().filter(is_cause).fold(None, |_, line| Some(line));
-    // Consul ends with an ordinary error. An earlier one may be unrelated.
-    let line = fatal.or(tail.lines().rev().take(2).find(|line| line.contains("[ERROR]")))?;
+    // Consul and the store end with an ordinary error. An earlier one may be unrelated.
+    let is_error =
+        |line: &&str| line.contains("[ERROR]") || line.to_lowercase().starts_with("error: ");
+    let line = fatal.or(tail.lines().rev().take(2).find(is_error))?;
     Some(line.trim().chars().take(CAUSE_MAX).collect())
 }
 

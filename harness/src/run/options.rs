@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nemesis::fault::{ClusterShape, FaultKind, Requirement, is_all, parse_faults};
-use nemesis::faults::Moment;
+use nemesis::fault::{ClusterShape, FaultKind, Requirement, fault_kind, is_all, parse_faults};
+use nemesis::faults::trigger;
 use nemesis::plan::{PlanOptions, PlannedFault, left_out, plan};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
@@ -15,7 +15,7 @@ use workloads::workload::Workload;
 use super::args::{RunArgs, World};
 use super::subject::Subject;
 use crate::run::runner::{FailFast, Limits};
-use crate::scenario::{self, Scenario, Setting};
+use crate::scenario::{self, Scenario, Setting, Step};
 use crate::usage::{BadUsage, check_bug, unknown};
 use check::promise::{self, Promise};
 use systems::seed::stream;
@@ -99,7 +99,7 @@ impl RunOptions {
         let seed = args.seed.unwrap_or_else(random_seed);
         let setup = setup(&args, description, seed, workload)?;
         let plan = match scenario {
-            Some(scenario) => written_plan(&scenario, &args, seed)?,
+            Some(scenario) => written_plan(&scenario.steps, &args, seed)?,
             None => drawn_plan(&faults, &args, seed)?,
         };
         Ok(RunOptions {
@@ -116,6 +116,22 @@ impl RunOptions {
             concurrency,
             seed,
         })
+    }
+
+    /// Adds faults to the plan. Those that it has stay as they are.
+    pub(super) fn add_steps(&mut self, added: Vec<Step>) -> Result<(), BadUsage> {
+        let names = self
+            .faults
+            .iter()
+            .map(|kind| kind.name)
+            .chain(added.iter().map(|step| step.fault.as_str()));
+        self.faults = parse_faults(&Vec::from_iter(names).join(","))
+            .map_err(|error| BadUsage(error.to_string()))?;
+        check_faults(&self.faults, &self.args, &self.description())?;
+        let mut steps = [scenario::steps(&self.plan), added].concat();
+        steps.sort_by_key(|step| step.at);
+        self.plan = written_plan(&steps, &self.args, self.seed)?;
+        Ok(())
     }
 
     /// The description of the system, whether it is built in or a file.
@@ -363,27 +379,30 @@ fn setup(
     Ok(Some(processes::adjust(Setup::from_seed(table, spec, seed), workload.interface)))
 }
 
-/// Plans the faults of a scenario.
-fn written_plan(
-    scenario: &Scenario,
-    args: &RunArgs,
-    seed: u64,
-) -> Result<Vec<PlannedFault>, BadUsage> {
+/// Plans the faults of these steps, which must be sorted by their times.
+fn written_plan(steps: &[Step], args: &RunArgs, seed: u64) -> Result<Vec<PlannedFault>, BadUsage> {
+    for step in steps.iter().filter(|step| step.is_at_event()) {
+        let variant = step.variant.as_deref().unwrap_or_default();
+        if args.world != World::Sealed {
+            return Err(BadUsage(format!(
+                "the variant {variant:?} names an exact moment, which only a sealed world knows\n\
+                 hint: --world sealed"
+            )));
+        }
+        if let Ok(Err(reason)) =
+            fault_kind(&step.fault).map(|kind| trigger(kind, variant, args.nodes))
+        {
+            return Err(BadUsage(format!(
+                "the step `{step}`: {reason}\nhint: docs/sealed.md, \"Faults at events\""
+            )));
+        }
+    }
     let setting = Setting {
         cluster: ClusterShape { nodes: args.nodes, keep_quorum: args.keep_quorum },
         time_limit: args.time_limit,
         seed: stream(seed, "plan"),
     };
-    let plan = scenario::planned(&scenario.steps, &setting);
-    let plan = plan.map_err(|error| BadUsage(error.to_string()))?;
-    let mut variants = plan.iter().map(|planned| planned.fault.variant());
-    match variants.find(|variant| variant.parse::<Moment>().is_ok()) {
-        Some(moment) if args.world != World::Sealed => Err(BadUsage(format!(
-            "the variant {moment:?} names an exact moment, which only a sealed world knows\n\
-             hint: --world sealed"
-        ))),
-        _ => Ok(plan),
-    }
+    scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
 }
 
 /// Draws the faults of a run.

@@ -40,6 +40,8 @@ pub(crate) enum Faults {
     Optional,
 }
 
+/// Stands among the names of checks for a system that did not serve again.
+const RECOVERY: &str = "recovery";
 /// The checks that are unknown if a fault did not act, or met no successful operation.
 const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
 
@@ -91,7 +93,8 @@ impl Outcome {
     pub(crate) fn fails_any(&self, checks: &[String]) -> bool {
         match self {
             Outcome::Invalid(failed) => failed.iter().any(|check| checks.contains(check)),
-            Outcome::Valid | Outcome::NotRecovered | Outcome::Undecided(_) => false,
+            Outcome::NotRecovered => checks.iter().any(|check| check == RECOVERY),
+            Outcome::Valid | Outcome::Undecided(_) => false,
         }
     }
 }
@@ -115,6 +118,15 @@ impl fmt::Display for Outcome {
 pub(crate) fn failed_checks(results: &Results) -> Vec<String> {
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     invalid.map(|check| check.name.clone()).collect()
+}
+
+/// The same, or else [`RECOVERY`] if the system did not recover.
+pub(crate) fn failures(results: &Results) -> Vec<String> {
+    match Outcome::new(results.exit_code, Some(results), Faults::Optional) {
+        Outcome::Invalid(checks) => checks,
+        Outcome::NotRecovered => vec![RECOVERY.to_owned()],
+        Outcome::Valid | Outcome::Undecided(_) => Vec::new(),
+    }
 }
 
 #[cfg(test)]

@@ -40,6 +40,8 @@ pub(crate) enum Output {
     Held,
     /// Files in this folder, which is created and also gets the results of the run.
     Folder(PathBuf),
+    /// The same for another subcommand than a run, which has no results.
+    Files(PathBuf),
 }
 
 impl Request {
@@ -145,10 +147,12 @@ impl<'a, T> Pool<'a, T> {
                 let (stdout, stderr) = held.insert((file()?, file()?));
                 Some((stdout.try_clone()?.into(), stderr.try_clone()?.into()))
             }
-            Output::Folder(folder) => {
-                let folder = &*out.insert(folder);
+            Output::Folder(ref folder) | Output::Files(ref folder) => {
+                let folder = &*out.insert(folder.clone());
                 std::fs::create_dir_all(folder)?;
-                arguments.extend(["--out".into(), folder.into()]);
+                if matches!(output, Output::Folder(_)) {
+                    arguments.extend(["--out".into(), folder.into()]);
+                }
                 let file = |name| File::create(folder.join(name));
                 Some((file("stdout.txt")?.into(), file(STDERR)?.into()))
             }

@@ -7,6 +7,7 @@ use nemesis::pausable::PausableClients;
 use nemesis::record::FaultRecord;
 use platform::{NodeId, output};
 use report::results::RunFacts;
+use sealed::requests::Request;
 use systems::seed::stream;
 use systems::setup::processes;
 use systems::{ReadMode, System};
@@ -16,13 +17,14 @@ use workloads::history::Event;
 
 use super::args::World;
 use super::cluster::{Cluster, ClusterControl};
-use super::extras::RunExtras;
+use super::extras::{FinalReads, RunExtras};
 use super::following::Following;
 use super::log_watch::LogWatch;
 use super::memory_watch::watch_memory;
 use super::options::RunOptions;
 use super::progress::ProgressPrinter;
 use super::recorder::{HistoryRecorder, Recorder};
+use super::replica_watch::ReplicaWatch;
 use super::role_watch::RoleWatch;
 use super::run_folder::RunFolder;
 use super::runner::{
@@ -30,7 +32,9 @@ use super::runner::{
 };
 use super::scheduler::{Scheduler, SchedulerOptions};
 use super::stop::Stop;
-use super::{ChosenPlatform, RunError, recovery, replicas, untested_faults, upgrade};
+use super::{
+    ChosenPlatform, RunError, each_leader, read_only, recovery, replicas, untested_faults, upgrade,
+};
 
 /// The recorded data of a run.
 pub(crate) struct Recorded {
@@ -81,6 +85,12 @@ pub(super) async fn record(
             seed: stream(options.seed, "generator"),
         },
     );
+    let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
+        .map(|worker| cluster.nodes()[worker % cluster.nodes().len()])
+        .collect();
+    let only_read =
+        nodes_of_workers.iter().map(|node| node.0 + extras.read_only_nodes > args.nodes);
+    let generator = read_only::limit(generator, only_read.collect());
     let scheduler = Scheduler::new(
         SchedulerOptions {
             concurrency: options.concurrency,
@@ -91,9 +101,6 @@ pub(super) async fn record(
         generator,
         &plan,
     );
-    let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
-        .map(|worker| cluster.nodes()[worker % cluster.nodes().len()])
-        .collect();
     let interface = options.workload.interface;
     // The promises of local reads hold for a client that stays with its node.
     let follows = description.follows_leader() && args.read_mode == ReadMode::Linearizable;
@@ -124,6 +131,7 @@ pub(super) async fn record(
         None => None,
     };
     let began = Instant::now();
+    cluster.tell_world(&Request::Begin);
     let mut nemesis = NemesisThread::start(
         chosen.platform.clone(),
         Arc::new(ClusterControl { cluster: cluster.clone(), clients }),
@@ -134,6 +142,9 @@ pub(super) async fn record(
     let began_at = jiff::Timestamp::now().as_nanosecond();
     let roles = RoleWatch::start(cluster.clone(), &run_folder.file("roles.jsonl"), began)?;
     let logs = LogWatch::start(cluster.clone(), &run_folder.path(), began, options.first_fault())?;
+    let compared = extras
+        .compare_every
+        .map(|pause| ReplicaWatch::start(system.clone(), addresses.clone(), pause, began));
     progress.began(began);
     let mut background = system.background_clients(&addresses);
     let memory = options.setup.as_ref().map_or(0, |setup| setup.get(&processes::MEMORY));
@@ -203,6 +214,13 @@ pub(super) async fn record(
     {
         facts.harness_failures.push(output::chain(&error));
     }
+    let mut node_checks = Vec::new();
+    if extras.final_reads == FinalReads::EachLeader && facts.recovery.is_some() {
+        match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
+            Ok(check) => node_checks.push(check),
+            Err(error) => facts.harness_failures.push(output::chain(&error)),
+        }
+    }
     facts.end = began.elapsed().as_nanos() as u64;
     facts.node_findings = background.leave().await;
     match roles.stop().await {
@@ -216,10 +234,13 @@ pub(super) async fn record(
     }
     let (events, shed) = dispatcher.finish();
     facts.shed_starts = shed;
-    let replicas = replicas::check(system.as_ref(), &addresses).await;
+    let mut replicas = replicas::check(system.as_ref(), &addresses).await;
+    if let Some(compared) = compared {
+        replicas = compared.finish(replicas).await;
+    }
     // Replicas that have not caught up cannot be compared, and the recovery names them.
     let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
-    let mut node_checks = Vec::from_iter(replicas.filter(is_news));
+    node_checks.extend(replicas.filter(is_news));
     if let Some(old) = old_versions {
         node_checks.push(old.check(system.as_ref(), cluster).await);
     }

@@ -12,7 +12,7 @@ use systems::{ReplicaState, System};
 use tokio::time::sleep;
 use workloads::checker::{Check, Verdict};
 
-const NAME: &str = "replicas";
+pub(crate) const NAME: &str = "replicas";
 /// Time limit for reading one state.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time after which nodes that have told no state are not asked again.
@@ -21,7 +21,7 @@ const RETRY_TIME: Duration = Duration::from_secs(10);
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(100);
 
-type States = Vec<(NodeId, ReplicaState)>;
+pub(super) type States = Vec<(NodeId, ReplicaState)>;
 
 /// Compares the nodes; none if the system does not tell their states, or has one node.
 pub(crate) async fn check(
@@ -84,7 +84,7 @@ fn behind(earlier: &States, later: &States) -> Option<String> {
     ))
 }
 
-fn compare(states: &States) -> Option<Check> {
+pub(super) fn compare(states: &States) -> Option<Check> {
     let at = |revision| states.iter().filter(move |(_, it)| it.revision == revision);
     for (node, state) in states {
         let (first, expected) = at(state.revision).next()?;

@@ -4,12 +4,14 @@
 //! sample has what the nodes believe, which need not be true: two nodes may believe that they lead,
 //! in different terms.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use report::results::{NodeRole, RoleSample};
+use sealed::requests::Request;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -51,6 +53,7 @@ async fn watch(
     mut stopped: oneshot::Receiver<()>,
 ) -> io::Result<Vec<RoleSample>> {
     let mut samples = Vec::new();
+    let mut latest = BTreeMap::new();
     let mut next = tokio::time::interval(INTERVAL);
     next.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     while samples.len() < LOOKS_MAX {
@@ -69,6 +72,11 @@ async fn watch(
             })
             .collect();
         let sample = RoleSample { time, nodes };
+        for (&node, NodeRole { role, .. }) in &sample.nodes {
+            if latest.insert(node, role.clone()).is_some_and(|before| before != *role) {
+                cluster.tell_world(&Request::Role(node.0, role.clone()));
+            }
+        }
         recorder.append(&sample)?;
         samples.push(sample);
     }

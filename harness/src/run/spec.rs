@@ -118,6 +118,7 @@ impl RunSpec {
     fn options(&self) -> Result<Options, serde_json::Error> {
         let mut options = serde_json::to_value(&self.args)?;
         self.extras.add_to(&mut options);
+        self.extras.add_faults_to(&mut options);
         options["world"] = self.args.world.to_string().into();
         let mut options = Options::deserialize(options)?;
         options.retain(|name, value| {
@@ -150,7 +151,11 @@ fn arguments(options: Options) -> Vec<String> {
         Value::String(text) => Some(format!("--{name}={text}")),
         other => Some(format!("--{name}={other}")),
     };
-    options.into_iter().filter_map(argument).collect()
+    let each = |(name, value): (String, Value)| match value {
+        Value::Array(values) => values.into_iter().map(|value| (name.clone(), value)).collect(),
+        value => vec![(name, value)],
+    };
+    options.into_iter().flat_map(each).filter_map(argument).collect()
 }
 
 impl Serialize for RunSpec {

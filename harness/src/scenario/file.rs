@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use record::FaultRecord;
 use report::files::{self, WriteError};
 use serde::{Deserialize, Serialize};
 
@@ -80,6 +81,16 @@ impl Scenario {
     /// A scenario of these steps.
     pub fn new(about: String, options: Options, steps: Vec<Step>) -> Scenario {
         Scenario { format: FORMAT, about, options, steps }
+    }
+
+    /// The time at which the step at this position began in a run of this scenario; none unless it is
+    /// a step at an event that came.
+    pub(crate) fn struck_at(&self, position: usize, faults: &[FaultRecord]) -> Option<u64> {
+        let at_events = |steps: &[Step]| steps.iter().filter(|step| step.is_at_event()).count();
+        // Their records follow those of the other steps, in the same order.
+        let index = self.steps.len() - at_events(&self.steps[position..]);
+        let record = faults.iter().find(|fault| fault.index == index as u64);
+        record.filter(|_| self.steps[position].is_at_event())?.installed_time
     }
 
     /// Reads a file, or a built-in scenario.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, Fault, FaultKind, UnknownFault, fault_kind};
-use nemesis::faults::at_moment;
+use nemesis::faults::{at_moment, strike};
 use nemesis::plan::PlannedFault;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -81,11 +81,13 @@ pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, S
         // Drawn for each step, needed or not, so that a seed in one step does not affect another.
         let (own, drawn): (u64, u64) = (rng.random(), rng.random());
         let kind = fault_kind(&step.fault).map_err(|source| StepError::Kind { number, source })?;
-        let overlaps = |other: &PlannedFault| other.kind == kind && other.stop > step.at;
+        let overlaps = |other: &PlannedFault| {
+            other.kind == kind && other.stop > step.at && strike(other).is_none()
+        };
         if step.length.is_zero() {
             return Err(StepError::Empty { number });
         }
-        if faults.iter().any(overlaps) {
+        if !step.is_at_event() && faults.iter().any(overlaps) {
             return Err(StepError::Overlap { number, fault: step.fault.clone() });
         }
         if step.end() > setting.time_limit {

@@ -1,8 +1,10 @@
 //! A step of a scenario: one fault.
 
 use std::fmt;
+use std::str::FromStr;
 use std::time::Duration;
 
+use sealed::triggers::Trigger;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A fault, with its start and its duration.
@@ -29,6 +31,40 @@ impl Step {
     /// Time at which the fault is healed.
     pub fn end(&self) -> Duration {
         self.at + self.length
+    }
+
+    /// Whether it waits for an event from `at` on, and lasts for its length from there.
+    pub(crate) fn is_at_event(&self) -> bool {
+        self.variant.as_deref().is_some_and(Trigger::is_meant)
+    }
+}
+
+/// The form of `--step`, such as `3s for 500ms: kill one, after sync`. It has no seed.
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [at, length] = [self.at, self.length].map(humantime::format_duration);
+        write!(f, "{at} for {length}: {}", self.fault)?;
+        self.variant.iter().try_for_each(|variant| write!(f, " {variant}"))
+    }
+}
+
+impl FromStr for Step {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Step, String> {
+        let parts = text
+            .split_once(": ")
+            .and_then(|(times, fault)| Some((times.split_once(" for ")?, fault)));
+        let ((at, length), fault) = parts
+            .ok_or("a step is `TIME for TIME: FAULT VARIANT`, such as `3s for 1s: kill leader`")?;
+        let (fault, variant) = fault.split_once(' ').unwrap_or((fault, ""));
+        Ok(Step {
+            at: crate::usage::duration(at)?,
+            length: crate::usage::duration(length)?,
+            fault: fault.to_owned(),
+            variant: (!variant.is_empty()).then(|| variant.to_owned()),
+            seed: None,
+        })
     }
 }
 

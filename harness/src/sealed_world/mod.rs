@@ -10,6 +10,7 @@
 
 mod device;
 mod inside;
+mod observation;
 mod outside;
 mod platform;
 mod refusals;
@@ -18,5 +19,6 @@ pub(crate) mod search_path;
 mod summary;
 
 pub(crate) use inside::{is_inside, run as run_inside};
+pub(crate) use observation::{Observation, observed};
 pub(crate) use outside::run;
 pub(crate) use refusals::{check, check_run};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use nemesis::fault::Requirement;
+use nemesis::faults::strike;
 use platform::{output, own_process};
 use report::exit_code;
 use report::files;
@@ -16,16 +16,20 @@ use sealed::{Branch, Ended, Setup, WorldError, WorldOptions};
 
 use super::platform::NOTES;
 use super::repetition::WorldFile;
-use super::{refusals, search_path, summary};
+use super::{Observation, observation, refusals, search_path, summary};
 use crate::run::command_line;
 use crate::run::extras::RunExtras;
 use crate::run::options::RunOptions;
 use crate::run::progress::ProgressPrinter;
 use crate::run::{self, Finished, Recorded, node_logs};
+use crate::scenario::Scenario;
 use report::recorded_run::{self, RecordedRun};
 
 /// Facts about the world, in the folder of the run.
 pub(crate) const WORLD: &str = "world.json";
+/// The scenario for the harness inside. It lacks the steps at events, so that they change nothing
+/// before they begin.
+const INSIDE: &str = "inside.toml";
 /// Virtual time that a run may need beyond its time limit: for its start, the recovery and the end.
 const MORE_TIME: Duration = Duration::from_secs(600);
 /// Lines of the output that are printed if the harness inside fails.
@@ -57,8 +61,7 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
             + extras.settle.or(options.description().settle()).unwrap_or_default()
             + MORE_TIME,
         full_log: options.args.full_log,
-        // By the plan, because a replay knows only the faults that were drawn.
-        has_disks: options.plan.iter().any(|it| it.kind.requirements.contains(&Requirement::Disk)),
+        has_disks: extras.has_disks(options),
         keeps_data: options.args.keep_data,
         shows_output: !options.is_silent(),
         leaks_clock: options.args.leak_clock,
@@ -66,7 +69,13 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
     let mut setup = Setup::default();
     setup.branch = options.args.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
     setup.halt = extras.halt.clone();
+    setup.strikes = options.plan.iter().filter_map(strike).collect();
+    setup.observe = extras.observe.as_ref().map(Observation::read).transpose()?;
+    let mut inside = Scenario::read(&folder.join("scenario.toml"))?;
+    inside.steps.retain(|step| !step.is_at_event());
+    inside.write(&folder.join(INSIDE))?;
     let outcome = sealed::run_with(world, setup);
+    fs::remove_file(folder.join(INSIDE))?;
     rename_paths(&folder)?;
     let outcome = outcome.map_err(|error| match error {
         WorldError::Tracer(text) if folder.join("nodes/n1").exists() => {
@@ -77,6 +86,7 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
     info.host[ABOUT_WORLD] = summary::sentences(&outcome).into();
     files::write_run(&folder, &info)?;
     let limits = summary::limits(&outcome);
+    outcome.observed.iter().try_for_each(|observed| observation::write(&folder, observed))?;
     let world = WorldFile { ended: outcome.ended, files: outcome.files };
     files::write_json(&folder.join(WORLD), &world)?;
     let ended = world.ended;
@@ -133,7 +143,7 @@ fn rename_paths(folder: &Path) -> anyhow::Result<()> {
 /// not change anything there, such as `--quiet`.
 fn arguments(options: &RunOptions) -> anyhow::Result<Vec<OsString>> {
     let mut arguments: Vec<OsString> = vec!["harness".into(), "--scenario".into()];
-    arguments.push(format!("{}/scenario.toml", sealed::RUN).into());
+    arguments.push(format!("{}/{INSIDE}", sealed::RUN).into());
     arguments.extend(["--out".into(), sealed::TEMPORARY.into()]);
     if let Some(adapter) = options.args.adapter.as_ref().filter(|adapter| adapter.exists()) {
         arguments.push("--adapter".into());

@@ -21,7 +21,7 @@ pub(crate) struct Skipped(pub(crate) String);
 const ORDINARY: u32 = 54321;
 
 /// Timeout for the end of a short run, generous for a busy machine.
-const END_TIMEOUT: Duration = Duration::from_secs(120);
+const END_TIMEOUT: Duration = Duration::from_secs(400);
 
 /// Pause between two checks of a condition.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);

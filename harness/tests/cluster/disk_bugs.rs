@@ -98,13 +98,8 @@ impl Faults {
     }
 }
 
-/// Runs the server in a folder of its own. `server` is its bug and its state.
-fn run(
-    server: [&str; 2],
-    (seconds, steps): (u32, String),
-    options: &str,
-) -> Result<(Ended, TestFolder), Skipped> {
-    let dir = TestFolder::new();
+/// Writes `saver.toml` with these further lines. `server` is its bug and its state.
+pub(crate) fn write_saver(dir: &TestFolder, server: [&str; 2], more: &str) {
     let program = std::env::current_exe().expect("a running program has a path");
     let [bug, state] = server;
     let adapter = format!(
@@ -112,9 +107,19 @@ fn run(
          node.start = [{program:?}, 'saver', '{bug}', '{state}', '{{{{ data }}}}', '{{{{ address }}}}', \
          {{ for = 'peer in peers', args = ['{{{{ peer.address }}}}'] }}]\n\
          node.files = [{{ path = 'settings/of/node', text = 'text' }}]\n\
-         client = {{ run = [{program:?}, 'saver'], follow-leader = true }}\n"
+         client = {{ run = [{program:?}, 'saver'], follow-leader = true }}\n{more}"
     );
     fs::write(dir.path().join("saver.toml"), adapter).expect("the folder is ours");
+}
+
+/// Runs the server in a folder of its own.
+fn run(
+    server: [&str; 2],
+    (seconds, steps): (u32, String),
+    options: &str,
+) -> Result<(Ended, TestFolder), Skipped> {
+    let dir = TestFolder::new();
+    write_saver(&dir, server, "");
     fs::write(dir.path().join("given.toml"), format!("format = 1\n{steps}"))
         .expect("the folder is ours");
     let arguments = format!(

@@ -24,6 +24,7 @@ mod described;
 mod disk_bugs;
 mod doctor;
 mod ended;
+mod events;
 mod examples;
 mod first_steps;
 mod held;
@@ -72,6 +73,7 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     disk_bugs::TESTS,
     sealed_host::TESTS,
     debugging::TESTS,
+    events::TESTS,
 ];
 
 fn main() {

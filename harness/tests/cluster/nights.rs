@@ -121,7 +121,7 @@ fn a_search_tries_earlier_findings_again() -> Result<(), Skipped> {
     let dir = TestFolder::new();
     // Each search has time for one run.
     let hunt = "hunt --world=real --side-by-side=1 --time-limit=7s --budget=23s";
-    let (first, page) = night(&dir, 1, &format!("{hunt} --seed=1 --bug=watch-gap"));
+    let (first, page) = night(&dir, 1, &format!("{hunt} --seed=1 --bug=cas-zero-unchecked"));
     assert!(page.contains("### New findings"), "{page}");
     let before = json(&first.join("hunt.json"));
     let mut findings = before["findings"].as_array().expect("a list").iter();

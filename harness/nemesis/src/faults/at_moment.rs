@@ -1,32 +1,32 @@
-//! Crashes at exact moments of a sealed world: right before or after a sync or an answer of a node.
+//! Faults that begin at an event in a sealed world.
 //!
-//! They are variants of `power-loss`, `kill` and `partition` that only scenarios have, such as
-//! `all, after answer 17 of n2`, for a power loss also with `, torn` at the end. The fault begins to
-//! count when it is installed, and the tracer crashes the nodes in the middle of a system call. The
-//! requests go straight to the tracer, because no other platform knows such moments.
+//! They are variants of `kill`, `power-loss`, `partition` and `pause` that only steps have, such as
+//! `all, after rename of n2: *.snap`. A run passes them to the tracer, and not to the injector, which
+//! hears of each when it has begun.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use platform::{NodeId, ProcessState};
-use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use sealed::orders::{self, Crash, CrashPoint, Crashed, Milestone, Order};
-use sealed::requests::{self, Request};
-use serde_json::json;
+use sealed::orders::Milestone;
+use sealed::triggers::{Effect, Scope, Strike, Trigger};
 
-use super::power_loss::losses;
-use super::{KILL, PARTITION, POWER_LOSS};
-use crate::context::{FaultContext, Installed, Observation, Skipped};
-use crate::fault::{ActiveFault, Fault, FaultKind};
+use super::{KILL, PARTITION, PAUSE, POWER_LOSS};
+use crate::context::{FaultContext, Installed, Skipped};
+use crate::fault::{Fault, FaultKind};
+use crate::plan::PlannedFault;
 use crate::record::FaultRecord;
 
-/// The end of a variant whose power loss keeps a random part of the unsynced changes.
-const TORN: &str = ", torn";
+/// The kinds that can begin at an event.
+const EFFECTS: [(&FaultKind, Effect); 4] = [
+    (&KILL, Effect::Kill),
+    (&POWER_LOSS, Effect::PowerLoss),
+    (&PARTITION, Effect::Cut),
+    (&PAUSE, Effect::Pause),
+];
 
-/// A moment in a run, as scenarios name it.
+/// A [`Trigger`] at a sync or an answer of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
     /// Whether all nodes crash, or only the one of the call.
@@ -75,142 +75,63 @@ impl FromStr for Moment {
     }
 }
 
-/// The fault of a kind at the moment that `variant` names; none if it names no moment in a cluster
-/// of this size, or the kind is no crash.
+/// The kind of fault with this effect.
+pub fn kind_of(effect: Effect) -> &'static FaultKind {
+    EFFECTS[effect as usize].0
+}
+
+fn effect_of(kind: &FaultKind) -> Option<Effect> {
+    EFFECTS.iter().find(|(known, _)| *known == kind).map(|(_, effect)| *effect)
+}
+
+/// Reads the variant of a fault that begins at an event, in a cluster of this size.
+///
+/// # Errors
+/// Fails with the mistake, in words.
+pub fn trigger(kind: &FaultKind, variant: &str, nodes: u16) -> Result<Trigger, String> {
+    let effect = effect_of(kind)
+        .ok_or("only kill, power-loss, partition and pause can begin at an event")?;
+    let trigger: Trigger = variant.parse()?;
+    if let Some(node) = trigger.node.filter(|node| !(1..=nodes).contains(node)) {
+        return Err(format!("the cluster has no node n{node}"));
+    }
+    if nodes == 1 && matches!(trigger.scope, Scope::Peer | Scope::Others) {
+        return Err("the cluster has no other node".to_owned());
+    }
+    trigger.refusal(effect).map_or(Ok(trigger), |reason| Err(reason.to_owned()))
+}
+
+/// The fault of a kind at the event that `variant` names; none if [`trigger`] fails.
 pub fn at_moment(kind: &FaultKind, variant: &str, nodes: u16) -> Option<Arc<dyn Fault>> {
-    let torn = variant.strip_suffix(TORN).filter(|_| kind.name == POWER_LOSS.name);
-    let moment: Moment = torn.unwrap_or(variant).parse().ok()?;
-    let fault = AtMoment { kind: kind.name, moment, is_torn: torn.is_some() };
-    let crashes = [&POWER_LOSS, &KILL, &PARTITION].iter().any(|crash| crash.name == kind.name);
-    let exists = moment.number > 0 && (1..=nodes).contains(&moment.node);
-    (crashes && exists).then(|| Arc::new(fault) as Arc<dyn Fault>)
+    Some(Arc::new(AtEvent(trigger(kind, variant, nodes).ok()?)))
+}
+
+/// The strike for a planned fault; none unless it begins at an event.
+pub fn strike(planned: &PlannedFault) -> Option<Strike> {
+    Some(Strike {
+        trigger: planned.fault.variant().parse().ok()?,
+        effect: effect_of(planned.kind)?,
+        from: planned.start,
+        length: planned.stop - planned.start,
+        seed: planned.seed,
+    })
 }
 
 #[derive(Debug)]
-struct AtMoment {
-    kind: &'static str,
-    moment: Moment,
-    is_torn: bool,
-}
+struct AtEvent(Trigger);
 
-impl Fault for AtMoment {
+impl Fault for AtEvent {
     fn variant(&self) -> String {
-        format!("{}{}", self.moment, if self.is_torn { TORN } else { "" })
+        self.0.to_string()
     }
 
     fn install(
         &self,
-        context: &FaultContext<'_>,
-        rng: &mut ChaCha8Rng,
-        record: &mut FaultRecord,
+        _: &FaultContext<'_>,
+        _: &mut ChaCha8Rng,
+        _: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let Moment { on_all, is_after, milestone, number, node } = self.moment;
-        let nodes = if on_all { context.nodes.to_vec() } else { vec![NodeId(node)] };
-        record.description = format!("{} of {}", self.kind, self.variant());
-        record.targets.clone_from(&nodes);
-        record.parameters = json!({ "moment": self.moment.to_string() });
-        if let Some(held) = nodes.iter().find(|node| context.held().contains(node)) {
-            return Err(Skipped::new(format!("another fault holds {held}")));
-        }
-        let crash = match self.kind {
-            _ if self.kind == KILL.name => Crash::Kill,
-            _ if self.kind == POWER_LOSS.name => {
-                for &node in &nodes {
-                    context.control.disk(node)?;
-                }
-                Crash::PowerLoss
-            }
-            _ => Crash::Cut(links(context.nodes, &nodes)),
-        };
-        let is_cut = matches!(crash, Crash::Cut(_));
-        let loses_power = crash == Crash::PowerLoss;
-        let crashing = nodes.iter().map(|node| node.0).collect();
-        let point = CrashPoint { node, milestone, number, is_after, crash, nodes: crashing };
-        if self.is_torn {
-            // The scenarios of `crash-points` differ in their moment only.
-            let seed = rng.random::<u64>() ^ number.rotate_left(32);
-            let () = requests::send(&Request::TearAtCrash(seed))?;
-        }
-        let () = orders::give(&Order::AwaitCrash(point))?;
-        record.installed_time = Some(context.now());
-        let seen = Observation::Confirmed {
-            evidence: json!({ "awaited": self.moment.to_string() }),
-            summary: format!("the tracer waits for the moment: {}", self.moment),
-        };
-        let quorum_left = context.leaves_quorum(nodes.len());
-        let awaited = Awaited { moment: self.moment, is_cut, loses_power, nodes };
-        Ok(Installed::new(awaited, seen, quorum_left))
-    }
-}
-
-/// The links between these nodes and the others, and among them.
-fn links(all: &[NodeId], cut_off: &[NodeId]) -> BTreeSet<(u16, u16)> {
-    let pairs = all.iter().flat_map(|from| all.iter().map(move |to| (from, to)));
-    let is_cut = |(from, to): &(&NodeId, &NodeId)| {
-        from != to && (cut_off.contains(from) || cut_off.contains(to))
-    };
-    pairs.filter(is_cut).map(|(from, to)| (from.0, to.0)).collect()
-}
-
-/// A crash that may have happened.
-struct Awaited {
-    moment: Moment,
-    is_cut: bool,
-    loses_power: bool,
-    nodes: Vec<NodeId>,
-}
-
-impl ActiveFault for Awaited {
-    fn holds(&self) -> &[NodeId] {
-        &self.nodes
-    }
-
-    fn heal(self: Box<Self>, context: &FaultContext<'_>, record: &mut FaultRecord) -> Observation {
-        let crashed: Result<Crashed, _> = orders::give(&Order::EndCrash);
-        let mut problems = Vec::new();
-        if self.is_cut
-            && let Err(error) = context.platform.fabric().heal()
-        {
-            problems.push(format!("undo the cut: {error}"));
-        }
-        for &node in self.nodes.iter().filter(|_| !self.is_cut) {
-            if matches!(context.platform.process().state(node), ProcessState::Gone { .. })
-                && let Err(error) = context.control.restart(node)
-            {
-                problems.push(format!("bring {node} back: {error}"));
-            }
-        }
-        record.healed_time = Some(context.now());
-        if !problems.is_empty() {
-            record.heal_failure = Some(problems.join("; "));
-        }
-        let crashed = match crashed {
-            Ok(crashed) => crashed,
-            Err(error) => {
-                return Observation::Unconfirmed { reason: error.to_string(), evidence: json!({}) };
-            }
-        };
-        let mut evidence = json!(crashed);
-        let mut reports = Vec::new();
-        for &node in self.nodes.iter().filter(|_| self.loses_power && crashed.time.is_some()) {
-            let report = context.control.disk(node).ok().and_then(|disk| disk.last_loss());
-            evidence[node.to_string()] = json!({ "disk": report });
-            reports.extend(report);
-        }
-        match crashed.time {
-            Some(time) => Observation::Confirmed {
-                evidence,
-                summary: format!(
-                    "the crash came at {:.9} s of the world, with {}",
-                    time as f64 / 1e9,
-                    losses(crashed.lost, &reports)
-                ),
-            },
-            None => Observation::Unconfirmed {
-                reason: format!("the moment never came: {}", self.moment),
-                evidence,
-            },
-        }
+        Err(Skipped::new("only the tracer of a sealed world can begin it"))
     }
 }
 
@@ -221,23 +142,17 @@ mod tests {
     #[test]
     fn moments_are_read_as_they_are_written() {
         for text in ["all, after answer 17 of n2", "one, before sync 1 of n3"] {
-            assert_eq!(text.parse::<Moment>().map(|it| it.to_string()).as_deref(), Ok(text));
+            assert_eq!(
+                text.parse::<Moment>().map(|moment| moment.to_string()).as_deref(),
+                Ok(text)
+            );
             let found = at_moment(&POWER_LOSS, text, 3).map(|fault| fault.variant());
             assert_eq!(found.as_deref(), Some(text));
         }
         for text in ["all", "one, after answer 0 of n1", "all, after answer 1 of n4", "all, now"] {
             assert!(at_moment(&KILL, text, 3).is_none(), "{text}");
         }
-        let torn = "all, before sync 2 of n1, torn";
-        assert_eq!(at_moment(&POWER_LOSS, torn, 3).unwrap().variant(), torn);
-        assert!(at_moment(&KILL, torn, 3).is_none());
-        assert!(at_moment(&super::super::PAUSE, "all, after sync 1 of n1", 3).is_none());
-    }
-
-    #[test]
-    fn one_node_is_cut_off_in_both_directions() {
-        let all = [NodeId(1), NodeId(2), NodeId(3)];
-        assert_eq!(links(&all, &all[..1]), [(1, 2), (1, 3), (2, 1), (3, 1)].into());
-        assert_eq!(links(&all, &all).len(), 6);
+        assert!(at_moment(&super::super::WIPE, "all, after sync 1 of n1", 3).is_none());
+        assert!(EFFECTS.iter().all(|(kind, effect)| kind_of(*effect) == *kind));
     }
 }

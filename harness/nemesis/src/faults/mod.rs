@@ -69,7 +69,7 @@ mod tests;
 mod transfer;
 mod wipe;
 
-pub use at_moment::{Moment, at_moment};
+pub use at_moment::{Moment, at_moment, kind_of, strike, trigger};
 pub use bandwidth::BANDWIDTH;
 pub use client_pause::CLIENT_PAUSE;
 pub use clock_drift::CLOCK_DRIFT;
@@ -93,6 +93,7 @@ pub use partition::PARTITION;
 pub use pause::PAUSE;
 pub use pause_kill::PAUSE_KILL;
 pub use power_loss::POWER_LOSS;
+pub(crate) use power_loss::losses;
 pub use reorder::REORDER;
 pub use reset::RESET;
 pub use restart::{RESTART, ROLLING_RESTART};

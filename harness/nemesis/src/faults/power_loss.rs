@@ -38,7 +38,7 @@ name the files and bytes that were lost.
 Finds: a missing fsync (`--fsync off`, `--bug missing-fsync`) of a file or, after new files and \
 renames, of a directory; and torn records that are read as complete ones.
 With --keep-quorum: at most a minority. Needs --storage rocksdb, and FUSE (`harness doctor`) or \
---world sealed, where scenarios can also name the exact moment (`harness crash-points`).",
+--world sealed, where it can also begin at an event (--step, `harness crash-points`).",
     nodes_min: 1,
     forgets: true,
     requirements: &[Requirement::Disk],
@@ -148,7 +148,7 @@ fn silence(nodes: &[NodeId], context: &FaultContext<'_>) -> (NetworkClaim, Strin
 }
 
 /// The losses of some disks in words, with the file that lost most.
-pub(super) fn losses(changes: u64, reports: &[LossReport]) -> String {
+pub(crate) fn losses(changes: u64, reports: &[LossReport]) -> String {
     let files = || reports.iter().flat_map(|report| &report.files);
     let mut text = format!("{} lost", counted(changes, "unsynchronised change"));
     if let Some(file) = files().max_by_key(|file| file.unsynced.bytes)

@@ -6,6 +6,7 @@
 //!  ├─ facts, tables, evidence     words and numbers
 //!  ├─ disks                       the files and bytes that power losses took
 //!  ├─ counterexample, anomaly     what broke, explained and drawn (lanes)
+//!  ├─ cause                       the code and the diagrams of a trace
 //!  ├─ charts ── plot              throughput and latency, faults shaded
 //!  │   ├─ roles                   who led when, on the same axis
 //!  │   └─ percentiles             the whole distribution of latency
@@ -22,6 +23,7 @@
 
 mod all_operations;
 mod anomaly;
+mod cause;
 mod charts;
 mod check_page;
 mod counterexample;
@@ -47,9 +49,11 @@ use workloads::history::Event;
 use crate::node_log::LogLine;
 use crate::results::{Results, RunFacts, RunInfo};
 
+pub use cause::{cause, events as event_list};
 pub use check_page::{CheckPage, render_check};
 pub use document::document;
 pub use page::render;
+pub(crate) use page::render_with;
 pub use page::{verdict_class, verdict_mark};
 
 /// Input of the page.

@@ -13,12 +13,18 @@ use crate::html::{
 use crate::numbers::RecoveryOutcome;
 use crate::shown;
 use crate::terminal::verdict_word;
+use crate::trace::Trace;
 
 const SCRIPT: &str = include_str!("script.js");
 const OPERATIONS_SCRIPT: &str = include_str!("all_operations.js");
 
 /// Renders `report.html`.
 pub fn render(input: &ReportInput<'_>) -> String {
+    render_with(input, None)
+}
+
+/// The same with the trace of the run, if it has one.
+pub(crate) fn render_with(input: &ReportInput<'_>, trace: Option<&Trace>) -> String {
     let run = input.run;
     let verdict = input.results.verdict;
     let invalid = input.results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
@@ -32,6 +38,12 @@ pub fn render(input: &ReportInput<'_>) -> String {
                 @let check = &shown::check(check);
                 (counterexample::section(check, Some(&input.results.fault_windows)))
                 (anomaly::section(check))
+            }
+            @if let Some(trace) = trace {
+                (super::cause(trace))
+                p.note { a href="trace.pcap" { "trace.pcap" } " has all packets of the run, for Wireshark." }
+            } @else if verdict == Verdict::Invalid && run.world == "sealed" {
+                p.note { code { "harness trace" } " with the folder of this run adds diagrams of what the nodes did." }
             }
             (tables::checks(input))
             (charts::throughput_section(input))

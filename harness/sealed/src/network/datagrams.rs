@@ -167,6 +167,7 @@ impl Network {
         if self.links.off.contains(&route.1) {
             return Ok(());
         }
+        self.note_arrival(route);
         let receiver = self.receiver(Protocol::Udp, route.1, from, to);
         match (receiver, data) {
             (Some(key), Some((data, header))) => {

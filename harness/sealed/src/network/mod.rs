@@ -50,6 +50,8 @@ enum Event {
 pub(crate) struct Network {
     pub(crate) links: Links,
     pub(crate) capture: Option<Capture>,
+    /// For each node, the other node from which something has arrived last.
+    pub(crate) last_senders: BTreeMap<u16, u16>,
     /// By [`key_of`], which differs from run to run: the order of keys must never matter.
     sockets: HashMap<u64, Socket>,
     sockets_made: usize,
@@ -85,6 +87,7 @@ impl Network {
         Ok(Network {
             links: Links::new(random),
             capture,
+            last_senders: BTreeMap::new(),
             sockets: HashMap::new(),
             sockets_made: 0,
             bound: BTreeMap::new(),
@@ -100,6 +103,12 @@ impl Network {
             nodes_with_errors: BTreeSet::new(),
             buffer: vec![0; 64 << 10],
         })
+    }
+
+    fn note_arrival(&mut self, (from, to): (u16, u16)) {
+        if from != to && from > 0 {
+            self.last_senders.insert(to, from);
+        }
     }
 
     fn next_serial(&mut self) -> u64 {

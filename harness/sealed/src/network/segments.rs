@@ -143,7 +143,7 @@ impl Network {
             capture.delivered((id, from), (delivery == Delivery::Done).then_some(now));
         }
         match delivery {
-            Delivery::Done => {}
+            Delivery::Done => self.note_arrival(route),
             Delivery::NoRoom => {
                 self.full.insert(id);
                 return false;

@@ -1,18 +1,17 @@
 //! State machine safety: if a server has applied an entry at a given index, no other server ever
 //! applies a different one there (Raft §5.4.3, figure 3).
 
-use std::hash::{Hash, Hasher};
-
+use server::command::LogCommand;
 use server::replica::CommittedEntry;
 use server::types::NodeId;
 
+use super::equal_states::difference;
 use super::violation::{InvariantViolation, ensure};
-use crate::trace::StableHasher;
 
-/// The command that was first applied at each index.
+/// The command that was first applied at each index, with its node.
 #[derive(Debug, Default)]
 pub(super) struct StateMachineSafety {
-    applied: Vec<(u64, u64)>,
+    applied: Vec<(NodeId, CommittedEntry)>,
 }
 
 impl StateMachineSafety {
@@ -22,16 +21,20 @@ impl StateMachineSafety {
         node: NodeId,
         entry: &CommittedEntry,
     ) -> Result<(), InvariantViolation> {
-        let mut hasher = StableHasher::default();
-        hasher.write(&entry.data);
-        entry.configuration.hash(&mut hasher);
-        let mine = (entry.term.0, hasher.finish());
         let position = entry.index.0 as usize - 1;
         if position == self.applied.len() {
-            self.applied.push(mine);
+            self.applied.push((node, entry.clone()));
         }
-        ensure(self.applied.get(position) == Some(&mine), "state-machine-safety", || {
-            format!("node {node} applies another command at index {} than others", entry.index)
+        let first = self.applied.get(position);
+        ensure(first.is_some_and(|(_, first)| first == entry), "state-machine-safety", || {
+            let start =
+                format!("node {node} applies another command at index {} than", entry.index);
+            let Some((other, theirs)) = first else { return format!("{start} others") };
+            let [mine, theirs] = [entry, theirs].map(|entry| {
+                let command = LogCommand::decode_entry(entry.data.clone()).ok();
+                (command, entry.configuration.clone(), entry.term)
+            });
+            format!("{start} node {other}: {}", difference(&mine, &theirs))
         })
     }
 }

@@ -1,10 +1,9 @@
 //! Checks all invariants of one run. The world reports each step.
 
-use std::hash::Hash;
-
 use raft::eraftpb::{Message, MessageType};
 use server::membership::Configuration;
 use server::replica::CommittedEntry;
+use server::state_machine::MemoryStateStore;
 use server::types::{LogIndex, NodeId, Role, Term};
 
 use super::durable_at_acknowledgement;
@@ -119,7 +118,7 @@ impl Watch {
         &mut self,
         id: NodeId,
         index: LogIndex,
-        state: &impl Hash,
+        state: &MemoryStateStore,
     ) -> Result<(), InvariantViolation> {
         self.equal_states.has(id, index, state)
     }

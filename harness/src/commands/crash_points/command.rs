@@ -1,37 +1,41 @@
 //! The subcommand `crash-points`.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
-use nemesis::faults::Moment;
 use nix::sys::signal::Signal;
+use platform::disk::DiskModel;
 use platform::output;
+use record::EVENT;
 use report::{disk_losses, exit_code, recorded_run, words};
-use sealed::orders::{Crashed, Milestone};
+use sealed::events::{Event, Kind};
+use sealed::triggers::{Scope, Trigger};
 use workloads::plural::counted;
 
-use super::moments::{self, Point};
+use super::moments;
 use crate::commands::rerun::{Rerun, STDERR_LINES};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
 use crate::run::outcome::{Faults, Outcome};
 use crate::run::pool::{ChildRun, Pool, Request, empty_folder};
-use crate::scenario::{Scenario, Step};
+use crate::scenario::{Scenario, Step, StepSeed};
+use crate::sealed_world::{self, Observation};
 use crate::usage::duration;
 
 /// Start of the count. The nodes serve already, and no client has asked for anything.
 const START: Duration = Duration::from_millis(1);
-/// A moment that no run reaches.
+/// Longest time until a crash is healed, and at most a quarter of the run.
+const LENGTH_MAX: Duration = Duration::from_secs(3);
+/// A number that no event reaches.
 const NEVER: u64 = u64::MAX;
 
 /// Options of `crash-points`.
 #[derive(Debug, Args)]
 pub struct CrashPointsArgs {
-    /// The folder of a short run in a sealed world; its own faults are left out
+    /// The folder of a short run in a sealed world; it must be valid, and keeps its own faults
     pub run: PathBuf,
     /// The crash
     #[arg(long, value_enum, default_value_t = CrashKind::PowerLoss)]
@@ -73,13 +77,13 @@ impl CrashKind {
 pub enum Crashing {
     /// All of them.
     All,
-    /// The one that syncs or answers.
+    /// The one of the event.
     One,
 }
 
 /// A crash after which the run was not valid.
 struct Finding {
-    moment: Point,
+    moment: Trigger,
     why: String,
     scenario: PathBuf,
 }
@@ -113,42 +117,41 @@ struct Search {
     scenario: Scenario,
     fault: &'static str,
     length: Duration,
+    /// The time of the last moment. After it the nodes serve again, and show what they have lost.
+    end: Duration,
     folder: PathBuf,
 }
 
 impl Search {
-    /// The folder for the run with a crash at this moment.
-    fn out(&self, moment: Point) -> PathBuf {
+    /// The folder for the run with a crash at this moment, such as `after-answer-17-of-n2`.
+    fn out(&self, moment: &Trigger) -> PathBuf {
         self.folder.join(match moment.to_string().split_once(", ") {
-            // The rest of the text, such as `after answer 17 of n2`.
-            Some((_, call)) if moment.moment.number != NEVER => {
-                call.replace(',', "").replace(' ', "-")
-            }
+            Some((_, event)) if moment.number != NEVER => event.replace(',', "").replace(' ', "-"),
             _ => "without".to_owned(),
         })
     }
 
     /// Writes the scenario with a crash at this moment.
-    fn request(&self, moment: Point) -> io::Result<Request> {
+    fn request(&self, moment: &Trigger) -> io::Result<Request> {
         let out = self.out(moment);
         empty_folder(&out)?;
-        let step = Step {
+        let mut scenario = self.scenario.clone();
+        scenario.about = format!("A {} at an exact moment: {moment}.", self.fault);
+        scenario.steps.push(Step {
             at: START,
             length: self.length,
             fault: self.fault.to_owned(),
             variant: Some(moment.to_string()),
-            seed: None,
-        };
-        let mut scenario = self.scenario.clone();
-        scenario.about = format!("A {} at an exact moment: {moment}.", self.fault);
-        scenario.steps = vec![step];
+            // Each moment tears writes in its own way.
+            seed: Some(StepSeed(moment.number)),
+        });
         let path = out.join("scenario.toml");
         scenario.write(&path).map_err(io::Error::other)?;
         Ok(Request::scenario(&path, &out))
     }
 
     /// Fails if the harness could not make the run of this moment.
-    fn check(&self, moment: Point, run: &ChildRun) -> anyhow::Result<()> {
+    fn check(&self, moment: &Trigger, run: &ChildRun) -> anyhow::Result<()> {
         if matches!(run.exit_code, exit_code::BAD_USAGE | exit_code::HARNESS_FAILURE) {
             let stderr = run.stderr_tail(STDERR_LINES);
             bail!("the run in {} failed:\n{stderr}", self.out(moment).display());
@@ -156,13 +159,18 @@ impl Search {
         Ok(())
     }
 
-    /// Makes the run without a crash, and counts the calls of its nodes. None if it is undecided.
-    fn count(&self, pool: &mut Pool<Point>) -> anyhow::Result<Option<BTreeMap<u16, [u64; 2]>>> {
-        let (on_all, is_after, milestone) = (true, true, Milestone::Sync);
-        let moment = Moment { on_all, is_after, milestone, number: NEVER, node: 1 };
-        let never = Point { moment, is_torn: false };
-        let run = pool.one(never, self.request(never)?).context("make a run")?;
-        self.check(never, &run)?;
+    /// Makes the run with a step that waits for this kind of event in vain, and returns the events
+    /// of its sort. A wait for writes to sockets changes the order of threads, so files and sockets
+    /// need a run each. None if it is undecided.
+    fn events(&self, pool: &mut Pool<Trigger>, kind: Kind) -> anyhow::Result<Option<Vec<Event>>> {
+        let mut never = Trigger::after(kind);
+        never.number = NEVER;
+        let mut request = self.request(&never)?;
+        request.arguments.push(
+            Observation { functions_from: Some(NEVER), ..Observation::default() }.argument()?,
+        );
+        let run = pool.one(never.clone(), request).context("make a run")?;
+        self.check(&never, &run)?;
         if run.interrupted {
             return Ok(None);
         }
@@ -179,14 +187,24 @@ impl Search {
                 bail!("the run is {outcome} without a crash\nhint: `harness shrink` for such runs");
             }
         }
-        let folder = run.folder.as_ref().context("the run left no folder")?;
-        let faults = recorded_run::faults(folder)?;
-        let record = faults.first().context("the run has no record of its fault")?;
-        let crashed: Crashed = serde_json::from_value(record.evidence["heal"].clone())
-            .with_context(|| format!("no calls were counted: {:?}", record.reason))?;
+        let mut events =
+            sealed_world::observed(run.folder.as_ref().context("the run left no folder")?)?.events;
         run.remove();
-        Ok(Some(crashed.passed.into_iter().filter(|(node, _)| *node > 0).collect()))
+        let times = START.as_nanos() as i64..self.end.as_nanos() as i64;
+        events.retain(|event| {
+            times.contains(&event.time) && event.kind.is_of_socket() == kind.is_of_socket()
+        });
+        Ok(Some(events))
     }
+}
+
+/// The outcome of the run with a crash at this moment. The crash may prevent the run's own faults.
+fn outcome(moment: &Trigger, run: &ChildRun) -> Outcome {
+    let faults = run.folder.as_ref().and_then(|folder| recorded_run::faults(folder).ok());
+    let has_crashed = faults.iter().flatten().any(|fault| {
+        fault.parameters[EVENT] == moment.to_string() && fault.installed_time.is_some()
+    });
+    run.outcome(if has_crashed { Faults::Optional } else { Faults::Required })
 }
 
 /// Tries the moments of a run. Returns the exit code: invalid if there are findings, unknown if no
@@ -198,26 +216,37 @@ pub fn crash_points(args: &CrashPointsArgs) -> anyhow::Result<i32> {
 pub(crate) fn crash_points_with(args: &CrashPointsArgs, rerun: &Rerun) -> anyhow::Result<i32> {
     let began = Instant::now();
     crate::sealed_world::check_run(&args.run, &recorded_run::info(&args.run)?)?;
-    let scenario = rerun.applied_to(Scenario::read(&args.run.join("scenario.toml"))?);
+    let mut scenario = rerun.applied_to(Scenario::read(&args.run.join("scenario.toml"))?);
     let limit = scenario.options.get("time-limit").context("the run has no time limit")?;
+    let limit = duration(&limit).map_err(anyhow::Error::msg)?;
+    if args.crash == CrashKind::PowerLoss && scenario.options.get("disk-model").is_none() {
+        scenario.options.set("disk-model", DiskModel::default().to_string());
+    }
     let runs = ChildRuns::prepare()?;
     let mut pool = Pool::new(&runs, rerun.jobs(&scenario));
+    let length = (limit / 4).min(LENGTH_MAX);
     let search = Search {
         scenario,
         fault: args.crash.fault(),
-        // In the second half the nodes serve again, and show what they have lost.
-        length: (duration(&limit).map_err(anyhow::Error::msg)? / 2).saturating_sub(START),
+        length,
+        end: limit - length * 3 / 2,
         folder: std::path::absolute(&args.run)?.join("crash-points"),
     };
-    let Some(passed) = search.count(&mut pool)? else { return Ok(exit_code::UNKNOWN) };
-    let moments = moments::all(&passed, args.nodes == Crashing::All, args.crash);
-    let sum = |milestone: Milestone| {
-        passed.values().map(|counts| counts[milestone as usize]).sum::<u64>()
-    };
+    let mut events = Vec::new();
+    for kind in [Kind::Sync, Kind::Answer] {
+        let Some(of_sort) = search.events(&mut pool, kind)? else { return Ok(exit_code::UNKNOWN) };
+        events.extend(of_sort);
+    }
+    let scope = if args.nodes == Crashing::All { Scope::All } else { Scope::One };
+    let moments = moments::all(&events, scope, args.crash);
+    let count =
+        |fits: fn(Kind) -> bool| events.iter().filter(|event| fits(event.kind)).count() as u64;
     output::note(&format!(
-        "{} and {} in the run: {} moments",
-        counted(sum(Milestone::Sync), "sync"),
-        counted(sum(Milestone::Answer), "answer"),
+        "{}, {}, {} and {} in the run: {} moments",
+        counted(count(|kind| kind == Kind::Sync), "sync"),
+        counted(count(|kind| kind.is_of_file() && kind != Kind::Sync), "other file operation"),
+        counted(count(|kind| kind == Kind::Message), "message"),
+        counted(count(|kind| kind == Kind::Answer), "answer"),
         words::count(moments.len() as u64)
     ));
     let mut tried = Tried::default();
@@ -225,18 +254,18 @@ pub(crate) fn crash_points_with(args: &CrashPointsArgs, rerun: &Rerun) -> anyhow
     let mut waiting = moments.iter();
     while tried.findings.len() < args.findings as usize {
         let request = || match waiting.next() {
-            Some(&moment) if began.elapsed() + longest <= args.budget => {
-                Ok(Some((moment, search.request(moment)?)))
+            Some(moment) if began.elapsed() + longest <= args.budget => {
+                Ok(Some((moment.clone(), search.request(moment)?)))
             }
             Some(_) | None => Ok(None),
         };
         let Some((moment, run)) = pool.next_in_order(request).context("make a run")? else { break };
-        search.check(moment, &run)?;
+        search.check(&moment, &run)?;
         if run.interrupted {
             break;
         }
         longest = longest.max(run.took);
-        let outcome = run.outcome(Faults::Required);
+        let outcome = outcome(&moment, &run);
         output::note(&format!("{}: {moment}: {outcome}", tried.count() + 1));
         match outcome {
             Outcome::Valid => {
@@ -245,7 +274,7 @@ pub(crate) fn crash_points_with(args: &CrashPointsArgs, rerun: &Rerun) -> anyhow
             }
             Outcome::Undecided(_) => tried.undecided += 1,
             Outcome::Invalid(_) | Outcome::NotRecovered => {
-                let scenario = search.out(moment).join("scenario.toml");
+                let scenario = search.out(&moment).join("scenario.toml");
                 tried.findings.push(Finding { moment, why: why(&outcome, &run), scenario });
             }
         }
@@ -303,9 +332,7 @@ mod tests {
         assert_eq!(tried(5, 0).exit_code(), exit_code::VALID);
         assert_eq!(tried(0, 0).exit_code(), exit_code::UNKNOWN);
         assert_eq!(tried(5, 1).exit_code(), exit_code::UNKNOWN);
-        let moment =
-            Moment { on_all: true, is_after: true, milestone: Milestone::Sync, number: 1, node: 1 };
-        let moment = Point { moment, is_torn: false };
+        let moment = Trigger::after(Kind::Sync);
         let finding = Finding { moment, why: String::new(), scenario: PathBuf::new() };
         let found = Tried { findings: vec![finding], ..tried(0, 1) };
         assert_eq!(found.exit_code(), exit_code::INVALID);

@@ -2,8 +2,8 @@
 //! one at a time, and reports those that lose data.
 //!
 //! ```text
-//! RUN/scenario.toml ── once without a crash ──> the syncs and answers of each node
-//!                   ── with a crash right before or after one of them ──> a finding, or nothing
+//! RUN/scenario.toml ── without a crash ──> the events of each node
+//!                   ── with one more step, at one of them ──> a finding, or nothing
 //! ```
 //!
 //! All these runs are the same up to their crash, so each moment means the same in all of them.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::driver::INDEX;
+use super::letter;
 use super::state::{FINDINGS, State};
 use crate::commands::archive::{Night, PruneArgs, Pruned, copy_file, entries, remove_folder};
 use crate::commands::suite::SuiteFolder;
@@ -50,6 +51,9 @@ pub(crate) fn export(folder: &SuiteFolder, site: &SuiteFolder) -> anyhow::Result
         let search = folder.run(&name).path;
         let mut files = plans(&search)?;
         files.extend([INDEX, FINDINGS].map(|file| search.join(file)));
+        if search.join(letter::FOLDER).exists() {
+            files.extend(entries(&search.join(letter::FOLDER), std::fs::FileType::is_file)?);
+        }
         for file in files.iter().filter(|file| file.exists()) {
             copy_file(file, &search, &site.run(&name).path)?;
         }

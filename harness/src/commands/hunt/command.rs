@@ -8,7 +8,7 @@ use platform::output;
 use report::exit_code;
 
 use super::archive::searches;
-use super::driver::Hunt;
+use super::driver::{Budget, Hunt};
 use super::preflight;
 use super::search::Plan;
 use super::space::Space;
@@ -29,6 +29,8 @@ const SHORT_RUN: Duration = Duration::from_secs(14);
 const CORES_MAX: usize = 8;
 /// Time after the budget at which runs are stopped.
 const GRACE: Duration = Duration::from_secs(30);
+/// Least time for explaining the findings, unless another is given.
+const EXPLAINING_MIN: Duration = Duration::from_secs(60);
 
 /// Options of `hunt`.
 #[derive(Debug, Args)]
@@ -45,7 +47,7 @@ pub struct HuntArgs {
     /// Continue the search in this folder, with its system, its findings and all that it has learned
     #[arg(long = "continue", value_name = "FOLDER", conflicts_with_all = ["system", "seed", "bug", "out"])]
     pub continued: Option<PathBuf>,
-    /// Duration of each run; 0s draws one of 10 to 30 s
+    /// Duration of each run; 0s draws one of 9 to 30 s
     #[arg(long, default_value = "0s", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
     /// Make all runs in this world [default: both, if the system works in a sealed world]
@@ -81,6 +83,13 @@ pub(crate) struct HuntExtras {
     /// Stop runs this long after the budget, and kill them after four times as long [default: 30s]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     grace: Option<Duration>,
+    /// Time after the search for shrinking its findings and gathering their causes [default: a
+    /// quarter of the budget, at least 1m]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    explain_budget: Option<Duration>,
+    /// Draw every run at random, and only measure what it reaches; for comparisons
+    #[arg(long, hide = true)]
+    unguided: bool,
 }
 
 /// Looks for violations until the time is up. Returns 1 if there are any. Must be called while the
@@ -96,6 +105,7 @@ pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i
         None => begin(args, extras, &results)?,
     };
     let mut plan = plan(args, &subject, &state)?;
+    plan.is_guided = !extras.unguided;
     preflight::check(&plan)?;
     let folder = if let Some(folder) = &args.continued {
         std::path::absolute(folder)?
@@ -113,9 +123,14 @@ pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i
     if plan.side_by_side == 0 {
         plan.side_by_side = plan.places_on(cores().min(CORES_MAX));
     }
-    let grace = extras.grace.unwrap_or(GRACE);
+    let budget = Budget {
+        search: args.budget,
+        grace: extras.grace.unwrap_or(GRACE),
+        explaining: extras.explain_budget.unwrap_or((args.budget / 4).max(EXPLAINING_MIN)),
+        findings: args.findings.map(usize::from),
+    };
     let hunt = Hunt::new(folder, state, plan);
-    let code = hunt.run(&runs, found, args.budget, grace, args.findings.map(usize::from))?;
+    let code = hunt.run(&runs, found, budget)?;
     if let Some(run) = hunt.first_failed_run().filter(|_| args.continued.is_none()) {
         report::files::link_latest(&std::path::absolute(&args.out)?, &run)?;
     }
@@ -195,5 +210,12 @@ fn plan(args: &HuntArgs, subject: &Subject, state: &State) -> Result<Plan, BadUs
         space.fix("time-limit", text);
     }
     let side_by_side = args.side_by_side.into();
-    Ok(Plan { seed: state.seed, space, world: args.world.or(only_real), side_by_side, arguments })
+    Ok(Plan {
+        seed: state.seed,
+        space,
+        world: args.world.or(only_real),
+        side_by_side,
+        arguments,
+        is_guided: true,
+    })
 }

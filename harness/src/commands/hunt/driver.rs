@@ -11,22 +11,41 @@ use report::recorded_run::RecordedRun;
 use report::{files, node_log, words};
 
 use super::behaviour::behaviour;
+use super::explain::explain;
 use super::finding::Finding;
 use super::findings::Novelty;
-use super::search::{Plan, REACHED, Search};
+use super::search::{Plan, REACHED, Search, Started};
 use super::state::State;
-use super::trial::Trial;
+use super::status::{self, Status};
 use super::{page, summary};
 use crate::commands::suite::{End, Job, Limits, RunRecord, execute, expected};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
 use crate::run::outcome::{Faults, Outcome};
+use crate::run::pool::cores;
+use crate::sealed_world;
 
 pub(super) const INDEX: &str = "index.html";
 /// The search ends after so many runs in a row that could not be made.
 const FAILURES_MAX: u32 = 8;
 /// Most assertions that the last lines name; the page has all.
 const GOALS_SHOWN: usize = 10;
+/// Time after which the files of the search are written again.
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// The functions that sealed runs need not watch.
+const SKIPPED: &str = "ordinary-functions.json";
+
+/// The limits of a search.
+#[derive(Clone, Copy)]
+pub(super) struct Budget {
+    pub(super) search: Duration,
+    /// Time after the search at which runs are stopped.
+    pub(super) grace: Duration,
+    /// Time after the search for its findings.
+    pub(super) explaining: Duration,
+    /// Number of findings that are enough.
+    pub(super) findings: Option<usize>,
+}
 
 /// A search that is running.
 pub(super) struct Hunt {
@@ -42,7 +61,8 @@ pub(super) struct Hunt {
 }
 
 impl Hunt {
-    pub(super) fn new(folder: PathBuf, state: State, plan: Plan) -> Hunt {
+    pub(super) fn new(folder: PathBuf, mut state: State, plan: Plan) -> Hunt {
+        state.corpus.reach.read_names();
         Hunt {
             folder,
             began: Instant::now(),
@@ -59,13 +79,19 @@ impl Hunt {
         &self,
         runs: &ChildRuns,
         found: Vec<Finding>,
-        budget: Duration,
-        grace: Duration,
-        enough: Option<usize>,
+        budget: Budget,
     ) -> anyhow::Result<i32> {
         let side_by_side = self.lock().1.plan.side_by_side;
-        let deadline = Some(self.began + budget);
-        let limits = Limits { side_by_side, deadline, grace: Some(grace), reruns: 0 };
+        let deadline = Some(self.began + budget.search);
+        let limits = Limits {
+            side_by_side,
+            deadline,
+            grace: Some(budget.grace),
+            reruns: 0,
+            is_search: true,
+        };
+        let mut status = Status::new(self.began, budget.search);
+        let mut saved: Option<(Instant, usize)> = None;
         let known = {
             let state = &self.lock().0;
             [state.inherited_findings(), &state.findings.0].concat()
@@ -85,20 +111,34 @@ impl Hunt {
             }
             #[cfg(not(feature = "simulation"))]
             let _ = scope;
-            let more = || Vec::from_iter(self.next(budget, enough));
+            let more = || Vec::from_iter(self.next(budget.search, budget.findings));
             let made = execute(runs, &self.folder, self.retries(), limits, more, |run| {
                 self.learn(&run);
-                self.save().map_err(std::io::Error::other)
+                let findings = self.lock().0.findings.0.len();
+                if saved
+                    .is_none_or(|(time, known)| time.elapsed() >= SAVE_INTERVAL || findings > known)
+                {
+                    self.save(&mut self.lock(), false).map_err(std::io::Error::other)?;
+                    saved = Some((Instant::now(), findings));
+                }
+                status.show(&self.lock().0);
+                Ok(())
             });
             self.has_ended.store(true, Ordering::Relaxed);
             made
         });
-        if made? == End::Finished && self.lock().0.runs == 0 {
+        status::clear();
+        let end = made?;
+        let shared = &mut *self.lock();
+        if end == End::Finished && shared.0.runs == 0 {
             output::note("no run fits into the budget\nhint: a larger --budget");
         }
-        self.save()?;
-        output::result(&self.summary());
-        let state = &self.lock().0;
+        self.save(shared, false)?;
+        let explaining = if end == End::Finished { budget.explaining } else { Duration::ZERO };
+        explain(runs, &self.folder, &mut shared.0, explaining, side_by_side.min(cores()))?;
+        self.save(shared, true)?;
+        let (state, search) = shared;
+        output::result(&self.summary(state, search));
         summary::render(state, &known, &std::env::current_dir()?).publish(&self.folder)?;
         Ok(state.exit_code())
     }
@@ -106,15 +146,16 @@ impl Hunt {
     /// The folder of the run of the first finding that has one.
     pub(super) fn first_failed_run(&self) -> Option<PathBuf> {
         let state = &self.lock().0;
-        let folder = state.findings.0.iter().find_map(|finding| finding.folder.as_ref());
+        let folder = state.findings.0.iter().find_map(|finding| finding.smallest().folder.as_ref());
         folder.map(|folder| self.folder.join(folder))
     }
 
     /// The runs of the origin's findings, with which a new search begins.
     fn retries(&self) -> Vec<Job> {
         let (state, search) = &mut *self.lock();
-        let findings = state.inherited_findings().iter().filter(|_| state.runs == 0);
-        findings.filter_map(|finding| search.retry(&state.corpus, finding)).collect()
+        let findings =
+            if state.runs == 0 { state.inherited_findings().to_vec() } else { Vec::new() };
+        findings.iter().filter_map(|finding| search.retry(&mut state.corpus, finding)).collect()
     }
 
     /// The state, with the time brought up to date, and the search.
@@ -140,19 +181,23 @@ impl Hunt {
     /// Learns from a run, and removes its folder unless a person will want to read it.
     fn learn(&self, run: &RunRecord) {
         let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
-        let outcome = Outcome::read(run.exit_code, folder.as_deref(), Faults::Required);
+        let started = self.lock().1.ended(&run.case).unwrap_or_default();
+        // A strike may prevent other faults, and the events of further strikes.
+        let faults =
+            if started.trial.steps.is_empty() { Faults::Required } else { Faults::Optional };
+        let outcome = Outcome::read(run.exit_code, folder.as_deref(), faults);
         let found = run.folder.as_ref().map_or_else(Vec::new, |folder| {
             Finding::of_run(&self.folder, folder, &run.command, run.seed, &outcome)
         });
-        let trial = self.count(run, &outcome, &found);
-        let is_needed = match (&folder, trial) {
-            (Some(folder), Some(trial)) if !outcome.is_failure() => {
-                let is_unexplained = found.is_empty() && outcome == Outcome::NotRecovered;
-                self.learn_from_trial(run, folder, trial, found) || is_unexplained
-            }
+        self.count(run, &started, &outcome, &found);
+        let is_needed = match &folder {
             _ if run.repetition => {
-                self.lock().0.findings.add_repetition(run.seed, &found);
+                self.lock().0.findings.add_repetition(&started.trial, run.seed, &found);
                 false
+            }
+            Some(folder) if !outcome.is_failure() => {
+                let is_unexplained = found.is_empty() && outcome == Outcome::NotRecovered;
+                self.learn_from_trial(run, folder, &started, found) || is_unexplained
             }
             _ => true,
         };
@@ -162,12 +207,13 @@ impl Hunt {
         }
     }
 
-    /// Counts a run. Returns its trial, unless it is a repetition.
-    fn count(&self, run: &RunRecord, outcome: &Outcome, found: &[Finding]) -> Option<Trial> {
+    fn count(&self, run: &RunRecord, started: &Started, outcome: &Outcome, found: &[Finding]) {
         let (state, search) = &mut *self.lock();
         state.runs += 1;
         if outcome.is_failure() {
             state.failed += 1;
+            status::clear();
+            output::note(&format!("the run {} could not be made: {}", run.case, run.summary));
             if self.failures.fetch_add(1, Ordering::Relaxed) + 1 == FAILURES_MAX {
                 output::note(&format!("the search ends: {FAILURES_MAX} runs in a row failed"));
             }
@@ -176,11 +222,9 @@ impl Hunt {
             state.unknown += u64::from(*outcome != Outcome::Valid && found.is_empty());
             self.failures.store(0, Ordering::Relaxed);
         }
-        let trial = search.ended(run.seed)?;
-        if search.gives_up_sealed_world(&trial, outcome.is_failure()) {
+        if !run.repetition && search.gives_up_sealed_world(&started.trial, outcome.is_failure()) {
             output::note("sealed runs fail; all further runs are real");
         }
-        Some(trial)
     }
 
     /// Records the violations and the behaviour of a run. Returns whether its folder is needed.
@@ -188,7 +232,7 @@ impl Hunt {
         &self,
         run: &RunRecord,
         folder: &Path,
-        trial: Trial,
+        started: &Started,
         found: Vec<Finding>,
     ) -> bool {
         let Ok(read) = RecordedRun::read(folder) else { return true };
@@ -197,28 +241,47 @@ impl Hunt {
         let assertions = Assertions::read(folder);
         let installed = node_log::snapshots_installed(folder, &read.facts);
         // Variations have other seeds, and keep the setup that this one drew.
-        let mut parent = trial.clone();
+        let mut parent = started.trial.clone();
         parent.options.extend(read.info.setup.clone().map(|it| ("setup".to_owned(), it)));
 
+        let observed = sealed_world::observed(folder).ok();
+
         let state = &mut self.lock().0;
+        state.corpus.note_misses(started, &read.faults);
+        let further = observed.map_or(0, |observed| {
+            state.corpus.observe(started, (run.seed, run.seconds), &observed, !found.is_empty())
+        });
         seen.extend(state.goals.add(&assertions).iter().map(|name| format!("{REACHED}{name}")));
         state.corpus.coverage.add(&read.info.workload, &read.faults, &read.facts.roles, &installed);
-        let new = state.corpus.learn(parent, seen, run.seconds);
+        let new = state.corpus.learn(parent, seen, further, run.seconds);
         state.novelties.extend((new > 0).then_some((state.seconds, new)));
-        let of_trial = |found: Finding| found.of_trial(trial.clone(), !installed.is_empty());
+        let of_trial =
+            |found: Finding| found.of_trial(started.trial.clone(), !installed.is_empty());
         add_findings(state, &self.folder, found.into_iter().map(of_trial).collect())
     }
 
     /// Writes the files of the search, so that an interrupted one loses only its last runs.
-    fn save(&self) -> Result<(), files::WriteError> {
-        let (state, search) = &*self.lock();
+    fn save(
+        &self,
+        (state, search): &mut (State, Search),
+        has_ended: bool,
+    ) -> Result<(), files::WriteError> {
         state.write(&self.folder)?;
-        let page = page::render(state, &search.gaps(&state.corpus));
+        let reach = &state.corpus.reach;
+        if !reach.ordinary.is_empty() {
+            files::write_json(search.skipped.insert(self.folder.join(SKIPPED)), &reach.ordinary)?;
+        }
+        if has_ended && reach.totals().is_some() {
+            files::write_atomically(
+                &self.folder.join(page::FUNCTIONS),
+                reach.listing().as_bytes(),
+            )?;
+        }
+        let page = page::render(state, &search.gaps(&state.corpus), has_ended);
         files::write_atomically(&self.folder.join(INDEX), page.as_bytes())
     }
 
-    fn summary(&self) -> String {
-        let (state, search) = &*self.lock();
+    fn summary(&self, state: &State, search: &Search) -> String {
         let gaps = search.gaps(&state.corpus);
         let (never, acted): (Vec<_>, Vec<_>) = gaps.iter().partition(|it| it.never_acted.is_some());
         let missing: usize = acted.iter().map(|gap| gap.workloads.len() + gap.events.len()).sum();
@@ -227,15 +290,27 @@ impl Hunt {
             "\nruns        {}\n\
             behaviours  {}, new in each tenth of the time: {}\n\
             not reached {} of {} kinds of fault, and {missing} combinations of the others\n\
-            {}findings    {}\n{}results     {}\nindex       {}\ncontinue    {}\n",
+            {}{}{}findings    {}\n{}results     {}\nindex       {}\ncontinue    {}\n",
             state.effort(),
             words::count(state.corpus.behaviours.len() as u64),
             state.curve().map(|new| new.to_string()).join(" "),
             never.len(),
             gaps.len(),
+            state
+                .corpus
+                .reach
+                .totals()
+                .map(|totals| format!("functions   {totals}\n"))
+                .unwrap_or_default(),
+            state
+                .corpus
+                .sites
+                .totals()
+                .map(|totals| format!("sites       {totals}\n"))
+                .unwrap_or_default(),
             goal_lines(state),
             state.findings.0.len(),
-            state.findings.summary(),
+            state.findings.summary(&self.folder),
             self.folder.display(),
             self.folder.join(INDEX).display(),
             command_line::with_arguments(&[again]),
@@ -274,6 +349,7 @@ impl Hunt {
             let finding = Finding::simulated(found, &self.folder, earlier)?;
             let state = &mut self.lock().0;
             if let Novelty::Finding(text) = state.findings.add(finding, state.seconds) {
+                status::clear();
                 output::result(&text);
             }
         }
@@ -284,10 +360,17 @@ impl Hunt {
 /// Adds the violations of a run, and prints the new ones. Returns whether its folder is needed.
 fn add_findings(state: &mut State, root: &Path, found: Vec<Finding>) -> bool {
     let mut is_needed = false;
-    for found in found {
-        let report = root.join(found.folder.as_deref().unwrap_or_default()).join("report.html");
+    for mut found in found {
+        let run = root.join(found.folder.as_deref().unwrap_or_default());
+        let report = run.join("report.html");
+        if found.trial().is_some_and(|trial| !trial.steps.is_empty()) {
+            // The steps would fill the screen.
+            let scenario = command_line::quoted(run.join("scenario.toml").as_os_str());
+            found.command = command_line::with_arguments(&[format!("--scenario {scenario}")]);
+        }
         let novelty = state.findings.add(found, state.seconds);
         if let Novelty::Finding(text) | Novelty::Symptom(text) = &novelty {
+            status::clear();
             output::result(&format!("{text}  report  {}\n", report.display()));
         }
         is_needed |= novelty != Novelty::None;

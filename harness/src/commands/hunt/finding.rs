@@ -13,6 +13,7 @@ use super::coverage::INSTALLATION;
 use super::trial::Trial;
 use crate::cli::World;
 use crate::run::outcome::Outcome;
+use crate::run::replicas;
 #[cfg(feature = "simulation")]
 use crate::simulation::{Found, Violation};
 
@@ -28,6 +29,7 @@ const ASSERTED: &str = "The assertions inside the nodes and the client programs 
 /// example, makes changes seem to be missing, and a missing change makes a previous value seem wrong.
 const CAUSES: [&str; 6] = ["bookmarkable", "unique", "ordered", "filter", "reliable", "resumable"];
 /// A run is repeated until it has had its violation so often again, or until the most repetitions.
+/// For a sealed run, once is enough.
 const CONFIRMATIONS: u32 = 3;
 const REPETITIONS_MAX: u32 = 8;
 /// Number of runs of a finding that are kept, and from which their common choices mean something.
@@ -44,6 +46,12 @@ pub(super) struct Finding {
     /// Further violations in its runs, such as `watch: reliable`, each with the folder of the first
     /// run that had it. They may be consequences, or defects that this one would otherwise hide.
     pub(super) also: BTreeMap<String, String>,
+    /// The summary of each of them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) also_in_words: BTreeMap<String, String>,
+    /// The same violation in a smaller run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) shrunk: Option<Box<Finding>>,
     /// Time from the start of the search to the first one, in seconds.
     pub(super) after: f64,
     /// The broken promise.
@@ -150,13 +158,23 @@ impl Finding {
             ..self
         };
         let invalid = results.checks.iter().filter(|it| it.verdict == Verdict::Invalid);
-        let mut others: BTreeSet<String> = invalid
-            .flat_map(|it| symptoms(&kind(it), it.anomalies.iter().map(|it| &it.kind)))
-            .collect();
+        let mut others = BTreeMap::new();
+        for other in invalid {
+            for symptom in
+                symptoms(&kind(other), other.anomalies.iter().map(|anomaly| &anomaly.kind))
+            {
+                let in_words = format!("{}: {}", other.name, other.summary);
+                others.insert(
+                    symptom.clone(),
+                    if other.anomalies.is_empty() { in_words } else { symptom },
+                );
+            }
+        }
         for own in finding.own_symptoms() {
             others.remove(&own);
         }
-        finding.also = others.into_iter().zip(finding.folder.iter().cloned().cycle()).collect();
+        finding.also = others.keys().cloned().zip(finding.folder.iter().cloned().cycle()).collect();
+        finding.also_in_words = others;
         Some(finding)
     }
 
@@ -181,20 +199,41 @@ impl Finding {
         self.common.iter().filter(|_| self.times >= FEW_RUNS).map(String::as_str).collect()
     }
 
-    fn is_sealed(&self) -> bool {
+    /// The further violations in words, each with the folder of its run.
+    pub(super) fn others(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.also.iter().map(|(symptom, folder)| {
+            (self.also_in_words.get(symptom).unwrap_or(symptom).as_str(), folder.as_str())
+        })
+    }
+
+    /// The violation in its shrunk run, or else itself.
+    pub(super) fn smallest(&self) -> &Finding {
+        self.shrunk.as_deref().unwrap_or(self)
+    }
+
+    /// Whether it has a run that is not shrunk yet.
+    pub(super) fn awaits_explanation(&self) -> bool {
+        self.folder.is_some() && self.shrunk.is_none()
+    }
+
+    pub(super) fn is_sealed(&self) -> bool {
         self.trial.as_ref().is_some_and(|trial| trial.is_in(World::Sealed))
     }
 
     /// Counts a further run. Returns whether that run is worth keeping.
     pub(super) fn merge(&mut self, mut other: Finding) -> bool {
         self.times += 1;
+        other.also_in_words.retain(|symptom, _| other.also.contains_key(symptom));
         self.also.append(&mut other.also);
+        self.also_in_words.append(&mut other.also_in_words);
         self.further_plans.append(&mut other.further_plans);
         self.common.retain(|it| other.common.contains(it));
-        let is_better = other.is_sealed() && self.needs_sealed_run();
+        // Only a sealed run can show the cause.
+        let is_better = other.is_sealed() && !self.is_sealed() && self.trial.is_some();
         if is_better {
-            let Finding { anomalies, also, after, common, times, .. } = std::mem::take(self);
-            *self = Finding { anomalies, also, after, common, times, ..other };
+            let Finding { anomalies, also, also_in_words, after, common, times, .. } =
+                std::mem::take(self);
+            *self = Finding { anomalies, also, also_in_words, after, common, times, ..other };
         }
         is_better || self.times <= FEW_RUNS
     }
@@ -208,15 +247,16 @@ impl Finding {
 
     /// The number of its next repetition, if one is due.
     pub(super) fn start_repetition(&mut self) -> Option<u32> {
-        let is_open = self.confirmed < CONFIRMATIONS && self.repeated < REPETITIONS_MAX;
+        let needed = if self.is_sealed() { 1 } else { CONFIRMATIONS };
+        let is_open = self.confirmed < needed && self.repeated < REPETITIONS_MAX;
         let is_due = is_open && !self.is_being_repeated && self.trial.is_some();
         self.is_being_repeated |= is_due;
         is_due.then_some(self.repeated + 1)
     }
 
-    /// Whether the run with this seed is its example. Several findings can share one.
-    pub(super) fn has_run(&self, seed: u64) -> bool {
-        self.seed == seed && self.trial.is_some()
+    /// Whether this run is its example. Several findings can share one.
+    pub(super) fn has_run(&self, trial: &Trial, seed: u64) -> bool {
+        self.seed == seed && self.trial.as_ref() == Some(trial)
     }
 
     /// Counts a repetition, with the violations that it had.
@@ -267,9 +307,11 @@ impl Finding {
         })
     }
 
+    /// Whether another violation belongs to this finding. An anomaly that occurs alone needs none of the
+    /// others, and so is a finding of its own.
     pub(super) fn is_like(&self, other: &Finding) -> bool {
-        self.kind == other.kind
-            && (self.anomalies == other.anomalies || !self.anomalies.is_disjoint(&other.anomalies))
+        let overlaps = other.anomalies.len() > 1 && !self.anomalies.is_disjoint(&other.anomalies);
+        self.kind == other.kind && (self.anomalies == other.anomalies || overlaps)
     }
 
     /// Such as `in 4 runs, and in 3 of 3 repetitions`.
@@ -283,9 +325,12 @@ impl Finding {
 }
 
 /// The name of a check. A check without explanations, such as `crash`, can fail for unrelated causes,
-/// so the shape of its first cause is added.
+/// so the shape of its first cause is added. Replicas that differ do so in arbitrary keys.
 fn kind(check: &Check) -> String {
-    if check.anomalies.is_empty() && check.counterexamples.is_empty() {
+    if check.name != replicas::NAME
+        && check.anomalies.is_empty()
+        && check.counterexamples.is_empty()
+    {
         let first = check.summary.split(" (and ").next().unwrap_or_default();
         shape(&format!("{}: {first}", check.name))
     } else {

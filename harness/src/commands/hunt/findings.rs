@@ -1,11 +1,13 @@
 //! Violations that were found, each kind once.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::finding::Finding;
+use super::letter;
 use super::trial::Trial;
 
 /// Most steps of an explanation that are printed.
@@ -32,7 +34,7 @@ impl Findings {
         let took = words::duration((after * 1e9) as u64);
         let seen: BTreeSet<String> = self.0.iter().flat_map(Finding::symptoms).collect();
         finding.also.retain(|symptom, _| !seen.contains(symptom));
-        let also = finding.also.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let also = Vec::from_iter(finding.others().map(|(text, _)| text)).join("; ");
         if let Some((number, known)) = (1..).zip(&mut self.0).find(|(_, it)| it.is_like(&finding)) {
             let is_example = known.merge(finding);
             if also.is_empty() {
@@ -74,31 +76,33 @@ impl Findings {
         self.0.iter().filter(|it| it.is_expected_in(trial)).map(|it| it.times).sum()
     }
 
-    /// The trial, the seed and the number of a repetition that is due.
-    pub(super) fn start_repetition(&mut self) -> Option<(&Trial, u64, u32)> {
+    /// The trial and the seed of a repetition that is due, with a name that no other one has.
+    pub(super) fn start_repetition(&mut self) -> Option<(&Trial, u64, String)> {
         let (position, number) = (0..)
             .zip(&mut self.0)
             .find_map(|(position, known)| Some((position, known.start_repetition()?)))?;
         let seed = self.0[position].seed;
-        for known in self.0.iter_mut().filter(|known| known.has_run(seed)) {
+        let trial = self.0[position].trial()?.clone();
+        for known in self.0.iter_mut().filter(|known| known.has_run(&trial, seed)) {
             known.start_repetition();
         }
-        Some((self.0[position].trial()?, seed, number))
+        Some((self.0[position].trial()?, seed, format!("{}-{number}", position + 1)))
     }
 
-    /// Counts a repetition of the run with this seed, with the violations that it had.
-    pub(super) fn add_repetition(&mut self, seed: u64, found: &[Finding]) {
-        for known in self.0.iter_mut().filter(|known| known.seed == seed) {
+    /// Counts a repetition of a run, with the violations that it had.
+    pub(super) fn add_repetition(&mut self, trial: &Trial, seed: u64, found: &[Finding]) {
+        for known in self.0.iter_mut().filter(|known| known.has_run(trial, seed)) {
             known.end_repetition(found);
         }
     }
 
-    /// The last lines: each kind with its number of runs.
-    pub(super) fn summary(&self) -> String {
+    /// The last lines: each kind with its number of runs, and its page in the folder `root`.
+    pub(super) fn summary(&self, root: &Path) -> String {
         let mut text = String::new();
-        for finding in &self.0 {
+        for (number, finding) in (1..).zip(&self.0) {
             text += &format!("  {} ({})\n", finding.summary, finding.frequency());
-            text.extend(finding.also.keys().map(|symptom| format!("    also {symptom}\n")));
+            text.extend(finding.others().map(|(symptom, _)| format!("    also {symptom}\n")));
+            text += &format!("    page {}\n", root.join(letter::file(number, "html")).display());
         }
         text
     }
@@ -114,7 +118,7 @@ mod tests {
         finding.anomalies = anomalies.iter().map(|&it| it.to_owned()).collect();
         finding.also = also.iter().map(|&it| (it.to_owned(), "runs/1".to_owned())).collect();
         finding.explanation = vec!["A was lost.".to_owned()];
-        finding
+        finding.of_trial(Trial::default(), false)
     }
 
     #[test]
@@ -126,20 +130,25 @@ mod tests {
             told.contains("finding 1 after 1.5 s") && told.contains("1. A was lost."),
             "{told}"
         );
-        assert_eq!(add("append", &["G1c"]), Novelty::Example);
+        assert_eq!(add("append", &["G1c", "G2"]), Novelty::Example);
+        assert!(matches!(add("append", &["G1c"]), Novelty::Finding(_)), "it occurs alone");
         assert!(matches!(add("append", &["G2"]), Novelty::Finding(_)));
         assert!(matches!(add("linearizable", &[]), Novelty::Finding(_)));
         let later = [(); 3].map(|()| add("linearizable", &[]));
         assert_eq!(later, [Novelty::Example, Novelty::Example, Novelty::None]);
-        findings.add_repetition(0, &[finding("append", &["G0"], &[])]);
-        findings.add_repetition(0, &[]);
-        assert!(findings.summary().starts_with("  append (in 2 runs, and in 1 of 2 repetitions)"));
+        findings.add_repetition(&Trial::default(), 0, &[finding("append", &["G0", "G1c"], &[])]);
+        findings.add_repetition(&Trial::default(), 0, &[]);
+        assert!(
+            findings
+                .summary(Path::new(""))
+                .starts_with("  append (in 2 runs, and in 1 of 2 repetitions)")
+        );
     }
 
     /// A violation in a run with this seed in this world.
     fn in_world(world: &str, seed: u64) -> Finding {
         let options = [("world".to_owned(), world.to_owned())].into();
-        let trial = Trial { workload: "set".to_owned(), faults: Vec::new(), options };
+        let trial = Trial { workload: "set".to_owned(), options, ..Trial::default() };
         let mut found = finding("set", &[], &[]).of_trial(trial, false);
         found.seed = seed;
         found
@@ -152,8 +161,9 @@ mod tests {
         assert!(findings.start_repetition().is_some() && findings.start_repetition().is_none());
         findings = serde_json::from_str(&serde_json::to_string(&findings).unwrap()).unwrap();
         let repeat = |findings: &mut Findings, found: Option<Finding>| {
-            while let Some((_, seed, _)) = findings.start_repetition() {
-                findings.add_repetition(seed, found.as_slice());
+            while let Some((trial, seed, _)) = findings.start_repetition() {
+                let trial = trial.clone();
+                findings.add_repetition(&trial, seed, found.as_slice());
             }
             (findings.0[0].seed, findings.0[0].frequency())
         };
@@ -161,7 +171,7 @@ mod tests {
 
         findings.add(in_world("sealed", 2), 2.0);
         let exact = repeat(&mut findings, Some(in_world("sealed", 2)));
-        assert_eq!(exact, (2, "in 2 runs, and in 3 of 3 repetitions".into()));
+        assert_eq!(exact, (2, "in 2 runs, and in 1 of 1 repetitions".into()));
     }
 
     #[test]
@@ -172,10 +182,13 @@ mod tests {
         let Novelty::Symptom(told) = findings.add(both(), 2.0) else { panic!("a part is new") };
         assert!(told.contains("a run with finding 1 also violates watch: reliable"), "{told}");
         assert_eq!(findings.add(both(), 3.0), Novelty::Example);
-        assert!(findings.summary().contains("also watch: reliable"));
+        assert!(findings.summary(Path::new("")).contains("also watch: reliable"));
 
         let alone = findings.add(finding("watch", &["reliable"], &[]), 4.0);
         assert!(matches!(alone, Novelty::Finding(_)));
-        assert!(!findings.summary().contains("also"), "it is a finding of its own now");
+        assert!(
+            !findings.summary(Path::new("")).contains("also"),
+            "it is a finding of its own now"
+        );
     }
 }

@@ -1,21 +1,29 @@
-//! `index.html`: the findings of a search, its progress, and the combinations that it never reached.
+//! `index.html`: the findings of a search, its progress, and the code and combinations that it never
+//! reached.
 
 use maud::{Markup, html};
 use report::words;
 
 use super::coverage::Gap;
 use super::finding::Finding;
+use super::letter;
+use super::reach::Reach;
 use super::state::State;
 use crate::commands::suite::{page, report_link};
 
-/// Renders the page.
-pub(super) fn render(state: &State, gaps: &[Gap]) -> String {
+/// The file with all functions.
+pub(super) const FUNCTIONS: &str = "functions.txt";
+/// Most functions that are named for one module, and for all together.
+const NAMES_MAX: (usize, usize) = (60, 8_000);
+
+/// Renders the page. The functions and the pages of findings are there once the search `has_ended`.
+pub(super) fn render(state: &State, gaps: &[Gap], has_ended: bool) -> String {
     let (State { system, findings, .. }, runs, news) = (state, state.effort(), state.curve());
     let title = format!("{} in {system}", words::counted(findings.0.len() as u64, "finding"));
     let most = news.iter().max().unwrap_or(&0);
     let body = html! {
         header.hero { p.run { "Breakwater hunt" } h1 { (title) } p.summary { "Runs: " (runs) "." } }
-        @for (number, found) in (1..).zip(&findings.0) { (finding(number, found)) }
+        @for (number, found) in (1..).zip(&findings.0) { (finding(number, found, has_ended)) }
         @if let Some(totals) = state.goals.totals() {
             section #assertions {
                 h2 { "Assertions " span.muted { (totals) } }
@@ -36,6 +44,7 @@ pub(super) fn render(state: &State, gaps: &[Gap]) -> String {
                 }
             } } }
         }
+        @if has_ended { (functions(&state.corpus.reach)) }
         section #coverage {
             h2 { "Combinations that no run reached" }
             div.scroll tabindex="0" role="region" aria-label="coverage" { table {
@@ -47,11 +56,54 @@ pub(super) fn render(state: &State, gaps: &[Gap]) -> String {
     page(&title, body, &format!("Breakwater {}", crate::host::version()))
 }
 
-fn finding(number: usize, finding: &Finding) -> Markup {
+fn functions(reach: &Reach) -> Markup {
+    let Some(totals) = reach.totals() else { return html! {} };
+    let (entered, never): (Vec<_>, Vec<_>) =
+        reach.modules().into_iter().partition(|(_, module)| module.reached > 0);
+    let mut partly = Vec::from_iter(entered.iter().filter(|(_, module)| !module.missed.is_empty()));
+    partly.sort_by_key(|(_, module)| std::cmp::Reverse(module.reached));
+    let names = (NAMES_MAX.1 / partly.len().max(1)).min(NAMES_MAX.0);
+    html! {
+        section #functions {
+            h2 { "Code that no run reached " span.muted { "functions: " (totals) } }
+            p {
+                "Sealed runs watch the functions of the nodes' programs, without the standard libraries. "
+                a href=(FUNCTIONS) { (FUNCTIONS) } " has each with the number of runs that called it."
+            }
+            div.scroll tabindex="0" role="region" aria-label="modules" { table {
+                thead { tr { th { "module" } th { "reached" } th { "not reached" } } }
+                tbody { @for (name, module) in partly {
+                    @let all = module.reached + module.missed.len();
+                    tr {
+                        th scope="row" { code { (name) } }
+                        td.time { meter value=(module.reached) max=(all) {} " " (module.reached) " of " (all) }
+                        td { details {
+                            summary { (words::counted(module.missed.len() as u64, "function")) }
+                            @for name in module.missed.iter().take(names) { div { code { (words::shorten(name, 200)) } } }
+                            @if module.missed.len() > names { "and more" }
+                        } }
+                    }
+                } }
+            } }
+            details {
+                summary { (words::counted(never.len() as u64, "module")) " that no run entered" }
+                p { @for (name, module) in never.iter().take(NAMES_MAX.1) { code { (name) } " (" (module.missed.len()) ") " } }
+            }
+        }
+    }
+}
+
+fn finding(number: usize, finding: &Finding, has_page: bool) -> Markup {
     html! {
         section #{ "finding-" (number) } {
             h2 { (number) ". " (finding.summary) }
             p { "First seen after " (words::duration((finding.after * 1e9) as u64)) "; seen " (finding.frequency()) "." }
+            @if has_page {
+                p {
+                    a href=(letter::file(number, "html")) { "Its page" } " has the cause, and "
+                    a href=(letter::file(number, "md")) { "its text" } " is ready for a maintainer."
+                }
+            }
             h3 { "Promise" }
             p { (finding.promise) }
             @if !finding.explanation.is_empty() || !finding.operations.is_empty() {
@@ -67,7 +119,7 @@ fn finding(number: usize, finding: &Finding) -> Markup {
             @if !finding.also.is_empty() {
                 h3 { "Other violations in its runs" }
                 p { "They may have the same cause. One that comes first in a run is a finding of its own." }
-                ul { @for (symptom, folder) in &finding.also {
+                ul { @for (symptom, folder) in finding.others() {
                     li { a href=(report_link(folder)) { (symptom) } }
                 } }
             }
@@ -80,10 +132,7 @@ fn finding(number: usize, finding: &Finding) -> Markup {
                 } }
             }
             @if let Some(folder) = &finding.folder {
-                p {
-                    a href=(report_link(folder)) { "The report" } " has the faults and the logs. "
-                    code { "harness shrink " (folder) } " finds a shorter scenario."
-                }
+                p { a href=(report_link(folder)) { "The report" } " has the faults and the logs." }
             }
         }
     }

@@ -92,7 +92,7 @@ fn job(plan: &Plan, world: World) -> (Trial, Job) {
     options.entry("rate".to_owned()).or_insert("40".to_owned());
     options.insert("time-limit".to_owned(), TIME_LIMIT.to_owned());
     options.insert("world".to_owned(), world.to_string());
-    let trial = Trial { workload: plan.space.workloads[0].to_owned(), faults: Vec::new(), options };
+    let trial = Trial { workload: plan.space.workloads[0].to_owned(), options, ..Trial::default() };
     let mut case = trial.case(&plan.arguments);
     case.arguments.retain(|argument| !argument.starts_with("--time-limit="));
     case.arguments.push(format!("--time-limit={TIME_LIMIT}"));

@@ -1,30 +1,47 @@
 //! Chooses the runs: first a short one of each workload, then variations of runs that behaved in a
-//! new way, mixed with runs that can reach new combinations. Workloads with findings get more runs,
-//! which avoid the choices that lead to the known findings. A sweep of all faults runs beside them.
+//! new way, mixed with runs that can reach new combinations. Most sealed runs repeat an earlier one,
+//! with strikes at a few of its sites. Workloads with findings get more runs, which avoid the choices
+//! that lead to the known findings. A sweep of all faults runs beside them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
-use nemesis::fault::fault_kind;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
+use record::{EVENT, FaultRecord};
+use sealed::events::Observed;
 use serde::{Deserialize, Serialize};
 
+use super::costs::Costs;
 use super::coverage::{Coverage, Gap};
 use super::finding::Finding;
 use super::findings::Findings;
+use super::reach::Reach;
+use super::sites::{Sites, Source};
 use super::space::Space;
+use super::strikes;
 use super::sweep::{SweepRun, sweep};
 use super::trial::{Course, Ranges, Trial};
 use crate::cli::World;
 use crate::commands::suite::{Job, SEEDS, complete_seed, staged_seed};
+use crate::scenario::Step;
+use crate::sealed_world::Observation;
 
-/// Workloads that found most of the known defects come first, and are drawn more often.
-const FIRST: [&str; 7] = ["revisions", "watch", "append", "lock", "lease", "kv-append", "set-full"];
+/// Share of the sealed runs that are strikes, after so many runs have shown which sites are rare.
+const STRIKES: (f64, u32) = (0.65, 6);
+/// A strike that missed its event counts as so much less than one that was made, and one in a run with
+/// a violation as so much more, because a repetition would find the same.
+const MISSED: f64 = 0.7;
+const VIOLATED: f64 = 1.0;
+/// One of so many sealed runs has its functions watched from the start of its cluster.
+const WATCHED_FROM_START: u32 = 32;
 /// Number of random trials of which the best is made.
 const CANDIDATES: usize = 3;
+/// A trial whose combinations are all known counts like one with so many percent of new ones.
+const WORTH_OF_KNOWN: usize = 50;
 /// Kinds of fault take turns until each was in so many trials, so that a short search has them all.
 const TURNS: u64 = 2;
 /// If both worlds are used by one run at a time, one of so many runs is real.
@@ -35,6 +52,10 @@ const NEAR_FINDINGS: f64 = 0.4;
 const AVOIDING: f64 = 0.7;
 /// A newly reached assertion counts like so many other behaviours: the user has named it.
 const ASSERTION_WEIGHT: usize = 25;
+/// So many new functions count like one.
+const FUNCTIONS_IN_BEHAVIOUR: usize = 10;
+/// Most that the novelty of one run counts. The first runs would otherwise get all variations.
+const WORTH_MAX: usize = 50;
 /// The beginning of the behaviours that are assertions.
 pub(super) const REACHED: &str = "assertion ";
 /// The sealed world is given up after so many failed runs in a row, or if the first one fails.
@@ -49,12 +70,16 @@ pub(super) struct Plan {
     pub(super) side_by_side: usize,
     /// Arguments of every run.
     pub(super) arguments: Vec<String>,
+    /// Whether earlier runs decide on later ones.
+    pub(super) is_guided: bool,
 }
 
 impl Plan {
     /// Whether simulated clusters are searched beside the runs.
     pub(super) fn simulates(&self) -> bool {
-        cfg!(feature = "simulation") && self.space.description.hunt().simulation
+        cfg!(feature = "simulation")
+            && self.space.description.hunt().simulation
+            && self.world != Some(World::Sealed)
     }
 
     /// Number of runs at a time for so many cores.
@@ -109,54 +134,118 @@ pub(super) struct Corpus {
     /// Number of trials that belonged to the sweep.
     #[serde(default)]
     swept: usize,
+    /// Number of trials that repeated earlier ones.
+    #[serde(default)]
+    repeated: usize,
+    #[serde(default)]
+    costs: Costs,
+    #[serde(default)]
+    pub(super) reach: Reach,
+    #[serde(default)]
+    pub(super) sites: Sites,
+}
+
+/// A run that was started.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Started {
+    pub(super) trial: Trial,
+    /// For a run with new strikes: the time up to which it repeats another run.
+    pub(super) repeats_until: Option<u64>,
+    /// The key of the site and the trigger of each new strike.
+    pub(super) strikes: Vec<(String, String)>,
+    pub(super) aim: Aim,
+}
+
+/// The source of a run's new strikes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Aim {
+    #[default]
+    Nothing,
+    Sites,
+    /// Its functions are not watched, because that would double the cost of its many restarts.
+    Route,
+}
+
+impl Started {
+    /// Adds a strike at the site with this key.
+    pub(super) fn add(&mut self, key: String, step: &Step) {
+        self.trial.steps.push(step.to_string());
+        self.strikes.extend(step.variant.clone().map(|trigger| (key, trigger)));
+    }
 }
 
 /// The search for runs with new behaviour.
 pub(super) struct Search {
     pub(super) plan: Plan,
     workloads: Vec<&'static str>,
-    /// Runs that have not ended, by seed.
-    started: BTreeMap<u64, Trial>,
+    /// Runs that have not ended, by the ids of their cases.
+    started: BTreeMap<String, Started>,
+    /// The file with the functions that sealed runs need not watch.
+    pub(super) skipped: Option<PathBuf>,
     sweep: Vec<SweepRun>,
-    /// The seeds of the sweep's runs that have not ended.
-    sweeping: BTreeSet<u64>,
+    /// The ids of the sweep's runs that have not ended.
+    sweeping: BTreeSet<String>,
     /// Number of sealed runs in a row that may still fail.
     sealed_attempts: u32,
 }
 
 impl Search {
     pub(super) fn new(plan: Plan) -> Search {
-        let mut workloads = plan.space.workloads.clone();
-        let rank = |name: &&str| FIRST.iter().position(|first| first == name);
-        workloads.sort_by_key(|name| rank(name).unwrap_or(FIRST.len()));
+        let workloads = plan.space.workloads.clone();
         let sweep = sweep(plan.seed, &workloads, &plan.space.faults(World::Real));
         let (started, sweeping) = Default::default();
-        Search { plan, workloads, started, sweep, sweeping, sealed_attempts: 1 }
+        Search { plan, workloads, started, skipped: None, sweep, sweeping, sealed_attempts: 1 }
     }
 
     /// The next run that confirms a finding, if one is due.
-    pub(super) fn next_repetition(&self, corpus: &Corpus, findings: &mut Findings) -> Option<Job> {
-        let (trial, seed, number) = findings.start_repetition()?;
-        let job = self.job(corpus, trial, seed);
-        Some(Job { repetition: true, slot: format!("{}-again-{number}", job.slot), ..job })
+    pub(super) fn next_repetition(
+        &mut self,
+        corpus: &Corpus,
+        findings: &mut Findings,
+    ) -> Option<Job> {
+        let (trial, seed, position) = findings.start_repetition()?;
+        let job = self.job(corpus, trial, seed, &format!("-again-{position}"));
+        self.started
+            .insert(job.case.id.clone(), Started { trial: trial.clone(), ..Started::default() });
+        Some(Job { repetition: true, ..job })
     }
 
     /// The run of a finding of an earlier search, unless it was simulated or is not possible now.
-    pub(super) fn retry(&mut self, corpus: &Corpus, finding: &Finding) -> Option<Job> {
+    pub(super) fn retry(&mut self, corpus: &mut Corpus, finding: &Finding) -> Option<Job> {
         let fits = |trial: &&Trial| self.plan.world.is_none_or(|world| trial.is_in(world));
-        let trial = finding.trial().filter(fits).filter(|trial| self.plan.space.allows(trial))?;
-        self.started.insert(finding.seed, trial.clone());
-        Some(self.job(corpus, trial, finding.seed))
+        let trial = finding.trial().filter(fits).filter(|trial| {
+            let space = &self.plan.space;
+            space.allows(trial)
+                && (trial.steps.is_empty() || space.allows_option(trial, "time-limit"))
+        })?;
+        corpus.trials += 1;
+        corpus.repeated += 1;
+        Some(self.start(
+            corpus,
+            Started { trial: trial.clone(), ..Started::default() },
+            finding.seed,
+        ))
     }
 
     /// The next run.
     pub(super) fn next(&mut self, corpus: &mut Corpus, findings: &Findings) -> Job {
-        let untried = self.workloads.get(corpus.trials as usize - corpus.swept).copied();
+        let untried =
+            self.workloads.get(corpus.trials as usize - corpus.swept - corpus.repeated).copied();
         corpus.trials += 1;
         // A stream for each trial, so that a continued search does not repeat its first runs.
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
         rng.set_stream(corpus.trials);
         let world = self.world(corpus.trials);
+        let may_strike =
+            self.plan.is_guided && world == World::Sealed && corpus.reach.runs >= STRIKES.1;
+        if may_strike
+            && rng.random_bool(STRIKES.0)
+            && let Some((started, seed)) =
+                strikes::draw(&mut corpus.sites, &corpus.reach, &self.plan.space, &mut rng)
+        {
+            corpus.repeated += 1;
+            return self.start(corpus, started, seed);
+        }
         let sweeps = world == World::Real && self.sweeping.len() < self.plan.sweep_places();
         let swept = self.sweep.get(corpus.swept).filter(|_| sweeps);
         let mut trial = match swept {
@@ -168,8 +257,7 @@ impl Search {
             }
             None => self.draw(corpus, findings, world, untried, &mut rng),
         };
-        let nodes = self.plan.space.nodes(&trial.options);
-        trial.faults.retain(|name| fault_kind(name).is_ok_and(|kind| kind.nodes_min <= nodes));
+        trial.fit(&self.plan.space);
         let drawn = rng.random_range(0..SEEDS);
         let seed = loop {
             let case = trial.case(&self.plan.arguments);
@@ -186,12 +274,31 @@ impl Search {
         for kind in &trial.faults {
             *corpus.trials_with.entry(kind.clone()).or_default() += 1;
         }
-        let job = self.job(corpus, &trial, seed);
-        self.started.insert(job.seed, trial);
-        if swept.is_some() {
+        let is_swept = swept.is_some();
+        let job = self.start(corpus, Started { trial, ..Started::default() }, seed);
+        if is_swept {
             corpus.swept += 1;
-            self.sweeping.insert(job.seed);
+            self.sweeping.insert(job.case.id.clone());
         }
+        job
+    }
+
+    /// The job of a new run. A sealed one is observed.
+    fn start(&mut self, corpus: &Corpus, started: Started, seed: u64) -> Job {
+        let mut job = self.job(corpus, &started.trial, seed, "");
+        let watches_start = corpus.reach.runs.is_multiple_of(WATCHED_FROM_START);
+        let observation = Observation {
+            functions_from: match started.aim {
+                Aim::Nothing => (!watches_start).then_some(0),
+                Aim::Sites => started.repeats_until,
+                Aim::Route => Some(u64::MAX),
+            },
+            skipped: self.skipped.clone(),
+            has_details: false,
+        };
+        let argument = observation.argument().ok().and_then(|argument| argument.into_string().ok());
+        job.case.arguments.extend(argument.filter(|_| started.trial.is_in(World::Sealed)));
+        self.started.insert(job.case.id.clone(), started);
         job
     }
 
@@ -211,14 +318,18 @@ impl Search {
         let near = near.filter(|(_, trial)| space.allows(trial)).choose(rng);
         let near = near.filter(|_| untried.is_none() && rng.random_bool(NEAR_FINDINGS));
         let given = untried.or(near.map(|(_, trial)| trial.workload.as_str()));
-        let workload = given.unwrap_or_else(|| self.workload(rng));
+        let workload =
+            given.unwrap_or_else(|| self.workloads.choose(rng).expect("a system has workloads"));
         let course = match untried {
             Some(_) => Course::Short,
-            None => Course::draw(rng, workload, faults.contains(&"snapshot")),
+            None => Course::draw(rng),
         };
         let due = corpus.due(&faults);
         let ranges = Ranges { space, world, workload, faults: &faults, due: &due, course };
-        let varies = given.is_none() && course != Course::Staged && rng.random_bool(0.5);
+        let varies = self.plan.is_guided
+            && given.is_none()
+            && course != Course::Staged
+            && rng.random_bool(0.5);
         let parent = varies.then(|| corpus.parent(&ranges, rng)).flatten();
         let avoids = rng.random_bool(AVOIDING);
         let candidate = |_| {
@@ -227,7 +338,9 @@ impl Search {
         };
         let merit = |trial: &Trial| {
             let known = if avoids { findings.expected_in(trial) } else { 0 };
-            (Reverse(known), corpus.coverage.percent_new(trial))
+            let worth = (corpus.coverage.percent_new(trial) + WORTH_OF_KNOWN) as f64
+                / corpus.costs.factor(trial);
+            (Reverse(known), worth as u64)
         };
         let mut trial =
             (0..CANDIDATES).map(candidate).max_by_key(merit).expect("there are candidates");
@@ -240,24 +353,21 @@ impl Search {
         trial
     }
 
-    fn job(&self, corpus: &Corpus, trial: &Trial, seed: u64) -> Job {
-        let slot = format!("{:04}-{}-{seed}", corpus.trials, trial.workload);
-        Job { case: trial.case(&self.plan.arguments), seed, repetition: false, slot }
+    fn job(&self, corpus: &Corpus, trial: &Trial, seed: u64, suffix: &str) -> Job {
+        let slot = format!("{:04}-{}-{seed}{suffix}", corpus.trials, trial.workload);
+        let mut case = trial.case(&self.plan.arguments);
+        // Strikes share the seed of the run that they repeat.
+        case.id = slot.clone();
+        Job { case, seed, repetition: false, slot }
     }
 
     fn world(&self, number: u64) -> World {
-        let real = self.started.values().filter(|trial| trial.is_in(World::Real)).count();
+        let real = self.started.values().filter(|started| started.trial.is_in(World::Real)).count();
         let is_real = match self.plan.side_by_side {
             1 => number.is_multiple_of(REAL_EVERY),
             _ => number > 1 && real < self.plan.real_places(),
         };
         self.plan.world.unwrap_or(if is_real { World::Real } else { World::Sealed })
-    }
-
-    fn workload(&self, rng: &mut ChaCha8Rng) -> &'static str {
-        let best = self.workloads.iter().filter(|name| FIRST.contains(name)).count();
-        let among = if best > 0 && rng.random_bool(0.5) { best } else { self.workloads.len() };
-        self.workloads[..among].choose(rng).expect("a system has workloads")
     }
 
     /// Counts a sealed run. Returns whether its failure ends the use of that world.
@@ -273,11 +383,10 @@ impl Search {
         self.sealed_attempts == 0
     }
 
-    /// Notes the end of the run with this seed, and returns its trial.
-    pub(super) fn ended(&mut self, seed: u64) -> Option<Trial> {
-        let trial = self.started.remove(&seed)?;
-        self.sweeping.remove(&seed);
-        Some(trial)
+    /// Notes the end of the run whose case has this id.
+    pub(super) fn ended(&mut self, id: &str) -> Option<Started> {
+        self.sweeping.remove(id);
+        self.started.remove(id)
     }
 
     /// The combinations that no run has reached.
@@ -287,14 +396,70 @@ impl Search {
 }
 
 impl Corpus {
-    /// Learns from a run that took so many seconds. Returns the number of behaviours that were new.
-    pub(super) fn learn(&mut self, trial: Trial, behaviour: BTreeSet<String>, took: f64) -> usize {
+    /// Learns the functions and the sites of a sealed run, given its seed and seconds. One with a violation gives no sites, because
+    /// strikes would repeat it. Returns the worth of what was new, in behaviours.
+    pub(super) fn observe(
+        &mut self,
+        started: &Started,
+        (seed, took): (u64, f64),
+        observed: &Observed,
+        has_violation: bool,
+    ) -> usize {
+        let mut new = 0;
+        if started.aim != Aim::Route {
+            new += self.reach.add(observed).div_ceil(FUNCTIONS_IN_BEHAVIOUR);
+        }
+        if has_violation {
+            started
+                .strikes
+                .iter()
+                .for_each(|(key, _)| self.count_strike(started.aim, key, VIOLATED));
+        } else {
+            let from = started.repeats_until.unwrap_or(0);
+            let source = Source { trial: &started.trial, seed, took, from };
+            let mut rng = ChaCha8Rng::seed_from_u64(self.reach.runs.into());
+            new += self.sites.add(&source, observed, &self.reach, &mut rng);
+        }
+        new
+    }
+
+    /// Notes the strikes of a run whose events did not come.
+    pub(super) fn note_misses(&mut self, started: &Started, faults: &[FaultRecord]) {
+        for (key, trigger) in &started.strikes {
+            if !faults
+                .iter()
+                .any(|fault| fault.parameters[EVENT] == *trigger && fault.installed_time.is_some())
+            {
+                self.count_strike(started.aim, key, -MISSED);
+            }
+        }
+    }
+
+    fn count_strike(&mut self, aim: Aim, key: &str, strikes: f64) {
+        if aim == Aim::Route {
+            self.sites.routes.count(key, strikes)
+        } else {
+            self.sites.count(key, strikes)
+        }
+    }
+
+    /// Learns from a run that took so many seconds, and had `further` novelty besides its behaviour.
+    /// Returns the sum of both.
+    pub(super) fn learn(
+        &mut self,
+        trial: Trial,
+        behaviour: BTreeSet<String>,
+        further: usize,
+        took: f64,
+    ) -> usize {
         let new: Vec<String> = behaviour.difference(&self.behaviours).cloned().collect();
-        let novelty = new.len();
+        let novelty = new.len() + further;
         let worth = |text: &String| if text.starts_with(REACHED) { ASSERTION_WEIGHT } else { 1 };
-        let worth: usize = new.iter().map(worth).sum();
+        let worth = (new.iter().map(worth).sum::<usize>() + further).min(WORTH_MAX);
         self.behaviours.extend(new);
-        if novelty > 0 {
+        self.costs.add(&trial, took);
+        // What a strike reached is built upon at its sites.
+        if novelty > 0 && trial.steps.is_empty() {
             self.parents.push(Parent { trial, weight: (worth as f64 / took.max(1.0)).sqrt() });
         }
         novelty

@@ -99,16 +99,17 @@ impl Space {
         self.options.contains_key(option)
     }
 
+    /// Whether a trial has a value of this option that a new one could have.
+    pub(super) fn allows_option(&self, trial: &Trial, option: &str) -> bool {
+        let values = self.options.get(option);
+        values
+            .is_none_or(|values| trial.options.get(option).is_some_and(|own| values.contains(own)))
+    }
+
     /// Gives all runs this value of an option.
     pub(super) fn fix(&mut self, option: &str, value: String) {
         self.accepted.insert(option.to_owned(), value.clone());
         self.options.insert(option.to_owned(), vec![value]);
-    }
-
-    /// The least value of a numeric option.
-    pub(super) fn least(&self, option: &str) -> Option<&str> {
-        let values = self.options.get(option)?.iter();
-        values.min_by_key(|value| value.parse().unwrap_or(u64::MAX)).map(String::as_str)
     }
 
     /// Draws options and settings. An option gets its `wanted` value if the description allows it.

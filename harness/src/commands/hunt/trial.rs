@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use nemesis::fault::fault_kind;
 use nemesis::plan::MARGIN;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::space::Space;
 use crate::cli::World;
 use crate::commands::suite::Case;
+use crate::run::read_only;
 
 /// Options that every system has, with their values. Those of a description take precedence.
 const OPTIONS: [(&str, &[&str]); 3] =
@@ -22,8 +24,18 @@ const STRETCH_UNIT: Duration = Duration::from_secs(10);
 const RECOVERY_STARTS: u32 = 3;
 /// Intervals between faults, each with a time limit. The first 3 s and the last 2 s of a run have no
 /// faults, so only the first runs of a search take the shortest.
-const PACES: [(&str, &str); 5] =
+const REAL_PACES: [(&str, &str); 5] =
     [("2s", "11s"), ("2s", "17s"), ("2s", "17s"), ("3s", "20s"), ("7s", "30s")];
+/// The same for sealed runs. They are short, because strikes repeat them.
+const SEALED_PACES: [(&str, &str); 7] = [
+    ("2s", "9s"),
+    ("2s", "9s"),
+    ("2s", "11s"),
+    ("4s", "9s"),
+    ("4s", "12s"),
+    ("4s", "12s"),
+    ("8s", "12s"),
+];
 /// Options with which all faults of a run are in force together, for some seconds.
 const TOGETHER: [(&str, &str); 4] =
     [("fault-order", "mix"), ("faults-at-once", "3"), ("interval", "9s"), ("time-limit", "14s")];
@@ -40,11 +52,9 @@ const STAGED: [(&str, &[(&str, &str)]); 2] = [
 ];
 /// Share of the runs that have staged variants only.
 const STAGED_SHARE: f64 = 0.08;
-/// Faults that keep a node from its leader. Together with `snapshot`, the node must install one.
-const HOLDING_BACK: [&str; 4] = ["partition", "partition", "pause", "kill"];
 /// An operation costs several times as much in a sealed world, so most high rates are left to the
 /// real one.
-const SEALED_RATES: [&str; 5] = ["40", "40", "80", "80", "200"];
+const SEALED_RATES: [&str; 7] = ["20", "20", "30", "30", "40", "80", "200"];
 const REAL_RATES: [&str; 3] = ["150", "300", "500"];
 /// Every run has one of these faults, if the system has them. Most others only slow a cluster down.
 pub(super) const STRONG: &[&str] = &[
@@ -59,15 +69,14 @@ pub(super) const STRONG: &[&str] = &[
     "snapshot",
     "command",
 ];
-/// Workloads whose promises depend on a change of the leader. Their first fault is `transfer`, and
-/// their faults last longer than a lease.
-const OF_LEASES: [&str; 3] = ["lease", "lock", "lock-set"];
-/// Their second fault, during which a lease or a leadership can end without its owner knowing it.
-const STALLING: [&str; 4] = ["pause", "partition", "stuck-disk", "client-pause"];
-/// Workloads whose promises depend on a node that falls behind. Their first fault holds a node back.
-const OF_WATCHES: [&str; 2] = ["watch", "revisions"];
-/// Shares of the runs in which a node must catch up by a snapshot: with watches, and without.
-const CATCH_UP_SHARES: (f64, f64) = (0.4, 0.1);
+/// Ways to bring hidden damage to light, each with the fault that the system must have for it. An
+/// empty value stands for none.
+const EXPOSURES: [(&str, &[(&str, &str)]); 4] = [
+    ("ending", &[("", ""), ("", ""), ("restart", "kill"), ("power-loss", "power-loss")]),
+    ("final-reads", &[("", ""), ("each-leader", "transfer")]),
+    ("compare-every", &[("500ms", ""), ("2s", "")]),
+    ("read-only-nodes", &[("", ""), ("", ""), ("", ""), ("1", "")]),
+];
 /// Share of the other runs whose faults are in force together.
 const TOGETHER_SHARE: f64 = 0.15;
 /// Share of the runs with a second strong fault.
@@ -76,11 +85,14 @@ const SECOND_SHARE: f64 = 0.5;
 const KINDS_MAX: usize = 4;
 
 /// The choices for one run.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Trial {
     pub(super) workload: String,
     pub(super) faults: Vec<String>,
     pub(super) options: BTreeMap<String, String>,
+    /// Its faults at events, as `--step` takes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) steps: Vec<String>,
 }
 
 /// The ranges from which a trial is drawn.
@@ -103,8 +115,6 @@ pub(super) enum Course {
     Intervals,
     /// All at the same time.
     Together,
-    /// All at the same time, so that a node falls behind the others' logs.
-    CatchUp,
     /// In short intervals, with all faults of the ranges.
     Sweep,
     /// One kind in long intervals, in its staged variants.
@@ -112,13 +122,9 @@ pub(super) enum Course {
 }
 
 impl Course {
-    pub(super) fn draw(rng: &mut ChaCha8Rng, workload: &str, has_snapshots: bool) -> Course {
-        let (with_watches, without) = CATCH_UP_SHARES;
-        let share = if OF_WATCHES.contains(&workload) { with_watches } else { without };
-        if rng.random_bool(STAGED_SHARE) && !OF_LEASES.contains(&workload) {
+    pub(super) fn draw(rng: &mut ChaCha8Rng) -> Course {
+        if rng.random_bool(STAGED_SHARE) {
             Course::Staged
-        } else if has_snapshots && !OF_LEASES.contains(&workload) && rng.random_bool(share) {
-            Course::CatchUp
         } else if rng.random_bool(TOGETHER_SHARE) {
             Course::Together
         } else {
@@ -132,24 +138,14 @@ impl Ranges<'_> {
         let most = match self.course {
             Course::Short | Course::Intervals => KINDS_MAX,
             Course::Together => 3,
-            Course::CatchUp => 2,
             Course::Sweep => return self.faults.iter().map(|&kind| kind.to_owned()).collect(),
             Course::Staged => match self.one_of(&STAGED.map(|(kind, _)| kind), &[], rng) {
                 Some(kind) => return vec![kind],
                 None => KINDS_MAX,
             },
         };
-        let catches_up = self.course == Course::CatchUp;
-        let first = match self.workload {
-            workload if OF_LEASES.contains(&workload) => &["transfer"][..],
-            workload if OF_WATCHES.contains(&workload) || catches_up => &HOLDING_BACK,
-            _ => STRONG,
-        };
-        let mut faults = Vec::from_iter(self.one_of(first, &[], rng));
-        faults.extend(catches_up.then(|| "snapshot".to_owned()));
-        if OF_LEASES.contains(&self.workload) {
-            faults.extend(self.one_of(&STALLING, &faults, rng));
-        } else if rng.random_bool(SECOND_SHARE) {
+        let mut faults = Vec::from_iter(self.one_of(STRONG, &[], rng));
+        if rng.random_bool(SECOND_SHARE) {
             faults.extend(self.one_of(STRONG, &faults, rng));
         }
         for _ in faults.len()..rng.random_range(2..=most) {
@@ -170,22 +166,23 @@ impl Ranges<'_> {
 impl Trial {
     pub(super) fn draw(rng: &mut ChaCha8Rng, ranges: &Ranges<'_>) -> Trial {
         let faults = ranges.draw_faults(rng);
-        let mut trial =
-            Trial { workload: ranges.workload.to_owned(), faults, options: BTreeMap::new() };
-        let rates = if ranges.world == World::Sealed { &SEALED_RATES[..] } else { &REAL_RATES };
+        let mut trial = Trial { workload: ranges.workload.to_owned(), faults, ..Trial::default() };
+        let (rates, paces): (&[&str], &[(&str, &str)]) = match ranges.world {
+            World::Sealed => (&SEALED_RATES, &SEALED_PACES),
+            World::Real => (&REAL_RATES, &REAL_PACES),
+        };
         let options = OPTIONS.into_iter().chain([("rate", rates)]);
         trial.set(options.filter_map(|(name, values)| Some((name, *values.choose(rng)?))));
         let (interval, time_limit) = match ranges.course {
-            Course::Short => PACES[0],
-            Course::Sweep => PACES[1],
-            _ if OF_LEASES.contains(&ranges.workload) => PACES[PACES.len() - 1],
-            _ => PACES[rng.random_range(1..PACES.len())],
+            Course::Short => paces[0],
+            Course::Sweep => paces[1],
+            _ => paces[rng.random_range(1..paces.len())],
         };
         let world = ranges.world.to_string();
         trial.set([("interval", interval), ("time-limit", time_limit), ("world", &world)]);
         let fixed = match ranges.course {
             Course::Short | Course::Intervals => &[][..],
-            Course::Together | Course::CatchUp => &TOGETHER,
+            Course::Together => &TOGETHER,
             Course::Sweep => &SWEEP,
             Course::Staged => trial.staged_options().unwrap_or_default(),
         };
@@ -197,13 +194,43 @@ impl Trial {
         if space.description.hunt().local_reads.iter().any(|name| name == ranges.workload) {
             trial.set([("read-mode", "local")]);
         }
-        let mut wanted = fixed.to_vec();
-        if ranges.course == Course::CatchUp {
-            wanted.extend(space.least("snapshot-entries").map(|least| ("snapshot-entries", least)));
+        let kinds = space.faults(ranges.world);
+        for (name, values) in EXPOSURES {
+            let possible =
+                values.iter().filter(|(_, fault)| fault.is_empty() || kinds.contains(fault));
+            trial.set(
+                possible
+                    .choose(rng)
+                    .filter(|(value, _)| !value.is_empty())
+                    .map(|(value, _)| (name, *value)),
+            );
         }
-        trial.options.extend(space.draw(rng, &wanted));
+        if ranges.world == World::Sealed && kinds.contains(&"power-loss") {
+            // With disks that can fail, a strike can take the power.
+            trial.set([("disk-model", "ext4")]);
+        }
+        trial.options.extend(space.draw(rng, fixed));
         trial.make_room(space);
         trial
+    }
+
+    /// Removes the choices that do not fit to its workload and its number of nodes.
+    pub(super) fn fit(&mut self, space: &Space) {
+        let nodes = space.nodes(&self.options);
+        self.faults.retain(|name| fault_kind(name).is_ok_and(|kind| kind.nodes_min <= nodes));
+        let description = &space.description;
+        let workload = description
+            .offered_workloads()
+            .into_iter()
+            .find(|workload| workload.name == self.workload);
+        if nodes == 1
+            || workload.is_none_or(|workload| read_only::refusal(description, workload).is_some())
+        {
+            self.options.remove("read-only-nodes");
+        }
+        if nodes == 1 {
+            self.options.remove("final-reads");
+        }
     }
 
     /// Gives nodes that start slowly the time to return between faults, and after the last one.
@@ -228,11 +255,11 @@ impl Trial {
         if space.names("interval") {
             self.set_time("time-limit", interval * 2 + MARGIN);
         } else {
-            self.set([("interval", PACES[0].0)]);
+            self.set([("interval", REAL_PACES[0].0)]);
         }
     }
 
-    fn time(&self, option: &str) -> Duration {
+    pub(super) fn time(&self, option: &str) -> Duration {
         let text = self.options.get(option).map_or("", String::as_str);
         humantime::parse_duration(text).unwrap_or_default()
     }
@@ -293,20 +320,25 @@ impl Trial {
 
     /// This trial with one part of another: its workload, one of its faults, or its options.
     pub(super) fn mixed_with(mut self, other: Trial, rng: &mut ChaCha8Rng) -> Trial {
+        self.steps.clear();
         match rng.random_range(0..3) {
             0 => {
-                // The first fault belongs to the workload.
-                self.faults.retain(|kind| Some(kind) != other.faults.first());
-                self.faults.splice(..0, other.faults.into_iter().take(1));
-                self.faults.truncate(KINDS_MAX);
                 self.workload = other.workload;
+                self.options.remove("read-mode");
+                self.options
+                    .extend(other.options.into_iter().filter(|(name, _)| name == "read-mode"));
             }
             1 => {
                 self.faults.truncate(KINDS_MAX - 1);
                 let new = other.faults.into_iter().rfind(|kind| !self.faults.contains(kind));
                 self.faults.extend(new);
             }
-            _ => self.options = other.options,
+            _ => {
+                let read_mode = self.options.remove_entry("read-mode");
+                self.options = other.options;
+                self.options.remove("read-mode");
+                self.options.extend(read_mode);
+            }
         }
         self
     }
@@ -316,7 +348,8 @@ impl Trial {
         let is_fixed = |name| common.iter().any(|it| it.starts_with(&format!("--{name}=")));
         let own = self.options.iter().filter(|(name, _)| !is_fixed(*name));
         let own = own.map(|(name, value)| format!("--{name}={value}"));
-        let arguments = own.chain(common.to_vec()).collect();
+        let steps = self.steps.iter().map(|step| format!("--step={step}"));
+        let arguments = own.chain(steps).chain(common.to_vec()).collect();
         let faults = if self.faults.is_empty() { "none".to_owned() } else { self.faults.join(",") };
         Case::new(&self.workload, &faults, &[], arguments, 1)
     }

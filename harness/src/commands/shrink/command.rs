@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use platform::output;
+use record::FaultRecord;
 use report::exit_code;
 use report::files::WriteError;
 use report::results::Results;
+use sealed::triggers::Trigger;
 use workloads::checker::CounterexampleOperation;
 use workloads::plural::counted;
 
@@ -16,8 +18,8 @@ use super::oracle::{Broken, Limits, Reproduction, Runs};
 use crate::commands::rerun::Rerun;
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
-use crate::run::outcome::failed_checks;
-use crate::scenario::{Scenario, ScenarioError};
+use crate::run::outcome::failures;
+use crate::scenario::{Scenario, ScenarioError, Step};
 use crate::usage::duration;
 use report::recorded_run::{self, ReadRunError};
 
@@ -27,7 +29,7 @@ const KEPT: f64 = 0.15;
 /// Options of `shrink`.
 #[derive(Debug, Args)]
 pub struct ShrinkArgs {
-    /// The folder of an invalid run
+    /// The folder of a run that is invalid, or did not recover
     pub run: PathBuf,
     /// Time limit
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
@@ -107,8 +109,8 @@ pub(crate) fn shrink_with(args: &ShrinkArgs, rerun: &Rerun) -> Result<i32, Shrin
     recorded_run::info(&args.run)?;
     let scenario = rerun.applied_to(Scenario::read(&args.run.join("scenario.toml"))?);
     let results = recorded_run::results(&args.run)?;
-    let checks = failed_checks(&results);
-    if results.exit_code != exit_code::INVALID || checks.is_empty() {
+    let checks = failures(&results);
+    if checks.is_empty() {
         return Err(ShrinkError::NotInvalid(args.run.clone()));
     }
     let runs = ChildRuns::prepare()?;
@@ -127,8 +129,9 @@ pub(crate) fn shrink_with(args: &ShrinkArgs, rerun: &Rerun) -> Result<i32, Shrin
         scenario.options.get("nodes").unwrap_or_default(),
         checks.join(", ")
     ));
-    oracle.search(&scenario, failed_at(&results));
-    let smallest = oracle.smallest.take().unwrap_or_else(|| scenario.clone());
+    let start = without_missed_steps(&scenario, &recorded_run::faults(&args.run)?);
+    oracle.search(&start, failed_at(&results));
+    let smallest = oracle.smallest.take().unwrap_or(start);
     let stopped = matches!(oracle.broken, Some(Broken::Stopped));
     let made = oracle.made();
     let searched = Searched {
@@ -148,6 +151,17 @@ pub(crate) fn shrink_with(args: &ShrinkArgs, rerun: &Rerun) -> Result<i32, Shrin
     }
     output::result(&told(&scenario, &smallest, searched, result, made + judge.made(), &path));
     Ok(searched.exit_code(result))
+}
+
+/// The scenario without the steps whose event never came, as far as they changed nothing.
+fn without_missed_steps(scenario: &Scenario, faults: &[FaultRecord]) -> Scenario {
+    let is_kept = |(position, step): &(usize, &Step)| {
+        let trigger = step.variant.as_deref().and_then(|variant| variant.parse::<Trigger>().ok());
+        trigger.is_none_or(|trigger| trigger.kind.is_of_socket())
+            || scenario.struck_at(*position, faults).is_some()
+    };
+    let steps = scenario.steps.iter().enumerate().filter(is_kept).map(|(_, step)| step.clone());
+    Scenario::new(scenario.about.clone(), scenario.options.clone(), steps.collect())
 }
 
 /// The end of the last operation in the first counterexample.

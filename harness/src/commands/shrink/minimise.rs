@@ -31,8 +31,9 @@ pub(super) fn minimise(
     oracle: &mut dyn Oracle,
 ) -> Scenario {
     let mut best = start;
-    for step in &mut best.steps {
-        // Milliseconds are precise enough, and easy to read.
+    // Milliseconds are easy to read. But with other times the event of a step may never come.
+    let is_exact = best.steps.iter().any(Step::is_at_event);
+    for step in best.steps.iter_mut().filter(|_| !is_exact) {
         (step.at, step.length) = (whole_milliseconds(step.at), whole_milliseconds(step.length));
     }
     if let Some(failed_at) = failed_at {

@@ -106,6 +106,7 @@ pub(crate) fn run_with(args: &SuiteArgs, extras: &SuiteExtras) -> anyhow::Result
         words::duration(round(&suite.cases).as_nanos() as u64 / side_by_side as u64),
     ));
     let limits = Limits {
+        is_search: false,
         side_by_side,
         deadline: args.budget.map(|budget| Instant::now() + budget),
         grace: None,

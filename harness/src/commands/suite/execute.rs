@@ -18,6 +18,8 @@ use crate::run::pool::{ChildRun, Output, Pool, Request};
 
 /// Duration of a run besides its time limit: start, last operations, judging.
 const OVERHEAD: Duration = Duration::from_secs(12);
+/// Whole duration of a sealed run of a search.
+const SEALED_SEARCH_RUN: Duration = Duration::from_secs(3);
 /// Signals for a late run, each with its time after the deadline in grace periods. Between them the
 /// run has time to heal its faults, to wait for the recovery and to judge its history.
 const LATE_SIGNALS: [(u32, Signal); 2] = [(1, Signal::SIGTERM), (4, Signal::SIGKILL)];
@@ -46,12 +48,15 @@ pub(crate) struct Limits {
     pub(crate) grace: Option<Duration>,
     /// Number of times that an invalid run is repeated.
     pub(crate) reruns: u32,
+    /// Whether these are the many runs of a search, which tells of them itself, and whose sealed
+    /// runs take a few seconds.
+    pub(crate) is_search: bool,
 }
 
 impl Limits {
     /// One run after the other, each to its end, and without repetitions.
     pub(crate) const ONE_AT_A_TIME: Limits =
-        Limits { side_by_side: 1, deadline: None, grace: None, reruns: 0 };
+        Limits { side_by_side: 1, deadline: None, grace: None, reruns: 0, is_search: false };
 
     /// The signals for late runs, in the order of their times.
     fn late_signals(&self) -> impl Iterator<Item = (Instant, Signal)> {
@@ -93,7 +98,7 @@ pub(crate) fn execute(
             if waiting.is_empty() && limits.deadline.is_some() {
                 waiting = more().into();
             }
-            let Some(job) = next_in_time(&mut waiting, limits.deadline) else { break };
+            let Some(job) = next_in_time(&mut waiting, limits) else { break };
             let out = root.join("runs").join(&job.slot);
             let request =
                 Request { arguments: job.arguments(), output: Output::Folder(out.clone()) };
@@ -120,7 +125,9 @@ pub(crate) fn execute(
                 waiting.extend_front_rev(running.job.repetitions(limits.reruns));
             }
             let record = finish(root, running, run);
-            tell(&record);
+            if !limits.is_search {
+                tell(&record);
+            }
             done(record)?;
         }
     }
@@ -156,10 +163,14 @@ impl Job {
 }
 
 /// The next job that would end before the deadline; without a deadline, the next job.
-fn next_in_time(waiting: &mut VecDeque<Job>, deadline: Option<Instant>) -> Option<Job> {
-    let Some(deadline) = deadline else { return waiting.pop_front() };
+fn next_in_time(waiting: &mut VecDeque<Job>, limits: Limits) -> Option<Job> {
+    let Some(deadline) = limits.deadline else { return waiting.pop_front() };
     let left = deadline.saturating_duration_since(Instant::now());
-    let position = waiting.iter().position(|job| expected(&job.case) <= left)?;
+    let time = |job: &Job| match job.case.option("world") {
+        Some("sealed") if limits.is_search => SEALED_SEARCH_RUN,
+        _ => expected(&job.case),
+    };
+    let position = waiting.iter().position(|job| time(job) <= left)?;
     waiting.remove(position)
 }
 
@@ -211,9 +222,10 @@ mod tests {
     fn only_what_ends_in_time_is_started() {
         let mut waiting: VecDeque<Job> = ["90s", "20s", "30s"].map(job).into();
         let deadline = Some(Instant::now() + Duration::from_secs(40));
-        assert_eq!(next_in_time(&mut waiting, deadline).unwrap().slot, "20s");
-        assert!(next_in_time(&mut waiting, deadline).is_none());
-        assert_eq!(next_in_time(&mut waiting, None).unwrap().slot, "90s");
+        let limits = Limits { deadline, ..Limits::ONE_AT_A_TIME };
+        assert_eq!(next_in_time(&mut waiting, limits).unwrap().slot, "20s");
+        assert!(next_in_time(&mut waiting, limits).is_none());
+        assert_eq!(next_in_time(&mut waiting, Limits::ONE_AT_A_TIME).unwrap().slot, "90s");
     }
 
     #[test]

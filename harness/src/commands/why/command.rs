@@ -1,6 +1,6 @@
 //! The subcommand `why`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -9,18 +9,23 @@ use clap::Args;
 use nix::sys::signal::Signal;
 use platform::output;
 use report::recorded_run::{self, RecordedRun};
+use report::trace::{Contrast, Trace};
 use report::{exit_code, files, node_log, words};
 use systems::seed::stream;
 
 use super::bisect::{Bounds, bisect};
-use super::events;
+use super::{contrast, events};
 use crate::commands::rerun::{Rerun, STDERR_LINES};
+use crate::commands::trace::{self, NO_RETURN};
 use crate::run::child_runs::ChildRuns;
-use crate::run::outcome::{Faults, Outcome, failed_checks};
-use crate::run::pool::{ChildRun, Pool, Request, empty_folder};
+use crate::run::outcome::{Faults, Outcome, failures};
+use crate::run::pool::{ChildRun, Output, Pool, Request, empty_folder};
 use crate::scenario::Scenario;
-use crate::sealed_world::{self, repetition};
+use crate::sealed_world::{self, Observation, repetition};
 use crate::usage::{BadUsage, duration};
+
+/// Most characters of a function or a log line.
+const LINE_MAX: usize = 200;
 
 /// Options of `why`.
 #[derive(Debug, Args)]
@@ -78,6 +83,56 @@ impl Futures<'_> {
             }
             self.pool.cancel(Signal::SIGKILL)?;
         }
+    }
+
+    /// Compares the good futures of one moment with the failing ones of the next. Functions that the
+    /// start of the cluster calls are left out, because every restart calls them. None if a side has no future.
+    fn contrast(&mut self, avoidable: u64, certain: u64) -> anyhow::Result<Option<Contrast>> {
+        let began = self.original.facts.began_at.context("the run has no start time")?;
+        let mut requests = Vec::new();
+        // The first one tells the functions of the start.
+        let futures =
+            self.requests(began, &[avoidable]).into_iter().take(1).map(|future| (future, None));
+        let compared = self
+            .requests(began, &[avoidable, certain])
+            .into_iter()
+            .map(|future| (future, Some(avoidable)));
+        for (number, ((_, mut request), functions_from)) in futures.chain(compared).enumerate() {
+            let out = self.folder.join("why").join(format!("compared-{number}"));
+            empty_folder(&out)?;
+            request
+                .arguments
+                .push(Observation { functions_from, ..Observation::default() }.argument()?);
+            request.output = Output::Folder(out.clone());
+            requests.push((out, request));
+        }
+        let mut requests = requests.into_iter();
+        let mut names = None;
+        let mut failing = Vec::new();
+        let mut good = Vec::new();
+        while let Some((out, run)) = self.pool.next_in_order(|| Ok(requests.next()))? {
+            if run.interrupted {
+                return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
+            }
+            let observed = sealed_world::observed(folder_with_results(&out, &run)?)?;
+            let outcome = run.outcome(Faults::Optional);
+            run.remove();
+            let Some(names) = &names else {
+                let early = observed.calls.iter().filter(|call| call.time < 0);
+                let early = BTreeSet::from_iter(early.map(|call| call.function));
+                let mut all = trace::function_names(&observed);
+                all.retain(|function, _| !early.contains(function));
+                names = Some(all);
+                continue;
+            };
+            if outcome == Outcome::Valid {
+                good.push(contrast::traits(&observed, names, avoidable));
+            } else if outcome.fails_any(self.checks) {
+                failing.push(contrast::traits(&observed, names, avoidable));
+            }
+        }
+        Ok((!failing.is_empty() && !good.is_empty())
+            .then(|| contrast::contrast(avoidable, &failing, &good)))
     }
 
     /// All futures of these moments, each with its folder.
@@ -202,7 +257,7 @@ pub(crate) fn run_with(args: &WhyArgs, rerun: &Rerun) -> anyhow::Result<i32> {
     }
     let original = RecordedRun::read(&folder).map_err(|error| BadUsage(error.to_string()))?;
     let results = recorded_run::results(&folder).map_err(|error| BadUsage(error.to_string()))?;
-    let checks = failed_checks(&results);
+    let checks = failures(&results);
     if checks.is_empty() {
         let run = folder.display();
         bail!(BadUsage(format!("{run} is not invalid: there is no violation to explain")));
@@ -224,6 +279,28 @@ pub(crate) fn run_with(args: &WhyArgs, rerun: &Rerun) -> anyhow::Result<i32> {
     };
     let logs = node_log::of_run(&folder, &original.facts);
     let mut text = events::explain(&original, &results, &logs, bounds, args.futures);
+    let mut contrast = None;
+    if let Some((avoidable, certain)) =
+        bounds.avoidable.zip(bounds.certain).filter(|_| !futures.pool.is_stopped())
+    {
+        contrast = futures.contrast(avoidable, certain)?;
+    }
+    for (heading, rows) in
+        contrast.iter().flat_map(Contrast::lists).filter(|(_, rows)| !rows.is_empty())
+    {
+        text += &format!("\n{heading}:\n");
+        text.extend(rows.iter().map(|row| {
+            format!("  {}\n", output::one_line(&words::shorten(&row.line(0), LINE_MAX)))
+        }));
+    }
+    let moments = Vec::from_iter(bounds.avoidable.map(|moment| (moment, NO_RETURN)));
+    if !futures.pool.is_stopped()
+        && let Some(gathered) = trace::gather(&runs, &folder, &moments)?
+    {
+        trace::publish(&folder, &Trace { contrast, ..gathered })?;
+        text += &format!("\ndiagrams: {}", folder.join("report.html").display());
+        text.extend(futures.avoided.is_none().then_some('\n'));
+    }
     if let Some(avoided) = &futures.avoided {
         let report = avoided.join("latest/report.html");
         text += &format!("\nlast future without the violation: {}\n", report.display());

@@ -38,6 +38,9 @@ pub(super) fn explain(
 ) -> String {
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     let mut text: String = invalid.map(|it| format!("{}: {}\n", it.name, it.summary)).collect();
+    if text.is_empty() {
+        text = format!("{}\n", results.recovery.summary);
+    }
     let tried = format!("{futures} of {futures} futures without faults were invalid");
     let Some(avoidable) = avoidable else {
         return text + &format!("\nThe violation needs no fault: from the start, {tried}.\n");

@@ -12,11 +12,14 @@
 //! Invalid ones are a sample, and prove nothing about futures that were not tried. A future that is
 //! undecided, or fails in another way, counts for neither side.
 //!
+//! Then the futures on both sides of the moment run once more with records, which `contrast` compares.
+//!
 //! Free cores run the futures that come next if the current ones are all invalid. They are dropped
 //! otherwise, so the result does not depend on the number of jobs.
 
 mod bisect;
 mod command;
+mod contrast;
 mod events;
 
 pub(super) use command::run_with;

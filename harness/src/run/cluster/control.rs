@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
@@ -123,6 +124,10 @@ impl NodeControl for ClusterControl {
 
     fn restart_if_given_up(&self, node: NodeId) {
         self.cluster.restart_if_given_up(node);
+    }
+
+    fn note_strike(&self) {
+        self.cluster.was_struck.store(true, Ordering::Relaxed);
     }
 
     fn groups(&self) -> u32 {

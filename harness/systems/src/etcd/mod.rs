@@ -15,6 +15,7 @@
 
 mod admin;
 mod client;
+mod filler;
 mod leases;
 mod locks;
 mod nodes;
@@ -41,8 +42,8 @@ pub use self::nodes::{EtcdNodes, version};
 use self::session::Session;
 use self::wire::kv_client::KvClient;
 use super::{
-    Admin, BoxFuture, Client, ClockReading, NodeStatus, Nodes, ReadMode, ReplicaState,
-    STATUS_PATIENCE, Settings, System, http_date,
+    Admin, BackgroundClients, BoxFuture, Client, ClockReading, NodeStatus, Nodes, ReadMode,
+    ReplicaState, STATUS_PATIENCE, Settings, System, http_date,
 };
 use crate::access::Access;
 use crate::protocol::Protocol;
@@ -74,6 +75,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
             access: Access::of(&options),
             sessions: Mutex::default(),
             read_mode: options.read_mode,
+            filler: options.setup.as_ref().map_or(0, |setup| setup.get(&setup::etcd::FILLER)),
             operators: admin::Operators::new(options.snapshot_entries),
             settings: Arc::new(options.settings),
         })
@@ -88,6 +90,8 @@ struct Etcd {
     /// Sessions for status requests.
     sessions: Mutex<BTreeMap<SocketAddr, Session>>,
     read_mode: ReadMode,
+    /// MiB that a background client writes.
+    filler: u64,
     operators: admin::Operators,
     settings: Arc<Settings>,
 }
@@ -131,6 +135,14 @@ impl Etcd {
 }
 
 impl System for Etcd {
+    fn background_clients(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BackgroundClients {
+        let mut clients = BackgroundClients::default();
+        if let Some(&address) = nodes.values().next().filter(|_| self.filler > 0) {
+            clients.add(|_| filler::fill(self.access.clone(), address, self.filler));
+        }
+        clients
+    }
+
     fn refusal(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         Box::pin(crate::register_error(node, self.client(node, address, Interface::Register)))
     }

@@ -8,7 +8,7 @@ use super::{Setup, SetupSpec};
 
 parameters! {
     pub,
-    ADDED_GROUPS, "added-groups", "groups that are added while clients write", [0], [1];
+    ADDED_GROUPS, "added-groups", "groups that are added while clients write", [0], [1, 4];
     MOVED, "moved", "do all nodes start at new addresses, after a change of members? (0 or 1)", [0], [1];
     VISITORS, "visitors", "clients a second that write once in a session of their own and vanish", [0], [5, 40];
     VALUE_BYTES, "value-bytes", "bytes of what they write", [100], [10_000, 200_000];
@@ -49,12 +49,14 @@ pub fn draw(seed: u64, spec: &SetupSpec, interface: Interface) -> Setup {
     adjust(Setup::from_seed(PARAMETERS, spec, seed), interface)
 }
 
-/// Sets the parameters that depend on others or on the workload. A setup of another table stays as it is.
+/// Sets the parameters that depend on others or on the workload.
 pub fn adjust(mut setup: Setup, interface: Interface) -> Setup {
     let of_single_keys = [Interface::Register, Interface::SizedRegister, Interface::KeyValue];
     if !of_single_keys.contains(&interface) {
         // Scans, watches and transactions need all keys in one group.
         setup.set(&ADDED_GROUPS, 0);
+        // They would also see the writes of another client.
+        setup.set(&super::etcd::FILLER, 0);
     }
     if setup.get(&MEMORY) > 0 {
         // Nodes keep the log since the last snapshot in memory. The other uses grow with the values.

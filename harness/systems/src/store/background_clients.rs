@@ -25,7 +25,9 @@ use crate::setup::{Setup, processes as parameter};
 /// Time limit of one attempt.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Time before groups are added, so that the workload has begun.
-const BEFORE_GROUPS: Duration = Duration::from_secs(4);
+const BEFORE_GROUPS: Duration = Duration::from_secs(3);
+/// Pause between two looks at the groups, after each of which one may be added.
+const BETWEEN_GROUPS: Duration = Duration::from_secs(1);
 /// Time limit for adding a group.
 const GROUP_PATIENCE: Duration = Duration::from_secs(60);
 /// Lease of a lock.
@@ -116,7 +118,7 @@ async fn add_groups(nodes: BTreeMap<NodeId, SocketAddr>, shards: u16, wanted: u6
             Ok(list) => tracing::info!("wait for a group: {}", list.migration),
             Err(error) => tracing::info!("{error}"),
         }
-        tokio::time::sleep(PATIENCE).await;
+        tokio::time::sleep(BETWEEN_GROUPS).await;
     }
 }
 

@@ -2,6 +2,8 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Duration;
 
+use sealed::events::{Event, Kind};
+
 use super::super::finding::Finding;
 use super::super::trial::STRONG;
 use super::*;
@@ -31,17 +33,36 @@ fn mine(more: &str) -> String {
 
 fn search(world: Option<World>, side_by_side: usize) -> Search {
     let space = built_in("etcd");
-    Search::new(Plan { seed: 1, space, world, side_by_side, arguments: Vec::new() })
+    Search::new(Plan {
+        seed: 1,
+        space,
+        world,
+        side_by_side,
+        arguments: Vec::new(),
+        is_guided: true,
+    })
 }
 
 /// The first runs of a search in both worlds, each of which shows a new behaviour.
 fn jobs(space: Space) -> Vec<Job> {
-    let plan = Plan { seed: 1, space, world: None, side_by_side: 1, arguments: Vec::new() };
+    let plan = Plan {
+        seed: 1,
+        space,
+        world: None,
+        side_by_side: 1,
+        arguments: Vec::new(),
+        is_guided: true,
+    };
     let mut search = Search::new(plan);
     let mut corpus = Corpus::default();
     let next = |number: u32| {
         let job = search.next(&mut corpus, &NONE);
-        corpus.learn(search.ended(job.seed).unwrap(), BTreeSet::from([number.to_string()]), 1.0);
+        corpus.learn(
+            search.ended(&job.case.id).unwrap().trial,
+            BTreeSet::from([number.to_string()]),
+            0,
+            1.0,
+        );
         job
     };
     (0..200).map(next).collect()
@@ -70,12 +91,11 @@ fn every_workload_comes_once_and_then_variations_of_new_behaviour() {
     let workloads = search.workloads.clone();
     let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus, &NONE)).collect();
     assert!(first.iter().map(|job| &job.case.workload).eq(&workloads));
-    assert!(first.iter().all(|job| has(job, "--time-limit=11s")));
-    assert_eq!(workloads[0], "revisions", "the one that finds most");
+    assert!(first.iter().all(|job| has(job, "--time-limit=9s")));
 
     for (job, new) in first.iter().zip([1, 0]) {
-        let trial = search.ended(job.seed).unwrap();
-        assert_eq!(corpus.learn(trial, BTreeSet::from(["a".to_owned()]), 5.0), new);
+        let trial = search.ended(&job.case.id).unwrap().trial;
+        assert_eq!(corpus.learn(trial, BTreeSet::from(["a".to_owned()]), 0, 5.0), new);
     }
     let later: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &NONE)).collect();
     let like = |old: &Job| later.iter().filter(|job| job.case.faults == old.case.faults).count();
@@ -93,9 +113,9 @@ fn the_first_runs_have_every_kind_of_fault() {
         for _ in 0..30 {
             let job = search.next(&mut corpus, &NONE);
             missing.retain(|kind| !job.case.faults.split(',').any(|it| it == *kind));
-            running.push_back(job.seed);
+            running.push_back(job.case.id);
             if running.len() == 4 {
-                search.ended(running.pop_front().unwrap());
+                search.ended(&running.pop_front().unwrap());
             }
         }
         assert_eq!(missing, [""; 0], "seed {seed}");
@@ -109,13 +129,13 @@ fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
     let (mut corpus, mut running) = (Corpus::default(), VecDeque::new());
     let (mut pairs, mut alone) = (BTreeSet::new(), BTreeSet::new());
     for _ in 0..55 {
-        let Job { case, seed, .. } = search.next(&mut corpus, &NONE);
+        let Job { case, .. } = search.next(&mut corpus, &NONE);
         pairs.extend(case.faults.split(',').map(|kind| format!("{} {kind}", case.workload)));
         alone.insert(case.faults);
         assert!(search.sweeping.len() <= 2);
-        running.push_back(seed);
+        running.push_back(case.id);
         if running.len() == 3 {
-            search.ended(running.pop_front().unwrap());
+            search.ended(&running.pop_front().unwrap());
         }
     }
     for kind in faults(World::Real).iter().filter(|kind| !STRONG.contains(kind)) {
@@ -170,7 +190,7 @@ fn runs_near_a_finding_avoid_its_condition() {
     let (mut findings, mut of_bank, mut with_finding) = (Findings::default(), 0, 0);
     for _ in 0..1_000 {
         let job = search.next(&mut corpus, &findings);
-        let trial = search.ended(job.seed).unwrap();
+        let trial = search.ended(&job.case.id).unwrap().trial;
         of_bank += u32::from(trial.workload == "bank");
         if trial.workload == "bank" && has(&job, "--keys=1") {
             with_finding += 1;
@@ -179,7 +199,10 @@ fn runs_near_a_finding_avoid_its_condition() {
     }
     assert!(of_bank > 250, "{of_bank}");
     assert!(with_finding < of_bank / 3, "{with_finding} of {of_bank}");
-    assert_eq!(findings.0[0].conditions(), ["--keys=1", "--workload=bank", "--world=sealed"]);
+    assert_eq!(
+        findings.0[0].conditions(),
+        ["--disk-model=ext4", "--keys=1", "--workload=bank", "--world=sealed"]
+    );
 }
 
 #[test]
@@ -187,10 +210,10 @@ fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
     let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
     let faults = ["reset", "slow-disk", "client-pause"].map(str::to_owned).into();
     let options = [("world".to_owned(), "real".to_owned())].into();
-    let real = Trial { workload: "bank".to_owned(), faults, options };
+    let real = Trial { workload: "bank".to_owned(), faults, options, steps: Vec::new() };
     let mut findings = Findings::default();
-    findings.add(Finding::default().of_trial(real, false), 1.0);
-    findings.add_repetition(0, &[]);
+    findings.add(Finding::default().of_trial(real.clone(), false), 1.0);
+    findings.add_repetition(&real, 0, &[]);
     let jobs: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &findings)).collect();
     assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
     assert!(
@@ -199,16 +222,47 @@ fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
 }
 
 #[test]
-fn every_run_about_leases_changes_the_leader() {
-    let (mut search, mut corpus) = (search(None, 1), Corpus::default());
-    let mut about_leases = 0;
-    for number in 0..300 {
+fn a_strike_repeats_its_run_and_the_search_builds_on_it() {
+    let mut search = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
+    let mut drawn = BTreeMap::new();
+    let mut most_steps = 0;
+    for number in 0..120_i64 {
         let job = search.next(&mut corpus, &NONE);
-        corpus.learn(search.ended(job.seed).unwrap(), BTreeSet::from([number.to_string()]), 1.0);
-        about_leases += u32::from(job.case.workload == "lease");
-        assert!(job.case.workload != "lease" || job.case.faults.starts_with("transfer,"));
+        let started = search.ended(&job.case.id).unwrap();
+        let first = drawn.entry(job.seed).or_insert(started.trial.clone());
+        let timed = |trial: &Trial| {
+            (trial.workload.clone(), trial.faults.clone(), trial.options["rate"].clone())
+        };
+        assert_eq!(timed(first), timed(&started.trial));
+        for step in &started.trial.steps {
+            let Step { fault, variant, .. } = step.parse().unwrap();
+            let kind = nemesis::fault::fault_kind(&fault).unwrap();
+            assert!(nemesis::faults::trigger(kind, &variant.unwrap(), 5).is_ok(), "{step}");
+        }
+        most_steps = most_steps.max(started.trial.steps.len());
+        // Each run has one site, which no other has; so only a strike of a strike gives two steps.
+        let mut observed = Observed::default();
+        let name = "x".repeat(1 + number as usize);
+        let time = number * 50_000_000;
+        observed.events = vec![Event {
+            time,
+            node: 1,
+            kind: Kind::Rename,
+            name,
+            stack: Vec::new(),
+            is_struck: false,
+        }];
+        corpus.observe(&started, (job.seed, 1.0), &observed, false);
     }
-    assert!(about_leases > 10);
+    assert!(drawn.len() < 70 && most_steps > 1, "{} runs, {most_steps} steps", drawn.len());
+}
+
+#[test]
+fn a_sealed_search_makes_no_simulated_runs() {
+    let plan = |world| Plan { space: built_in("store"), ..search(world, 1).plan };
+    assert_eq!(plan(None).simulates(), cfg!(feature = "simulation"));
+    assert!(!plan(Some(World::Sealed)).simulates());
 }
 
 #[test]
@@ -217,7 +271,7 @@ fn half_of_the_places_have_real_runs() {
     let jobs: Vec<Job> = (0..4).map(|_| search.next(&mut corpus, &NONE)).collect();
     assert_eq!(jobs.iter().filter(|job| has(job, "--world=real")).count(), 2);
     for job in jobs {
-        search.ended(job.seed);
+        search.ended(&job.case.id);
         let next = search.next(&mut corpus, &NONE);
         assert_eq!(has(&next, "--world=real"), has(&job, "--world=real"));
     }
@@ -227,7 +281,7 @@ fn half_of_the_places_have_real_runs() {
 fn a_machine_without_sealed_worlds_makes_real_runs() {
     let (mut search, mut corpus) = (search(None, 2), Corpus::default());
     let [sealed, real] = [(); 2].map(|()| search.next(&mut corpus, &NONE));
-    let [sealed, real] = [sealed, real].map(|job| search.ended(job.seed).unwrap());
+    let [sealed, real] = [sealed, real].map(|job| search.ended(&job.case.id).unwrap().trial);
     assert!(!search.gives_up_sealed_world(&real, true));
     assert!(search.gives_up_sealed_world(&sealed, true));
     assert!((0..5).all(|_| has(&search.next(&mut corpus, &NONE), "--world=real")));
@@ -238,7 +292,12 @@ fn a_continued_search_goes_on_as_if_it_had_not_ended() {
     let (mut whole, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
     for number in 0..40 {
         let job = whole.next(&mut corpus, &NONE);
-        corpus.learn(whole.ended(job.seed).unwrap(), BTreeSet::from([number.to_string()]), 1.0);
+        corpus.learn(
+            whole.ended(&job.case.id).unwrap().trial,
+            BTreeSet::from([number.to_string()]),
+            0,
+            1.0,
+        );
     }
     let mut read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
     let mut continued = search(Some(World::Sealed), 1);
@@ -252,7 +311,7 @@ fn a_continued_search_goes_on_as_if_it_had_not_ended() {
 fn a_sealed_world_that_has_worked_is_given_up_after_three_failures_in_a_row() {
     let mut search = search(None, 2);
     let job = search.next(&mut Corpus::default(), &NONE);
-    let sealed = search.ended(job.seed).unwrap();
+    let sealed = search.ended(&job.case.id).unwrap().trial;
     let failures = [false, true, true, false, true, true, true, true];
     let given_up = failures.map(|has_failed| search.gives_up_sealed_world(&sealed, has_failed));
     assert_eq!(given_up, [false, false, false, false, false, false, true, false]);
@@ -346,15 +405,15 @@ fn a_slow_system_gets_longer_runs_and_time_to_recover() {
     space.slow_start = Some(Duration::from_secs(20));
     let jobs = jobs(space);
     assert_eq!(values(&jobs, "recovery-limit"), ["60s"]);
-    assert_eq!(values(&jobs, "time-limit")[0], "22s");
+    assert_eq!(values(&jobs, "time-limit")[0], "18s");
 }
 
 #[test]
 fn a_run_that_reached_an_assertion_is_varied_more_than_one_with_a_new_log_line() {
     let mut corpus = Corpus::default();
     for text in ["log a".to_owned(), format!("{REACHED}sometimes")] {
-        let trial = Trial { workload: text.clone(), faults: Vec::new(), options: BTreeMap::new() };
-        assert_eq!(corpus.learn(trial, BTreeSet::from([text]), 1.0), 1);
+        let trial = Trial { workload: text.clone(), ..Trial::default() };
+        assert_eq!(corpus.learn(trial, BTreeSet::from([text]), 0, 1.0), 1);
     }
     assert!(corpus.parents[1].weight > 4.0 * corpus.parents[0].weight);
 }

@@ -1,0 +1,158 @@
+//! Function coverage: the functions of the nodes' programs, and the number of runs that called each.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sealed::events::Observed;
+use sealed::functions;
+use serde::{Deserialize, Serialize};
+
+/// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
+/// and tell nothing.
+const ORDINARY: (f64, u32) = (0.6, 8);
+
+/// The functions that sealed runs have called, by their ids.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Reach {
+    programs: BTreeSet<String>,
+    /// Number of runs whose functions were watched.
+    pub(super) runs: u32,
+    /// For each function, the number of runs that called it after the start of their cluster.
+    counts: BTreeMap<u64, u32>,
+    pub(super) ordinary: BTreeSet<u64>,
+    /// All functions of the programs that were read so far.
+    #[serde(skip)]
+    names: BTreeMap<u64, String>,
+    #[serde(skip)]
+    read: BTreeSet<String>,
+}
+
+/// The functions of one module.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Module<'a> {
+    pub(super) reached: usize,
+    pub(super) missed: Vec<&'a str>,
+}
+
+impl Reach {
+    /// Counts the calls of a run. Returns the number of functions that no run had called before.
+    pub(super) fn add(&mut self, observed: &Observed) -> usize {
+        self.programs.extend(observed.programs.iter().cloned());
+        self.read_names();
+        let known = self.counts.len();
+        let mut counted = BTreeSet::new();
+        self.runs += 1;
+        for call in &observed.calls {
+            let count = self.counts.entry(call.function).or_default();
+            *count += u32::from(call.time >= 0 && counted.insert(call.function));
+            if self.runs >= ORDINARY.1 && f64::from(*count) >= ORDINARY.0 * f64::from(self.runs) {
+                self.ordinary.insert(call.function);
+            }
+        }
+        self.counts.len() - known
+    }
+
+    /// Reads the programs that were not read yet. One that is gone has no functions.
+    pub(super) fn read_names(&mut self) {
+        for program in self.programs.iter().filter(|program| self.read.insert((*program).clone())) {
+            let own = functions::own(program.as_ref()).unwrap_or_default();
+            self.names.extend(
+                own.into_iter().map(|function| (functions::id(&function.name), function.name)),
+            );
+        }
+    }
+
+    pub(super) fn name(&self, function: u64) -> Option<&str> {
+        self.names.get(&function).map(String::as_str)
+    }
+
+    /// Number of runs that called a function; all for an ordinary one.
+    pub(super) fn count(&self, function: u64) -> u32 {
+        if self.ordinary.contains(&function) {
+            self.runs
+        } else {
+            self.counts.get(&function).copied().unwrap_or(0)
+        }
+    }
+
+    /// Such as `4,100 of 25,427 reached`; none if no program has functions.
+    pub(super) fn totals(&self) -> Option<String> {
+        let reached =
+            self.names.keys().filter(|function| self.counts.contains_key(function)).count();
+        let [reached, all] =
+            [reached, self.names.len()].map(|count| report::words::count(count as u64));
+        (!self.names.is_empty()).then(|| format!("{reached} of {all} reached"))
+    }
+
+    pub(super) fn modules(&self) -> BTreeMap<&str, Module<'_>> {
+        let mut modules: BTreeMap<&str, Module<'_>> = BTreeMap::new();
+        for (function, name) in &self.names {
+            let module = modules.entry(functions::module(name)).or_default();
+            match self.counts.contains_key(function) {
+                true => module.reached += 1,
+                false => module.missed.push(name),
+            }
+        }
+        modules.values_mut().for_each(|module| module.missed.sort_unstable());
+        modules
+    }
+
+    /// A line for each function: `never`, `start`, `often` or a number of runs, and its name.
+    pub(super) fn listing(&self) -> String {
+        let by_name =
+            BTreeMap::from_iter(self.names.iter().map(|(function, name)| (name, function)));
+        let line = |(name, function): (&String, &u64)| {
+            let name = platform::output::one_line(name);
+            match self.counts.get(function) {
+                None => format!("never\t{name}\n"),
+                Some(0) => format!("start\t{name}\n"),
+                Some(_) if self.ordinary.contains(function) => format!("often\t{name}\n"),
+                Some(count) => format!("{count}\t{name}\n"),
+            }
+        };
+        by_name.into_iter().map(line).collect()
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use sealed::events::Call;
+
+    use super::*;
+
+    /// A reach that knows these functions.
+    pub(in super::super) fn knowing(names: &[&str]) -> Reach {
+        let names = names.iter().map(|name| (functions::id(name), (*name).to_owned())).collect();
+        Reach { names, ..Reach::default() }
+    }
+
+    /// The records of a run whose node 1 called these, each at its time and after so many changes.
+    pub(in super::super) fn calling(calls: &[(&str, i64, u64)]) -> Observed {
+        let mut observed = Observed::default();
+        let call = |&(name, time, changes): &(&str, i64, u64)| Call {
+            time,
+            node: 1,
+            function: functions::id(name),
+            changes,
+        };
+        observed.calls = calls.iter().map(call).collect();
+        observed
+    }
+
+    #[test]
+    fn functions_are_counted_once_for_each_run_and_listed_by_module() {
+        let mut reach = knowing(&["wal.open", "wal.save", "wal.cut", "wal.repair", "lease.grant"]);
+        assert_eq!(
+            reach.add(&calling(&[("wal.open", -1, 0), ("wal.cut", 1, 0), ("wal.cut", 2, 0)])),
+            2
+        );
+        let new: Vec<usize> = (0..7).map(|_| reach.add(&calling(&[("wal.save", 1, 0)]))).collect();
+        assert_eq!(new, [1, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(
+            reach.listing(),
+            "never\tlease.grant\n1\twal.cut\nstart\twal.open\nnever\twal.repair\noften\twal.save\n"
+        );
+        assert_eq!(reach.modules()["wal"], Module { reached: 3, missed: vec!["wal.repair"] });
+        assert_eq!(reach.totals().unwrap(), "3 of 5 reached");
+    }
+}

@@ -1,0 +1,57 @@
+//! The live line of a search.
+
+use std::io::{IsTerminal, Write};
+use std::time::{Duration, Instant};
+
+use platform::output;
+use report::live::{CLEAR, rewritten};
+use report::words::{count, counted, duration};
+
+use super::state::State;
+
+/// Interval of the lines if stderr is not a terminal.
+const PLAIN_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Shows the progress on stderr.
+pub(super) struct Status {
+    began: Instant,
+    budget: Duration,
+    /// The time of the last plain line; none on a terminal.
+    plain: Option<Instant>,
+}
+
+impl Status {
+    pub(super) fn new(began: Instant, budget: Duration) -> Status {
+        Status { began, budget, plain: (!std::io::stderr().is_terminal()).then_some(began) }
+    }
+
+    /// Such as `40 s of 10 min | 52 runs | functions: 4,100 of 25,427 reached | 1 finding`.
+    pub(super) fn show(&mut self, state: &State) {
+        let line = || {
+            let [used, budget] = [self.began.elapsed(), self.budget]
+                .map(|time| duration(time.as_secs() * 1_000_000_000));
+            let reached = match state.corpus.reach.totals() {
+                Some(totals) => format!("functions: {totals}"),
+                None => format!("{} behaviours", count(state.corpus.behaviours.len() as u64)),
+            };
+            let findings = counted(state.findings.0.len() as u64, "finding");
+            format!("{used} of {budget} | {} | {reached} | {findings}", counted(state.runs, "run"))
+        };
+        match self.plain {
+            // Progress that cannot be shown is no reason to stop.
+            None => drop(std::io::stderr().write_all(rewritten(&line()).as_bytes())),
+            Some(last) if last.elapsed() >= PLAIN_INTERVAL => {
+                output::note(&line());
+                self.plain = Some(Instant::now());
+            }
+            Some(_) => {}
+        }
+    }
+}
+
+/// Removes the line, so that other output can follow.
+pub(super) fn clear() {
+    if std::io::stderr().is_terminal() {
+        let _ = std::io::stderr().write_all(CLEAR.as_bytes());
+    }
+}

@@ -1,0 +1,170 @@
+//! Faults at events, the search that aims them, the trace of a run, and the ways to bring hidden
+//! damage to light.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::TestFn;
+use crate::binary::{Ended, Skipped, TestFolder};
+use crate::disk_bugs::write_saver;
+use crate::run_folder::RunFolder;
+use crate::sealed::skip_if_forbidden;
+
+pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("events::a_run_is_the_same_up_to_its_strike", a_run_is_the_same_up_to_its_strike),
+    ("events::every_kind_of_event_begins_a_fault", every_kind_of_event_begins_a_fault),
+    ("events::a_step_that_cannot_work_says_why", a_step_that_cannot_work_says_why),
+    ("events::a_search_finds_a_short_window", a_search_finds_a_short_window_and_names_its_code),
+    ("events::an_ending_shows_lost_data", an_ending_shows_lost_data),
+    ("events::each_node_leads_and_one_only_reads", each_node_leads_and_one_only_reads),
+];
+
+const STORE: &str = "--world=sealed --nodes=3 --seed=7 --rate=30 --faults=none";
+
+/// Makes a run with these options and steps, in a folder of its own.
+fn run(options: &str, steps: &[&str], code: i32) -> Result<(TestFolder, Ended), Skipped> {
+    let dir = TestFolder::new();
+    let steps = steps.iter().flat_map(|step| ["--step", step]);
+    let ended = dir.run(&Vec::from_iter(options.split(' ').chain(steps)));
+    skip_if_forbidden(&ended.stderr)?;
+    ended.assert_code(code);
+    Ok((dir, ended))
+}
+
+fn history(run: &RunFolder) -> Vec<Value> {
+    let text = run.text("history.jsonl");
+    text.lines().map(|line| serde_json::from_str(line).expect("each line is an object")).collect()
+}
+
+/// Debian's etcd has no ELF symbols.
+fn a_run_is_the_same_up_to_its_strike() -> Result<(), Skipped> {
+    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+    let options = format!("{STORE} --system=etcd --time-limit=5s --snapshot-entries=30");
+    let (plain, _) = run(&options, &[], 0)?;
+    let (observed, _) = run(&format!("{options} --observe={{}}"), &[], 0)?;
+    let calls = |dir: &TestFolder| dir.only_run().json("world.json")["hash"].clone();
+    assert_eq!(calls(&plain), calls(&observed));
+    let events = observed.only_run().json("events.json");
+    assert!(events["calls"].as_array().expect("a list").len() > 1_000);
+
+    let step = "1s for 300ms: kill one, before call: (*Snapshotter).save";
+    let (struck, _) = run(&options, &[step], 0)?;
+    let time = struck.only_run().installed("kill")[0]["installed_time"].as_u64();
+    let [plain, struck] = [&plain, &struck].map(|dir| history(&dir.only_run()));
+    let past = plain.partition_point(|event| event["time"].as_u64() < time);
+    assert!(past > 40 && struck.starts_with(&plain[..past]) && struck != plain, "{past}");
+    Ok(())
+}
+
+fn every_kind_of_event_begins_a_fault() -> Result<(), Skipped> {
+    let steps = [
+        (
+            "1s for 200ms: kill one, after create of n1: snapshot",
+            "kill of n1, right after n1 created",
+        ),
+        ("2s for 200ms: power-loss one, after rename of n2, torn", "n2 renamed a file to"),
+        (
+            "3s for 200ms: kill majority, before unlink of n3",
+            "kill of n1, n3, right before n3 removed",
+        ),
+        ("4s for 200ms: power-loss all, before sync 3", "power loss of all nodes, right before"),
+        ("4s for 1s: pause one, after log: lead", " logged "),
+        ("6s for 1s: partition one, after message of n1: n2", "n1 sent a message to n2"),
+        ("9s for 200ms: kill peer, after sync of n1", "right after n1 synced"),
+        ("7s for 200ms: pause thread, after answer", "pause of one thread of"),
+        ("4s for 200ms: kill one, after role: leader", "was seen as leader"),
+        ("8s for 200ms: kill one, before call: Files::rename", "called server::snapshot"),
+    ];
+    let options = format!("{STORE} --time-limit=11s --snapshot-entries=5");
+    let (dir, _) = run(&options, &steps.map(|(step, _)| step), 0)?;
+    let faults = dir.only_run().faults();
+    for (step, part) in steps {
+        let fits = |fault: &Value| {
+            fault["installed_time"].is_u64() && fault["description"].to_string().contains(part)
+        };
+        assert!(faults.iter().any(fits), "{step}: {faults:#?}");
+    }
+    let again = dir.run(&["replay", dir.only_run().path()]);
+    assert!(again.stdout.contains("system calls   the same"), "{}", again.stdout);
+    Ok(())
+}
+
+fn a_step_that_cannot_work_says_why() -> Result<(), Skipped> {
+    let options = format!("{STORE} --time-limit=2s");
+    let steps = ["500ms for 200ms: kill one", "1s for 200ms: kill one, before call: Files::renam"];
+    let (_, missed) = run(&options, &steps, 2)?;
+    assert!(
+        missed.stdout.contains("no program has this function; similar are"),
+        "{}",
+        missed.stdout
+    );
+    for (step, part) in [
+        ("soon", "a step is `TIME for TIME"),
+        ("1s for 1s: wipe one, after sync", "only kill, power-loss"),
+        ("1s for 1s: kill one, after sync of n4", "no node n4"),
+        ("1s for 1s: kill one, after fsync", "is no event"),
+    ] {
+        let (_, refused) = run(&options, &[step], 254)?;
+        assert!(refused.stderr.contains(part), "{}", refused.stderr);
+    }
+    Ok(())
+}
+
+/// The server answers before its sync, so a power loss must come within a millisecond.
+fn a_search_finds_a_short_window_and_names_its_code() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let ranges =
+        "hunt.options = { nodes = [1], faults = ['power-loss'], rate = [5], keys = [1] }\n";
+    write_saver(&dir, ["early-answer", "broken"], ranges);
+    let hunt =
+        "hunt --adapter=saver.toml --world=sealed --seed=1 --jobs=1 --findings=1 --budget=200s";
+    let ended = dir.run(&Vec::from_iter(hunt.split(' ')));
+    skip_if_forbidden(&ended.stderr)?;
+    ended.assert_code(1);
+    let (_, folder) = ended.stdout.rsplit_once("--continue ").expect("a command");
+    let folder = Path::new(folder.trim());
+    let read = |name| fs::read_to_string(folder.join(name)).expect("the search has it");
+    for part in
+        ["### Promise", "lost", "power loss", "The stack at the fault", "saver::Store", "[[step]]"]
+    {
+        assert!(read("findings/1.md").contains(part), "{part}: {}", read("findings/1.md"));
+    }
+    assert!(read("findings/1.html").contains("What the nodes did"));
+    assert!(read("functions.txt").contains("never\tcluster::liar::"));
+    assert!(read("index.html").contains("Code that no run reached"));
+
+    let scenario = folder.join("findings/1.toml");
+    let again = TestFolder::new();
+    again.expect_run(1, &["--scenario", &scenario.to_string_lossy()])?;
+    let run = again.only_run();
+    again.expect_run(0, &["trace", run.path()])?;
+    assert!(run.text("report.html").contains("Without this fault the same run is"));
+    let packets = fs::read(Path::new(run.path()).join("trace.pcap")).expect("it has packets");
+    // The header of the file, that of a packet, and the first byte of IPv4.
+    assert!(packets.len() > 1_000 && packets[24 + 16] == 0x45);
+    Ok(())
+}
+
+/// The store syncs nothing here.
+fn an_ending_shows_lost_data() -> Result<(), Skipped> {
+    let options = format!("{STORE} --time-limit=3s --workload=set --fsync=off --ending=");
+    run(&format!("{options}restart"), &[], 0)?;
+    let (_, lost) = run(&format!("{options}power-loss"), &[], 1)?;
+    assert!(lost.stdout.contains("lost"), "{}", lost.stdout);
+    Ok(())
+}
+
+fn each_node_leads_and_one_only_reads() -> Result<(), Skipped> {
+    let more = "--final-reads=each-leader --read-only-nodes=1 --compare-every=500ms";
+    let (dir, ended) = run(&format!("{STORE} --time-limit=3s {more}"), &[], 0)?;
+    for part in ["under n1, n2 and n3 as leader", "comparisons showed no difference"] {
+        assert!(ended.stdout.contains(part), "{}", ended.stdout);
+    }
+    let history = history(&dir.only_run());
+    let writes =
+        |node: &str| history.iter().any(|event| event["node"] == node && event["f"] != "read");
+    assert_eq!(["n1", "n2", "n3"].map(writes), [true, true, false]);
+    run(&format!("{STORE} --workload=lock --read-only-nodes=1"), &[], 254).map(drop)
+}
