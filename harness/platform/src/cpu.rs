@@ -1,9 +1,11 @@
-//! Processor time of processes, read from /proc.
+//! Processor time of processes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nix::sys::resource::{UsageWho, getrusage};
+use nix::time::{clock_getcpuclockid, clock_gettime};
+use nix::unistd::Pid;
 use procfs::process::Process;
 
 /// Processor time of a process since it started.
@@ -39,11 +41,11 @@ pub fn of_process(pid: i32) -> ProcessUsage {
     ProcessUsage { cpu, threads }
 }
 
-/// User and system time of a process so far, in whole ticks of the kernel; zero if it is gone.
+/// User and system time of a process so far; zero if it is gone.
 pub fn time_of_process(pid: i32) -> Duration {
-    let stat = Process::new(pid).and_then(|process| process.stat());
-    let ticks = stat.map_or(0, |stat| stat.utime + stat.stime);
-    Duration::from_millis(ticks * 1_000 / procfs::ticks_per_second())
+    // /proc counts in ticks of 10 ms, which a short measurement may not fill.
+    let time = clock_getcpuclockid(Pid::from_raw(pid)).and_then(clock_gettime);
+    time.map_or(Duration::ZERO, Duration::from)
 }
 
 /// User and system time of this process.

@@ -21,7 +21,7 @@ const SHORT: [&str; 11] = [
     "--rounds",
     "2",
     "--duration",
-    "300ms",
+    "700ms",
     "--warm-up",
     "100ms",
     "--keys",
