@@ -7,10 +7,10 @@ on:
   workflow_dispatch:
     inputs:
       budget:
-        description: Time for the suite; at most 4h together with the search
+        description: Time for the suite in each shard; at most 4h together with the search
         default: 60m
       hunt-budget:
-        description: Time for the search
+        description: Time for the search in each shard
         default: 20m
       bug:
         description: A planted bug, to see that a night can fail
@@ -25,24 +25,105 @@ concurrency:
 
 env:
   CARGO_TARGET_DIR: ${{ github.workspace }}/target
+  HARNESS: ${{ github.workspace }}/program/harness
+  # Readers of the summaries repeat failures in a checkout of their own.
+  BREAKWATER_COMMAND: cargo run -p harness ${{ inputs.bug && '--all-features ' || '' }}--
+  RESULTS_KEY: results-${{ github.run_id }}-${{ github.run_attempt }}
+  RESULTS: |
+    results/nightly
+    results/hunt
 
 jobs:
-  night:
+  build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
-    outputs:
-      site: ${{ steps.site.outcome == 'success' && format('site-{0}', github.run_attempt) || '' }}
-    env:
-      RESULTS_KEY: results-${{ github.run_id }}-${{ github.run_attempt }}
-      RESULTS: |
-        results/nightly
-        results/hunt
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
 
       - uses: ./.github/actions/prepare
+
+      - name: Build the harness
+        run: cargo build --locked -p harness --bin harness ${BUG:+--all-features}
+        env:
+          BUG: ${{ inputs.bug }}
+
+      - uses: actions/upload-artifact@v7
+        with:
+          name: program
+          path: target/debug/harness
+          overwrite: true
+          retention-days: 3
+
+  shard:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    strategy:
+      # A violation in one shard must not cancel the others.
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - uses: actions/download-artifact@v7
+        with:
+          name: program
+          path: program
+
+      - name: Install packages, and allow user namespaces and FUSE
+        run: chmod +x "$HARNESS" && .ci/setup --runner
+
+      - name: Restore earlier nights
+        uses: actions/cache/restore@v5
+        with:
+          path: ${{ env.RESULTS }}
+          key: ${{ env.RESULTS_KEY }}
+          restore-keys: results-
+
+      - name: Run a shard of the suite and of the search
+        run: .ci/nightly run
+        env:
+          SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
+          SUITE_BUDGET: ${{ inputs.budget }}
+          HUNT_BUDGET: ${{ inputs.hunt-budget }}
+          BUG: ${{ inputs.bug }}
+
+      - name: Upload the shard
+        if: always() && hashFiles('shard-*.tar.gz') != ''
+        uses: actions/upload-artifact@v7
+        with:
+          name: shard-${{ matrix.shard }}
+          path: shard-*.tar.gz
+          compression-level: 0
+          overwrite: true
+          retention-days: 3
+
+  night:
+    needs: [build, shard]
+    if: ${{ !cancelled() && needs.build.result == 'success' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    outputs:
+      site: ${{ steps.site.outcome == 'success' && format('site-{0}', github.run_attempt) || '' }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - uses: actions/download-artifact@v7
+        with:
+          name: program
+          path: program
+
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: shard-*
+          merge-multiple: true
 
       - name: Restore earlier nights
         id: restore
@@ -52,12 +133,8 @@ jobs:
           key: ${{ env.RESULTS_KEY }}
           restore-keys: results-
 
-      - name: Run the suite, the search and sealed-check
-        run: .ci/nightly run
-        env:
-          SUITE_BUDGET: ${{ inputs.budget }}
-          HUNT_BUDGET: ${{ inputs.hunt-budget }}
-          BUG: ${{ inputs.bug }}
+      - name: Merge the shards
+        run: chmod +x "$HARNESS" && .ci/nightly merge
 
       - name: Pack this night, prune, and export the site
         if: always() && steps.restore.outcome == 'success'

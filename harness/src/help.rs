@@ -33,7 +33,7 @@ const COMMANDS: &[Group] = &[
     Group {
         heading: "Examine results",
         common: &["shrink", "why", "trace", "replay", "serve"],
-        further: &["debug", "compare", "report", "site", "prune"],
+        further: &["debug", "compare", "report", "merge", "site", "prune"],
     },
     Group {
         heading: "Judge histories",

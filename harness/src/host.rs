@@ -19,12 +19,14 @@ pub fn facts(folder: &Path) -> Value {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    json!({
+    let mut facts = json!({
         "cores": cores,
         "kernel": kernel.trim(),
         "load_average": load.split(' ').next().unwrap_or_default(),
         "fsync_median_us": fsync_median_us(folder),
-    })
+    });
+    crate::run::recorded_images::record_harness(&mut facts);
+    facts
 }
 
 /// Measures a few appends with fsync. None if the folder cannot be written.

@@ -17,6 +17,7 @@ use crate::commands::hunt::{HuntArgs, HuntExtras};
 use crate::commands::init::{self, InitArgs};
 use crate::commands::partial::{PartialArgs, PartialExtras};
 use crate::commands::rerun::RerunExtras;
+use crate::commands::shards::{self, MergeArgs};
 use crate::commands::suite::{SuiteArgs, SuiteExtras};
 use crate::commands::trace::{self, TraceArgs};
 use crate::commands::{describe, manual};
@@ -39,6 +40,11 @@ pub(crate) enum Invocation {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PrivateCommand {
+    /// Join the shards of a suite or a search to one result
+    ///
+    /// Writes one page, one JUnit file and one exit code for the results of `--shard I/N`. A shard that
+    /// is missing, unfinished, repeated or of another version prevents exit code 0.
+    Merge(MergeArgs),
     /// Export the results of suites and searches as a static web site of limited size
     Site(SiteArgs),
     /// Remove old results of suites and searches
@@ -71,6 +77,7 @@ pub(crate) enum PrivateCommand {
 impl PrivateCommand {
     pub(crate) fn run(&self) -> anyhow::Result<i32> {
         match self {
+            PrivateCommand::Merge(args) => shards::merge(args),
             PrivateCommand::Site(args) => archive::site(args),
             PrivateCommand::Prune(args) => archive::prune(args),
             PrivateCommand::Debug(args) => debug::run(args),

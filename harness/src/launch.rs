@@ -23,6 +23,9 @@ use crate::usage::BadUsage;
 /// Must be called on the main thread before any other thread starts, because a process with several
 /// threads cannot enter a user namespace.
 pub fn main() -> i32 {
+    if let Some(code) = images::enter_if_asked() {
+        return code;
+    }
     #[cfg(feature = "store")]
     if is_called("server") {
         return server::cli::main();

@@ -4,9 +4,20 @@
 use std::fs;
 use std::path::Path;
 
+use procfs::process::Process;
+
 use super::capability::{Capabilities, Capability, NOT_TRIED};
 use super::choice::{Chosen, FabricChoice, PlatformChoice, choose};
 use super::namespaces::find_iptables;
+
+/// The capabilities that the root of a container needs, each with its number in capabilities(7).
+const CONTAINER_CAPABILITIES: [(u32, &str); 5] = [
+    (21, "SYS_ADMIN"),
+    (18, "SYS_CHROOT"),
+    (1, "DAC_OVERRIDE"),
+    (31, "SETFCAP (for images)"),
+    (12, "NET_ADMIN (for real runs)"),
+];
 
 /// The table, and the platform that `auto` would choose.
 ///
@@ -70,7 +81,9 @@ pub(super) fn remedy(capability: Capability) -> String {
         Capability::Fuse if Path::new("/dev/fuse").exists() => {
             "run the harness as root (sudo), or sudo chmod 666 /dev/fuse"
         }
-        Capability::Fuse => "sudo modprobe fuse (in a container: --device /dev/fuse)",
+        Capability::Fuse => {
+            "sudo modprobe fuse (in a container: --device /dev/fuse; in a pod: privileged)"
+        }
         Capability::Loopback => "sudo ip link set lo up",
         Capability::Clocks => return clock_remedy(),
     };
@@ -86,9 +99,8 @@ fn namespace_remedy() -> String {
         "sudo sysctl -w kernel.unprivileged_userns_clone=1"
     } else if is("/proc/sys/user/max_user_namespaces", "0") {
         "sudo sysctl -w user.max_user_namespaces=15000"
-    } else if in_container() {
-        "start the container with --privileged, or with --cap-add SYS_ADMIN --security-opt \
-        seccomp=unconfined"
+    } else if let Some(missing) = missing_in_container() {
+        return missing;
     } else {
         "run the harness as root (sudo), which needs no user namespace"
     };
@@ -108,6 +120,30 @@ fn clock_remedy() -> String {
 
 fn in_container() -> bool {
     ["/.dockerenv", "/run/.containerenv"].iter().any(|path| Path::new(path).exists())
+        || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+}
+
+/// The settings that a container needs for namespaces, and that this one lacks. None outside of
+/// containers.
+pub fn missing_in_container() -> Option<String> {
+    let status = in_container().then(|| Process::myself().and_then(|own| own.status()).ok())??;
+    Some(container_remedy(status.capeff, status.seccomp.is_some_and(|mode| mode != 0)))
+}
+
+fn container_remedy(capabilities: u64, has_seccomp: bool) -> String {
+    let missing = CONTAINER_CAPABILITIES.iter().filter(|(bit, _)| capabilities >> bit & 1 == 0);
+    let missing = Vec::from_iter(missing.map(|(_, name)| *name));
+    let mut needs = Vec::new();
+    if !missing.is_empty() {
+        needs.push(format!("the user root with the capabilities {}", missing.join(", ")));
+    }
+    if has_seccomp {
+        needs.push("the seccomp profile Unconfined".to_owned());
+    }
+    if needs.is_empty() {
+        needs.push("the AppArmor profile Unconfined, or --privileged".to_owned());
+    }
+    format!("this container needs {}; see docs/nightly.md", needs.join(", and "))
 }
 
 #[cfg(test)]
@@ -133,6 +169,15 @@ mod tests {
         let text = doctor(&Capabilities::from_failures(failures));
         assert_eq!(text.matches("enable: ").count(), 1, "{text}");
         assert!(text.contains(NOT_TRIED), "{text}");
+    }
+
+    #[test]
+    fn a_container_is_told_only_what_it_lacks() {
+        assert_eq!(
+            container_remedy(!(1 << 21), false),
+            "this container needs the user root with the capabilities SYS_ADMIN; see docs/nightly.md"
+        );
+        assert!(container_remedy(u64::MAX, true).contains("needs the seccomp profile Unconfined;"));
     }
 
     #[test]

@@ -42,6 +42,7 @@ pub mod memory;
 pub mod namespaces;
 pub mod own_process;
 mod process;
+pub mod short_command;
 mod wait;
 
 use self::disk::Disks;
@@ -51,9 +52,13 @@ pub use clock::{ClockSetting, Clocks, SetClock, Strobe, real_time};
 pub use conditions::{
     Connections, LinkConditions, LinkCounters, LinkMeasurement, PacketTrain, TcpCounters,
 };
-pub use doctor::doctor;
+pub use doctor::{doctor, missing_in_container};
 pub use process::image::find_program;
 pub use record::{NodeId, output};
+
+/// The first argument with which the harness only enters an image, and then replaces itself with a
+/// program there.
+pub const LAUNCHER_ARGUMENT: &str = "enter-image";
 
 /// Source of a connection to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -225,8 +225,11 @@ impl World {
         let Some(thread) = self.threads.get(&id).filter(|thread| !thread.in_call) else {
             return Ok(());
         };
-        let done =
-            self.processes.get(&thread.process).and_then(|process| process.armed.purposes.as_ref());
+        let done = self
+            .processes
+            .get(&thread.process)
+            .filter(|process| !process.is_launcher)
+            .and_then(|process| process.armed.purposes.as_ref());
         let Some(done) = done else { return Ok(()) };
         let missing = self.purposes(thread.node).filter(|(purpose, _)| !done.contains(purpose));
         let missing = Vec::from_iter(missing.map(|(purpose, name)| (purpose, name.to_owned())));

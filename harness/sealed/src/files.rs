@@ -114,6 +114,12 @@ impl Files {
         *self.change(key, now) = Times::all(now);
     }
 
+    /// Forgets the files of a file system that has ended. Whether the next one gets its device number
+    /// depends on other processes of the machine.
+    pub(crate) fn forget_device(&mut self, device: u64) {
+        self.known.retain(|(other, _), _| *other != device);
+    }
+
     /// Notes a change of the content.
     pub(crate) fn modify(&mut self, key: Key, now: Time) {
         self.change(key, now).modified = now;

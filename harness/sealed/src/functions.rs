@@ -15,10 +15,13 @@ use object::{
 pub(crate) const GO_SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];
 /// The first number of that table in Go 1.18, and since 1.20.
 const GO_MAGIC: [u32; 2] = [0xffff_fff0, 0xffff_fff1];
+/// The places of the address of Go's code; see [`go_start`].
+const GO_START_IN_TABLE: u64 = 3 * 8;
+const GO_START_IN_MODULE: u64 = 22 * 8;
 
 /// Names the result of [`own`] in the cache. Must change with its rules.
 #[cfg(target_arch = "x86_64")]
-pub(crate) const OWN_VERSION: &str = "own functions, version 1";
+pub(crate) const OWN_VERSION: &str = "own functions, version 2";
 /// The beginnings of the names of the operating system's libraries.
 const SYSTEM_LIBRARIES: [&str; 12] = [
     "ld-",
@@ -153,9 +156,10 @@ pub(crate) fn read(path: &Path) -> io::Result<BTreeSet<Function>> {
         symbols.filter(|symbol| symbol.kind() == SymbolKind::Text && symbol.is_definition());
     let symbols =
         symbols.filter_map(|symbol| Some((symbol.address(), demangle(symbol.name().ok()?))));
-    let text = file.section_by_name(".text").map_or(0, |section| section.address());
-    let table = GO_SECTIONS.iter().find_map(|name| file.section_by_name(name)?.data().ok());
-    let of_go = table.and_then(|table| go_functions(table, text)).unwrap_or_default();
+    let table = GO_SECTIONS.iter().find_map(|name| file.section_by_name(name));
+    let of_go =
+        table.and_then(|table| go_functions(table.data().ok()?, go_start(&file, table.address())?));
+    let of_go = of_go.unwrap_or_default();
     let placed = symbols.chain(of_go).filter_map(|(address, name)| {
         let offset = file.segments().find_map(|segment| {
             let (start, length) = segment.file_range();
@@ -180,15 +184,38 @@ fn demangle(symbol: &str) -> String {
         .unwrap_or_else(|| symbol.to_owned())
 }
 
+/// The address of Go's code, which may follow that of C in the section `.text`. The header of the table
+/// at this address has it up to Go 1.25, and `moduledata` in runtime/symtab.go since then.
+fn go_start<'a>(file: &impl Object<'a>, table: u64) -> Option<u64> {
+    let pointer = |address: u64| {
+        // The loader fills it in if the program has no fixed addresses.
+        let relocation =
+            file.dynamic_relocations().into_iter().flatten().find(|(at, _)| *at == address);
+        let stored = || {
+            let bytes =
+                file.sections().find_map(|section| section.data_range(address, 8).ok()?)?;
+            Some(u64::from_le_bytes(*bytes.first_chunk()?))
+        };
+        relocation.map(|(_, relocation)| relocation.addend().cast_unsigned()).or_else(stored)
+    };
+    let module =
+        file.section_by_name(".go.module").map(|section| section.address() + GO_START_IN_MODULE);
+    let text = file.section_by_name(".text")?;
+    let code = text.address()..text.address() + text.size();
+    [table + GO_START_IN_TABLE]
+        .into_iter()
+        .chain(module)
+        .filter_map(pointer)
+        .find(|start| code.contains(start))
+}
+
 /// The addresses and names in Go's table (`pcHeader` in runtime/symtab.go); none if it is damaged,
 /// or older than Go 1.18.
-fn go_functions(table: &[u8], text: u64) -> Option<Vec<(u64, String)>> {
+fn go_functions(table: &[u8], start: u64) -> Option<Vec<(u64, String)>> {
     let half = |at: usize| Some(u32::from_le_bytes(*table.get(at..)?.first_chunk()?));
     let field =
         |index: usize| Some(usize::from_le_bytes(*table.get(8 + 8 * index..)?.first_chunk()?));
     half(0).filter(|magic| GO_MAGIC.contains(magic))?;
-    // The loader fills in the start of the code if the program has no fixed addresses.
-    let start = Some(field(2)? as u64).filter(|start| *start != 0).unwrap_or(text);
     let names = table.get(field(3)?..)?;
     let entries = Some(field(7)?).filter(|entries| *entries < table.len())?;
     let function = |index: usize| {
@@ -268,7 +295,7 @@ mod tests {
         let mut table = words.map(u64::to_le_bytes).concat();
         table.extend([0x20_u32, 8, 0x20, 0].map(u32::to_le_bytes).concat());
         table.extend(b"main.main\0");
-        assert_eq!(go_functions(&table, 0), Some(vec![(0x1020, "main.main".to_owned())]));
+        assert_eq!(go_functions(&table, 0x1000), Some(vec![(0x1020, "main.main".to_owned())]));
         for length in 0..88 {
             assert_eq!(go_functions(&table[..length], 0), None);
         }

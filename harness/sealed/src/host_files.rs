@@ -1,6 +1,6 @@
 //! The files of the machine that a world read, listed or looked for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
@@ -100,10 +100,11 @@ impl Seen {
     }
 }
 
-/// The hash of the names in a folder, in the order in which programs get them.
+/// The hash of the names in a folder.
 fn listing(folder: &Path) -> String {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    format!("{:016x}", entries.fold(0, |before, entry| hash(before, entry.file_name().as_bytes())))
+    let names = BTreeSet::from_iter(entries.map(|entry| entry.file_name()));
+    format!("{:016x}", names.iter().fold(0, |before, name| hash(before, name.as_bytes())))
 }
 
 #[cfg(test)]

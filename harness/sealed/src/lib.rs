@@ -77,6 +77,8 @@ mod relay;
 #[cfg(target_arch = "x86_64")]
 mod replace_random;
 #[cfg(target_arch = "x86_64")]
+mod roots;
+#[cfg(target_arch = "x86_64")]
 mod run;
 #[cfg(target_arch = "x86_64")]
 mod schedule;
@@ -117,7 +119,7 @@ use serde::{Deserialize, Serialize};
 pub use compare::{Difference, compare};
 pub use fingerprint::Fingerprint;
 pub use host_files::HostFiles;
-pub use places::{CALLS, NODES, OUTPUT, RUN, TEMPORARY, address, is_of_host};
+pub use places::{CALLS, IMAGES, NODES, OUTPUT, ROOT, RUN, TEMPORARY, address, is_of_host};
 #[cfg(target_arch = "x86_64")]
 pub use run::run_with;
 
@@ -161,6 +163,11 @@ pub struct Setup {
     pub strikes: Vec<triggers::Strike>,
     /// Asks for records of events.
     pub observe: Option<events::Observe>,
+    /// Folders that never change. Each is read-only in [`IMAGES`] under its last name, wherever the
+    /// machine has it.
+    pub images: Vec<PathBuf>,
+    /// The first argument of programs that only prepare the start of a node. They have no events.
+    pub launcher_argument: Option<String>,
 }
 
 /// The end of a world, and what it noticed.

@@ -1,6 +1,7 @@
 //! Beginnings and ends of threads and processes.
 
 use std::io;
+use std::rc::Rc;
 
 use crate::WorldError;
 use crate::tables::{Id, Next, Process, State, Wait};
@@ -29,7 +30,9 @@ impl World {
             let node = self.processes.get(&old).map_or(0, |process| process.node);
             let new = self.add_process(node, made)?;
             let armed = self.processes.get(&old).map(|process| process.armed.clone());
+            let root = self.processes.get(&old).and_then(|process| process.root.clone());
             if let Some(process) = self.processes.get_mut(&new) {
+                process.root = root;
                 process.parent = Some(old);
                 process.armed = armed.unwrap_or_default();
             }
@@ -120,6 +123,10 @@ impl World {
             if is_first {
                 status = ended;
             }
+        }
+        let last_root = process.root.as_ref().filter(|root| Rc::strong_count(root) == 1);
+        if let Some(device) = last_root.and_then(|root| root.own_device()) {
+            self.files.forget_device(device);
         }
         self.timers.remove(id, |_| true);
         self.end_vfork(id);

@@ -104,9 +104,7 @@ impl World {
             }
             Order::Shape(conditions) => {
                 let plain = |(key, conditions)| (key, (conditions, PacketFaults::default()));
-                self.network
-                    .links
-                    .shape(self.clock.now, conditions.into_iter().map(plain).collect());
+                self.network.shape(self.clock.now, conditions.into_iter().map(plain).collect());
                 Ok(Value::Null)
             }
             Order::Probe { link, packets, size, spacing } => {
@@ -150,7 +148,7 @@ impl World {
                 serde_json::to_value(self.state(node))
             }
             Request::ShapePackets(conditions) => {
-                self.network.links.shape(now, conditions);
+                self.network.shape(now, conditions);
                 Ok(Value::Null)
             }
             Request::Measure { link, packets, size, spacing } => {

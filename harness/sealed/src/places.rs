@@ -3,14 +3,16 @@
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-/// The folder that belongs to the world.
-pub(crate) const ROOT: &str = "/mnt";
+/// The folder that belongs to the world. A program that changes its root folder must keep it.
+pub const ROOT: &str = "/mnt";
 /// The folder of the run, inside of the world.
 pub const RUN: &str = "/mnt/run";
 /// The folder of the nodes' data, in memory.
 pub const NODES: &str = "/mnt/run/nodes";
 /// A folder for temporary files, in memory.
 pub const TEMPORARY: &str = "/mnt/tmp";
+/// The folder with the images of [`Setup::images`](crate::Setup::images).
+pub const IMAGES: &str = "/mnt/images";
 
 /// The folders in which a world has its own files instead of those of the machine.
 pub(crate) const OF_THE_WORLD: [&str; 4] = [ROOT, "/dev", "/proc", "/sys"];

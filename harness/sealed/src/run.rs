@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::personality::{self, Persona};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, pipe, setpgid};
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
 use crate::{
-    Fingerprint, Outcome, Setup, WorldError, WorldOptions, signals, switches, world::World,
+    Fingerprint, IMAGES, Outcome, Setup, WorldError, WorldOptions, signals, switches, world::World,
 };
 
 /// Time between two looks for a request to stop, in milliseconds.
@@ -38,6 +39,7 @@ struct Failure {
 pub fn run_with(options: WorldOptions, setup: Setup) -> Result<Outcome, WorldError> {
     let failed =
         |what| move |errno: nix::errno::Errno| WorldError::Start { what, source: errno.into() };
+    check_personality()?;
     let (answer, answers) = pipe().map_err(failed("make a pipe"))?;
     let before = signals::listen();
     // SAFETY: this process has one thread.
@@ -78,10 +80,23 @@ pub fn run_with(options: WorldOptions, setup: Setup) -> Result<Outcome, WorldErr
     }
 }
 
+/// Refuses a machine on which programs cannot have fixed addresses.
+fn check_personality() -> Result<(), WorldError> {
+    let tried = personality::set(Persona::ADDR_NO_RANDOMIZE).and_then(personality::set);
+    tried.map(drop).map_err(|errno| {
+        WorldError::Forbidden(format!(
+            "turn off random addresses with personality(2): {errno}\n\
+             hint: a sealed world in a container needs the seccomp profile Unconfined"
+        ))
+    })
+}
+
 /// Looks at the files that the tracer has named. It could see them only as the world has left them.
 fn with_fingerprint(mut outcome: Outcome) -> Outcome {
     let cache = Cache::open();
-    outcome.ended.fingerprint = Fingerprint::now(outcome.ended.fingerprint.code.keys(), &cache);
+    // An image has a digest of its own.
+    let code = outcome.ended.fingerprint.code.keys().filter(|path| !path.starts_with(IMAGES));
+    outcome.ended.fingerprint = Fingerprint::now(code, &cache);
     outcome.files = outcome.files.now(&cache);
     outcome
 }

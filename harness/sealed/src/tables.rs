@@ -12,6 +12,7 @@ use crate::breakpoints::Armed;
 use crate::direct::Direct;
 use crate::disks::OpenFile;
 use crate::files::Opened;
+use crate::roots::Root;
 pub(crate) use crate::threads::{Next, State, Thread, Wait, Watched};
 
 /// Number of a thread or process in the order of their creation.
@@ -58,6 +59,10 @@ pub(crate) struct Process {
     pub(crate) descriptors: BTreeMap<i32, Descriptor>,
     pub(crate) direct: Direct,
     pub(crate) armed: Armed,
+    /// Its root folder, if that is not the root of the world.
+    pub(crate) root: Option<Rc<Root>>,
+    /// See [`Setup::launcher_argument`](crate::Setup::launcher_argument).
+    pub(crate) is_launcher: bool,
     /// Descriptors from which it reads signals, each with the set of its signals.
     pub(crate) signal_files: BTreeMap<i32, u64>,
 }
@@ -78,6 +83,8 @@ impl Process {
             descriptors: BTreeMap::new(),
             direct: Direct::default(),
             armed: Armed::default(),
+            root: None,
+            is_launcher: false,
             signal_files: BTreeMap::new(),
         })
     }

@@ -127,6 +127,8 @@ pub(crate) struct World {
     next_process: Id,
     log: Log,
     relay: Relay,
+    /// See [`Setup::launcher_argument`].
+    pub(crate) launcher_argument: Option<String>,
 }
 
 impl World {
@@ -138,7 +140,8 @@ impl World {
         let details = setup.observe.as_ref().filter(|observe| observe.has_details);
         let capture = details.map(|_| Capture::create(&options.folder.join(PACKETS)));
         let capture = capture.transpose().map_err(WorldError::Log)?;
-        let enclosure = enclosure::enter(&options.folder, schedule.processors() as usize)?;
+        let enclosure =
+            enclosure::enter(&options.folder, &setup.images, schedule.processors() as usize)?;
         if options.has_disks {
             enclosure.find_own_descriptors()?;
         }
@@ -179,6 +182,7 @@ impl World {
             schedule,
             log,
             relay,
+            launcher_argument: setup.launcher_argument.clone(),
             options,
         };
         world.start_node(0, &program)?;

@@ -17,6 +17,7 @@ use sealed::halt::{HALTED, Halt, Halted};
 use super::rerun::STDERR_LINES;
 use crate::run::child_runs::ChildRuns;
 use crate::run::pool::{Pool, Request, empty_folder};
+use crate::run::recorded_images;
 use crate::sealed_world::{self, repetition};
 use crate::usage::{BadUsage, duration};
 
@@ -78,6 +79,7 @@ pub(crate) fn run(args: &DebugArgs) -> anyhow::Result<i32> {
     let halt = halt(args, began)?;
     let gdb = find_program("gdb".as_ref())
         .map_err(|_| BadUsage("debug needs gdb\nhint: apt-get install gdb".to_owned()))?;
+    recorded_images::pin(&info);
     repetition::warn_of_maker(&args.run);
     repetition::warn_of_changes(&args.run);
     let out = args.run.join("debug");
@@ -177,8 +179,14 @@ fn attach(
     process: i32,
     thread: i32,
 ) -> anyhow::Result<i32> {
-    // The files of the world have the same paths outside, and gdb cannot enter its namespaces.
-    command.args(["-quiet", "-iex", "set sysroot /", "-iex", "set print thread-events off"]);
+    // gdb cannot enter the namespaces of the world, so it gets the same files outside.
+    let outside = |link: &str| {
+        fs::read_link(format!("/proc/{process}/{link}")).map(|path| sealed_world::on_machine(&path))
+    };
+    let sysroot = format!("set sysroot {}", outside("root")?.display());
+    command
+        .args(["-quiet", "-iex", &sysroot, "-iex", "set print thread-events off"])
+        .arg(outside("exe")?);
     let select = format!(
         "python [each.switch() for each in gdb.selected_inferior().threads() if each.ptid[1] == {thread}]"
     );

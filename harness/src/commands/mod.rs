@@ -21,6 +21,7 @@ pub mod report;
 pub(crate) mod rerun;
 pub mod sealed_check;
 pub mod serve;
+pub(crate) mod shards;
 pub mod shrink;
 pub mod suite;
 pub(crate) mod trace;

@@ -12,6 +12,7 @@ use super::{crash_points, replay, shrink, why};
 use crate::cli::Command;
 use crate::run::args::World;
 use crate::run::pool::cores;
+use crate::run::recorded_images;
 use crate::run::subject::{DEFAULT_SYSTEM, Subject};
 use crate::scenario::Scenario;
 use crate::usage::BadUsage;
@@ -30,6 +31,10 @@ pub(crate) struct RerunExtras {
     /// Description of the system, instead of the recorded one: a file that moved, or a repair
     #[arg(long, value_name = "FILE")]
     adapter: Option<PathBuf>,
+    /// Image of the harness that made a sealed run in a container, instead of the recorded name: an
+    /// archive or another name; `none` uses this machine
+    #[arg(long, value_name = "IMAGE", conflicts_with = "adapter")]
+    harness_image: Option<String>,
 }
 
 impl RerunExtras {
@@ -66,7 +71,11 @@ impl RerunExtras {
 
     fn resolve(&self, run: &Path) -> Result<Rerun, BadUsage> {
         // Checked first, because a built-in adapter is written to this folder.
-        recorded_run::info(run).map_err(|error| BadUsage(error.to_string()))?;
+        let info = recorded_run::info(run).map_err(|error| BadUsage(error.to_string()))?;
+        if self.adapter.is_none() {
+            recorded_images::pin(&info);
+            recorded_images::enter_harness(run, &info, self.harness_image.as_deref())?;
+        }
         let adapter =
             self.adapter.as_deref().map(|path| Subject::resolve(DEFAULT_SYSTEM, Some(path), run));
         Ok(Rerun { jobs: self.jobs.into(), subject: adapter.transpose()? })

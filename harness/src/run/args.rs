@@ -66,8 +66,8 @@ pub struct RunArgs {
     /// [default: the installed ones, or BREAKWATER_PROGRAMS]
     #[arg(long, value_name = "FOLDER")]
     pub programs: Option<PathBuf>,
-    /// Folder with the version in which nodes come back when a fault restarts them; for etcd, nats
-    /// and the store, which also takes a program or `built-in`
+    /// Folder with the version in which nodes come back when a fault restarts them, or another
+    /// image for nodes from an image; the store also takes a program or `built-in`
     #[arg(long, value_name = "FOLDER")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_to: Option<PathBuf>,

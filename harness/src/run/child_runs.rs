@@ -63,6 +63,7 @@ impl ChildRuns {
             .args(arguments)
             .env(command_line::PROGRAM, command_line::program())
             .envs(command_line::embedding())
+            .envs(images::environment())
             .process_group(0);
         if let Some((stdout, stderr)) = output {
             command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);

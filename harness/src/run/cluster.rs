@@ -84,7 +84,7 @@ pub(super) struct NodeProgram {
 /// The version in which nodes are restarted.
 pub(super) enum Upgrade {
     Program(NodeProgram),
-    /// A folder in which the description of the system finds its programs.
+    /// A folder in which the description of the system finds its programs, or the source of an image.
     Folder(PathBuf),
 }
 

@@ -36,6 +36,7 @@ pub(crate) mod pool;
 pub mod progress;
 mod proof_of_service;
 pub(crate) mod read_only;
+pub(crate) mod recorded_images;
 pub mod recorder;
 mod recording;
 mod recovery;
@@ -398,7 +399,7 @@ fn relative(path: PathBuf) -> String {
 fn run_info(
     options: &RunOptions,
     platform: &str,
-    platform_notes: Vec<String>,
+    mut platform_notes: Vec<String>,
     run_folder: &RunFolder,
     started: jiff::Timestamp,
 ) -> RunInfo {
@@ -410,6 +411,7 @@ fn run_info(
         "version": description.version().unwrap_or_default(),
         "ignores": warnings::ignored(&description),
     });
+    recorded_images::record(&mut recorded[DESCRIPTION], &mut platform_notes);
     RunInfo {
         format: FORMAT,
         run: run_folder.name().to_owned(),

@@ -61,6 +61,7 @@ impl Subject {
                 implied.name
             )));
         }
+        description.images().map_err(|error| BadUsage(error.to_string()))?;
         let adapter = Some(std::path::absolute(&path).unwrap_or(path));
         Ok(Subject { entry: implied, description: Arc::new(description), adapter })
     }

@@ -12,6 +12,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use images::Source;
 use platform::{NodeId, ProcessState};
 use ring::digest::{Context, SHA256};
 use systems::{Adapter, System};
@@ -60,8 +61,15 @@ pub(super) fn resolve(args: &mut RunArgs, description: &Adapter) -> Result<(), B
     Ok(())
 }
 
-/// The absolute path of a folder that has the program of an upgrade.
+/// The absolute path of a folder that has the program of an upgrade. For nodes from an image, the
+/// source of another one.
 fn folder_of(description: &Adapter, folder: &Path) -> Result<PathBuf, BadUsage> {
+    if description.has_node_image() {
+        let source =
+            Source::new(&folder.to_string_lossy(), &std::env::current_dir().unwrap_or_default());
+        images::load(&source).map_err(|error| BadUsage(format!("--upgrade-to: {error}")))?;
+        return Ok(source.to_string().into());
+    }
     let name = description.upgrade_program().ok_or_else(|| {
         BadUsage(format!(
             "--upgrade-to does not work for the system {}\n\

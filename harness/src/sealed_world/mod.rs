@@ -20,5 +20,5 @@ mod summary;
 
 pub(crate) use inside::{is_inside, run as run_inside};
 pub(crate) use observation::{Observation, observed};
-pub(crate) use outside::run;
+pub(crate) use outside::{on_machine, run};
 pub(crate) use refusals::{check, check_run};

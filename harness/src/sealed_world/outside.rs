@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,6 +68,8 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
     };
     let mut setup = Setup::default();
     setup.branch = options.args.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
+    setup.images = images::loaded().iter().map(|image| image.folder().to_owned()).collect();
+    setup.launcher_argument = Some(platform::LAUNCHER_ARGUMENT.to_owned());
     setup.halt = extras.halt.clone();
     setup.strikes = options.plan.iter().filter_map(strike).collect();
     setup.observe = extras.observe.as_ref().map(Observation::read).transpose()?;
@@ -86,7 +88,11 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
     info.host[ABOUT_WORLD] = summary::sentences(&outcome).into();
     files::write_run(&folder, &info)?;
     let limits = summary::limits(&outcome);
-    outcome.observed.iter().try_for_each(|observed| observation::write(&folder, observed))?;
+    if let Some(mut observed) = outcome.observed {
+        let outside = |path: &String| on_machine(path.as_ref()).display().to_string();
+        observed.programs = observed.programs.iter().map(outside).collect();
+        observation::write(&folder, &observed)?;
+    }
     let world = WorldFile { ended: outcome.ended, files: outcome.files };
     files::write_json(&folder.join(WORLD), &world)?;
     let ended = world.ended;
@@ -118,6 +124,12 @@ pub(crate) fn run(options: &RunOptions, extras: &RunExtras) -> anyhow::Result<Op
     let recorded = Recorded { events: Arc::new(events), faults, facts, node_checks };
     let runtime = tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
     Ok(Some(runtime.block_on(run::conclude(options, &info, recorded, &run_folder))))
+}
+
+/// The place on this machine of a file that a world has at this path.
+pub(crate) fn on_machine(path: &Path) -> PathBuf {
+    let of_image = path.strip_prefix(sealed::IMAGES).ok().zip(images::cache_folder());
+    of_image.map_or_else(|| path.to_owned(), |(below, cache)| cache.join(below))
 }
 
 /// Replaces the name that the folder of the run had inside. Files that a replay repeats get paths
@@ -162,6 +174,8 @@ fn environment(folders: &str) -> Vec<(OsString, OsString)> {
         ("LANG".into(), "C.UTF-8".into()),
     ];
     variables.extend(command_line::embedding().map(|(name, value)| (name.into(), value.into())));
+    let of_images = images::environment_within(sealed::IMAGES.as_ref(), sealed::ROOT.as_ref());
+    variables.extend(of_images.map(|(name, value)| (name.into(), value.into())));
     variables
 }
 

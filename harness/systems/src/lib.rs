@@ -39,7 +39,6 @@ mod replies;
 pub mod seed;
 mod settings;
 pub mod setup;
-pub mod short_command;
 #[cfg(feature = "store")]
 mod store;
 mod watching;
@@ -71,6 +70,7 @@ pub use self::registry::{
 pub use self::replica::ReplicaState;
 pub use self::settings::{Setting, Settings, SettingsError};
 use crate::setup::Setup;
+pub use platform::short_command;
 
 pub use record::ReadMode;
 

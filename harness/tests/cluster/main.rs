@@ -28,6 +28,7 @@ mod events;
 mod examples;
 mod first_steps;
 mod held;
+mod images;
 mod interrupted;
 mod liar;
 mod lies;
@@ -39,6 +40,7 @@ mod saver;
 mod scripts;
 mod sealed;
 mod sealed_host;
+mod shards;
 mod upgrades;
 mod valid_runs;
 
@@ -74,6 +76,8 @@ const TABLES: &[&[(&str, TestFn)]] = &[
     sealed_host::TESTS,
     debugging::TESTS,
     events::TESTS,
+    images::TESTS,
+    shards::TESTS,
 ];
 
 fn main() {

@@ -21,11 +21,11 @@ matrix = [{ workloads = ["register", "set"], faults = ["none"] }]
 "#;
 
 #[track_caller]
-fn text(path: &Path) -> String {
+pub(crate) fn text(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn json(path: &Path) -> Value {
+pub(crate) fn json(path: &Path) -> Value {
     serde_json::from_str(&text(path)).expect("the file is JSON")
 }
 
@@ -44,7 +44,7 @@ fn night(dir: &TestFolder, code: i32, arguments: &str) -> (PathBuf, String) {
 }
 
 /// The files that a reader can reach from a page. Every link must have a target.
-fn reachable(start: &Path) -> Vec<PathBuf> {
+pub(crate) fn reachable(start: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     let mut waiting = vec![start.to_owned()];
     while let Some(link) = waiting.pop() {

@@ -11,6 +11,7 @@ use crate::common::install;
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("scripts::a_failed_night_goes_on_and_is_packed", a_failed_night_goes_on_and_is_packed),
+    ("scripts::shards_travel_as_archives", shards_travel_as_archives),
     ("scripts::a_budget_must_fit_into_a_job", a_budget_must_fit_into_a_job),
     ("scripts::a_tag_must_match_the_version", a_tag_must_match_the_version),
 ];
@@ -18,7 +19,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
 /// Records its calls, leaves a result, and fails for the subcommand in `FAILS`.
 const MOCK: &str = r#"#!/bin/sh
 echo "$*" >>calls
-mkdir -p results/nightly/new/run
+mkdir -p results/nightly/new/run "shard/${SHARD:-}"
 ln -sfn run results/nightly/new/latest
 touch -d '1 minute' results/nightly/new
 [ "$1" != "${FAILS:-}" ]
@@ -57,6 +58,24 @@ fn a_failed_night_goes_on_and_is_packed() -> Result<(), Skipped> {
     for (fails, code) in [("hunt", 1), ("sealed-check", 1), ("", 0)] {
         script(&dir, &[".ci/nightly", "run"], &[("FAILS", fails)]).assert_code(code);
     }
+    Ok(())
+}
+
+fn shards_travel_as_archives() -> Result<(), Skipped> {
+    let dir = TestFolder::new();
+    let path = |name: &str| dir.path().join(name);
+    fs::write(path("mock.sh"), MOCK).expect("the folder is ours");
+    install(&path("mock.sh"), &path("mock"));
+    script(&dir, &[".ci/nightly", "run"], &[("SHARD", "1/2"), ("FAILS", "hunt")]).assert_code(1);
+    script(&dir, &[".ci/nightly", "run"], &[("SHARD", "2/2")]).assert_code(0);
+    script(&dir, &[".ci/nightly", "merge"], &[("FAILS", "merge")]).assert_code(1);
+    assert!(path("shard/1/2").exists() && path("shard/2/2").exists());
+    let calls = fs::read_to_string(path("calls")).expect("the script wrote it");
+    assert_eq!(calls.matches("--shard=2/2 --earlier=results --out=shard\n").count(), 2, "{calls}");
+    assert!(
+        calls.matches("sealed-check").count() == 1 && calls.ends_with("merge shard\n"),
+        "{calls}"
+    );
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use crate::events::Kind;
 use crate::files::Opened;
 use crate::network::addresses;
 use crate::places::NODES;
+use crate::roots;
 use crate::striking::Occurrence;
 use crate::tables::{self, Id};
 use crate::world::{Trouble, World};
@@ -22,7 +23,9 @@ const LOGGED_MAX: u64 = 64 << 10;
 
 /// The path below the data of a node, or else the whole path.
 fn shown(path: &Path) -> String {
-    let Ok(below) = path.strip_prefix(NODES) else { return path.display().to_string() };
+    let Ok(below) = path.strip_prefix(NODES) else {
+        return roots::as_inside(path).display().to_string();
+    };
     let own: PathBuf = below.components().skip(1).collect();
     let data = ["disk/data", "data"].iter().find_map(|data| own.strip_prefix(data).ok());
     match data.unwrap_or(&own).display().to_string() {
@@ -44,6 +47,9 @@ impl World {
             return Ok(false);
         }
         let node = thread.node;
+        if self.process_of(id).is_ok_and(|process| process.is_launcher) {
+            return Ok(self.striking.holds(node, id));
+        }
         // The kernel reports bad arguments.
         for (kind, name) in self.events_of_call(id).unwrap_or_default() {
             if let Some(strike) = self.observe(Occurrence { node, thread: Some(id), kind, name })? {
@@ -113,7 +119,7 @@ impl World {
             let link = format!("self/fd/{}", open.descriptor.as_raw_fd());
             readlinkat(&self.enclosure.proc, link.as_str()).ok()
         });
-        let name = path.map(|path| shown(path.as_ref())).unwrap_or_default();
+        let name = path.map(|path| shown(&self.behind_link(id, path.into()))).unwrap_or_default();
         self.observe(Occurrence {
             node: self.node_of(id),
             thread: Some(id),

@@ -1,8 +1,9 @@
 //! Replaces the facts of the machine in the status of files and in the entries of folders.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{Seek, SeekFrom};
-use std::os::unix::ffi::OsStringExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::Path;
 
@@ -14,6 +15,7 @@ use crate::files::{Key, Time, Times, key};
 use crate::host_files::Use;
 use crate::log::hash;
 use crate::places::{SHARED_TEMPORARY, is_of_host, removed_files};
+use crate::roots::{is_of_proc, is_of_root};
 use crate::tables::Id;
 use crate::world::{Action, Trouble, World};
 
@@ -21,6 +23,8 @@ use crate::world::{Action, Trouble, World};
 const BLOCK: u64 = 4096;
 /// Bytes of a `struct linux_dirent64` before its name: inode, offset, length and type.
 const ENTRY_HEADER: usize = 19;
+/// Leaves 30 bits of a hash, which every file system takes as a position in a folder.
+const POSITION_SHIFT: u32 = 34;
 
 /// The fields of a status that the world may replace.
 struct Status {
@@ -56,25 +60,54 @@ impl World {
 
     fn shown(&mut self, id: Id, status: &Status) -> Shown {
         let is_folder = status.mode & S_IFMT == S_IFDIR;
-        let known = self.files.get(status.file);
+        // The device numbers of a launcher's own mounts may be used again, so their files are not kept.
+        let is_launcher = self.process_of(id).is_ok_and(|process| process.is_launcher);
+        let path = self.named_path(id);
+        // The files of an overlay may have other devices than its folders.
+        let is_of_machine =
+            self.enclosure.is_host_device(status.file.0) || path.is_some_and(is_of_host);
+        let is_of_image = path.is_some_and(is_of_root);
+        let known = self.files.get(if is_launcher && !is_of_machine {
+            Key::default()
+        } else {
+            status.file
+        });
         let (number, mut times, is_changed) = (known.number, known.times, known.is_changed);
         // Links on the machine come and go with other installations. For a folder, one link means
         // that they are not counted.
-        let hides_links =
-            self.enclosure.is_host_device(status.file.0) && (is_folder || !is_changed);
+        let hides_links = (is_of_machine || is_of_image) && (is_folder || !is_changed);
         let dated = self.named_path(id).filter(|path| !is_changed && has_compiled_form(path));
         if let Some(path) = dated.map(Path::to_owned) {
-            self.files.of_host.note(&path, Use::Time);
+            if is_of_host(&path) {
+                self.files.of_host.note(&path, Use::Time);
+            }
             times.modified = Time::from(status.modified.cast_signed()) * Time::from(SECOND);
         }
         let size = if is_folder { BLOCK } else { status.size };
         Shown {
             number,
-            links: if hides_links { status.links.min(1) } else { self.links(id, status) },
+            links: if hides_links || is_launcher {
+                status.links.min(1)
+            } else {
+                self.links(id, status)
+            },
             size,
             blocks: size.div_ceil(BLOCK) * (BLOCK / 512),
             times,
         }
+    }
+
+    /// Whether the current call names a device or a setting of the kernel. A world shows root as its owner,
+    /// although a user namespace may not know root.
+    fn is_of_kernel(&self, id: Id, mode: u32) -> bool {
+        self.named_path(id).is_some_and(|path| {
+            let is_in = |folder: &str| path.parent() == Some(folder.as_ref());
+            match mode & S_IFMT {
+                S_IFCHR => is_in("/dev"),
+                S_IFREG => is_in("/proc") || path.starts_with("/proc/sys"),
+                _ => false,
+            }
+        })
     }
 
     /// The number of names of a file, without those under which a disk keeps it after a removal.
@@ -102,6 +135,10 @@ impl World {
         };
         let Shown { number, links, size, blocks, times } = self.shown(id, &real);
         status[..3].copy_from_slice(&[1, number, links]);
+        if self.is_of_kernel(id, real.mode) {
+            status[3] &= 0xffff_ffff;
+            status[4] = 0;
+        }
         status[6..9].copy_from_slice(&[size, BLOCK, blocks]);
         if !self.options.leaks_clock {
             let times = [times.accessed, times.modified, times.changed].map(words);
@@ -124,6 +161,10 @@ impl World {
         // The known fields and the size of a block, then the attributes.
         status[..2].copy_from_slice(&[u64::from(STATX_BASIC_STATS | STATX_BTIME) | BLOCK << 32, 0]);
         status[2] = status[2] & !0xffff_ffff | links;
+        if self.is_of_kernel(id, real.mode) {
+            status[2] = links;
+            status[3] &= !0xffff_ffff;
+        }
         status[4..8].copy_from_slice(&[number, size, blocks, 0]);
         if !self.options.leaks_clock {
             let times = [times.accessed, times.born, times.changed, times.modified].map(words);
@@ -159,27 +200,62 @@ impl World {
         }
         if is_of_host(&path) {
             self.files.of_host.note(&path, Use::Content);
+        } else if !is_of_root(&path) {
+            return perform();
         }
-        perform()
+        self.list_by_hash(id, &path)
+    }
+
+    /// Lists a folder in an order that every machine has. The position is the hash of a name, so it
+    /// survives removals.
+    fn list_by_hash(&mut self, id: Id, path: &Path) -> Result<Action, Trouble> {
+        // The kernel reports a file that is no folder, and lists one that was removed.
+        let Ok(listed) = fs::read_dir(path) else { return perform() };
+        let names = listed.flatten().map(|entry| entry.file_name());
+        let mut entries =
+            Vec::from_iter(names.map(|name| (hash(0, name.as_bytes()) >> POSITION_SHIFT, name)));
+        entries.sort_unstable();
+        entries.splice(..0, [(0, ".".into()), (0, "..".into())]);
+        let mut last = 0;
+        for (position, _) in &mut entries {
+            last = (last + 1).max(*position);
+            *position = last;
+        }
+        self.give_entries(id, path, entries)
     }
 
     /// Lists the entries that the world has made or changed, by their numbers. The position in the
     /// folder is the number of the last entry, so it survives removals.
     fn list_own_files(&mut self, id: Id, path: &Path) -> Result<Action, Trouble> {
-        let (tracee, [descriptor, at, room, ..]) = self.call_of(id)?;
-        let mut folder = File::from(self.process_of(id)?.copy(descriptor as i32)?);
-        let mut position = folder.stream_position()?;
         let mut entries = Vec::new();
         for entry in fs::read_dir(path)?.flatten() {
             let Ok(metadata) = entry.metadata() else { continue };
-            if let Some(known) = self.files.changed(key(&metadata)) {
-                entries.push((known.number, entry.file_name().into_vec(), metadata.mode()));
-            }
+            entries.extend(
+                self.files.changed(key(&metadata)).map(|known| (known.number, entry.file_name())),
+            );
         }
-        entries.retain(|(number, ..)| *number > position);
         entries.sort_unstable();
+        self.give_entries(id, path, entries)
+    }
+
+    /// Answers getdents64(2) with those of a folder's names whose position follows that of the descriptor.
+    fn give_entries(
+        &mut self,
+        id: Id,
+        path: &Path,
+        entries: Vec<(u64, OsString)>,
+    ) -> Result<Action, Trouble> {
+        let (tracee, [descriptor, at, room, ..]) = self.call_of(id)?;
+        let mut folder = File::from(self.process_of(id)?.copy(descriptor as i32)?);
+        let from = folder.stream_position()?;
+        let mut last = from;
         let mut bytes = Vec::new();
-        for (number, name, mode) in entries {
+        for (position, name) in entries.into_iter().filter(|(position, _)| *position > from) {
+            // In an overlay, the inode number of an entry may not be that of its file.
+            let (file, kind) = match path.join(&name).symlink_metadata() {
+                Ok(metadata) => (key(&metadata), (metadata.mode() >> 12) as u8),
+                Err(_) => (Key::default(), DT_UNKNOWN),
+            };
             let length = (ENTRY_HEADER + name.len() + 1).next_multiple_of(8);
             let end = bytes.len() + length;
             if end > room as u32 as usize {
@@ -188,15 +264,17 @@ impl World {
                 }
                 break;
             }
-            bytes.extend([number.to_le_bytes(); 2].as_flattened());
+            bytes.extend(
+                [self.files.get(file).number, position].map(u64::to_le_bytes).as_flattened(),
+            );
             bytes.extend((length as u16).to_le_bytes());
-            bytes.push((mode >> 12) as u8);
-            bytes.extend(name);
+            bytes.push(kind);
+            bytes.extend(name.into_vec());
             bytes.resize(end, 0);
-            position = number;
+            last = position;
         }
         tracee.write(at, &bytes)?;
-        folder.seek(SeekFrom::Start(position))?;
+        folder.seek(SeekFrom::Start(last))?;
         self.saw(id, &bytes);
         answer(bytes.len() as i64)
     }
@@ -208,7 +286,7 @@ impl World {
         tracee.read(at, &mut entries)?;
         let device = File::from(self.process_of(id)?.copy(descriptor as i32)?).metadata()?.dev();
         // The kernel numbers the entries of /proc anew whenever they leave its cache.
-        let is_proc = self.named_path(id).is_some_and(|path| path.starts_with("/proc"));
+        let is_proc = self.named_path(id).is_some_and(is_of_proc);
         let mut rest = entries.as_mut_slice();
         while let Some(header) = rest.first_chunk::<ENTRY_HEADER>() {
             let size = usize::from(u16::from_le_bytes([header[16], header[17]]));
@@ -234,6 +312,6 @@ impl World {
 /// world, so that touching one changes no run.
 fn has_compiled_form(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "py")
-        && is_of_host(path)
+        && (is_of_host(path) || is_of_root(path))
         && path.with_file_name("__pycache__").is_dir()
 }

@@ -17,7 +17,8 @@ use crate::files::{FileCall, Key, Opened, Time, key};
 use crate::host_files::Use;
 use crate::log::hash_file;
 use crate::places::{SHARED_TEMPORARY, is_of_host};
-use crate::tables::Id;
+use crate::roots::is_of_proc;
+use crate::tables::{Id, Process};
 use crate::world::{Action, Trouble, World};
 
 /// The descriptor of the current folder, as an argument of a call.
@@ -88,7 +89,7 @@ fn named(number: i64, arguments: [u64; 6]) -> Option<(Name, Effect)> {
 
 fn is_missing(path: &Path) -> bool {
     // These lead to the descriptors of the caller, and nowhere for the tracer.
-    !path.starts_with("/proc") && !path.starts_with("/dev/fd") && path.symlink_metadata().is_err()
+    !is_of_proc(path) && !path.starts_with("/dev/fd") && path.symlink_metadata().is_err()
 }
 
 impl World {
@@ -145,7 +146,7 @@ impl World {
             _ => return None,
         };
         let path = kinds.iter().any(Option::is_some).then(|| self.absolute(id, name))??;
-        let is_special = ["/dev", "/proc"].iter().any(|folder| path.starts_with(folder));
+        let is_special = path.starts_with("/dev") || is_of_proc(&path);
         Some((kinds[usize::from(!is_missing(&path))].filter(|_| !is_special)?, path))
     }
 
@@ -329,8 +330,9 @@ impl World {
         self.clock.read(self.node_of(id), CLOCK_REALTIME as u64).into()
     }
 
-    /// The absolute path of a file; none for a descriptor without one, such as a socket.
-    fn absolute(&self, id: Id, (folder, address): Name) -> Option<PathBuf> {
+    /// The absolute path at which the tracer finds a file; none for a descriptor without one, such as a
+    /// socket.
+    pub(super) fn absolute(&self, id: Id, (folder, address): Name) -> Option<PathBuf> {
         let tracee = self.caller(id).ok()?.tracee;
         let given = match address {
             0 => Vec::new(),
@@ -343,7 +345,20 @@ impl World {
             descriptor => self.enclosure.link(tracee.0, &format!("fd/{descriptor}")).ok()?,
         };
         let path: PathBuf = base.join(given).components().collect();
-        path.is_absolute().then_some(path)
+        let process = self.process_of(id).ok().filter(|_| path.is_absolute())?;
+        Some(match &process.root {
+            None => path,
+            Some(root) if given.is_absolute() => root.find(&self.enclosure, process.inside, &path),
+            Some(_) => self.behind_link(id, path),
+        })
+    }
+
+    /// The path at which the tracer finds the target of a link in /proc about the caller.
+    pub(super) fn behind_link(&self, id: Id, target: PathBuf) -> PathBuf {
+        let Ok(Process { root: Some(root), inside, .. }) = self.process_of(id) else {
+            return target;
+        };
+        root.find(&self.enclosure, *inside, &root.inner_path(&target))
     }
 
     /// The thing behind a descriptor of the caller.

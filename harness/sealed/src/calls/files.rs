@@ -8,6 +8,7 @@ use libc::*;
 
 use super::{answer, perform};
 use crate::places::{ROOT, host_name};
+use crate::roots::is_of_proc;
 use crate::tables::Id;
 use crate::world::{Action, Trouble, World};
 
@@ -22,7 +23,7 @@ pub(super) fn stand_in_file(id: Id) -> PathBuf {
 impl World {
     /// open(2) and openat(2): some files are replaced by others.
     pub(super) fn open(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
-        let path = self.named_path(id).filter(|path| path.starts_with("/proc"));
+        let path = self.named_path(id).filter(|path| is_of_proc(path));
         let Some(path) = path.map(Path::to_owned) else { return perform() };
         let Some(content) = self.stand_in(id, &path)? else { return perform() };
         let file = stand_in_file(id);

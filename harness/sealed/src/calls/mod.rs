@@ -175,6 +175,7 @@ impl World {
         let number = self.caller(id)?.number;
         match number {
             SYS_execve | SYS_execveat if result == 0 => self.executed(id)?,
+            SYS_chroot | SYS_move_mount if result == 0 => self.root_changed(id)?,
             SYS_wait4 | SYS_waitid => self.end_wait(id, result)?,
             SYS_semtimedop | SYS_mq_timedsend | SYS_mq_timedreceive => {
                 self.end_try(id, number, result)?

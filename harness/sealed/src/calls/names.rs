@@ -66,6 +66,13 @@ enum LastLink {
     Target,
 }
 
+fn ends_without_name(path: &[u8]) -> bool {
+    matches!(
+        path.rsplit(|&byte| byte == b'/').find(|name| !name.is_empty()),
+        None | Some(b"." | b"..")
+    )
+}
+
 /// Opens the directory of a path that begins in `folder`, and returns it with the last name. None if
 /// the path has no such name, or the kernel is going to report an error.
 fn split(folder: &OwnedFd, mut path: Vec<u8>) -> Option<(OwnedFd, OsString)> {
@@ -74,7 +81,7 @@ fn split(folder: &OwnedFd, mut path: Vec<u8>) -> Option<(OwnedFd, OsString)> {
     }
     let name = path.split_off(path.iter().rposition(|&byte| byte == b'/').map_or(0, |at| at + 1));
     let is_elsewhere = ELSEWHERE.iter().any(|folder| path.starts_with(folder));
-    if is_elsewhere || matches!(name.as_slice(), b"" | b"." | b"..") {
+    if is_elsewhere || ends_without_name(&name) {
         return None;
     }
     let parent = OsStr::from_bytes(if path.is_empty() { b"." } else { &path });
@@ -128,7 +135,16 @@ impl World {
         last_link: LastLink,
     ) -> Result<Option<Place>, Trouble> {
         let thread = self.caller(id)?.tracee;
-        let path = thread.read_string(text, PATH_BYTES_MAX)?;
+        let mut path = thread.read_string(text, PATH_BYTES_MAX)?;
+        // The undo log moves files, which works only within the tracer's own mount of a disk.
+        let process = self.process_of(id)?;
+        if let Some(root) = process.root.as_ref().filter(|_| !ends_without_name(&path)) {
+            let Some(mut found) = self.absolute(id, (folder, text)) else { return Ok(None) };
+            if last_link == LastLink::Target {
+                found = root.follow(&self.enclosure, process.inside, found);
+            }
+            path = found.into_os_string().into_vec();
+        }
         let folder = if folder as i32 == AT_FDCWD || path.starts_with(b"/") {
             let folder = format!("{}/cwd", thread.0);
             openat(&self.enclosure.proc, folder.as_str(), DIRECTORY, Mode::empty()).ok()

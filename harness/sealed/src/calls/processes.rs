@@ -1,6 +1,7 @@
 //! Calls about processes, signals and the processor.
 
 use std::ops::Range;
+use std::rc::Rc;
 
 use libc::*;
 use rand::Rng;
@@ -8,6 +9,7 @@ use rand::Rng;
 use super::{answer, perform, refuse};
 use crate::breakpoints::Armed;
 use crate::direct::Direct;
+use crate::roots::Root;
 use crate::tables::Id;
 use crate::timers::Name;
 use crate::world::{Action, Trouble, World};
@@ -152,6 +154,12 @@ impl World {
         let tracee = self.caller(id)?.tracee;
         let stack = tracee.registers()?.rsp;
         let word = |index: u64| tracee.read_words::<1>(stack + 8 * index).map(|[word]| word);
+        let first =
+            if word(0)? > 1 { tracee.read_string(word(2)?, PATH_MAX as usize).ok() } else { None };
+        let is_launcher = first
+            .zip(self.launcher_argument.as_ref())
+            .is_some_and(|(first, known)| first == known.as_bytes());
+        self.process_of_mut(id)?.is_launcher = is_launcher;
         // The number of arguments, the arguments, 0, the environment, 0, the auxiliary vector.
         let mut at = word(0)? + 2;
         while word(at)? != 0 && at < STACK_WORDS_MAX {
@@ -182,6 +190,13 @@ impl World {
             })?;
         }
         self.prepare_code(id, 0..u64::MAX)
+    }
+
+    /// Notes that the caller has changed its root folder, or the mounts below it.
+    pub(super) fn root_changed(&mut self, id: Id) -> Result<(), Trouble> {
+        let root = Root::read(&self.enclosure, self.caller(id)?.tracee.0)?;
+        self.process_of_mut(id)?.root = root.map(Rc::new);
+        Ok(())
     }
 
     /// Prepares the code that was mapped here: replaces instructions that draw random numbers or throw.
@@ -235,7 +250,7 @@ impl Mapping<'_> {
         let inode = words.nth(1)?.parse().ok()?;
         let file = &line[line.find('/')?..];
         let (start, end) = (number(start)?, number(end)?);
-        let is_clock = file.starts_with(places::ROOT);
+        let is_clock = file.starts_with(places::ROOT) && !file.starts_with(places::IMAGES);
         (inode != 0 && !is_clock).then_some(Mapping { start, end, is_code, offset, inode, file })
     }
 

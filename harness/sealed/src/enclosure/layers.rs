@@ -78,7 +78,8 @@ impl Mounts {
     }
 }
 
-fn unescape(mut text: &[u8]) -> PathBuf {
+/// A path of /proc/self/mountinfo.
+pub(crate) fn unescape(mut text: &[u8]) -> PathBuf {
     let mut path = Vec::new();
     while let Some((&first, rest)) = text.split_first() {
         let digits = rest.get(..3).filter(|_| first == b'\\');

@@ -4,6 +4,7 @@
 //! ```text
 //! /               the files of the machine; writes go to memory (`layers`)
 //! /mnt            memory: files of the world itself
+//! /mnt/images     the images, read-only
 //! /mnt/run        the folder of the run
 //! /mnt/run/nodes  memory: the data of the nodes
 //! /proc           of a pid namespace that begins with this world
@@ -26,10 +27,11 @@ use nix::sys::signal::Signal;
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{ForkResult, chroot, fork, getgid, getuid, pipe, sethostname};
 
+pub(crate) use self::layers::unescape;
 use self::layers::{Layers, Mounts};
 pub(crate) use self::machine::{processor_list, processor_mask};
 use crate::WorldError;
-use crate::places::{NODES, OF_THE_WORLD, ROOT, RUN, TEMPORARY};
+use crate::places::{IMAGES, NODES, OF_THE_WORLD, ROOT, RUN, TEMPORARY};
 
 /// The parts of /proc through which root could change the machine.
 const SETTINGS: [&str; 5] =
@@ -50,7 +52,11 @@ pub(crate) struct Enclosure {
 }
 
 /// Enters fresh namespaces. The calling process must have one thread, and cannot go back.
-pub(crate) fn enter(folder: &Path, processors: usize) -> Result<Enclosure, WorldError> {
+pub(crate) fn enter(
+    folder: &Path,
+    images: &[PathBuf],
+    processors: usize,
+) -> Result<Enclosure, WorldError> {
     let failed = |what: &'static str| move |source| WorldError::Enclosure { what, source };
     let folder = folder.canonicalize().map_err(failed("find the folder of the run"))?;
     let proc = File::open("/proc").map_err(failed("open /proc"))?;
@@ -77,6 +83,8 @@ pub(crate) fn enter(folder: &Path, processors: usize) -> Result<Enclosure, World
     mounted(None, "/", private).map_err(failed("separate the mounts"))?;
     // It may be below the folder that is hidden now.
     let run = File::open(&folder).map_err(failed("open the folder of the run"))?;
+    let opened = images.iter().map(File::open).collect::<io::Result<Vec<File>>>();
+    let opened = opened.map_err(failed("open the folder of an image"))?;
     let mounts = Mounts::read().map_err(failed("read the mounts of the machine"))?;
     memory(ROOT).map_err(failed("mount memory on /mnt"))?;
     let layers = Layers::build(mounts, ROOT.as_ref());
@@ -90,8 +98,13 @@ pub(crate) fn enter(folder: &Path, processors: usize) -> Result<Enclosure, World
     for folder in [RUN, TEMPORARY] {
         fs::create_dir(inside(folder)).map_err(failed("create a folder of the world"))?;
     }
-    let source = PathBuf::from(format!("/proc/self/fd/{}", run.as_raw_fd()));
-    bind(&source, &inside(RUN)).map_err(failed("mount the folder of the run"))?;
+    let source = |folder: &File| PathBuf::from(format!("/proc/self/fd/{}", folder.as_raw_fd()));
+    bind(&source(&run), &inside(RUN)).map_err(failed("mount the folder of the run"))?;
+    for (image, folder) in images.iter().zip(opened) {
+        let target = inside(IMAGES).join(image.file_name().unwrap_or_default());
+        let shown = fs::create_dir_all(&target).and_then(|()| bind(&source(&folder), &target));
+        shown.and_then(|()| remount_read_only(&target)).map_err(failed("mount an image"))?;
+    }
     change_root(&layers.root).map_err(failed("enter the private copy"))?;
     fs::create_dir_all(NODES).map_err(failed("create the folder of the nodes"))?;
     let nodes = File::open(NODES).map_err(failed("open the folder of the nodes"))?;

@@ -169,6 +169,14 @@ impl End {
         }
     }
 
+    /// Lets all segments arrive by this time. Returns whether one was due later.
+    pub(super) fn hurry(&mut self, latest: u64) -> bool {
+        self.segments.iter_mut().for_each(|(due, _)| *due = latest.min(*due));
+        let was_later = self.last > latest;
+        self.last = self.last.min(latest);
+        was_later
+    }
+
     /// Drops the segments on their way.
     pub(super) fn drop_segments(&mut self) {
         self.segments.clear();

@@ -76,7 +76,7 @@ impl Links {
         self.cuts = links;
     }
 
-    pub(crate) fn shape(&mut self, now: u64, links: BTreeMap<u32, (LinkConditions, PacketFaults)>) {
+    pub(super) fn shape(&mut self, now: u64, links: BTreeMap<u32, (LinkConditions, PacketFaults)>) {
         let shaped = links.into_iter().map(|(key, (conditions, faults))| {
             let before = self.shaped.get(&key).filter(|before| before.faults.forgets_connections);
             let forgot = before.map_or(now, |before| before.knows_since);
@@ -84,6 +84,10 @@ impl Links {
             (key, Shaped { conditions, faults, knows_since, busy: 0 })
         });
         self.shaped = shaped.collect();
+    }
+
+    pub(super) fn is_shaped(&self, link: Link) -> bool {
+        self.shaped.contains_key(&link_key(link))
     }
 
     /// Whether a packet arrives that belongs to a connection which was opened at this time. Counts

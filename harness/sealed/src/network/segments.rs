@@ -3,6 +3,7 @@
 //! A segment on a cut link is sent again after 0.2 s, and then after twice the time. Acknowledgements
 //! are not carried, so only cuts in the direction of the data hold it up.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use libc::{ECONNRESET, ETIMEDOUT};
@@ -13,10 +14,14 @@ use super::links::resend_delay;
 use super::options::Options;
 use super::{Event, Network, unix};
 use crate::clock::SECOND;
+use crate::orders::LinkConditions;
+use crate::requests::PacketFaults;
 use crate::tables::Id;
 
 /// Time after which Linux gives up a segment by default (`tcp_retries2`).
 const GIVE_UP: u64 = 924 * SECOND;
+/// Longest time after the end of a loss until a lost segment is sent again.
+const AFTER_LOSS_MAX: u64 = 3 * SECOND;
 /// Most sockets whose data is taken over with one call.
 const BATCH: usize = 64;
 
@@ -29,6 +34,22 @@ pub(super) fn interest(id: Id, side: Side) -> EpollEvent {
 }
 
 impl Network {
+    /// Replaces the conditions of all links. The repetitions of a segment were drawn when it was sent, as
+    /// if the loss would last, so they are cut short on a link that is healthy now.
+    pub(crate) fn shape(&mut self, now: u64, links: BTreeMap<u32, (LinkConditions, PacketFaults)>) {
+        self.links.shape(now, links);
+        let latest = now + AFTER_LOSS_MAX;
+        for (&id, connection) in &mut self.connections {
+            for side in Side::BOTH {
+                let is_healthy = !self.links.is_shaped(connection.route(side));
+                let end = &mut connection.ends[side as usize];
+                if is_healthy && end.held.is_none() && end.hurry(latest) {
+                    self.agenda.insert((latest, Event::Connection(id)));
+                }
+            }
+        }
+    }
+
     /// Takes over what programs have sent.
     pub(super) fn collect(&mut self, now: u64) -> io::Result<()> {
         let writes = self.calls.take().unwrap_or(0);

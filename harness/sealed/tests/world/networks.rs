@@ -131,6 +131,18 @@ pub(crate) fn resets_and_forgotten_connections() {
     assert_eq!(listen(&old), Ok(()));
 }
 
+pub(crate) fn loss_ends_with_its_fault() {
+    start_echo();
+    let mut socket = connect();
+    shape(|conditions, _| conditions.loss = 1.0);
+    socket.write_all(b"?").unwrap();
+    thread::sleep(SECOND);
+    let () = requests::send(&Request::ShapePackets(BTreeMap::new())).unwrap();
+    let healed = Instant::now();
+    assert_eq!(listen(&socket), Ok(()));
+    assert!(healed.elapsed() < 4 * SECOND);
+}
+
 pub(crate) fn silence_without_power() {
     start_echo();
     let killed = connect();

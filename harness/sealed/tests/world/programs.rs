@@ -42,6 +42,7 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("datagrams-under-faults", networks::datagrams_under_faults),
     ("timeouts-of-connections", networks::timeouts_of_connections),
     ("resets-and-forgotten-connections", networks::resets_and_forgotten_connections),
+    ("loss-ends-with-its-fault", networks::loss_ends_with_its_fault),
     ("silence-without-power", networks::silence_without_power),
     ("races-at-calls-that-do-not-block", schedules::races),
     ("power-loss", disks::power_loss),

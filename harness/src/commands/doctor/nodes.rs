@@ -57,7 +57,7 @@ pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
 
 /// A run confirms an upgrade by the versions that the nodes report, or else by their programs.
 pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
-    if trial.description.upgrade_program().is_none() {
+    if trial.description.upgrade_program().is_none() && !trial.description.has_node_image() {
         return checklist.absent("upgrade", "would allow --upgrade-to");
     }
     match trial.block_on(trial.system.running_version(trial.cluster.address(NodeId(1)))) {

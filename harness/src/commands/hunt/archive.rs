@@ -50,7 +50,7 @@ pub(crate) fn export(folder: &SuiteFolder, site: &SuiteFolder) -> anyhow::Result
     for (name, state) in searches(folder) {
         let search = folder.run(&name).path;
         let mut files = plans(&search)?;
-        files.extend([INDEX, FINDINGS].map(|file| search.join(file)));
+        files.extend([INDEX, FINDINGS, super::page::FUNCTIONS].map(|file| search.join(file)));
         if search.join(letter::FOLDER).exists() {
             files.extend(entries(&search.join(letter::FOLDER), std::fs::FileType::is_file)?);
         }

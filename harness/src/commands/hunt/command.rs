@@ -4,8 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use nemesis::fault::fault_kind;
 use platform::output;
 use report::exit_code;
+use systems::seed::stream;
 
 use super::archive::searches;
 use super::driver::{Budget, Hunt};
@@ -14,7 +16,9 @@ use super::search::Plan;
 use super::space::Space;
 use super::state::State;
 use crate::cli::World;
-use crate::commands::suite::{SuiteFolder, system_arguments};
+use crate::commands::shards::privileges::Needs;
+use crate::commands::shards::{ShardArgs, ShardRecord, ShardRun};
+use crate::commands::suite::{End, SuiteFolder, system_arguments};
 use crate::run::child_runs::ChildRuns;
 use crate::run::options::random_seed;
 use crate::run::pool::cores;
@@ -22,7 +26,7 @@ use crate::run::subject::{DEFAULT_SYSTEM, Subject};
 use crate::usage::{BadUsage, check_bug, duration};
 
 /// Name of the folder in the results directory.
-const GROUP: &str = "hunt";
+pub(crate) const GROUP: &str = "hunt";
 /// Shorter runs have no room for the longest interval between faults that is drawn.
 const SHORT_RUN: Duration = Duration::from_secs(14);
 /// Most cores that are used without `--jobs`.
@@ -90,6 +94,8 @@ pub(crate) struct HuntExtras {
     /// Draw every run at random, and only measure what it reaches; for comparisons
     #[arg(long, hide = true)]
     unguided: bool,
+    #[command(flatten)]
+    shard: ShardArgs,
 }
 
 /// Looks for violations until the time is up. Returns 1 if there are any. Must be called while the
@@ -99,42 +105,92 @@ pub fn run(args: &HuntArgs) -> anyhow::Result<i32> {
 }
 
 pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i32> {
-    let results = SuiteFolder::new(&args.out, GROUP)?;
-    let (subject, state) = match &args.continued {
+    if extras.shard.shard.is_some() && args.continued.is_some() {
+        return Err(BadUsage(
+            "--shard has no --continue: a stopped shard continues with its first command"
+                .to_owned(),
+        )
+        .into());
+    }
+    let results = SuiteFolder::new(extras.shard.earlier(&args.out), GROUP)?;
+    let (subject, mut state) = match &args.continued {
         Some(folder) => continued(folder, extras.adapter.as_deref(), &args.out)?,
         None => begin(args, extras, &results)?,
     };
+    let mut folder = args.continued.as_deref().map(std::path::absolute).transpose()?;
+    let mut home = results.clone();
+    let shard = extras.shard.shard.map(|shard| {
+        let plan = format!("{} {} {:?} {:?}", state.system, state.settings, state.bug, args.world);
+        ShardRecord::new(GROUP, shard, plan, Some(&subject.description))
+    });
+    if let Some(shard) = &shard {
+        home = shard.home(&args.out)?;
+        state.seed = stream(state.seed, &format!("shard {}", shard.shard));
+        folder = shard.unfinished(&home);
+        if let Some(folder) = &folder {
+            output::note(&format!("continuing {}", folder.display()));
+            state = State::read(folder)?;
+        }
+    }
     let mut plan = plan(args, &subject, &state)?;
     plan.is_guided = !extras.unguided;
     preflight::check(&plan)?;
-    let folder = if let Some(folder) = &args.continued {
-        std::path::absolute(folder)?
-    } else {
-        let today = jiff::Timestamp::now().strftime("%Y-%m-%d").to_string();
-        results.create(&today)?.path
+    if shard.is_some() && subject.description.external.is_none() {
+        needs(&plan).check(&args.out)?;
+    }
+    let folder = match folder {
+        Some(folder) => folder,
+        None => home.create(&jiff::Timestamp::now().strftime("%Y-%m-%d").to_string())?.path,
     };
+    if shard.is_some() && state.runs == 0 {
+        state.write(&folder)?;
+    }
+    let shard = shard.map(|shard| ShardRun::begin(&folder, shard)).transpose()?;
     let runs = ChildRuns::prepare()?;
     // The descriptions of built-in systems state what these runs would show.
     let found = match subject.adapter {
         Some(_) => preflight::run(&runs, &folder, &mut plan)?,
         None => Some(Vec::new()),
     };
-    let Some(found) = found else { return Ok(exit_code::UNKNOWN) };
+    let Some(found) = found else {
+        return shard
+            .map_or(Ok(exit_code::UNKNOWN), |shard| shard.end(End::Stopped, exit_code::UNKNOWN));
+    };
     if plan.side_by_side == 0 {
         plan.side_by_side = plan.places_on(cores().min(CORES_MAX));
     }
     let budget = Budget {
-        search: args.budget,
+        search: args.budget.saturating_sub(if shard.is_some() {
+            Duration::try_from_secs_f64(state.seconds).unwrap_or_default()
+        } else {
+            Duration::ZERO
+        }),
         grace: extras.grace.unwrap_or(GRACE),
         explaining: extras.explain_budget.unwrap_or((args.budget / 4).max(EXPLAINING_MIN)),
         findings: args.findings.map(usize::from),
     };
-    let hunt = Hunt::new(folder, state, plan);
+    let origin = state.origin.as_ref().map(|origin| match &args.continued {
+        Some(_) => folder.with_file_name(&origin.name),
+        None => results.run(&origin.name).path,
+    });
+    let hunt = Hunt::new(folder, state, plan, shard, origin);
     let code = hunt.run(&runs, found, budget)?;
     if let Some(run) = hunt.first_failed_run().filter(|_| args.continued.is_none()) {
         report::files::link_latest(&std::path::absolute(&args.out)?, &run)?;
     }
     Ok(code)
+}
+
+/// The parts of the machine that the runs of a plan use.
+fn needs(plan: &Plan) -> Needs {
+    let mut needs = Needs::default();
+    if plan.world != Some(World::Real) {
+        needs.add_sealed_runs();
+    }
+    if plan.world != Some(World::Sealed) {
+        needs.add_real_runs(plan.space.faults(World::Real).into_iter().flat_map(fault_kind));
+    }
+    needs
 }
 
 /// The system and the state of a new search.
@@ -150,7 +206,7 @@ fn begin(
     state.settings = extras.settings.clone().unwrap_or_default();
     if extras.from_latest
         && let Some((name, latest)) = searches(results).find(|(_, earlier)| {
-            earlier.has_system_of(&state) && earlier.exit_code() != exit_code::UNKNOWN
+            earlier.has_system_of(&state) && earlier.exit_code_of_runs() != exit_code::UNKNOWN
         })
     {
         output::note(&format!("starting from the search {name}"));

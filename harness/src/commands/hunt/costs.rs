@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::merge::join_maps;
 use super::trial::Trial;
 use crate::cli::World;
 
@@ -24,6 +25,13 @@ impl Costs {
                 *sum += seconds;
             }
         }
+    }
+
+    /// Keeps the measurement with more runs for each choice.
+    pub(super) fn join(&mut self, other: Costs) {
+        join_maps(&mut self.0, other.0, |own, other| {
+            *own = if other.0 > own.0 { other } else { *own }
+        });
     }
 
     /// The expected time of a trial, as a multiple of the average.

@@ -8,6 +8,7 @@ use platform::NodeId;
 use report::results::{RoleSample, elections};
 use serde::{Deserialize, Serialize};
 
+use super::merge::join_maps;
 use super::trial::Trial;
 
 /// Number of runs after which a fault whose effect was never confirmed is not tried again.
@@ -25,11 +26,11 @@ pub(super) struct Coverage {
 }
 
 /// The combinations of one kind of fault that no run has reached.
-pub(super) struct Gap {
+pub(super) struct Gap<'a> {
     pub(super) fault: &'static str,
     /// The reason, if the fault never acted.
     pub(super) never_acted: Option<String>,
-    pub(super) workloads: Vec<&'static str>,
+    pub(super) workloads: Vec<&'a str>,
     pub(super) events: Vec<&'static str>,
 }
 
@@ -62,6 +63,11 @@ impl Coverage {
         }
     }
 
+    pub(super) fn join(&mut self, other: Coverage) {
+        join_maps(&mut self.met, other.met, Extend::extend);
+        join_maps(&mut self.skipped, other.skipped, |own, other| own.0 = own.0.max(other.0));
+    }
+
     pub(super) fn forget_skips(&mut self) {
         self.skipped.clear();
     }
@@ -85,7 +91,7 @@ impl Coverage {
     }
 
     /// The missing combinations of each kind of fault.
-    pub(super) fn gaps(&self, kinds: &[&'static str], workloads: &[&'static str]) -> Vec<Gap> {
+    pub(super) fn gaps<'a>(&self, kinds: &[&'static str], workloads: &[&'a str]) -> Vec<Gap<'a>> {
         let gap = |&kind: &&'static str| {
             let is_missing = |other: &&str| !self.has_met(kind, other);
             let others = kinds.iter().filter(|&&it| it != kind && self.is_usable(it));

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use platform::output;
 use report::assertions::Assertions;
 use report::recorded_run::RecordedRun;
-use report::{files, node_log, words};
+use report::{exit_code, files, node_log, words};
 
 use super::behaviour::behaviour;
 use super::explain::explain;
@@ -17,7 +17,9 @@ use super::findings::Novelty;
 use super::search::{Plan, REACHED, Search, Started};
 use super::state::State;
 use super::status::{self, Status};
-use super::{page, summary};
+use super::{junit, page, summary};
+use crate::cli::World;
+use crate::commands::shards::ShardRun;
 use crate::commands::suite::{End, Job, Limits, RunRecord, execute, expected};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
@@ -58,12 +60,29 @@ pub(super) struct Hunt {
     has_ended: AtomicBool,
     /// Number of the latest runs that could not be made.
     failures: AtomicU32,
+    shard: Option<ShardRun>,
+    /// The folder of the search from which it started.
+    #[cfg_attr(
+        not(feature = "simulation"),
+        expect(dead_code, reason = "it has plans of the simulation")
+    )]
+    origin: Option<PathBuf>,
 }
 
 impl Hunt {
-    pub(super) fn new(folder: PathBuf, mut state: State, plan: Plan) -> Hunt {
+    pub(super) fn new(
+        folder: PathBuf,
+        mut state: State,
+        plan: Plan,
+        shard: Option<ShardRun>,
+        origin: Option<PathBuf>,
+    ) -> Hunt {
         state.corpus.reach.read_names();
+        state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
+        state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
         Hunt {
+            shard,
+            origin,
             folder,
             began: Instant::now(),
             earlier: state.seconds,
@@ -89,6 +108,7 @@ impl Hunt {
             grace: Some(budget.grace),
             reruns: 0,
             is_search: true,
+            is_shard: self.shard.is_some(),
         };
         let mut status = Status::new(self.began, budget.search);
         let mut saved: Option<(Instant, usize)> = None;
@@ -120,6 +140,13 @@ impl Hunt {
                 {
                     self.save(&mut self.lock(), false).map_err(std::io::Error::other)?;
                     saved = Some((Instant::now(), findings));
+                } else if let Some(shard) = &self.shard {
+                    // Its machine may vanish at any time.
+                    self.lock()
+                        .0
+                        .write(&self.folder)
+                        .and_then(|()| shard.save(false))
+                        .map_err(std::io::Error::other)?;
                 }
                 status.show(&self.lock().0);
                 Ok(())
@@ -135,12 +162,28 @@ impl Hunt {
         }
         self.save(shared, false)?;
         let explaining = if end == End::Finished { budget.explaining } else { Duration::ZERO };
-        explain(runs, &self.folder, &mut shared.0, explaining, side_by_side.min(cores()))?;
+        let explained =
+            explain(runs, &self.folder, &mut shared.0, explaining, side_by_side.min(cores()))?;
         self.save(shared, true)?;
         let (state, search) = shared;
         output::result(&self.summary(state, search));
         summary::render(state, &known, &std::env::current_dir()?).publish(&self.folder)?;
-        Ok(state.exit_code())
+        files::write_atomically(&self.folder.join(junit::FILE), junit::render(state)?.as_bytes())?;
+        match &self.shard {
+            None => Ok(state.exit_code()),
+            // It stays unfinished.
+            Some(_) if self.failures.load(Ordering::Relaxed) >= FAILURES_MAX => {
+                Ok(exit_code::worst([state.exit_code(), exit_code::HARNESS_FAILURE]))
+            }
+            Some(shard) => {
+                shard.end(if end == End::Finished { explained } else { end }, state.exit_code())
+            }
+        }
+    }
+
+    /// Whether the finding of the origin with this number is tried again here, and not by another shard.
+    fn retries_finding(&self, number: usize) -> bool {
+        self.shard.as_ref().is_none_or(|shard| shard.shard().has(number))
     }
 
     /// The folder of the run of the first finding that has one.
@@ -155,7 +198,8 @@ impl Hunt {
         let (state, search) = &mut *self.lock();
         let findings =
             if state.runs == 0 { state.inherited_findings().to_vec() } else { Vec::new() };
-        findings.iter().filter_map(|finding| search.retry(&mut state.corpus, finding)).collect()
+        let own = (0..).zip(&findings).filter(|(number, _)| self.retries_finding(*number));
+        own.filter_map(|(_, finding)| search.retry(&mut state.corpus, finding)).collect()
     }
 
     /// The state, with the time brought up to date, and the search.
@@ -222,7 +266,11 @@ impl Hunt {
             state.unknown += u64::from(*outcome != Outcome::Valid && found.is_empty());
             self.failures.store(0, Ordering::Relaxed);
         }
-        if !run.repetition && search.gives_up_sealed_world(&started.trial, outcome.is_failure()) {
+        // A shard must not pass with less than it was asked for.
+        if !run.repetition
+            && self.shard.is_none()
+            && search.gives_up_sealed_world(&started.trial, outcome.is_failure())
+        {
             output::note("sealed runs fail; all further runs are real");
         }
     }
@@ -267,6 +315,7 @@ impl Hunt {
         has_ended: bool,
     ) -> Result<(), files::WriteError> {
         state.write(&self.folder)?;
+        self.shard.iter().try_for_each(|shard| shard.save(false))?;
         let reach = &state.corpus.reach;
         if !reach.ordinary.is_empty() {
             files::write_json(search.skipped.insert(self.folder.join(SKIPPED)), &reach.ordinary)?;
@@ -325,8 +374,12 @@ impl Hunt {
         let bug = state.bug.as_deref().and_then(planted_bugs::Bug::from_name);
         // A continued search must not make the same runs again.
         let seed = state.seed.wrapping_add(state.simulated_ever());
-        let mut retries = match state.origin.as_ref().filter(|_| state.simulated == 0) {
-            Some(origin) => super::archive::plans(&self.folder.with_file_name(&origin.name))?,
+        let mut retries = match self
+            .origin
+            .as_ref()
+            .filter(|_| state.simulated == 0 && self.retries_finding(0))
+        {
+            Some(origin) => super::archive::plans(origin)?,
             None => Vec::new(),
         };
         drop(shared);

@@ -10,6 +10,7 @@ use report::exit_code;
 use super::finding::Finding;
 use super::letter::Letter;
 use super::state::State;
+use crate::commands::suite::End;
 use crate::run::child_runs::ChildRuns;
 use crate::run::outcome::{Faults, Outcome};
 use crate::run::pool::{Output, Pool, Request};
@@ -67,7 +68,7 @@ pub(super) fn explain(
     state: &mut State,
     budget: Duration,
     jobs: usize,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<End> {
     let deadline = Instant::now() + budget;
     let mut commands = Commands { pool: Pool::new(runs, 1), jobs };
     let mut open =
@@ -112,5 +113,5 @@ pub(super) fn explain(
     for (number, finding) in (1..).zip(&state.findings.0) {
         Letter::new(root, number, finding, state).write(root)?;
     }
-    Ok(())
+    Ok(if commands.pool.is_stopped() { End::Stopped } else { End::Finished })
 }

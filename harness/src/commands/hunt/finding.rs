@@ -10,6 +10,7 @@ use workloads::checker::{Anomaly, Check, Verdict, checker};
 
 use super::behaviour::shape;
 use super::coverage::INSTALLATION;
+use super::merge::join_maps;
 use super::trial::Trial;
 use crate::cli::World;
 use crate::run::outcome::Outcome;
@@ -238,6 +239,47 @@ impl Finding {
         is_better || self.times <= FEW_RUNS
     }
 
+    /// Adds the same finding of another shard. The run that tells most stays the example.
+    pub(super) fn join(&mut self, mut other: Finding) {
+        let worth = |finding: &Finding| (finding.is_sealed(), finding.shrunk.is_some());
+        if worth(&other) > worth(self) {
+            std::mem::swap(self, &mut other);
+        }
+        self.times += other.times;
+        self.after = self.after.min(other.after);
+        self.common.retain(|choice| other.common.contains(choice));
+        join_maps(&mut self.also, other.also, |_, _| {});
+        self.also_in_words.append(&mut other.also_in_words);
+        let room = (FEW_RUNS as usize).saturating_sub(self.further_plans.len());
+        self.further_plans.extend(other.further_plans.into_iter().take(room));
+    }
+
+    /// The folders of all runs that it names.
+    pub(super) fn runs(&self) -> impl Iterator<Item = &str> {
+        let both = [Some(self), self.shrunk.as_deref()].into_iter().flatten();
+        both.flat_map(|finding| finding.folder.iter().chain(finding.also.values()))
+            .map(String::as_str)
+    }
+
+    /// Replaces the folders of its runs, and its commands.
+    pub(super) fn move_runs(
+        &mut self,
+        folder: &dyn Fn(&str) -> Option<String>,
+        command: &dyn Fn(&str) -> String,
+    ) {
+        self.folder = self.folder.as_deref().and_then(folder);
+        self.command = command(&self.command);
+        self.also = std::mem::take(&mut self.also)
+            .into_iter()
+            .filter_map(|(symptom, run)| Some((symptom, folder(&run)?)))
+            .collect();
+        self.further_plans = std::mem::take(&mut self.further_plans)
+            .into_iter()
+            .map(|(plan, summary)| (command(&plan), summary))
+            .collect();
+        self.shrunk.iter_mut().for_each(|shrunk| shrunk.move_runs(folder, command));
+    }
+
     /// Whether this trial has all choices that its runs had in common.
     pub(super) fn is_expected_in(&self, trial: &Trial) -> bool {
         let (conditions, choices) = (self.conditions(), trial.choices());
@@ -326,7 +368,7 @@ impl Finding {
 
 /// The name of a check. A check without explanations, such as `crash`, can fail for unrelated causes,
 /// so the shape of its first cause is added. Replicas that differ do so in arbitrary keys.
-fn kind(check: &Check) -> String {
+pub(crate) fn kind(check: &Check) -> String {
     if check.name != replicas::NAME
         && check.anomalies.is_empty()
         && check.counterexamples.is_empty()

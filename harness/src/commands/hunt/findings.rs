@@ -65,6 +65,23 @@ impl Findings {
         Novelty::Finding(text)
     }
 
+    /// Adds the findings of another shard.
+    pub(super) fn join(&mut self, other: Findings) {
+        for finding in other.0 {
+            let same = self.0.iter().position(|known| {
+                known.own_symptoms() == finding.own_symptoms() && known.is_like(&finding)
+            });
+            match same.or_else(|| self.0.iter().position(|known| known.is_like(&finding))) {
+                Some(position) => self.0[position].join(finding),
+                None => self.0.push(finding),
+            }
+        }
+        let own = BTreeSet::from_iter(self.0.iter().flat_map(Finding::own_symptoms));
+        self.0
+            .iter_mut()
+            .for_each(|finding| finding.also.retain(|symptom, _| !own.contains(symptom)));
+    }
+
     /// Number of runs with the finding that this violation belongs to; 0 if it is new.
     #[cfg(feature = "simulation")]
     pub(super) fn runs_like(&self, finding: &Finding) -> u64 {
@@ -172,6 +189,29 @@ mod tests {
         findings.add(in_world("sealed", 2), 2.0);
         let exact = repeat(&mut findings, Some(in_world("sealed", 2)));
         assert_eq!(exact, (2, "in 2 runs, and in 1 of 1 repetitions".into()));
+    }
+
+    #[test]
+    fn shards_have_each_finding_once_with_its_best_run() {
+        let shard = |found: Vec<Finding>| {
+            let mut findings = Findings::default();
+            found.into_iter().for_each(|found| drop(findings.add(found, 1.0)));
+            findings
+        };
+        let mut whole = shard(vec![in_world("real", 1), finding("watch", &["unique"], &["crash"])]);
+        whole.join(shard(vec![
+            finding("crash", &[], &[]),
+            in_world("sealed", 2),
+            in_world("sealed", 3),
+        ]));
+        let shown = whole
+            .0
+            .iter()
+            .map(|found| (found.kind.as_str(), found.seed, found.times, found.also.len()));
+        assert_eq!(
+            Vec::from_iter(shown),
+            [("set", 2, 3, 0), ("watch", 0, 1, 0), ("crash", 0, 1, 0)]
+        );
     }
 
     #[test]

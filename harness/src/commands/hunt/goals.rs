@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use report::assertions::Assertions;
 use serde::{Deserialize, Serialize};
 
+use super::merge::join_maps;
+
 /// Most assertions that are kept. A program may put values into its messages.
 const GOALS_MAX: usize = 10_000;
 
@@ -31,6 +33,10 @@ impl Goals {
             reached.extend(is_reached.then_some(assertion.name()));
         }
         reached
+    }
+
+    pub(super) fn join(&mut self, other: Goals) {
+        join_maps(&mut self.0, other.0, |own, other| own.is_reached |= other.is_reached);
     }
 
     /// Those that no run reached, each with its location.

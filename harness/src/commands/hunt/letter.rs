@@ -11,7 +11,7 @@ use super::finding::Finding;
 use super::state::State;
 use crate::commands::job_summary::JobSummary;
 use crate::commands::suite::{page, report_link};
-use crate::run::command_line;
+use crate::run::{command_line, recorded_images};
 use crate::scenario::Scenario;
 
 /// The folder with the files, in that of the search.
@@ -33,6 +33,8 @@ pub(super) struct Letter<'a> {
     facts: Vec<(&'static str, String)>,
     faults: Vec<String>,
     scenario: Option<Scenario>,
+    /// Whether its run was made in a container, in whose image `replay` repeats it.
+    has_harness_image: bool,
     trace: Trace,
     /// The functions of its run that few other runs called, each with the number of those.
     rare: Vec<Row>,
@@ -83,6 +85,10 @@ impl Letter<'_> {
             let settings =
                 SETTINGS.iter().filter(is_used).filter_map(option).chain(info.setup.clone());
             facts.push(("Version", info.system_with_version()));
+            facts.extend(
+                recorded_images::of_run(info)
+                    .map(|(source, digest)| ("Image", format!("{source}, {digest}"))),
+            );
             facts.push((
                 "Settings",
                 Vec::from_iter(
@@ -123,6 +129,7 @@ impl Letter<'_> {
             number,
             finding,
             shown,
+            has_harness_image: info.as_ref().is_some_and(recorded_images::has_harness_image),
             system: info.map_or_else(|| state.system.clone(), |info| info.system_with_version()),
             facts,
             faults: faults.collect(),
@@ -149,6 +156,12 @@ impl Letter<'_> {
     }
 
     fn command(&self) -> String {
+        if let Some(run) = self.shown.folder.as_ref().filter(|_| self.has_harness_image) {
+            return command_line::with_arguments(&[
+                "replay".to_owned(),
+                command_line::quoted(run.as_ref()),
+            ]);
+        }
         match self.scenario {
             Some(_) => command_line::with_arguments(&[format!("--scenario {}.toml", self.number)]),
             None => self.finding.command.clone(),
@@ -160,6 +173,9 @@ impl Letter<'_> {
         let Some(scenario) = &self.scenario else {
             return "This repeats the simulated run exactly.".to_owned();
         };
+        if self.has_harness_image {
+            return "Run this in the folder of the search. It repeats the run exactly, in the image that made it.".to_owned();
+        }
         let mut text = format!("Save the scenario as {}.toml. ", self.number);
         text += if self.finding.shrunk.is_some() { "It is shrunk. " } else { "It is not shrunk. " };
         text += if self.finding.is_sealed() {

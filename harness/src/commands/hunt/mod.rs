@@ -23,7 +23,9 @@ mod explain;
 mod finding;
 mod findings;
 mod goals;
+mod junit;
 mod letter;
+mod merge;
 mod page;
 mod preflight;
 mod reach;
@@ -38,5 +40,7 @@ mod summary;
 mod sweep;
 mod trial;
 
+pub(crate) use command::{GROUP, HuntExtras, run_with};
 pub use command::{HuntArgs, run};
-pub(crate) use command::{HuntExtras, run_with};
+pub(crate) use finding::kind as violation_kind;
+pub(crate) use merge::merge;

@@ -17,12 +17,13 @@ pub(super) const FUNCTIONS: &str = "functions.txt";
 const NAMES_MAX: (usize, usize) = (60, 8_000);
 
 /// Renders the page. The functions and the pages of findings are there once the search `has_ended`.
-pub(super) fn render(state: &State, gaps: &[Gap], has_ended: bool) -> String {
+pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String {
     let (State { system, findings, .. }, runs, news) = (state, state.effort(), state.curve());
     let title = format!("{} in {system}", words::counted(findings.0.len() as u64, "finding"));
     let most = news.iter().max().unwrap_or(&0);
     let body = html! {
         header.hero { p.run { "Breakwater hunt" } h1 { (title) } p.summary { "Runs: " (runs) "." } }
+        @if let Some(merged) = &state.merged { (merged.section()) }
         @for (number, found) in (1..).zip(&findings.0) { (finding(number, found, has_ended)) }
         @if let Some(totals) = state.goals.totals() {
             section #assertions {
@@ -149,7 +150,7 @@ fn command(text: &str) -> Markup {
     }
 }
 
-fn gap(gap: &Gap) -> Markup {
+fn gap(gap: &Gap<'_>) -> Markup {
     html! {
         tr {
             th scope="row" { (gap.fault) }

@@ -6,6 +6,8 @@ use sealed::events::Observed;
 use sealed::functions;
 use serde::{Deserialize, Serialize};
 
+use super::merge::join_maps;
+
 /// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
 /// and tell nothing.
 const ORDINARY: (f64, u32) = (0.6, 8);
@@ -60,6 +62,19 @@ impl Reach {
                 own.into_iter().map(|function| (functions::id(&function.name), function.name)),
             );
         }
+    }
+
+    /// Takes the names of functions from a [`Reach::listing`].
+    pub(super) fn learn_names(&mut self, listing: &str) {
+        let names = listing.lines().filter_map(|line| Some(line.split_once('\t')?.1));
+        self.names.extend(names.map(|name| (functions::id(name), name.to_owned())));
+    }
+
+    pub(super) fn join(&mut self, other: Reach) {
+        self.programs.extend(other.programs);
+        self.runs = self.runs.max(other.runs);
+        join_maps(&mut self.counts, other.counts, |own, other| *own = other.max(*own));
+        self.ordinary.extend(other.ordinary);
     }
 
     pub(super) fn name(&self, function: u64) -> Option<&str> {

@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use sealed::events::Kind;
 use serde::{Deserialize, Serialize};
 
+use super::merge::join_maps;
 use super::trial::Trial;
 
 /// Most runs that are kept.
@@ -68,6 +69,19 @@ impl Routes {
                 (0..).zip(&self.routes).map(|(position, route)| (position, self.worth(route)));
             let least = worths.min_by(|one, other| one.1.total_cmp(&other.1));
             self.routes.remove(least.map_or(0, |(position, _)| position));
+        }
+    }
+
+    pub(super) fn join(&mut self, other: Routes) {
+        join_maps(&mut self.crashes, other.crashes, |own, other| *own = own.max(other));
+        for route in other.routes {
+            if !self
+                .routes
+                .iter()
+                .any(|known| known.seed == route.seed && known.trial == route.trial)
+            {
+                self.add(route);
+            }
         }
     }
 

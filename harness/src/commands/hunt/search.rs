@@ -19,6 +19,7 @@ use super::costs::Costs;
 use super::coverage::{Coverage, Gap};
 use super::finding::Finding;
 use super::findings::Findings;
+use super::merge::join_maps;
 use super::reach::Reach;
 use super::sites::{Sites, Source};
 use super::space::Space;
@@ -60,6 +61,8 @@ const WORTH_MAX: usize = 50;
 pub(super) const REACHED: &str = "assertion ";
 /// The sealed world is given up after so many failed runs in a row, or if the first one fails.
 const SEALED_FAILURES_MAX: u32 = 3;
+/// Most runs to vary that a merged search keeps.
+const MERGED_PARENTS_MAX: usize = 1_000;
 
 /// The inputs of a search.
 pub(super) struct Plan {
@@ -390,12 +393,35 @@ impl Search {
     }
 
     /// The combinations that no run has reached.
-    pub(super) fn gaps(&self, corpus: &Corpus) -> Vec<Gap> {
+    pub(super) fn gaps(&self, corpus: &Corpus) -> Vec<Gap<'static>> {
         corpus.coverage.gaps(&self.plan.space.faults(World::Real), &self.workloads)
     }
 }
 
 impl Corpus {
+    /// Adds the knowledge of another shard.
+    pub(super) fn join(&mut self, other: Corpus) {
+        self.coverage.join(other.coverage);
+        self.behaviours.extend(other.behaviours);
+        if other.trials > self.trials {
+            self.trials = other.trials;
+            self.swept = other.swept;
+            self.repeated = other.repeated;
+        }
+        join_maps(&mut self.trials_with, other.trials_with, |own, other| *own = other.max(*own));
+        self.costs.join(other.costs);
+        self.reach.join(other.reach);
+        self.sites.join(other.sites);
+        for parent in other.parents {
+            match self.parents.iter_mut().find(|known| known.trial == parent.trial) {
+                Some(known) => known.weight = known.weight.min(parent.weight),
+                None => self.parents.push(parent),
+            }
+        }
+        self.parents.sort_by(|one, other| other.weight.total_cmp(&one.weight));
+        self.parents.truncate(MERGED_PARENTS_MAX);
+    }
+
     /// Learns the functions and the sites of a sealed run, given its seed and seconds. One with a violation gives no sites, because
     /// strikes would repeat it. Returns the worth of what was new, in behaviours.
     pub(super) fn observe(

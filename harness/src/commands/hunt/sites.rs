@@ -14,6 +14,7 @@ use sealed::events::{self, Call, Event, Kind, Observed};
 use sealed::functions;
 use serde::{Deserialize, Serialize};
 
+use super::merge::join_maps;
 use super::reach::Reach;
 use super::routes::{Route, Routes, Stop};
 use super::trial::Trial;
@@ -303,6 +304,21 @@ impl Sites {
         let site = self.sites.get_mut(&key)?;
         site.tries += 1.0;
         Some((key, site.clone()))
+    }
+
+    pub(super) fn join(&mut self, mut other: Sites) {
+        let mut room = SITES_MAX.saturating_sub(self.sites.len());
+        other.sites.retain(|key, _| {
+            self.sites.contains_key(key) || room.checked_sub(1).map(|less| room = less).is_some()
+        });
+        join_maps(&mut self.sites, other.sites, |own, other| {
+            own.runs = own.runs.max(other.runs);
+            own.tries = own.tries.max(other.tries);
+            if other.example.trial.steps.len() < own.example.trial.steps.len() {
+                own.example = other.example;
+            }
+        });
+        self.routes.join(other.routes);
     }
 
     /// Adds to the number of strikes at a site.

@@ -11,6 +11,7 @@ use super::finding::Finding;
 use super::findings::Findings;
 use super::goals::Goals;
 use super::search::Corpus;
+use crate::commands::shards::Merged;
 use crate::commands::suite::ending;
 use crate::usage::BadUsage;
 
@@ -53,12 +54,19 @@ pub(super) struct State {
     pub(super) goals: Goals,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) origin: Option<Origin>,
+    /// The kinds of fault and the workloads from which it draws.
+    #[serde(default)]
+    pub(super) faults: Vec<String>,
+    #[serde(default)]
+    pub(super) workloads: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) merged: Option<Merged>,
 }
 
 /// The search from which this one started.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Origin {
-    /// The name of its folder, which is beside that of this search.
+    /// The name of its folder, among the searches in a folder of results.
     pub(super) name: String,
     /// Number of simulated clusters in it and in its own origins.
     simulated: u64,
@@ -101,7 +109,25 @@ impl State {
         self.origin.as_ref().map_or(&[], |origin| &origin.findings)
     }
 
+    /// Adds another shard, which ran at the same time.
+    pub(super) fn join(&mut self, other: State) {
+        self.seconds = self.seconds.max(other.seconds);
+        self.runs += other.runs;
+        self.failed += other.failed;
+        self.unknown += other.unknown;
+        self.simulated += other.simulated;
+        self.novelties.extend(other.novelties);
+        self.findings.join(other.findings);
+        self.corpus.join(other.corpus);
+        self.goals.join(other.goals);
+    }
+
     pub(super) fn exit_code(&self) -> i32 {
+        Merged::exit_code(self.merged.as_ref(), self.exit_code_of_runs())
+    }
+
+    /// The exit code, even if shards are missing.
+    pub(super) fn exit_code_of_runs(&self) -> i32 {
         match self.findings.0.len() {
             0 if self.runs == 0 => exit_code::UNKNOWN,
             0 if self.failed == self.runs => exit_code::HARNESS_FAILURE,
@@ -122,7 +148,7 @@ impl State {
     /// Reads the state of the search in this folder.
     pub(super) fn read(folder: &Path) -> Result<State, BadUsage> {
         let path = folder.join(FILE);
-        State::read_file(&path).map_err(|reason| {
+        State::read_file(folder).map_err(|reason| {
             BadUsage(format!(
                 "read {}: {reason}\nhint: --continue needs the folder of a search, such as \
                 results/hunt/<date>",
@@ -136,11 +162,11 @@ impl State {
         let path = Some(folder.join(FILE)).filter(|path| path.exists())?;
         let warn =
             |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
-        State::read_file(&path).map_err(warn).ok()
+        State::read_file(folder).map_err(warn).ok()
     }
 
-    fn read_file(path: &Path) -> anyhow::Result<State> {
-        let state: State = serde_json::from_slice(&std::fs::read(path)?)?;
+    pub(super) fn read_file(folder: &Path) -> anyhow::Result<State> {
+        let state: State = serde_json::from_slice(&std::fs::read(folder.join(FILE))?)?;
         anyhow::ensure!(state.format == FORMAT, "its format {} is not known", state.format);
         Ok(state)
     }

@@ -14,6 +14,7 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
     let mut summary =
         JobSummary::new(&format!("{} Search of {}: {word}", sign(verdict), state.system));
     summary.paragraph(&format!("Runs: {}.", state.effort()));
+    state.merged.iter().for_each(|merged| merged.add_to(&mut summary));
 
     let prefix = format!("{}/", working_folder.display());
     let mut new = Vec::new();

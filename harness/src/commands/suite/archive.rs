@@ -49,14 +49,15 @@ pub(crate) fn export(folder: &SuiteFolder, site: &SuiteFolder) -> anyhow::Result
 
 fn night(name: String, record: &Record) -> Night {
     let failures = record.failures();
-    let repetitions = record.runs.iter().filter(|run| run.repetition);
+    let alike = failures.iter().flat_map(|failure| failure.alike.iter().copied());
+    let further = alike.chain(record.runs.iter().filter(|run| run.repetition));
     Night {
         name,
         ending: record.ending(),
         totals: record.totals(),
-        failures: failures.iter().map(|run| run.title()).collect(),
-        runs: failures.iter().filter_map(|run| run.folder.clone()).collect(),
-        further_runs: repetitions.filter_map(|run| run.folder.clone()).collect(),
+        failures: failures.iter().map(|failure| failure.run.title()).collect(),
+        runs: failures.iter().filter_map(|failure| failure.run.folder.clone()).collect(),
+        further_runs: further.filter_map(|run| run.folder.clone()).collect(),
     }
 }
 

@@ -5,21 +5,26 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use nemesis::fault::parse_faults;
 use platform::output;
 use report::{exit_code, words};
 
 use super::definition::{self, BUILT_IN, Suite};
 use super::execute::{End, Job, Limits, execute, expected};
 use super::folder::{SuiteFolder, SuiteRunFolder};
-use super::record::{Case, FORMAT, Record, Skipped, ending};
+use super::record::{Case, FORMAT, Failure, Record, Skipped, ending};
 use super::rounds::{Rounds, failed_seeds};
-use super::{order, select, summary};
+use super::{order, select, split, summary};
+use crate::commands::shards::privileges::Needs;
+use crate::commands::shards::{ShardArgs, ShardRecord, ShardRun};
 use crate::run::child_runs::ChildRuns;
 use crate::run::subject::Subject;
 use crate::usage::{BadUsage, check_bug, duration};
 
 /// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
+/// Most failures that the last lines name.
+const FAILURES_SHOWN: usize = 200;
 
 /// Options of `suite`.
 #[derive(Debug, Args)]
@@ -56,6 +61,8 @@ pub(crate) struct SuiteExtras {
     /// Plant a defect in the store in every run; see `list bugs`
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
+    #[command(flatten)]
+    shard: ShardArgs,
 }
 
 /// Makes the runs of a suite, and writes its page. Returns the worst exit code.
@@ -79,18 +86,37 @@ pub(crate) fn run_with(args: &SuiteArgs, extras: &SuiteExtras) -> anyhow::Result
             case.arguments.push(format!("--bug={bug}"));
         }
     }
-    let skipped = match &extras.adapter {
-        Some(path) => select::for_system(&mut suite, &Subject::of_file(path, &args.out)?)?,
+    let subject =
+        extras.adapter.as_deref().map(|path| Subject::of_file(path, &args.out)).transpose()?;
+    let skipped = match &subject {
+        Some(subject) => select::for_system(&mut suite, subject)?,
         None => Vec::new(),
     };
+    let plan = split::plan(&suite.cases);
+    if let Some(shard) = extras.shard.shard {
+        suite.cases = split::cases_of(shard, &suite.cases)?;
+    }
     if args.list {
         output::result(&(listing(&suite) + &skipped_lines(&skipped)));
         return Ok(exit_code::VALID);
     }
     let has_external = has_external_cluster(&suite.cases, &args.out)?;
-    let suite_folder = SuiteFolder::new(&args.out, &suite.name)?;
+    let nights = SuiteFolder::new(extras.shard.earlier(&args.out), &suite.name)?;
+    let system = subject.as_ref().map(|subject| subject.description.as_ref());
+    let shard = extras.shard.shard.map(|shard| ShardRecord::new(&suite.name, shard, plan, system));
+    if shard.is_some() && !has_external {
+        needs(&suite.cases).check(&args.out)?;
+    }
+    let suite_folder =
+        shard.as_ref().map_or_else(|| Ok(nights.clone()), |shard| shard.home(&args.out))?;
     let mut earlier = suite_folder.all();
-    let (run_folder, mut record) = begin(args, &suite, &suite_folder, &mut earlier)?;
+    let is_fresh =
+        args.fresh || shard.as_ref().is_some_and(|shard| shard.unfinished(&suite_folder).is_none());
+    let (run_folder, mut record) = begin(args, is_fresh, &suite, &suite_folder, &mut earlier)?;
+    let shard = shard.map(|shard| ShardRun::begin(&run_folder.path, shard)).transpose()?;
+    // A shard learns from merged nights, and its page links to its own earlier runs.
+    let merged_nights = shard.as_ref().map(|_| nights.all());
+    let history = merged_nights.as_ref().unwrap_or(&earlier);
     record.skipped = skipped;
     let side_by_side = match args.jobs {
         // Its runs would meet in one cluster.
@@ -108,17 +134,20 @@ pub(crate) fn run_with(args: &SuiteArgs, extras: &SuiteExtras) -> anyhow::Result
     let limits = Limits {
         is_search: false,
         side_by_side,
-        deadline: args.budget.map(|budget| Instant::now() + budget),
+        is_shard: shard.is_some(),
+        deadline: args.budget.map(|budget| {
+            Instant::now() + shard.as_ref().map_or(budget, |shard| shard.left_of(budget))
+        }),
         grace: None,
         reruns: suite.reruns,
     };
-    let cases: Vec<Case> = order::order(&record.cases, earlier.iter().map(|(_, record)| record))
+    let cases: Vec<Case> = order::order(&record.cases, history.iter().map(|(_, record)| record))
         .into_iter()
         .map(|position| record.cases[position].clone())
         .collect();
     // With a given seed, or without a budget, the runs must not depend on earlier results.
     let retries = args.budget.is_some() && args.seed.is_none();
-    let mut first = if retries { failed_seeds(&cases, &earlier) } else { Vec::new() };
+    let mut first = if retries { failed_seeds(&cases, history) } else { Vec::new() };
     let mut rounds = Rounds::new(cases, record.seed);
     first.extend(rounds.next_round());
     // A continued suite makes no run twice, in any round: the two would share a folder.
@@ -135,6 +164,7 @@ pub(crate) fn run_with(args: &SuiteArgs, extras: &SuiteExtras) -> anyhow::Result
     let end = execute(&runs, &run_folder.path, first, limits, more, |run| {
         record.runs.push(run);
         run_folder.save(&record).map_err(std::io::Error::other)?;
+        shard.iter().try_for_each(|shard| shard.save(false)).map_err(std::io::Error::other)?;
         suite_folder.write_pages(&run_folder, &record, &earlier).map_err(std::io::Error::other)
     })?;
     if end == End::Finished {
@@ -142,21 +172,36 @@ pub(crate) fn run_with(args: &SuiteArgs, extras: &SuiteExtras) -> anyhow::Result
     }
     run_folder.save(&record)?;
     suite_folder.write_pages(&run_folder, &record, &earlier)?;
-    summary::render(&record, &earlier).publish(&run_folder.path)?;
+    summary::render(&record, history).publish(&run_folder.path)?;
     output::result(&last_lines(&record, &run_folder, end));
-    Ok(record.exit_code())
+    shard.map_or(Ok(record.exit_code()), |shard| shard.end(end, record.exit_code()))
+}
+
+/// The parts of the machine that these cases use.
+fn needs(cases: &[Case]) -> Needs {
+    let mut needs = Needs::default();
+    for case in cases {
+        if case.option("world") == Some("sealed") {
+            needs.add_sealed_runs();
+        } else if case.option("platform") != Some("loopback") {
+            // The run itself reports an unknown fault.
+            needs.add_real_runs(parse_faults(&case.faults).unwrap_or_default());
+        }
+    }
+    needs
 }
 
 /// Continues the latest run of the suite if it was stopped and has the same cases, or starts a new
 /// one. A continued run is taken out of `earlier`.
 fn begin(
     args: &SuiteArgs,
+    is_fresh: bool,
     suite: &Suite,
     suite_folder: &SuiteFolder,
     earlier: &mut Vec<(String, Record)>,
 ) -> anyhow::Result<(SuiteRunFolder, Record)> {
     if let Some((_, newest)) = earlier.first()
-        && !args.fresh
+        && !is_fresh
         && newest.finished.is_none()
         && newest.cases == suite.cases
         && args.seed.is_none_or(|seed| seed == newest.seed)
@@ -174,16 +219,14 @@ fn begin(
         started: now,
         version: crate::host::version(),
         seed: args.seed.unwrap_or_else(crate::run::options::random_seed),
-        finished: None,
         cases: suite.cases.clone(),
-        runs: Vec::new(),
-        skipped: Vec::new(),
+        ..Record::default()
     };
     run_folder.save(&record)?;
     Ok((run_folder, record))
 }
 
-fn now() -> String {
+pub(super) fn now() -> String {
     jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
@@ -237,23 +280,39 @@ fn listing(suite: &Suite) -> String {
     text
 }
 
-/// The final lines.
-fn last_lines(record: &Record, run_folder: &SuiteRunFolder, end: End) -> String {
-    let [valid, invalid, other] = record.counts();
-    let mut text = skipped_lines(&record.skipped);
-    for run in record.failures() {
+/// The lines about the runs that were not valid.
+pub(super) fn failure_lines(record: &Record) -> String {
+    let failures = record.failures();
+    let mut text = String::new();
+    for Failure { run, repetitions: (again, times), alike } in failures.iter().take(FAILURES_SHOWN)
+    {
         let word = ending(run.exit_code).1;
         text.push_str(&format!(
             "{word}: {} seed {}\n  repeat: {}\n",
             run.case, run.seed, run.command
         ));
         if run.exit_code == exit_code::INVALID {
-            let (again, times) = record.repetitions(run);
             text.push_str(&format!(
                 "  with the same inputs again: invalid {again} of {times} times\n"
             ));
         }
+        if !alike.is_empty() {
+            text.push_str(&format!(
+                "  {} with this kind of violation\n",
+                words::counted(alike.len() as u64, "further run")
+            ));
+        }
     }
+    if failures.len() > FAILURES_SHOWN {
+        text.push_str(&format!("and {} more in junit.xml\n", failures.len() - FAILURES_SHOWN));
+    }
+    text
+}
+
+/// The final lines.
+fn last_lines(record: &Record, run_folder: &SuiteRunFolder, end: End) -> String {
+    let [valid, invalid, other] = record.counts();
+    let mut text = skipped_lines(&record.skipped) + &failure_lines(record);
     let not_run = record.not_run().len();
     if not_run > 0 {
         let cases = words::counted(not_run as u64, "case");

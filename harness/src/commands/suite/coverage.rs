@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
-use report::coverage::Place;
+use report::coverage::{CoverageCell, Place};
 use report::words;
 
 use super::record::Record;
@@ -71,7 +71,7 @@ fn count(met: Option<&(u64, u64)>) -> String {
 
 fn met(record: &Record) -> Met {
     let mut met = Met::new();
-    for cell in record.runs.iter().flat_map(|run| &run.coverage) {
+    for cell in record.runs.iter().flat_map(|run| &run.coverage).chain(&record.coverage) {
         let places = met.entry((cell.fault.clone(), cell.f.clone())).or_default();
         let (in_flight, started) = places.entry(cell.place).or_default();
         *in_flight += cell.in_flight;
@@ -80,10 +80,28 @@ fn met(record: &Record) -> Met {
     met
 }
 
+/// One cell for each combination.
+pub(super) fn sum(cells: impl Iterator<Item = CoverageCell>) -> Vec<CoverageCell> {
+    let mut sums: BTreeMap<(String, String, Place), [u64; 3]> = BTreeMap::new();
+    for CoverageCell { fault, f, place, in_flight, started, ok } in cells {
+        let sums = sums.entry((fault, f, place)).or_default();
+        sums.iter_mut()
+            .zip([in_flight, started, ok])
+            .for_each(|(sum, count)| *sum = sum.saturating_add(count));
+    }
+    let cell = |((fault, f, place), [in_flight, started, ok]): (_, [u64; 3])| CoverageCell {
+        fault,
+        f,
+        place,
+        in_flight,
+        started,
+        ok,
+    };
+    sums.into_iter().map(cell).collect()
+}
+
 #[cfg(test)]
 mod tests {
-    use report::coverage::CoverageCell;
-
     use super::super::record::fixtures::{case, record, run};
     use super::*;
 
@@ -101,7 +119,10 @@ mod tests {
         let mut runs = vec![run(&kill, 1, 0), run(&kill, 2, 0)];
         runs[0].coverage = vec![cell(Place::Leader, 0), cell(Place::Follower, 0)];
         runs[1].coverage = vec![cell(Place::Leader, 3), cell(Place::Follower, 0)];
+        let summed = sum(runs.iter().flat_map(|run| run.coverage.clone()));
+        let merged = Record { coverage: summed, ..Record::default() };
         let page = section(&record(vec![kill], runs)).into_string();
+        assert_eq!(section(&merged).into_string(), page);
         assert!(page.contains("Never exercised: 1"), "{page}");
         assert!(page.contains("kill x write on a follower, hit"), "{page}");
         assert!(page.contains("3 + 0"), "{page}");

@@ -51,12 +51,21 @@ pub(crate) struct Limits {
     /// Whether these are the many runs of a search, which tells of them itself, and whose sealed
     /// runs take a few seconds.
     pub(crate) is_search: bool,
+    /// Whether a run that a stop has cut short counts only if it is invalid, because a scheduler will
+    /// run the command again.
+    pub(crate) is_shard: bool,
 }
 
 impl Limits {
     /// One run after the other, each to its end, and without repetitions.
-    pub(crate) const ONE_AT_A_TIME: Limits =
-        Limits { side_by_side: 1, deadline: None, grace: None, reruns: 0, is_search: false };
+    pub(crate) const ONE_AT_A_TIME: Limits = Limits {
+        side_by_side: 1,
+        deadline: None,
+        grace: None,
+        reruns: 0,
+        is_search: false,
+        is_shard: false,
+    };
 
     /// The signals for late runs, in the order of their times.
     fn late_signals(&self) -> impl Iterator<Item = (Instant, Signal)> {
@@ -117,7 +126,9 @@ pub(crate) fn execute(
         }
         pool.wait(late_signals.peek().map(|&(time, _)| time))?;
         while let Some((running, run)) = pool.take_ended() {
-            if run.exit_code == exit_code::INTERRUPTED_TWICE && pool.is_stopped() {
+            let is_made_again =
+                limits.is_shard && run.interrupted && run.exit_code != exit_code::INVALID;
+            if is_made_again || run.exit_code == exit_code::INTERRUPTED_TWICE && pool.is_stopped() {
                 continue;
             }
             if run.exit_code == exit_code::INVALID && !running.job.repetition {

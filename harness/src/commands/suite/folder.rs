@@ -22,7 +22,7 @@ pub(crate) struct FolderError {
 }
 
 /// The folder with all runs of a suite.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct SuiteFolder {
     root: PathBuf,
 }
@@ -118,17 +118,17 @@ pub(crate) fn date_and_number(name: &str) -> (&str, u16) {
 
 impl SuiteRunFolder {
     fn read(&self) -> Option<Record> {
-        let path = self.path.join("record.json");
-        let reason = match std::fs::read(&path).map(|text| serde_json::from_slice::<Record>(&text))
-        {
-            Ok(Ok(record)) if record.format == FORMAT => return Some(record),
-            Ok(Ok(record)) => format!("its format {} is not known", record.format),
-            Ok(Err(error)) => error.to_string(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
-            Err(error) => error.to_string(),
-        };
-        output::note(&format!("warning: {} is ignored: {reason}", path.display()));
-        None
+        let path = Some(self.path.join("record.json")).filter(|path| path.exists())?;
+        let warn =
+            |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
+        self.try_read().map_err(warn).ok()
+    }
+
+    pub(super) fn try_read(&self) -> anyhow::Result<Record> {
+        let record: Record =
+            serde_json::from_slice(&std::fs::read(self.path.join("record.json"))?)?;
+        anyhow::ensure!(record.format == FORMAT, "its format {} is not known", record.format);
+        Ok(record)
     }
 
     /// Writes the record atomically.

@@ -1,5 +1,7 @@
 //! `index.html`: an overview of one run of a suite.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 use report::html::{document, verdict_class, verdict_mark};
 use report::terminal::verdict_word;
@@ -7,11 +9,15 @@ use report::{exit_code, words};
 use workloads::checker::Verdict;
 
 use super::coverage;
-use super::record::{Case, Record, RunRecord, ending};
+use super::record::{Failure, Record, RunRecord, ending};
 
 const OWN_STYLE: &str = include_str!("index.css");
 /// Number of suite runs in the trend.
 const TREND_MAX: usize = 14;
+/// Most failures, further runs of a failure, and rows of a table. `junit.xml` has all runs.
+const FAILURES_MAX: usize = 200;
+const ALIKE_MAX: usize = 10;
+const ROWS_MAX: usize = 1_000;
 
 /// The page with all runs of a suite, newest first, with the names of their folders.
 pub(super) fn render_suite_runs<'a>(
@@ -53,6 +59,7 @@ pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> String {
         &title,
         html! {
             (hero(record))
+            @if let Some(merged) = &record.merged { (merged.section()) }
             (failures(record))
             (matrix(record))
             (coverage::section(record))
@@ -99,21 +106,43 @@ fn failures(record: &Record) -> Markup {
         @if !failed.is_empty() {
             section #failures {
                 h2 { "Runs that were not valid" }
-                @for run in failed {
+                @for Failure { run, repetitions: (again, times), alike } in failed.iter().take(FAILURES_MAX) {
                     article class={ "failure " (verdict_class(ending(run.exit_code).0)) } {
                         h3 { span.word { (ending(run.exit_code).1) } ": " (run.case) ", seed " (run.seed) }
                         p { (run.summary) }
                         @if run.exit_code == exit_code::INVALID {
-                            @let (again, times) = record.repetitions(run);
                             p { "With the same inputs again: invalid " (again) " of " (times) " times." }
                         }
                         p.command { code { (run.command) } }
                         @if let Some(folder) = &run.folder {
                             p { a href=(report_link(folder)) { "Report" } }
                         }
+                        @if !alike.is_empty() { (further_runs(alike)) }
                     }
                 }
+                (left_out(failed.len(), FAILURES_MAX, "failure"))
             }
+        }
+    }
+}
+
+fn further_runs(runs: &[&RunRecord]) -> Markup {
+    html! {
+        p { (words::counted(runs.len() as u64, "further run")) " with this kind of violation:" }
+        ul.plain { @for run in runs.iter().take(ALIKE_MAX) {
+            li { @match &run.folder {
+                Some(folder) => a href=(report_link(folder)) { (run.title()) },
+                None => (run.title()),
+            } }
+        } }
+        (left_out(runs.len(), ALIKE_MAX, "run"))
+    }
+}
+
+fn left_out(count: usize, shown: usize, noun: &str) -> Markup {
+    html! {
+        @if count > shown {
+            p.note { "junit.xml has " (words::counted((count - shown) as u64, &format!("further {noun}"))) "." }
         }
     }
 }
@@ -122,15 +151,16 @@ fn failures(record: &Record) -> Markup {
 fn matrix(record: &Record) -> Markup {
     let mut columns: Vec<&str> = Vec::new();
     let mut rows: Vec<(&str, &str)> = Vec::new();
+    let mut cells: BTreeMap<(&str, &str), BTreeMap<&str, &str>> = BTreeMap::new();
     for case in &record.cases {
         if !columns.contains(&case.faults.as_str()) {
             columns.push(&case.faults);
         }
         let row = (case.workload.as_str(), case.variant.as_str());
-        if !rows.contains(&row) {
-            rows.push(row);
-        }
+        rows.extend((!cells.contains_key(&row)).then_some(row));
+        cells.entry(row).or_default().insert(&case.faults, &case.id);
     }
+    let by_case = record.by_case();
     html! {
         section #matrix {
             h2 { "Matrix" }
@@ -141,24 +171,24 @@ fn matrix(record: &Record) -> Markup {
                         @for faults in &columns { th scope="col" { (faults.replace(',', ", ")) } }
                     } }
                     tbody {
-                        @for (workload, variant) in rows {
+                        @for &(workload, variant) in rows.iter().take(ROWS_MAX) {
                             tr {
                                 th scope="row" {
                                     (workload)
                                     @if !variant.is_empty() { span.variant { (variant) } }
                                 }
                                 @for faults in &columns {
-                                    @let case = record.cases.iter().find(|case| {
-                                        case.workload == workload && case.variant == variant
-                                            && case.faults == *faults
-                                    });
-                                    (cell(record, case))
+                                    @match cells[&(workload, variant)].get(faults) {
+                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice))),
+                                        None => td.none {},
+                                    }
                                 }
                             }
                         }
                     }
                 }
             }
+            (left_out(rows.len(), ROWS_MAX, "row"))
             p.note {
                 "A cell: the worst verdict, how many seeds were run, the share of time in which \
                 the system served, the 99th percentile of latency, and the longest time from a \
@@ -168,9 +198,7 @@ fn matrix(record: &Record) -> Markup {
     }
 }
 
-fn cell(record: &Record, case: Option<&Case>) -> Markup {
-    let Some(case) = case else { return html! { td.none {} } };
-    let runs: Vec<&RunRecord> = record.runs_of(&case.id).collect();
+fn cell(runs: &[&RunRecord]) -> Markup {
     if runs.is_empty() {
         return html! { td.none { "not run" } };
     }
@@ -218,7 +246,8 @@ fn not_run(record: &Record) -> Markup {
         @if !missing.is_empty() {
             section #not-run {
                 h2 { "Not run, out of time " span.muted { (missing.len()) " of " (record.cases.len()) } }
-                ul.plain { @for case in missing { li { (case.id) } } }
+                ul.plain { @for case in missing.iter().take(ROWS_MAX) { li { (case.id) } } }
+                (left_out(missing.len(), ROWS_MAX, "case"))
             }
         }
         @if !record.skipped.is_empty() {
@@ -287,6 +316,10 @@ fn trend_row(record: &Record, link: Option<String>) -> Markup {
 }
 
 fn all_runs(record: &Record) -> Markup {
+    let mut runs = Vec::from_iter(&record.runs);
+    if runs.len() > ROWS_MAX {
+        runs.sort_by_key(|run| run.exit_code == exit_code::VALID);
+    }
     html! {
         section #runs {
             h2 { "All runs" }
@@ -297,7 +330,7 @@ fn all_runs(record: &Record) -> Markup {
                         th { "served" } th { "p99" } th { "recovery" } th { "took" }
                     } }
                     tbody {
-                        @for run in &record.runs {
+                        @for run in runs.iter().take(ROWS_MAX) {
                             tr {
                                 th scope="row" { (run.case) @if run.repetition { span.variant { "again" } } }
                                 td { (run.seed) }
@@ -320,6 +353,7 @@ fn all_runs(record: &Record) -> Markup {
                     }
                 }
             }
+            (left_out(runs.len(), ROWS_MAX, "run"))
         }
     }
 }

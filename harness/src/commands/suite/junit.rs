@@ -16,11 +16,12 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
             workloads.push(&case.workload);
         }
     }
+    let by_case = record.by_case();
     for workload in workloads {
         let mut suite = TestSuite::new(workload);
         for case in record.cases.iter().filter(|case| case.workload == workload) {
-            let mut runs = record.runs_of(&case.id).peekable();
-            if runs.peek().is_none() {
+            let runs = by_case.get(case.id.as_str()).map_or(&[][..], Vec::as_slice);
+            if runs.is_empty() {
                 let mut status = TestCaseStatus::skipped();
                 status.set_message("not run, out of time");
                 suite.add_test_case(TestCase::new(case.id.as_str(), status));
@@ -40,6 +41,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         }
         report.add_test_suite(suite);
     }
+    report.add_test_suites(record.merged.iter().map(|merged| merged.test_suite()));
     report.to_string().map(|xml| ::record::output::printable(&xml))
 }
 
@@ -57,7 +59,7 @@ fn test_case(run: &RunRecord) -> TestCase {
     let again = if run.repetition { " (again)" } else { "" };
     let mut case = TestCase::new(format!("{} seed {}{again}", run.case, run.seed), status);
     case.set_classname("run");
-    case.set_time(Duration::from_secs_f64(run.seconds.max(0.0)));
+    case.set_time(Duration::try_from_secs_f64(run.seconds).unwrap_or_default());
     case
 }
 

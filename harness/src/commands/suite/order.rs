@@ -3,7 +3,7 @@
 //! Cases that failed recently come first, then those that were never run (because they are new or
 //! were changed), then those that were not run for the longest time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use report::exit_code;
 
@@ -21,9 +21,10 @@ pub(super) fn order<'a>(
     let mut last_run: BTreeMap<&str, &str> = BTreeMap::new();
     let mut failed: BTreeMap<&str, usize> = BTreeMap::new();
     for (age, suite_run) in suite_runs.into_iter().enumerate() {
+        let unchanged = suite_run.cases.iter().filter(|case| cases.contains(case));
+        let unchanged = BTreeSet::from_iter(unchanged.map(|case| &case.id));
         for run in &suite_run.runs {
-            let unchanged = |case: &Case| case.id == run.case && cases.contains(case);
-            if suite_run.cases.iter().any(unchanged) {
+            if unchanged.contains(&run.case) {
                 let newest = last_run.entry(&run.case).or_default();
                 *newest = (*newest).max(&run.started);
             }

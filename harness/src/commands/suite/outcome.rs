@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 use nemesis::record::FaultOutcome;
 use report::numbers::{LatencyRow, LatencyScope, longest_recovery};
 use report::{exit_code, recorded_run};
+use workloads::checker::Verdict;
 
 use super::record::RunRecord;
+use crate::commands::hunt::violation_kind;
 use crate::run::command_line;
 use crate::run::pool::ChildRun;
 
@@ -43,10 +45,16 @@ pub(super) fn outcome(root: &Path, out: &Path, run: ChildRun, ended: Ended) -> R
         operations: 0,
         faults_installed: 0,
         coverage: Vec::new(),
+        violation: None,
     };
     if let Some(results) = results {
         record.coverage.clone_from(&results.coverage);
         record.summary = results.summary.clone();
+        record.violation = results
+            .checks
+            .iter()
+            .find(|check| check.verdict == Verdict::Invalid)
+            .map(violation_kind);
         let share = results.availability.overall;
         record.availability =
             (share.windows > 0).then(|| share.available as f64 / share.windows as f64);

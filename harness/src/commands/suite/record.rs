@@ -1,9 +1,13 @@
 //! `record.json`: the progress of a suite. It is written after every run.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use report::coverage::CoverageCell;
 use report::{exit_code, words};
 use serde::{Deserialize, Serialize};
 use workloads::checker::Verdict;
+
+use crate::commands::shards::Merged;
 
 /// Version of `record.json`.
 pub(super) const FORMAT: u32 = 1;
@@ -57,7 +61,7 @@ impl Case {
 }
 
 /// The record of a suite.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Record {
     /// [`FORMAT`].
     pub(super) format: u32,
@@ -74,6 +78,11 @@ pub(super) struct Record {
     pub(super) runs: Vec<RunRecord>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) skipped: Vec<Skipped>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) merged: Option<Merged>,
+    /// The sum of the coverage of merged runs, which have none of their own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) coverage: Vec<CoverageCell>,
 }
 
 /// A case that the system of `--adapter` cannot have.
@@ -122,6 +131,18 @@ pub(crate) struct RunRecord {
     /// Combinations of fault, operation and node.
     #[serde(default)]
     pub(crate) coverage: Vec<CoverageCell>,
+    /// The kind of its first violation, as a search tells findings apart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) violation: Option<String>,
+}
+
+/// A run that was not valid.
+pub(super) struct Failure<'a> {
+    pub(super) run: &'a RunRecord,
+    /// The number of its repetitions that were invalid too, and of all of them.
+    pub(super) repetitions: (usize, usize),
+    /// In a merged night, the further runs with the same kind of violation.
+    pub(super) alike: Vec<&'a RunRecord>,
 }
 
 impl RunRecord {
@@ -131,15 +152,14 @@ impl RunRecord {
     }
 }
 
-/// The worst run of a case in the newest of these records that has a run of it.
-pub(super) fn last_result<'a>(
-    earlier: &'a [(String, Record)],
-    case: &'a str,
-) -> Option<&'a RunRecord> {
-    earlier.iter().find_map(|(_, record)| {
-        let worst = exit_code::worst(record.runs_of(case).map(|run| run.exit_code));
-        record.runs_of(case).find(|run| run.exit_code == worst)
-    })
+/// For each case, its worst run in the newest of these records that has a run of it.
+pub(super) fn last_results(earlier: &[(String, Record)]) -> BTreeMap<&str, &RunRecord> {
+    let mut results = BTreeMap::new();
+    for (case, runs) in earlier.iter().rev().flat_map(|(_, record)| record.by_case()) {
+        let worst = exit_code::worst(runs.iter().map(|run| run.exit_code));
+        results.extend(runs.into_iter().find(|run| run.exit_code == worst).map(|run| (case, run)));
+    }
+    results
 }
 
 impl Record {
@@ -151,12 +171,35 @@ impl Record {
         }
     }
 
-    /// The runs that were not valid, without repetitions; invalid ones first.
-    pub(super) fn failures(&self) -> Vec<&RunRecord> {
-        let has_failed = |run: &&RunRecord| !run.repetition && run.exit_code != exit_code::VALID;
-        let mut runs: Vec<&RunRecord> = self.runs.iter().filter(has_failed).collect();
-        runs.sort_by_key(|run| run.exit_code != exit_code::INVALID);
-        runs
+    /// The runs that were not valid, without repetitions; invalid ones first. A merged night has each kind
+    /// of violation once.
+    pub(super) fn failures(&self) -> Vec<Failure<'_>> {
+        let mut repetitions: BTreeMap<(&str, u64), (usize, usize)> = BTreeMap::new();
+        for run in self.runs.iter().filter(|run| run.repetition) {
+            let (invalid, all) = repetitions.entry((&run.case, run.seed)).or_default();
+            *invalid += usize::from(run.exit_code == exit_code::INVALID);
+            *all += 1;
+        }
+        let mut failures: Vec<Failure<'_>> = Vec::new();
+        let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
+        for run in
+            self.runs.iter().filter(|run| !run.repetition && run.exit_code != exit_code::VALID)
+        {
+            let kind = run.violation.as_deref().filter(|_| self.merged.is_some());
+            let first = kind.map(|kind| *positions.entry(kind).or_insert(failures.len()));
+            match first.and_then(|position| failures.get_mut(position)) {
+                Some(first) => first.alike.push(run),
+                None => {
+                    let repetitions = repetitions
+                        .get(&(run.case.as_str(), run.seed))
+                        .copied()
+                        .unwrap_or_default();
+                    failures.push(Failure { run, repetitions, alike: Vec::new() });
+                }
+            }
+        }
+        failures.sort_by_key(|failure| failure.run.exit_code != exit_code::INVALID);
+        failures
     }
 
     /// Such as `3 runs: 1 valid, 2 invalid, 0 neither; 1 of 4 cases not run`.
@@ -175,11 +218,19 @@ impl Record {
 
     /// The worst exit code; unknown without any run.
     pub(super) fn exit_code(&self) -> i32 {
-        if self.runs.is_empty() {
+        let code = if self.runs.is_empty() {
             exit_code::UNKNOWN
         } else {
             exit_code::worst(self.runs.iter().map(|run| run.exit_code))
-        }
+        };
+        Merged::exit_code(self.merged.as_ref(), code)
+    }
+
+    /// The runs of each case that has any.
+    pub(super) fn by_case(&self) -> BTreeMap<&str, Vec<&RunRecord>> {
+        let mut cases: BTreeMap<&str, Vec<&RunRecord>> = BTreeMap::new();
+        self.runs.iter().for_each(|run| cases.entry(&run.case).or_default().push(run));
+        cases
     }
 
     pub(super) fn runs_of<'a>(&'a self, case: &'a str) -> impl Iterator<Item = &'a RunRecord> {
@@ -188,17 +239,8 @@ impl Record {
 
     /// Cases without a run.
     pub(super) fn not_run(&self) -> Vec<&Case> {
-        let was_run = |case: &&Case| self.runs_of(&case.id).next().is_none();
-        self.cases.iter().filter(was_run).collect()
-    }
-
-    /// For an invalid run: the number of its repetitions that were invalid too, and of all
-    /// repetitions.
-    pub(super) fn repetitions(&self, first: &RunRecord) -> (usize, usize) {
-        let again = |run: &&RunRecord| run.repetition && run.seed == first.seed;
-        let runs: Vec<&RunRecord> = self.runs_of(&first.case).filter(again).collect();
-        let invalid = runs.iter().filter(|run| run.exit_code == exit_code::INVALID).count();
-        (invalid, runs.len())
+        let made = BTreeSet::from_iter(self.runs.iter().map(|run| run.case.as_str()));
+        self.cases.iter().filter(|case| !made.contains(case.id.as_str())).collect()
     }
 
     /// Number of valid, invalid and other runs, without repetitions.
@@ -253,6 +295,7 @@ pub(super) mod fixtures {
             operations: 11_000,
             faults_installed: 6,
             coverage: Vec::new(),
+            violation: None,
         }
     }
 
@@ -267,7 +310,7 @@ pub(super) mod fixtures {
             finished: Some("2026-11-22T03:00:00Z".to_owned()),
             cases,
             runs,
-            skipped: Vec::new(),
+            ..Record::default()
         }
     }
 }
@@ -288,13 +331,33 @@ mod tests {
     }
 
     #[test]
+    fn a_merged_night_has_each_kind_of_violation_once_and_is_not_valid_while_incomplete() {
+        let kill = case("register", "kill");
+        let with = |seed, kind: &str| RunRecord {
+            violation: Some(kind.to_owned()),
+            ..run(&kill, seed, 1)
+        };
+        let mut night =
+            record(vec![kill.clone()], vec![with(1, "crash"), with(2, "set"), with(3, "crash")]);
+        assert_eq!(night.failures().len(), 3);
+        night.merged =
+            Some(Merged { problems: vec!["shard 2/2 is missing".to_owned()], ..Merged::default() });
+        let failures =
+            night.failures().into_iter().map(|failure| (failure.run.seed, failure.alike.len()));
+        assert_eq!(Vec::from_iter(failures), [(1, 1), (2, 0)]);
+        assert_eq!(night.exit_code(), exit_code::INVALID);
+        night.runs = vec![run(&kill, 1, 0)];
+        assert_eq!(night.exit_code(), exit_code::UNKNOWN);
+    }
+
+    #[test]
     fn repetitions_are_counted_with_their_first_run() {
         let kill = case("register", "kill");
         let first = run(&kill, 5, exit_code::INVALID);
         let again = |code| RunRecord { repetition: true, ..run(&kill, 5, code) };
         let other = RunRecord { repetition: true, ..run(&kill, 6, exit_code::INVALID) };
         let record = record(vec![kill.clone()], vec![first.clone(), again(1), again(0), other]);
-        assert_eq!(record.repetitions(&first), (1, 2));
+        assert_eq!(record.failures()[0].repetitions, (1, 2));
         assert_eq!(record.counts(), [0, 1, 0]);
     }
 }

@@ -10,7 +10,7 @@ use systems::setup::{SetupSpec, processes};
 use workloads::registry::workload;
 
 use super::execute::Job;
-use super::record::{Case, Record, last_result};
+use super::record::{Case, Record, last_results};
 use crate::cli::RunArgs;
 use crate::invocation::Invocation;
 use crate::run::options::drawn_plan;
@@ -32,8 +32,9 @@ fn job(case: &Case, seed: u64) -> Job {
 
 /// For each case that showed a defect the last time, a run with the same seed.
 pub(super) fn failed_seeds(cases: &[Case], earlier: &[(String, Record)]) -> Vec<Job> {
+    let last = last_results(earlier);
     let retry = |case: &Case| {
-        let run = last_result(earlier, &case.id)?;
+        let run = last.get(case.id.as_str())?;
         matches!(run.exit_code, exit_code::INVALID | exit_code::NOT_RECOVERED)
             .then(|| job(case, run.seed))
     };

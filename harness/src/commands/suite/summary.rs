@@ -3,7 +3,7 @@
 use report::exit_code;
 
 use super::index::sign;
-use super::record::{Record, RunRecord, last_result};
+use super::record::{self, Record, RunRecord, last_results};
 use crate::commands::job_summary::{Failure, JobSummary};
 
 /// Renders the summary. `earlier` are the earlier runs of the suite, newest first.
@@ -12,22 +12,26 @@ pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> JobSummar
     let mut summary = JobSummary::new(&format!("{} Suite {}: {word}", sign(verdict), record.suite));
     summary.paragraph(&format!("{}.", record.totals()));
 
+    record.merged.iter().for_each(|merged| merged.add_to(&mut summary));
+
+    let last = last_results(earlier);
     let mut new = Vec::new();
     let mut known = Vec::new();
-    for run in record.failures() {
-        let before = last_result(earlier, &run.case);
-        let is_known = before.is_some_and(|before| before.exit_code == run.exit_code);
-        if is_known { &mut known } else { &mut new }.push(failure(record, run));
+    for failed in record.failures() {
+        let before = last.get(failed.run.case.as_str());
+        let is_known = before.is_some_and(|before| before.exit_code == failed.run.exit_code);
+        if is_known { &mut known } else { &mut new }.push(failure(&failed));
     }
     summary.failures("New failures", &new);
     summary.failures("Cases that failed the last time too", &known);
 
-    let has_failed = |run: &RunRecord| run.exit_code != exit_code::VALID;
+    let has_failed = |run: &&RunRecord| run.exit_code != exit_code::VALID;
+    let now = record.by_case();
     let cases = record.cases.iter().map(|case| case.id.as_str());
     let (open, passed): (Vec<&str>, Vec<&str>) = cases
-        .filter(|case| last_result(earlier, case).is_some_and(has_failed))
-        .filter(|case| !record.runs_of(case).any(has_failed))
-        .partition(|case| record.runs_of(case).next().is_none());
+        .filter(|case| last.get(case).is_some_and(has_failed))
+        .filter(|case| !now.get(case).into_iter().flatten().any(has_failed))
+        .partition(|case| !now.contains_key(case));
     summary.list("Failed the last time, and not run now", &open);
     summary.list("Failed the last time, and valid now", &passed);
     let skipped: Vec<String> = record.skipped.iter().map(ToString::to_string).collect();
@@ -36,11 +40,14 @@ pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> JobSummar
     summary
 }
 
-fn failure(record: &Record, run: &RunRecord) -> Failure {
-    let repeated = match record.repetitions(run) {
+fn failure(record::Failure { run, repetitions, alike }: &record::Failure<'_>) -> Failure {
+    let mut repeated = match repetitions {
         (_, 0) => String::new(),
         (again, times) => format!(" (again in {again} of {times} repetitions)"),
     };
+    if !alike.is_empty() {
+        repeated += &format!(", and {}", report::words::counted(alike.len() as u64, "further run"));
+    }
     Failure {
         title: format!("{}{repeated}", run.title()),
         details: run.summary.clone(),

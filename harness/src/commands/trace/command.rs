@@ -18,6 +18,7 @@ use crate::commands::rerun::STDERR_LINES;
 use crate::run::child_runs::ChildRuns;
 use crate::run::outcome::{Faults, Outcome};
 use crate::run::pool::{ChildRun, Pool, Request, empty_folder};
+use crate::run::recorded_images;
 use crate::scenario::Scenario;
 use crate::sealed_world::{self, Observation, repetition};
 use crate::usage::BadUsage;
@@ -43,6 +44,7 @@ pub(crate) fn run(args: &TraceArgs) -> anyhow::Result<i32> {
         let end = report::words::moment(run.facts.end);
         bail!(BadUsage(format!("--at {late:?}: the run ends at {end}")));
     }
+    recorded_images::pin(&run.info);
     repetition::warn_of_maker(&args.run);
     repetition::warn_of_changes(&args.run);
     let contrast = Trace::read(&args.run).and_then(|earlier| earlier.contrast);

@@ -16,6 +16,8 @@ use workloads::history::{EventKind, Value};
 
 use super::messages::{self, Messages};
 use crate::described::assertions;
+use crate::description::containers::Stage;
+use crate::description::mistake::Mistake;
 use crate::description::scope::Scope;
 use crate::{Adapter, SystemOptions};
 
@@ -59,10 +61,11 @@ pub(super) struct RunContext {
     started: AtomicU64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct ClientCommand {
     argv: Vec<String>,
     environment: Vec<(String, String)>,
+    stage: Option<Stage>,
 }
 
 impl RunContext {
@@ -70,7 +73,9 @@ impl RunContext {
         let scope = Scope::new(adapter).of_run(options);
         let command = scope.command("client.run", &adapter.client.run).and_then(|argv| {
             let environment = scope.environment("client.env", &adapter.client.env)?;
-            Ok(ClientCommand { argv, environment })
+            let stage = adapter.client_stage(options.folder.as_deref());
+            let stage = stage.map_err(|error| Mistake::new("client.image", error.to_string()))?;
+            Ok(ClientCommand { argv, environment, stage })
         });
         RunContext {
             workload: options.workload,
@@ -85,17 +90,21 @@ impl RunContext {
 
     /// The command of one more program.
     fn command(&self) -> io::Result<Command> {
-        let ClientCommand { argv, environment } =
-            self.command.as_ref().map_err(|mistake| io::Error::other(mistake.clone()))?;
+        let ClientCommand { mut argv, mut environment, stage } =
+            self.command.clone().map_err(io::Error::other)?;
+        if let Some(folder) = &self.assertions {
+            let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
+            environment.extend(assertions::environment(folder, "client", number)?);
+        }
+        if let Some(mut stage) = stage {
+            stage.container.environment.append(&mut environment);
+            argv = stage.container.command(stage.with_entrypoint(argv));
+        }
         let [program, arguments @ ..] = argv.as_slice() else {
             return Err(io::ErrorKind::InvalidInput.into());
         };
         let mut command = Command::new(program);
-        command.args(arguments).envs(environment.iter().cloned());
-        if let Some(folder) = &self.assertions {
-            let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
-            command.envs(assertions::environment(folder, "client", number)?);
-        }
+        command.args(arguments).envs(environment);
         Ok(command)
     }
 }

@@ -29,6 +29,7 @@ impl Commands {
 
     /// Runs a command, and returns its stdout. The error names its field.
     pub(super) async fn run(
+        &self,
         scope: Scope<'_>,
         field: &str,
         command: &[Argument],
@@ -36,6 +37,10 @@ impl Commands {
     ) -> Result<String, String> {
         let argv = scope.command(field, command).map_err(|mistake| mistake.to_string())?;
         let program = argv.first().cloned().unwrap_or_default();
+        let argv = self
+            .adapter
+            .placed(argv, self.options.folder.as_deref())
+            .map_err(|error| format!("{field}: {error}"))?;
         let running = tokio::task::spawn_blocking(move || short_command::run(&argv, timeout));
         match running.await.unwrap_or_else(|error| Err(error.into())) {
             Ok(finished) => finished.success().map_err(|reason| format!("{field} {reason}")),
@@ -54,6 +59,6 @@ impl Commands {
         let nodes = self.nodes.lock().clone();
         let found = nodes.iter().find(|(_, known)| **known == address);
         let (&node, _) = found.ok_or_else(|| format!("{field}: {address} is no node"))?;
-        Commands::run(self.scope(&nodes).at(node, address), field, command, timeout).await
+        self.run(self.scope(&nodes).at(node, address), field, command, timeout).await
     }
 }

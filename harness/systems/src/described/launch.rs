@@ -6,10 +6,13 @@ use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use images::Source;
 use parking_lot::Mutex;
 use platform::NodeId;
 
 use super::assertions;
+use super::volumes::{self, Volumes};
+use crate::description::containers::Stage;
 use crate::description::mistake::Mistake;
 use crate::description::scope::{Scope, by_name};
 use crate::description::{Syntax, find_program};
@@ -24,13 +27,16 @@ const MIGRATED: &str = "migrated";
 #[derive(Default)]
 pub(super) struct Launcher {
     starts: Starts,
-    /// The folder with the new programs of each upgraded node.
+    /// The folder with the new programs of each upgraded node, or the source of its new image.
     upgrades: Mutex<BTreeMap<NodeId, PathBuf>>,
+    /// For each node from an image, the start at which it last had no data.
+    fresh_starts: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 /// One start of a node.
 pub(super) struct Launch {
     files: Vec<NodeFile>,
+    volumes: Option<Volumes>,
     pub(super) argv: Vec<OsString>,
 }
 
@@ -61,8 +67,8 @@ impl Launcher {
         protocol: serde_json::Value,
     ) -> io::Result<Launch> {
         let starts = self.starts.count(context.node);
-        let is_empty = || context.data.read_dir().map_or(true, |mut files| files.next().is_none());
-        let is_first = starts == 0 || (context.joins && is_empty());
+        let is_first = starts == 0 || (context.joins && volumes::is_empty(adapter, &context.data));
+        let own = volumes::own_context(adapter, context);
         let setup = options.setup.as_ref().map(|setup| {
             let member = usize::from(context.node.0) - 1;
             let parameters = adapter.parameters().iter();
@@ -70,9 +76,9 @@ impl Launcher {
         });
         let upgrade = self.upgrades.lock().get(&context.node).cloned();
         let scope = Scope::new(adapter)
-            .with_programs(upgrade.as_deref())
+            .with_programs(upgrade.as_deref().filter(|_| !adapter.has_node_image()))
             .of_run(options)
-            .of_start(context, is_first)
+            .of_start(&own, is_first)
             .with("setup", setup)
             .with("protocol", protocol);
 
@@ -84,20 +90,9 @@ impl Launcher {
         } else {
             ("node.start", &node.start)
         };
-        let mut argv = scope.command(field, command)?;
+        let argv = scope.command(field, command)?;
         let mut environment = scope.environment("node.env", &node.env)?;
-        let files = files(adapter, &scope, &context.data)?;
-        let program = argv.first().cloned().unwrap_or_default();
-        // A wrapper would report a missing program as an exit status of the node.
-        let is_found_later = environment.iter().any(|(name, _)| name == "PATH")
-            || files.iter().any(|file| file.path == Path::new(&program));
-        if !adapter.is_built_in() && !is_found_later {
-            find_program(field, &program)?;
-        }
-        if let Some(section) = adapter.upgrade.as_ref().filter(|_| upgrade.is_some()) {
-            let migrate = scope.command("upgrade.migrate", &section.migrate)?;
-            argv = after_migration(migrate, &context.log.with_file_name(MIGRATED), argv);
-        }
+        let files = files(adapter, &scope, &own.data)?;
         if let Some(folder) = assertions::folder(adapter, options) {
             environment.extend(assertions::environment(
                 &folder,
@@ -105,8 +100,73 @@ impl Launcher {
                 starts + 1,
             )?);
         }
-        let argv = with_environment(environment, argv).into_iter().map(OsString::from).collect();
-        Ok(Launch { files, argv: if node.ordinary_user { as_ordinary_user(argv) } else { argv } })
+        let mut migrate = match adapter.upgrade.as_ref().filter(|_| upgrade.is_some()) {
+            Some(section) => scope.command("upgrade.migrate", &section.migrate)?,
+            None => Vec::new(),
+        };
+        let marker = context.log.with_file_name(MIGRATED);
+        // A wrapper would report a missing program as an exit status of the node.
+        let is_found_later = |argv: &[String]| {
+            environment.iter().any(|(name, _)| name == "PATH")
+                || files
+                    .iter()
+                    .any(|file| argv.first().is_some_and(|program| file.path == Path::new(program)))
+        };
+
+        let newer = upgrade.map(|source| Source::new(&source.to_string_lossy(), Path::new("/")));
+        let Some(mut stage) = adapter.node_stage(newer.as_ref(), options.folder.as_deref())? else {
+            if !adapter.is_built_in() && !is_found_later(&argv) {
+                find_program(field, argv.first().map_or("", String::as_str))?;
+            }
+            let argv = with_environment(environment, after_migration(migrate, &marker, argv));
+            let argv = argv.into_iter().map(OsString::from).collect();
+            let argv = if node.ordinary_user { as_ordinary_user(argv) } else { argv };
+            return Ok(Launch { files, volumes: None, argv });
+        };
+        let volumes = self.furnish(&mut stage, adapter, context, starts)?;
+        let argv = stage.with_entrypoint(argv);
+        if !is_found_later(&argv) {
+            stage.check_program(field, &argv)?;
+        }
+        stage.container.environment.extend(environment);
+        if !migrate.is_empty() {
+            migrate = stage.container.command(migrate);
+        }
+        let argv = after_migration(migrate, &marker, stage.container.command(argv));
+        Ok(Launch {
+            files,
+            volumes: Some(volumes),
+            argv: argv.into_iter().map(OsString::from).collect(),
+        })
+    }
+
+    /// Gives the container of a node its folders and the names of its peers. Like a container of Docker,
+    /// it keeps its writable layer until it gets another image; a wipe of its data takes the layer too.
+    fn furnish(
+        &self,
+        stage: &mut Stage,
+        adapter: &Adapter,
+        context: &NodeContext,
+        starts: u64,
+    ) -> io::Result<Volumes> {
+        let mut fresh_starts = self.fresh_starts.lock();
+        let fresh_start = fresh_starts.entry(context.node).or_default();
+        if volumes::is_empty(adapter, &context.data) {
+            *fresh_start = starts;
+        }
+        let Stage { image, container, .. } = stage;
+        let digest = image.digest().replace(':', "-");
+        container.layer =
+            Some(images::layers_folder().join(format!("{}-{fresh_start}-{digest}", context.node)));
+        for folder in context.log.parent().into_iter().chain([context.data.as_path()]) {
+            container.share(image, folder);
+        }
+        container
+            .hosts
+            .extend(context.peers.iter().map(|(node, address)| format!("{} {node}", address.ip())));
+        let volumes = Volumes::new(image.clone(), &adapter.node.volumes, &context.data)?;
+        container.binds.extend(volumes.binds.iter().cloned());
+        Ok(volumes)
     }
 }
 
@@ -157,7 +217,8 @@ fn after_migration(migrate: Vec<String>, marker: &Path, start: Vec<String>) -> V
 impl Launch {
     /// Writes the files so that no power loss takes them away.
     pub(super) fn install(&self) -> io::Result<()> {
-        for file in self.files.iter().filter(|file| file.rewrite || !file.path.exists()) {
+        self.volumes.iter().try_for_each(Volumes::install)?;
+        for file in self.files.iter().filter(|file| file.is_due()) {
             file.write().map_err(|error| {
                 io::Error::new(error.kind(), format!("write {}: {error}", file.path.display()))
             })?;
@@ -167,6 +228,13 @@ impl Launch {
 }
 
 impl NodeFile {
+    /// A file that has the right text stays, because its disk may be full.
+    fn is_due(&self) -> bool {
+        let is_current =
+            || std::fs::read(&self.path).is_ok_and(|text| text == self.text.as_bytes());
+        !self.path.exists() || self.rewrite && !is_current()
+    }
+
     fn write(&self) -> io::Result<()> {
         let path = std::path::absolute(&self.path)?;
         // The folders that get a new name: those that are missing, and the first that exists.

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! launch.rs      files and arguments of a start
+//! volumes.rs     the data of a node from an image
 //! commands.rs    commands for a running cluster
 //! operators.rs   members, leadership and snapshots by such commands
 //! assertions.rs  the files of the Antithesis SDKs
@@ -12,6 +13,7 @@ pub mod assertions;
 mod commands;
 mod launch;
 mod operators;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -78,7 +80,7 @@ struct Described {
 
 impl Described {
     fn launch(&self, context: &NodeContext) -> io::Result<Launch> {
-        let protocol = self.wire.variables(context);
+        let protocol = self.wire.variables(&volumes::own_context(&self.adapter, context));
         self.launcher.next(&self.adapter, &self.commands.options, context, protocol)
     }
 
@@ -102,8 +104,9 @@ impl Nodes for Described {
     }
 
     fn prepare(&self, context: &NodeContext) -> io::Result<()> {
-        std::fs::create_dir_all(&context.data)?;
-        self.wire.prepare(context)?;
+        let own = volumes::own_context(&self.adapter, context);
+        std::fs::create_dir_all(&own.data)?;
+        self.wire.prepare(&own)?;
         let launch = self.launch(context)?;
         launch.install()?;
         self.prepared.lock().insert(context.node, launch.argv);
@@ -128,7 +131,7 @@ impl Nodes for Described {
             let init = &self.adapter.cluster.init;
             if !init.is_empty() && !self.is_initialized.load(Ordering::Relaxed) {
                 let timeout = self.adapter.node.start_timeout.unwrap_or(INIT_TIMEOUT);
-                Commands::run(scope, "cluster.init", init, timeout).await?;
+                self.commands.run(scope, "cluster.init", init, timeout).await?;
                 self.is_initialized.store(true, Ordering::Relaxed);
             }
             Ok(())

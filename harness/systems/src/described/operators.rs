@@ -56,7 +56,7 @@ impl CommandOperators {
         let named = |node| nodes.get(&node).map(|&address| peer(node, address));
         let scope =
             self.commands.scope(nodes).with("leader", named(leader)).with("target", named(target));
-        Commands::run(scope, &format!("operators.{name}"), command, self.timeout(timeout)).await
+        self.commands.run(scope, &format!("operators.{name}"), command, self.timeout(timeout)).await
     }
 
     async fn list(&self, nodes: &Addresses, timeout: Duration) -> Result<Members, String> {

@@ -37,6 +37,7 @@ fn unknown<'a>(field: String, name: &str, known: impl IntoIterator<Item = &'a st
 pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
     nodes(adapter)?;
     client(adapter)?;
+    images(adapter)?;
     settings(adapter)?;
     operators(adapter)?;
     for (index, fault) in adapter.faults.iter().enumerate() {
@@ -55,7 +56,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
 }
 
 fn nodes(adapter: &Adapter) -> Result<(), Mistake> {
-    let has_start = !adapter.node.start.is_empty();
+    let has_start = !adapter.node.start.is_empty() || adapter.node.image.is_some();
     match &adapter.external {
         None => require(has_start, "node", "`start` of [node] is missing: the program of a node")?,
         Some(external) => {
@@ -75,7 +76,7 @@ fn client(adapter: &Adapter) -> Result<(), Mistake> {
     let client = &adapter.client;
     let Some(name) = &client.protocol else {
         let reason = "`run` of [client] is missing: the client program; or name a `protocol`";
-        require(!client.run.is_empty(), "client", reason)?;
+        require(!client.run.is_empty() || client.image.is_some(), "client", reason)?;
         let login = [&client.user, &client.password, &client.database];
         require(
             client.tls.is_none() && login.iter().all(|given| given.is_none()),
@@ -95,6 +96,29 @@ fn client(adapter: &Adapter) -> Result<(), Mistake> {
         Some(_) => Ok(()),
         None => Err(unknown("client.protocol".to_owned(), name, protocol::names())),
     }
+}
+
+fn images(adapter: &Adapter) -> Result<(), Mistake> {
+    let Adapter { node, client, .. } = adapter;
+    let of_images = [
+        ("node.entrypoint", node.entrypoint.is_some(), &node.image),
+        ("node.user", node.user.is_some(), &node.image),
+        ("node.volumes", !node.volumes.is_empty(), &node.image),
+        ("client.entrypoint", client.entrypoint.is_some(), &client.image),
+    ];
+    for (field, is_given, image) in of_images {
+        require(!is_given || image.is_some(), field, "it needs `image` in the same section")?;
+    }
+    let is_folder = |path: &String| path.starts_with('/') && !path.trim_matches('/').is_empty();
+    require(
+        node.volumes.iter().all(is_folder),
+        "node.volumes",
+        "expected absolute paths of folders",
+    )?;
+    let reason = "the client of a protocol is a part of the harness";
+    require(client.image.is_none() || client.protocol.is_none(), "client.image", reason)?;
+    let lacks_program = adapter.upgrade.as_ref().is_some_and(|upgrade| upgrade.program.is_empty());
+    require(!lacks_program || node.image.is_some(), "upgrade", "`program` of [upgrade] is missing")
 }
 
 fn settings(adapter: &Adapter) -> Result<(), Mistake> {

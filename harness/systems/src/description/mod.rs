@@ -9,6 +9,7 @@
 //! A description that was read has no unknown name in any template. Names and settings are
 //! `'static` like those of the built-in tables, so reading one leaks a few hundred bytes.
 
+pub(crate) mod containers;
 mod field_check;
 pub(crate) mod mistake;
 mod own_workload;
@@ -222,7 +223,9 @@ impl Adapter {
         self.inherit();
         self.facts.settings = self.settings_in_order().leak();
         (self.facts.variables, self.facts.command_words) = template_check::check(self)?;
-        self.check_client_program(&self.sample_options())?;
+        if self.client.image.is_none() {
+            self.check_client_program(&self.sample_options())?;
+        }
         let tls = self.client.tls.as_ref().map(|files| files.read(&self.here)).transpose();
         self.facts.tls = tls.map_err(|reason| Mistake::new("client.tls", reason))?;
         let scope = Scope::new(self);
@@ -384,7 +387,7 @@ impl Adapter {
 
     /// Whether nodes may listen on more ports than the one they are given.
     pub fn has_own_ports(&self) -> bool {
-        self.external.is_none() && self.node.own_ports.unwrap_or(true)
+        self.external.is_none() && (self.has_node_image() || self.node.own_ports.unwrap_or(true))
     }
 
     /// Whether the system has the commands for this task of an operator.

@@ -15,6 +15,9 @@ impl Adapter {
     /// The words in its commands, and in the scripts that they run. Most of them name no program.
     pub fn program_names(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
+        if self.has_node_image() && (self.client.image.is_some() || self.protocol().is_some()) {
+            return names;
+        }
         for word in self.facts.command_words.iter().flat_map(|text| words(&without_code(text))) {
             let beside = self.here.join(word.trim_start_matches('/'));
             let beside = Some(beside).filter(|_| !self.is_built_in());

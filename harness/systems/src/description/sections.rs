@@ -48,6 +48,10 @@ pub(crate) struct Each {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Node {
+    pub(crate) image: Option<String>,
+    pub(crate) entrypoint: Option<Vec<String>>,
+    pub(crate) user: Option<String>,
+    pub(crate) volumes: Vec<String>,
     pub(crate) start: Command,
     pub(crate) restart: Command,
     pub(crate) join: Command,
@@ -84,6 +88,8 @@ pub struct ExternalNodes {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Client {
+    pub(crate) image: Option<String>,
+    pub(crate) entrypoint: Option<Vec<String>>,
     pub(crate) run: Command,
     pub(crate) env: BTreeMap<String, Scalar>,
     #[serde(deserialize_with = "duration")]
@@ -170,6 +176,8 @@ impl Operators {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Upgrade {
+    /// Empty for nodes from images.
+    #[serde(default)]
     pub(crate) program: String,
     #[serde(default)]
     pub(crate) migrate: Command,

@@ -24,15 +24,23 @@ impl Adapter {
                 NotInstalled::new("find its programs", io::Error::other(mistake.to_string()))
             })
         };
+        let of_image = |error| NotInstalled::new("use its image", io::Error::from(error));
+        let image = self.node_image().map_err(of_image)?;
         for needed in render("version.needs", &self.version.needs)? {
-            installed::require(&needed)?;
+            let is_in_image = image.as_ref().is_some_and(|image| {
+                image.has_program(&needed) || image.find(needed.as_ref()).is_some()
+            });
+            if !is_in_image {
+                installed::require(&needed)?;
+            }
         }
         let argv = render("version.command", &self.version.command)?;
         if argv.is_empty() {
             return Ok(String::new());
         }
         let failed = |error| NotInstalled::new(format!("run {}", argv.join(" ")), error);
-        let finished = short_command::run(&argv, TIMEOUT).map_err(failed)?;
+        let placed = self.placed(argv.clone(), None).map_err(failed)?;
+        let finished = short_command::run(&placed, TIMEOUT).map_err(failed)?;
         let stderr = finished.stderr.clone();
         let stdout = finished.success().map_err(|reason| failed(io::Error::other(reason)))?;
         let version = self.version_in(&format!("{stdout}\n{stderr}"));
@@ -96,9 +104,13 @@ impl Adapter {
     /// Checks that the client program exists, as far as that is possible before a run.
     pub(super) fn check_client_program(&self, options: &SystemOptions) -> Result<(), Mistake> {
         let argv = Scope::new(self).of_run(options).command("client.run", &self.client.run)?;
-        match argv.first() {
-            Some(program) => super::find_program("client.run", program),
-            None => Ok(()),
+        let stage = self
+            .client_stage(None)
+            .map_err(|error| Mistake::new("client.image", error.to_string()))?;
+        match (stage, argv.first()) {
+            (Some(stage), _) => stage.check_program("client.run", &stage.with_entrypoint(argv)),
+            (None, Some(program)) => super::find_program("client.run", program),
+            (None, None) => Ok(()),
         }
     }
 }

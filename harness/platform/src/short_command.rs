@@ -1,4 +1,4 @@
-//! Runs a command of a description to its end, within a time limit.
+//! Runs a command to its end, within a time limit.
 //!
 //! It starts no thread unless the command leaves a process behind, so it works before a run enters
 //! its namespaces.

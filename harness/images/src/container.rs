@@ -1,0 +1,87 @@
+//! The surroundings of a program in an image, and the command that starts it there.
+
+use std::path::{Path, PathBuf};
+
+use platform::{LAUNCHER_ARGUMENT, own_process};
+use serde::{Deserialize, Serialize};
+
+use crate::context::shared_folder;
+use crate::user::User;
+use crate::{Image, ImageError};
+
+/// A folder of the machine that a container sees.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Bind {
+    /// Its absolute path in the container.
+    pub inside: PathBuf,
+    /// Its absolute path on the machine.
+    pub outside: PathBuf,
+}
+
+/// The surroundings of a program in an image. It shares the network and the processes of its caller.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Container {
+    pub(crate) image: PathBuf,
+    pub(crate) user: User,
+    /// The folder in which the program starts.
+    pub working_folder: PathBuf,
+    /// Its variables; a later one replaces an earlier one.
+    pub environment: Vec<(String, String)>,
+    /// The folders of the machine, beside /dev, /proc and /sys.
+    pub binds: Vec<Bind>,
+    /// A folder that keeps the changes to the image. Without one they end with the program.
+    pub layer: Option<PathBuf>,
+    /// Lines that its /etc/hosts has before those of the machine.
+    pub hosts: Vec<String>,
+    /// Whether the program may create namespaces. Other processes then see its files under the paths
+    /// that they have in the image, at which the machine has others.
+    pub allows_namespaces: bool,
+}
+
+impl Container {
+    /// A container with the settings of an image. `user` replaces the user of the image.
+    pub fn new(image: &Image, user: Option<&str>) -> Result<Container, ImageError> {
+        let user = image.user(user)?;
+        let mut environment = vec![("HOME".to_owned(), user.home.clone())];
+        environment.extend(image.environment());
+        let shared = shared_folder().map(|folder| Bind { inside: folder.clone(), outside: folder });
+        Ok(Container {
+            image: image.folder().to_owned(),
+            user,
+            working_folder: Path::new("/").join(image.working_folder()),
+            environment,
+            binds: Vec::from_iter(shared),
+            layer: None,
+            hosts: Vec::new(),
+            allows_namespaces: false,
+        })
+    }
+
+    /// Whether its user is root.
+    pub fn is_root(&self) -> bool {
+        self.user.uid == 0
+    }
+
+    /// Whether a path of the machine is the same file in the container.
+    pub fn shares(&self, path: &Path) -> bool {
+        self.binds.iter().any(|bind| bind.inside == bind.outside && path.starts_with(&bind.inside))
+    }
+
+    /// Shows a folder of the machine under its own path, unless that would hide files of the image.
+    pub fn share(&mut self, image: &Image, folder: &Path) {
+        let own = image.find(folder).map(|place| place.read_dir());
+        let hides_files =
+            own.is_some_and(|entries| !entries.is_ok_and(|mut entries| entries.next().is_none()));
+        if folder.is_absolute() && !hides_files && !self.shares(folder) {
+            self.binds.push(Bind { inside: folder.to_owned(), outside: folder.to_owned() });
+        }
+    }
+
+    /// The command of this machine that runs `argv` in the container.
+    pub fn command(&self, argv: Vec<String>) -> Vec<String> {
+        let program = own_process::own_binary().to_string_lossy().into_owned();
+        // A path that is not UTF-8 gives an empty text, which the launcher refuses.
+        let settings = serde_json::to_string(self).unwrap_or_default();
+        [vec![program, LAUNCHER_ARGUMENT.to_owned(), settings], argv].concat()
+    }
+}

@@ -1,0 +1,114 @@
+//! An unpacked image.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use oci_spec::image::Config;
+
+use crate::limits::JSON_BYTES_MAX;
+use crate::user::User;
+use crate::{ImageError, Source, paths};
+
+/// The names in the folder of an image.
+pub(crate) const ROOT: &str = "root";
+pub(crate) const LAYER: &str = "layer";
+pub(crate) const CONFIG: &str = "config.json";
+/// The PATH of an image that has none, as in Docker.
+const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// An image in the cache.
+#[derive(Debug)]
+pub struct Image {
+    source: Source,
+    digest: String,
+    folder: PathBuf,
+    config: Config,
+}
+
+impl Image {
+    pub(crate) fn open(source: &Source, digest: &str, folder: PathBuf) -> io::Result<Image> {
+        let config = serde_json::from_slice(&fs::read(folder.join(CONFIG))?)?;
+        Ok(Image { source: source.clone(), digest: digest.to_owned(), folder, config })
+    }
+
+    /// The place from which it came.
+    pub fn source(&self) -> &Source {
+        &self.source
+    }
+
+    /// The digest of its configuration, which Docker calls the image ID: `sha256:9f86d0...`.
+    pub fn digest(&self) -> &str {
+        &self.digest
+    }
+
+    /// Its folder in the cache.
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// The folder with its files.
+    pub fn root(&self) -> PathBuf {
+        self.folder.join(ROOT)
+    }
+
+    /// The place of one of its files on this machine; none if it has no such file.
+    pub fn find(&self, path: &Path) -> Option<PathBuf> {
+        let path = Path::new(self.working_folder()).join(path);
+        paths::resolve(&self.root(), &path).ok().filter(|place| place.exists())
+    }
+
+    /// Whether it has a program at this path, or with this name on its PATH.
+    pub fn has_program(&self, name: &str) -> bool {
+        let is_program = |path: &Path| {
+            let metadata = self.find(path).and_then(|place| place.metadata().ok());
+            metadata.is_some_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
+        };
+        if name.contains('/') {
+            return is_program(name.as_ref());
+        }
+        let path = self.environment().into_iter().rfind(|(variable, _)| variable == "PATH");
+        path.is_some_and(|(_, path)| {
+            path.split(':').any(|folder| is_program(&Path::new(folder).join(name)))
+        })
+    }
+
+    /// The words in front of every command.
+    pub fn entrypoint(&self) -> &[String] {
+        self.config.entrypoint().as_deref().unwrap_or_default()
+    }
+
+    /// The command that is used if none is given.
+    pub fn default_command(&self) -> &[String] {
+        self.config.cmd().as_deref().unwrap_or_default()
+    }
+
+    /// The folders that it declares for data.
+    pub fn volumes(&self) -> &[String] {
+        self.config.volumes().as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn working_folder(&self) -> &str {
+        self.config.working_dir().as_deref().filter(|folder| !folder.is_empty()).unwrap_or("/")
+    }
+
+    /// Its variables; a later one replaces an earlier one.
+    pub(crate) fn environment(&self) -> Vec<(String, String)> {
+        let own = self.config.env().iter().flatten().filter_map(|pair| pair.split_once('='));
+        let all = [("PATH", USUAL_PATH)].into_iter().chain(own);
+        all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+
+    /// The given user, or else its own.
+    pub(crate) fn user(&self, given: Option<&str>) -> Result<User, ImageError> {
+        let table = |path: &str| {
+            let file = self.find(path.as_ref()).and_then(|place| File::open(place).ok());
+            file.and_then(|file| io::read_to_string(file.take(JSON_BYTES_MAX)).ok())
+                .unwrap_or_default()
+        };
+        let text = given.or(self.config.user().as_deref()).unwrap_or_default();
+        User::parse(text, &table("/etc/passwd"), &table("/etc/group"))
+            .map_err(|error| ImageError::new(&self.source, error))
+    }
+}

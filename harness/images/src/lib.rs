@@ -1,0 +1,104 @@
+//! Container images, without a daemon and without root. `docs/images.md` is the manual.
+//!
+//! ```text
+//! Source ─┬─ a name: export (docker, podman, skopeo) ─┐
+//!         └─ an archive or a layout ──────────────────┴─> bundle ──> manifest ──> layers ──> cache
+//!
+//! Image ──> Container ──> the command `harness enter-image ...` ──> enter: mounts, chroot, exec
+//! ```
+//!
+//! An image is unpacked once for each digest. A process keeps the first digest that it finds for a
+//! source, and passes it on to its children (`context`), so all runs of a command have one image.
+
+mod bundle;
+mod cache;
+mod container;
+mod context;
+mod enter;
+mod export;
+mod image;
+mod layers;
+mod limits;
+mod manifest;
+mod paths;
+mod streams;
+#[cfg(test)]
+mod tests;
+mod user;
+
+use std::fmt;
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use container::{Bind, Container};
+pub use context::{
+    cache_folder, environment, environment_within, layers_folder, load, loaded, pin,
+};
+pub use enter::enter_if_asked;
+pub use image::Image;
+
+/// Endings that make a relative path out of a text that could be a name.
+const ARCHIVE_ENDINGS: [&str; 5] = [".tar", ".tar.gz", ".tgz", ".tar.zst", ".oci"];
+
+/// The place from which an image comes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    /// The absolute path of an archive or of an OCI layout.
+    Path(PathBuf),
+    /// A name such as `quay.io/coreos/etcd:v3.6.4`.
+    Name(String),
+}
+
+impl Source {
+    /// Tells paths from names by their form alone, so that a missing file never becomes a download.
+    /// A relative path begins in the absolute folder `here`.
+    pub fn new(text: &str, here: &Path) -> Source {
+        let is_archive = ARCHIVE_ENDINGS.iter().any(|ending| text.ends_with(ending));
+        if text.starts_with(['.', '/']) || is_archive && !text.contains(':') {
+            Source::Path(here.join(text).components().collect())
+        } else {
+            Source::Name(text.to_owned())
+        }
+    }
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Source::Path(path) => path.display().fmt(formatter),
+            Source::Name(name) => name.fmt(formatter),
+        }
+    }
+}
+
+/// An image that cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("the image {image}: {reason}")]
+pub struct ImageError {
+    image: String,
+    reason: String,
+}
+
+impl ImageError {
+    fn new(image: &Source, reason: impl fmt::Display) -> ImageError {
+        ImageError { image: image.to_string(), reason: reason.to_string() }
+    }
+}
+
+impl From<ImageError> for io::Error {
+    fn from(error: ImageError) -> io::Error {
+        io::Error::other(error)
+    }
+}
+
+/// Puts the attempted action in front of an error.
+fn failed<E: Into<io::Error>>(what: impl fmt::Display) -> impl FnOnce(E) -> io::Error {
+    move |error| {
+        let error: io::Error = error.into();
+        io::Error::new(error.kind(), format!("{what}: {error}"))
+    }
+}
+
+fn refuse<T>(reason: impl Into<String>) -> io::Result<T> {
+    Err(io::Error::other(reason.into()))
+}

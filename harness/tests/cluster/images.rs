@@ -1,0 +1,310 @@
+//! Nodes and clients from container images, which are made of this machine's programs.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::TestFn;
+use crate::binary::{Ended, Skipped, TestFolder, User};
+use crate::run_folder::RunFolder;
+use crate::sealed::skip_if_forbidden;
+
+pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("images::the_settings_of_an_image_apply", the_settings_of_an_image_apply),
+    ("images::a_volume_loses_what_was_not_synced", a_volume_loses_what_was_not_synced),
+    ("images::a_replay_has_the_recorded_image", a_replay_has_the_recorded_image),
+    ("images::a_name_is_exported_once", a_name_is_exported_once),
+    ("images::a_replay_enters_the_image_of_the_harness", a_replay_enters_the_image_of_the_harness),
+];
+
+/// Tells its surroundings, and counts its starts in the writable layer and in the volume.
+const ENTRYPOINT: &str = r#"#!/bin/sh
+echo start >>/starts; echo start >>/var/db/starts
+count() { n=0; while read -r _; do n=$((n + 1)); done <"$1"; echo $n; }
+read -r user _ </proc/self/uid_map; read -r host </etc/hosts; read -r first </var/db/first
+echo "user=$user in=$PWD home=$HOME of-image=$OF_IMAGE own=$OWN outer=${BREAKWATER_TEST:-none} $first host=${host#* } $(count /starts)/$(count /var/db/starts)"
+exec "$@"
+"#;
+
+/// Makes up unique ids, without its node.
+const CLIENT: &str = r#"
+read -r _ </only-in-the-image || exit 1
+n=0
+while read -r request; do
+    n=$((n + 1))
+    case $request in
+    *'"status"'*) echo '{"type": "ok", "leads": true}' ;;
+    *) echo "{\"type\": \"ok\", \"value\": $(($$ * 100000 + n))}" ;;
+    esac
+done
+"#;
+
+const DESCRIPTION: &str = r#"
+format = 2
+workloads = ["unique-ids"]
+node = { image = "db.tar", env = { OWN = "{{ node }}" } }
+client = { image = "db.tar", entrypoint = ["sh"], run = ["./client.sh"] }
+cluster.init = ["sh", "-c", "test -e /only-in-the-image"]
+"#;
+
+/// The files of a layer: each a path with its content.
+type Layer = Vec<(PathBuf, Vec<u8>)>;
+
+fn texts(files: &[(&str, &str)]) -> Layer {
+    files.iter().map(|(path, text)| (path.into(), text.as_bytes().to_vec())).collect()
+}
+
+fn copies(paths: impl IntoIterator<Item = PathBuf>) -> Layer {
+    paths.into_iter().filter_map(|path| Some((path.clone(), fs::read(path).ok()?))).collect()
+}
+
+/// These programs with their libraries.
+fn programs(paths: &[&str]) -> Layer {
+    let listed = Command::new("ldd").args(paths).output().expect("ldd is installed").stdout;
+    let listed = String::from_utf8_lossy(&listed);
+    let libraries =
+        listed.split_whitespace().filter(|word| word.starts_with('/') && !word.ends_with(':'));
+    copies(BTreeSet::from_iter(libraries.chain(paths.iter().copied()).map(PathBuf::from)))
+}
+
+fn archive(files: Layer) -> Vec<u8> {
+    let mut builder = tar::Builder::new(Vec::new());
+    for (path, content) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_mode(path.metadata().map_or(0o755, |original| original.mode()));
+        header.set_size(content.len() as u64);
+        let path = path.strip_prefix("/").unwrap_or(&path);
+        builder.append_data(&mut header, path, content.as_slice()).expect("it is memory");
+    }
+    builder.into_inner().expect("it is memory")
+}
+
+/// Writes an image as `docker save` does.
+fn write_image(path: &Path, layers: Vec<Layer>, config: Value) {
+    let layers = Vec::from_iter(layers.into_iter().map(archive));
+    let digest = |layer: &Vec<u8>| {
+        format!("{:?}", ring::digest::digest(&ring::digest::SHA256, layer)).to_lowercase()
+    };
+    let rootfs = json!({"type": "layers", "diff_ids": Vec::from_iter(layers.iter().map(digest))});
+    let architecture = if cfg!(target_arch = "x86_64") { "amd64" } else { "arm64" };
+    let config =
+        json!({"os": "linux", "architecture": architecture, "rootfs": rootfs, "config": config});
+    let mut files = Layer::from_iter(
+        (0..).zip(layers).map(|(number, layer)| (format!("{number}.tar").into(), layer)),
+    );
+    let manifest = json!([{"Config": "config.json", "Layers": Vec::from_iter(files.iter().map(|(name, _)| name))}]);
+    files.extend(texts(&[
+        ("config.json", &config.to_string()),
+        ("manifest.json", &manifest.to_string()),
+    ]));
+    fs::write(path, archive(files)).expect("the folder is ours");
+}
+
+/// Writes an image whose node only sleeps. `version` is appended to its program.
+fn write_sleeper(path: &Path, version: &str) {
+    let sleep = [fs::read("/bin/sleep").expect("it is installed"), version.into()].concat();
+    let mut own = texts(&[
+        ("/entry", ENTRYPOINT),
+        ("/etc/passwd", "db:x:999:999::/home/db:\n"),
+        ("/var/db/first", &format!("from={version}\n")),
+        ("/only-in-the-image", "\n"),
+    ]);
+    own.push(("/opt/bin/db".into(), sleep));
+    let config = json!({
+        "Entrypoint": ["/entry"], "Cmd": ["db", "1000"], "User": "db", "WorkingDir": "/srv",
+        "Env": ["PATH=/opt/bin:/bin", "OF_IMAGE=yes", "OWN=no"], "Volumes": {"/var/db": {}},
+    });
+    write_image(path, vec![programs(&["/bin/sh", "/bin/sleep"]), own], config);
+}
+
+fn with_sleeper() -> TestFolder {
+    let dir = TestFolder::of(User::Ordinary);
+    write_sleeper(&dir.path().join("db.tar"), "v1");
+    for (name, text) in [("adapter.toml", DESCRIPTION), ("client.sh", CLIENT)] {
+        fs::write(dir.path().join(name), text).expect("the folder is ours");
+    }
+    dir
+}
+
+fn run_with_cache(
+    dir: &TestFolder,
+    line: &str,
+    variables: &[(&str, &str)],
+) -> Result<Ended, Skipped> {
+    let mut command = dir.command(&Vec::from_iter(line.split_whitespace()));
+    command.env("BREAKWATER_IMAGE_CACHE", dir.path().join("cache")).envs(variables.iter().copied());
+    let ended = dir.start_command(command).wait().unless_skipped()?;
+    skip_if_forbidden(&ended.stderr).map(|()| ended)
+}
+
+#[track_caller]
+fn expect(
+    dir: &TestFolder,
+    code: i32,
+    line: &str,
+    variables: &[(&str, &str)],
+) -> Result<Ended, Skipped> {
+    let ended = run_with_cache(dir, line, variables)?;
+    ended.assert_code(code);
+    Ok(ended)
+}
+
+fn latest(dir: &TestFolder) -> RunFolder {
+    RunFolder(dir.path().join("results/latest").canonicalize().expect("a run was made"))
+}
+
+const SHORT: &str = "--adapter adapter.toml --workload unique-ids --nodes 2 --keys 1 --concurrency 2 --rate 20 --seed 1 --platform namespaces";
+
+fn the_settings_of_an_image_apply() -> Result<(), Skipped> {
+    let dir = with_sleeper();
+    write_sleeper(&dir.path().join("new.tar"), "v2");
+    let restart = format!("{SHORT} --faults none --time-limit 3s --ending restart");
+    for world in ["real", "sealed"] {
+        for (upgrade, starts) in [("", "2/2"), ("--upgrade-to new.tar", "1/2")] {
+            expect(&dir, 0, &format!("{restart} --world {world} {upgrade}"), &[])?;
+            let line =
+                "user=999 in=/srv home=/home/db of-image=yes own=n2 outer=none from=v1 host=n1";
+            assert_eq!(
+                latest(&dir).text("nodes/n2/log"),
+                format!("{line} 1/1\n{line} {starts}\n"),
+                "{world} {upgrade}"
+            );
+        }
+        assert!(latest(&dir).text("node-checks.json").contains("upgrade"));
+    }
+    fs::write(
+        dir.path().join("adapter.toml"),
+        DESCRIPTION.replace("env =", "entrypoint = [], start = ['python3'], env ="),
+    )
+    .expect("it is ours");
+    let missing = expect(&dir, 255, &restart, &[])?;
+    assert!(missing.stderr.contains("db.tar has no program \"python3\""), "{}", missing.stderr);
+    dir.assert_nothing_runs();
+    Ok(())
+}
+
+fn a_volume_loses_what_was_not_synced() -> Result<(), Skipped> {
+    if !Path::new("/usr/bin/etcd").exists() {
+        return Err(Skipped("there is no /usr/bin/etcd".to_owned()));
+    }
+    let dir = TestFolder::of(User::Ordinary);
+    let config = json!({"Entrypoint": ["etcd"], "Env": ["ETCD_DATA_DIR=/data/etcd"], "Volumes": {"/data": {}}});
+    write_image(&dir.path().join("etcd.tar"), vec![programs(&["/usr/bin/etcd"])], config);
+    let description = r#"
+        format = 2
+        settings.lazy.values = ["false", "true"]
+        client.protocol = "etcd"
+        version.command = ["etcd", "--version"]
+        [node]
+        image = "etcd.tar"
+        start = ["--listen-client-urls=http://{{ address }}", "--advertise-client-urls=http://{{ address }}", "--unsafe-no-fsync={{ settings.lazy }}"]
+    "#;
+    fs::write(dir.path().join("adapter.toml"), description).expect("the folder is ours");
+    let run = "--adapter adapter.toml --nodes 1 --workload set --rate 20 --seed 1 --time-limit 3s --faults none --ending power-loss";
+    expect(&dir, 0, &format!("{run} --world sealed"), &[])?;
+    let replay = expect(&dir, 0, "replay results/latest", &[])?;
+    assert!(replay.stdout.contains("system calls   the same"), "{}", replay.stdout);
+    for world in ["sealed", "real --platform namespaces"] {
+        // It loses writes, or does not serve again.
+        let ended =
+            run_with_cache(&dir, &format!("{run} --settings lazy=true --world {world}"), &[])?;
+        assert!(matches!(ended.code(), Some(1..=3)), "{ended:?}");
+        let faults = latest(&dir).text("schedule.jsonl");
+        assert!(faults.contains("volumes/data/etcd/member/wal"), "{faults}");
+    }
+    Ok(())
+}
+
+fn a_replay_has_the_recorded_image() -> Result<(), Skipped> {
+    let dir = with_sleeper();
+    let first =
+        expect(&dir, 0, &format!("{SHORT} --faults none --time-limit 2s --world sealed"), &[])?;
+    assert_eq!(first.stderr.matches("unpacking the image").count(), 1, "{}", first.stderr);
+    let run = latest(&dir);
+    let recorded = run.json("run.json")["options"]["description"]["images"].clone();
+    let digest = recorded[dir.path().join("db.tar").to_str().expect("it is text")]
+        .as_str()
+        .expect("a digest");
+
+    write_sleeper(&dir.path().join("db.tar"), "v2");
+    let replay = format!("replay {}", run.path());
+    assert!(expect(&dir, 0, &replay, &[])?.stdout.contains("system calls   the same"));
+    expect(&dir, 0, &format!("--scenario {}/scenario.toml", run.path()), &[])?;
+    assert!(
+        latest(&dir).text("nodes/n1/log").contains("from=v2"),
+        "a scenario tests the current image"
+    );
+
+    fs::remove_dir_all(dir.path().join("cache")).expect("the cache can be removed");
+    let refused = expect(&dir, 254, &replay, &[])?;
+    assert!(refused.stderr.contains(digest), "{}", refused.stderr);
+    Ok(())
+}
+
+fn a_name_is_exported_once() -> Result<(), Skipped> {
+    let dir = with_sleeper();
+    let docker = "#!/bin/sh\necho \"$1\" >>calls\ncase $* in *other*) echo no such image >&2; exit 1 ;; save*) /bin/cp db.tar \"$3\" ;; *) echo id ;; esac\n";
+    fs::write(dir.path().join("docker.sh"), docker).expect("the folder is ours");
+    crate::common::install(&dir.path().join("docker.sh"), &dir.path().join("docker"));
+    let only_docker = [("PATH", dir.path().to_str().expect("it is text"))];
+    let with_name = |name: &str, code| {
+        fs::write(dir.path().join("adapter.toml"), DESCRIPTION.replace("db.tar", name))
+            .expect("it is ours");
+        expect(&dir, code, &format!("{SHORT} --faults none --time-limit 1s"), &only_docker)
+    };
+    for _ in 0..2 {
+        with_name("db:1", 0)?;
+    }
+    assert_eq!(
+        fs::read_to_string(dir.path().join("calls")).expect("it was called"),
+        "image\nsave\nimage\n"
+    );
+    let refused = with_name("other:1", 254)?;
+    assert!(
+        refused.stderr.contains("docker ended with status 1: no such image"),
+        "{}",
+        refused.stderr
+    );
+    Ok(())
+}
+
+/// The image has only the files that the run has used. The description is gone from the machine.
+fn a_replay_enters_the_image_of_the_harness() -> Result<(), Skipped> {
+    let dir = with_sleeper();
+    let system = dir.path().join("system");
+    fs::create_dir(&system).expect("the folder is ours");
+    for name in ["adapter.toml", "client.sh", "db.tar"] {
+        fs::rename(dir.path().join(name), system.join(name)).expect("the folder is ours");
+    }
+    let run = format!(
+        "{} --faults none --time-limit 2s --world sealed",
+        SHORT.replace("adapter.toml", "system/adapter.toml")
+    );
+    expect(&dir, 0, &run, &[("BREAKWATER_HARNESS_IMAGE", "oci-archive:missing")])?;
+    let world = latest(&dir).json("world.json");
+    let names = [&world["files"], &world["fingerprint"]["code"]]
+        .map(|files| files.as_object().expect("a table").keys());
+    let mut files =
+        copies(names.into_iter().flatten().map(PathBuf::from).chain([system.join("db.tar")]));
+    files.extend(
+        programs(&[env!("CARGO_BIN_EXE_harness")])
+            .into_iter()
+            .filter(|(path, _)| path.to_string_lossy().contains(".so")),
+    );
+    files.extend(texts(&[("/mnt/empty", "")]));
+    write_image(&dir.path().join("harness.tar"), vec![files], json!({}));
+    for folder in [system, dir.path().join("cache")] {
+        fs::remove_dir_all(folder).expect("the folder is ours");
+    }
+
+    let refused = expect(&dir, 254, "replay results/latest", &[])?;
+    assert!(refused.stderr.contains("--harness-image"), "{}", refused.stderr);
+    let replay = expect(&dir, 0, "replay results/latest --harness-image harness.tar", &[])?;
+    assert_eq!(replay.stdout.matches("the same, byte for byte").count(), 3, "{}", replay.stdout);
+    assert!(replay.stdout.contains("system calls   the same"), "{}", replay.stdout);
+    Ok(())
+}
