@@ -28,10 +28,13 @@ pub struct ThreadUsage {
 
 /// The usage of a process so far; zero if it is gone.
 pub fn of_process(pid: i32) -> ProcessUsage {
-    let cpu = time_of_process(pid);
+    // For a number that no process can have, the clock would be that of the caller.
+    let Ok(process) = Process::new(pid) else { return ProcessUsage::default() };
+    // /proc counts in ticks of 10 ms, which a short measurement may not fill.
+    let time = clock_getcpuclockid(Pid::from_raw(pid)).and_then(clock_gettime);
+    let cpu = time.map_or(Duration::ZERO, Duration::from);
     let mut threads: BTreeMap<String, ThreadUsage> = BTreeMap::new();
-    let tasks = Process::new(pid).and_then(|process| process.tasks());
-    for task in tasks.into_iter().flatten().flatten() {
+    for task in process.tasks().into_iter().flatten().flatten() {
         let Ok(status) = task.status() else { continue };
         let usage = threads.entry(status.name).or_default();
         usage.cpu += Duration::from_nanos(task.schedstat().map_or(0, |stat| stat.sum_exec_runtime));
@@ -41,11 +44,11 @@ pub fn of_process(pid: i32) -> ProcessUsage {
     ProcessUsage { cpu, threads }
 }
 
-/// User and system time of a process so far; zero if it is gone.
+/// User and system time of a process so far, in whole ticks of the kernel; zero if it is gone.
 pub fn time_of_process(pid: i32) -> Duration {
-    // /proc counts in ticks of 10 ms, which a short measurement may not fill.
-    let time = clock_getcpuclockid(Pid::from_raw(pid)).and_then(clock_gettime);
-    time.map_or(Duration::ZERO, Duration::from)
+    let stat = Process::new(pid).and_then(|process| process.stat());
+    let ticks = stat.map_or(0, |stat| stat.utime + stat.stime);
+    Duration::from_millis(ticks * 1_000 / procfs::ticks_per_second())
 }
 
 /// User and system time of this process.

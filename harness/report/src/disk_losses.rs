@@ -53,6 +53,33 @@ pub(crate) fn of_faults(faults: &[FaultRecord]) -> Vec<DiskLoss> {
     losses
 }
 
+/// A file that lost data in a power loss.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct LostFile {
+    /// The index of the fault.
+    pub fault: u64,
+    /// Such as `n1`.
+    pub node: String,
+    /// Such as `data/wal/1`.
+    pub path: String,
+    /// Its path and its loss.
+    pub words: String,
+}
+
+/// The files that lost data, in the order of the faults.
+pub fn lost_files(faults: &[FaultRecord]) -> Vec<LostFile> {
+    let of_loss = |DiskLoss { fault, node, files, .. }| {
+        files.into_iter().map(move |file: FileLoss| LostFile {
+            fault,
+            node: node.clone(),
+            words: file.words(),
+            path: file.path,
+        })
+    };
+    of_faults(faults).into_iter().flat_map(of_loss).collect()
+}
+
 /// Says which disk model a finding needs; none for a run without a finding or a power loss.
 pub(crate) fn needed_model(results: &Results, faults: &[FaultRecord]) -> Option<String> {
     let has_finding = [exit_code::INVALID, exit_code::NOT_RECOVERED].contains(&results.exit_code);

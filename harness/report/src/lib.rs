@@ -28,6 +28,7 @@ pub mod junit;
 pub mod latency;
 pub mod live;
 pub mod log_level;
+pub mod log_text;
 pub mod measure;
 pub mod node_log;
 pub mod numbers;

@@ -15,7 +15,7 @@ pub enum LogLevel {
 }
 
 /// The fields of a JSON line that may hold its level; `s` is that of MongoDB.
-const LEVEL_FIELDS: [&str; 6] = ["level", "@level", "levelname", "lvl", "severity", "s"];
+pub(crate) const LEVEL_FIELDS: [&str; 6] = ["level", "@level", "levelname", "lvl", "severity", "s"];
 /// A level that begins later in a line is part of the message.
 const HEAD_MAX: usize = 120;
 

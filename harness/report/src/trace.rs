@@ -8,6 +8,8 @@ use crate::words;
 
 /// Name of the file.
 pub const FILE: &str = "trace.json";
+/// The heading of [`Trace::losses`].
+pub const LOSSES: &str = "What the last power losses took";
 
 /// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +19,8 @@ pub struct Trace {
     pub nodes: u16,
     /// The faults that began at events.
     pub strikes: Vec<Strike>,
+    /// Files that lost data in the last power losses, each with the stack of its last operation.
+    pub losses: Vec<Row>,
     /// The diagrams, in the order of their moments.
     pub panels: Vec<Panel>,
     /// The result of `why`, if it was asked.

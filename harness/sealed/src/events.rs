@@ -167,6 +167,8 @@ pub fn pattern(name: &str) -> String {
             pattern.push_str(word);
             open = None;
         }
+        // Files at different depths have different roles.
+        open = open.filter(|_| !part.ends_with('/'));
         pattern.extend(
             part[word.len()..].chars().map(|sign| if sign.is_control() { '*' } else { sign }),
         );
@@ -190,6 +192,7 @@ mod tests {
             ("2026-01-01T00:00:03.2Z  INFO n2 leads in term 4", "*  INFO * leads in term *"),
             (r#"{"ts":"1.5","msg":"saved é"}"#, r#"{"ts":"*","msg":"saved é"}"#),
             ("a\u{1b}[0m\tb", "a*[**b"),
+            ("state/0/12-3/CURRENT", "state/*/*/CURRENT"),
             ("", ""),
         ] {
             assert_eq!(pattern(name), expected);

@@ -43,6 +43,8 @@ const INTERPRETERS: [&str; 12] = [
     "bash", "beam.smp", "dash", "dotnet", "java", "lua", "node", "perl", "php", "pypy", "python",
     "ruby",
 ];
+#[cfg(target_arch = "x86_64")]
+const INTERPRETER_LIBRARIES: [&str; 5] = ["libjvm", "libnode", "libperl", "libpython", "libruby"];
 /// The standard libraries of Rust and C++, and the first names of Go's packages.
 const RUNTIMES: &str = "alloc compiler_builtins core hashbrown std __gnu_cxx __rustc";
 const GO_RUNTIME: &str = "bufio bytes cmp compress container context crypto database embed encoding \
@@ -127,9 +129,9 @@ pub(crate) fn is_of_system(path: &Path) -> bool {
 
 #[cfg(target_arch = "x86_64")]
 pub(crate) fn is_interpreter(program: &Path) -> bool {
-    INTERPRETERS.contains(
-        &file_name(program).trim_end_matches(|sign: char| sign.is_ascii_digit() || sign == '.'),
-    )
+    let name = file_name(program);
+    INTERPRETERS.contains(&name.trim_end_matches(|sign: char| sign.is_ascii_digit() || sign == '.'))
+        || INTERPRETER_LIBRARIES.iter().any(|start| name.starts_with(start))
 }
 
 /// Reads the functions of a file that coverage watches: those that belong neither to its language nor
@@ -264,7 +266,7 @@ mod tests {
             ("go.etcd.io/etcd/wal.(*WAL).cut", "go.etcd.io/etcd/wal", true),
             ("main.main.func1", "main", true),
             ("net/http.(*conn).serve", "net/http", false),
-            ("type:.eq.a/b.T", "type:", false),
+            ("type:.eq.a/b.T", "type:.eq.a/b", false),
             ("server::log::Log<T>::sync", "server::log", true),
             ("<server::log::Log as core::ops::drop::Drop>::drop", "server::log", true),
             ("<server::log::Log as core::fmt::Debug>::fmt", "server::log", false),

@@ -13,7 +13,7 @@ use crate::world::World;
 /// Most calls, and most other events, that are recorded.
 const RECORDS_MAX: usize = 500_000;
 /// Most bytes of a log line that are looked at.
-const LINE_MAX: usize = 1_000;
+const LINE_MAX: usize = 4_000;
 
 /// The records of a world. Their times are those of the world until [`World::observed`].
 #[derive(Default)]

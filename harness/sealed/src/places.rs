@@ -38,9 +38,12 @@ pub fn address(node: u16) -> Ipv4Addr {
     Ipv4Addr::new(PREFIX[0], PREFIX[1], PREFIX[2], last)
 }
 
+/// The path of [`removed_files`] below the folder of its node.
+pub(crate) const REMOVED_FILES: &str = "disk/lost";
+
 /// The folder in which the disk of a node keeps removed files, until no power loss can bring them back.
 pub(crate) fn removed_files(node: u16) -> PathBuf {
-    format!("{NODES}/n{node}/disk/lost").into()
+    format!("{NODES}/n{node}/{REMOVED_FILES}").into()
 }
 
 /// The name of a node, which resolves to its address.

@@ -52,7 +52,9 @@ impl Program {
         let shift = text.address().wrapping_sub(text.file_range()?.0);
         // The nearest exported name is no evidence in a library without its other symbols.
         let has_all_names = is_go || file.symbols().next().is_some();
-        let is_named = has_all_names && !functions::is_of_system(path.as_ref());
+        let is_foreign =
+            functions::is_of_system(path.as_ref()) || functions::is_interpreter(path.as_ref());
+        let is_named = has_all_names && !is_foreign;
         let functions = is_named.then(|| functions::read(path.as_ref()).ok()).flatten();
         Some(Program { functions: functions.into_iter().flatten().collect(), sections, shift })
     }

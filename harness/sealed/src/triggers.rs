@@ -18,6 +18,9 @@ use crate::events::Kind;
 
 const FORM: &str = "the form is `SCOPE, before|after EVENT [NUMBER] [of NODE][, torn][: NAME]`";
 
+/// The beginning of a name that is the whole path of a file, and no part of it.
+const WHOLE_PATH: &str = "./";
+
 /// The nodes that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -86,12 +89,21 @@ impl Trigger {
         matches!(variant.split(' ').nth(1), Some("before" | "after"))
     }
 
+    /// Right after the first event that has this name, or this [pattern](crate::events::pattern).
+    pub fn after_named(kind: Kind, name: &str) -> Trigger {
+        let start = if kind.is_of_file() { WHOLE_PATH } else { "" };
+        Trigger { name: format!("{start}{name}"), ..Trigger::after(kind) }
+    }
+
     /// Whether an event of its kind with this name fits.
     pub fn fits(&self, name: &str) -> bool {
         match self.kind {
             Kind::Call => crate::functions::is_named(name, &self.name),
             Kind::Role | Kind::Message => self.name.is_empty() || self.name == name,
-            _ => crate::events::contains(name, &self.name),
+            kind => match self.name.strip_prefix(WHOLE_PATH).filter(|_| kind.is_of_file()) {
+                Some(path) => name == path || crate::events::pattern(name) == path,
+                None => crate::events::contains(name, &self.name),
+            },
         }
     }
 
@@ -236,6 +248,17 @@ pub struct Hit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_whole_path_fits_no_file_below_it() {
+        let fits = |trigger: Trigger| {
+            ["state/7", "state/7/LOG", "state/LOCK"].map(|name| trigger.fits(name))
+        };
+        for name in ["state/*", "state/7"] {
+            assert_eq!(fits(Trigger::after_named(Kind::Sync, name)), [true, false, false]);
+        }
+        assert_eq!(fits("one, after sync: state/*".parse().unwrap()), [true; 3]);
+    }
 
     #[test]
     fn triggers_are_read_as_they_are_written() {

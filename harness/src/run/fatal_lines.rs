@@ -68,10 +68,20 @@ pub(super) struct FatalLines {
     /// Whether a traceback that begins now belongs to an exception that a program has caught.
     is_caught: bool,
     is_in_traceback: bool,
+    /// The function of its latest frame.
+    function: Option<String>,
 }
 
 impl FatalLines {
+    /// The function that raised the exception of Python in the line that was just read.
+    pub(super) fn raised_in(&self) -> Option<&str> {
+        self.function.as_deref()
+    }
+
     pub(super) fn read(&mut self, line: &str) -> Option<Alarm> {
+        if !self.is_in_traceback {
+            self.function = None;
+        }
         let is_rust_panic = line.starts_with("thread '") && line.contains(" panicked at ");
         if is_rust_panic || is_undefined(line) || DEFECTS.iter().any(|mark| line.contains(mark)) {
             return Some(Alarm::Defect);
@@ -97,6 +107,10 @@ impl FatalLines {
             self.is_in_traceback = true;
         } else if line.starts_with(char::is_whitespace) || line.is_empty() {
             // A frame of a traceback, or the gap between two chained ones.
+            let frame = line.strip_prefix("  File \"").and_then(|frame| frame.rsplit_once(", in "));
+            if let Some((_, function)) = frame.filter(|_| self.is_in_traceback) {
+                self.function = Some(function.trim().to_owned());
+            }
         } else if std::mem::take(&mut self.is_in_traceback) {
             return name(line).filter(|_| !self.is_caught);
         } else if let Some(rest) = line.strip_prefix("Exception in thread \"") {

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use platform::NodeId;
 use report::log_level::{LogLevel, log_level};
+use report::log_text::log_text;
 use report::words::shorten;
+use sealed::RUN;
 use systems::LogRules;
 
 use super::fatal_lines::{Alarm, FatalLines};
@@ -18,6 +20,10 @@ const CAUSE_MAX: usize = 240;
 const FINDING_MAX: usize = 1_000;
 /// Most findings that are reported for one node.
 const FINDINGS_MAX: usize = 3;
+/// Stands between an exception and the function that raised it.
+const RAISED_IN: &str = " [in ";
+/// Number of lines that are shown before and after the line of a finding. They hold its stack trace.
+const CONTEXT: usize = 16;
 
 /// The parts of a log in which a healthy node may write alarming lines. Offsets are in bytes.
 #[derive(Debug, Default)]
@@ -52,18 +58,51 @@ pub(super) fn findings_in_log(
             || expected.errors_outside.as_ref().is_some_and(|part| !part.contains(&begin));
         let is_error = is_error(&line)
             || (rules.never_has_errors() && log_level(&line) == Some(LogLevel::Error));
-        match reader.read(&line) {
+        let alarm = reader.read(&line);
+        let told = || told(&line, &reader, FINDING_MAX);
+        match alarm {
             _ if rules.is_expected(line.trim_end()) => {}
-            _ if rules.is_fatal(line.trim_end()) => alarms.push((Alarm::Defect, line)),
+            _ if rules.is_fatal(line.trim_end()) => alarms.push((Alarm::Defect, told())),
             Some(Alarm::Fatal) if may_end => {}
-            Some(alarm) => alarms.push((alarm, line)),
-            None if !may_fail && is_error => errors.push(line),
+            Some(alarm) => alarms.push((alarm, told())),
+            None if !may_fail && is_error => errors.push(told()),
             None => {}
         }
     }
     alarms.sort_by_key(|(alarm, _)| *alarm);
     let lines = alarms.into_iter().map(|(_, line)| line).chain(errors).take(FINDINGS_MAX);
-    lines.map(|line| format!("{node} logged: {}", shorten(line.trim(), FINDING_MAX))).collect()
+    lines.map(|line| format!("{node} logged: {line}")).collect()
+}
+
+/// A line that `reader` has just read, for a finding.
+fn told(line: &str, reader: &FatalLines, most: usize) -> String {
+    let function = reader.raised_in().map(|function| format!("{RAISED_IN}{function}]"));
+    shorten(&log_text(line.trim()), most) + &function.unwrap_or_default()
+}
+
+/// Whether a node's finding quotes this line of its log.
+pub(crate) fn quotes(finding: &str, line: &str) -> bool {
+    let quote = finding.rsplit_once(RAISED_IN).map_or(finding, |(quote, _)| quote);
+    let quote = quote.split_once(": ").map_or("", |(_, quote)| quote).trim_end_matches('…');
+    // The findings of a sealed run have paths below the run's folder.
+    let is_start = |line: &str| line.starts_with(quote);
+    let line = log_text(line.trim());
+    !quote.is_empty() && (is_start(&line) || is_start(&line.replace(&format!("{RUN}/"), "")))
+}
+
+/// The node of a finding, and the part of its log around the line that the finding quotes.
+pub(crate) fn excerpt<'a>(run: &Path, finding: &'a str) -> Option<(&'a str, Vec<String>)> {
+    let node = finding.split(' ').next().filter(|node| node.chars().all(char::is_alphanumeric))?;
+    let log = std::fs::read(run.join("nodes").join(node).join("log")).ok()?;
+    let log = String::from_utf8_lossy(&log);
+    let position = log.lines().position(|line| quotes(finding, line))?;
+    let lines = log.lines().enumerate().take(position + CONTEXT + 1);
+    // A line in JSON has its stack trace in a field.
+    let shown = |(number, line): (usize, &str)| match number == position {
+        true => shorten(line, 2 * FINDING_MAX),
+        false => shorten(&log_text(line), CAUSE_MAX),
+    };
+    Some((node, lines.skip(position.saturating_sub(CONTEXT)).map(shown).collect()))
 }
 
 /// Matches `2026-11-22T13:05:01.123456Z ERROR server::driver: ...`. The word ERROR elsewhere in a
@@ -78,13 +117,17 @@ fn is_error(line: &str) -> bool {
 pub(super) fn cause_of_end(log: &Path) -> Option<String> {
     let tail = tail(log, LAST_LINES);
     let mut reader = FatalLines::default();
-    let is_cause = |line: &&str| reader.read(line) == Some(Alarm::Fatal) || line.contains("FATAL");
-    let fatal = tail.lines().filter(is_cause).fold(None, |_, line| Some(line));
+    let mut fatal = None;
+    for line in tail.lines() {
+        if reader.read(line) == Some(Alarm::Fatal) || line.contains("FATAL") {
+            fatal = Some(told(line, &reader, CAUSE_MAX));
+        }
+    }
     // Consul and the store end with an ordinary error. An earlier one may be unrelated.
     let is_error =
         |line: &&str| line.contains("[ERROR]") || line.to_lowercase().starts_with("error: ");
-    let line = fatal.or(tail.lines().rev().take(2).find(is_error))?;
-    Some(line.trim().chars().take(CAUSE_MAX).collect())
+    let error = tail.lines().rev().take(2).find(is_error);
+    fatal.or(error.map(|line| shorten(&log_text(line.trim()), CAUSE_MAX)))
 }
 
 /// The last lines of a log.
@@ -110,7 +153,24 @@ mod tests {
         let panic = "started\npanic: page 5 is free\n\ngoroutine 1 [running]:\nmain.main()\n";
         assert_eq!(cause(panic).unwrap(), "panic: page 5 is free");
         assert_eq!(cause("[ERROR] no node ID\n[INFO] exit\n").unwrap(), "[ERROR] no node ID");
+        let structured = r#"{"level":"fatal","ts":1,"msg":"no start","error":"bad wal"}"#;
+        assert_eq!(cause(structured).unwrap(), "fatal: no start: bad wal");
         assert_eq!(cause("[ERROR] no leader\nstarted\nserving\n"), None);
+    }
+
+    #[test]
+    fn an_exception_is_named_with_its_function_and_found_again() {
+        let run = tempfile::tempdir().unwrap();
+        let log = run.path().join("nodes/n1/log");
+        std::fs::create_dir_all(log.parent().unwrap()).unwrap();
+        let traceback = "Traceback (most recent call last):\n  File \"a.py\", line 1, in tick\n    \
+            apply()\n  File \"a.py\", line 9, in apply\n    assert 0\nAssertionError\npanic: late\n";
+        std::fs::write(&log, "started\n".repeat(40) + traceback).unwrap();
+        let found = findings_in_log(NodeId(1), &log, &Expected::default(), &LogRules::default());
+        assert_eq!(found, ["n1 logged: AssertionError [in apply]", "n1 logged: panic: late"]);
+        let (node, lines) = excerpt(run.path(), &found[0]).unwrap();
+        assert_eq!((node, lines.len(), &*lines[CONTEXT]), ("n1", CONTEXT + 2, "AssertionError"));
+        assert_eq!(excerpt(run.path(), "n1 ended by itself with status 1"), None);
     }
 
     #[test]

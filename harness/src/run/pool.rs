@@ -220,6 +220,15 @@ impl<'a, T> Pool<'a, T> {
         }
     }
 
+    /// Sends each run that has not ended the signal that `choose` gives for its tag and its age.
+    pub(crate) fn signal_each(&mut self, choose: impl Fn(&mut T, Duration) -> Option<Signal>) {
+        for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
+            if let Some(signal) = choose(&mut run.tag, run.began.elapsed()) {
+                pass_on(&run.child, signal);
+            }
+        }
+    }
+
     /// Ends the runs that were not returned with this signal, and deletes their files.
     pub(crate) fn cancel(&mut self, signal: Signal) -> io::Result<()> {
         // Stopped runs are healing their faults, which a second signal would cut short.

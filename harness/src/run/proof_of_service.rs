@@ -61,8 +61,8 @@ impl ProofOfService {
     pub(crate) fn observe(&mut self, completion: &Event) {
         self.missing.retain(|wanted| !(wanted.is_attempt(completion) && is_ok(completion)));
         for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(completion)) {
-            let error =
-                words::shorten(completion.error.as_deref().unwrap_or("no error"), ERROR_MAX);
+            let error = completion.error.as_deref().filter(|error| !error.is_empty());
+            let error = words::shorten(error.unwrap_or("no error"), ERROR_MAX);
             *wanted.errors.entry(error).or_default() += 1;
         }
     }

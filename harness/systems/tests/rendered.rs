@@ -48,7 +48,7 @@ fn all_changed(entry: &SystemEntry) -> SystemOptions {
         entry.settings.iter().map(|setting| format!("{}={},", setting.name, setting.values[1]));
     let table = if entry.name == "store" { processes::PARAMETERS } else { etcd::PARAMETERS };
     let mut setup = Setup::from_seed(table, &Default::default(), 1);
-    for parameter in table {
+    for parameter in table.iter().filter(|parameter| !parameter.drawn.is_empty()) {
         setup.set(parameter, parameter.drawn[0]);
     }
     SystemOptions {

@@ -88,11 +88,12 @@ impl Faults {
                 (4, errors + &step(2300, 200, "power-loss", "all"))
             }
             Faults::At(moment) => {
-                let steps = (0..30).map(|number| {
+                // After each, the client waits for its timeout.
+                let steps = (0..16).map(|number| {
                     let moment = moment.replace("{}", &(2 + number % 2).to_string());
-                    step(200 + 200 * number, 150, "power-loss", &format!("all, {moment}"))
+                    step(200 + 600 * number, 150, "power-loss", &format!("all, {moment}"))
                 });
-                (7, steps.collect())
+                (12, steps.collect())
             }
         }
     }

@@ -18,6 +18,7 @@ pub(crate) const TESTS: &[(&str, TestFn)] = &[
     ("events::a_step_that_cannot_work_says_why", a_step_that_cannot_work_says_why),
     ("events::a_search_finds_a_short_window", a_search_finds_a_short_window_and_names_its_code),
     ("events::an_ending_shows_lost_data", an_ending_shows_lost_data),
+    ("events::a_sealed_node_can_lose_a_folder", a_sealed_node_can_lose_a_folder),
     ("events::each_node_leads_and_one_only_reads", each_node_leads_and_one_only_reads),
 ];
 
@@ -131,7 +132,9 @@ fn a_search_finds_a_short_window_and_names_its_code() -> Result<(), Skipped> {
     {
         assert!(read("findings/1.md").contains(part), "{part}: {}", read("findings/1.md"));
     }
-    assert!(read("findings/1.html").contains("What the nodes did"));
+    for part in ["What the nodes did", "What the last power losses took", "last operation: "] {
+        assert!(read("findings/1.html").contains(part), "{part}");
+    }
     assert!(read("functions.txt").contains("never\tcluster::liar::"));
     assert!(read("index.html").contains("Code that no run reached"));
 
@@ -167,4 +170,12 @@ fn each_node_leads_and_one_only_reads() -> Result<(), Skipped> {
         |node: &str| history.iter().any(|event| event["node"] == node && event["f"] != "read");
     assert_eq!(["n1", "n2", "n3"].map(writes), [true, true, false]);
     run(&format!("{STORE} --workload=lock --read-only-nodes=1"), &[], 254).map(drop)
+}
+
+fn a_sealed_node_can_lose_a_folder() -> Result<(), Skipped> {
+    let steps = ["2s for 5s: corrupt-file others-away, remove-folder"];
+    let (dir, _) = run(&format!("{STORE} --time-limit=12s"), &steps, 0)?;
+    let faults = dir.only_run().installed("corrupt-file");
+    assert!(faults[0].to_string().contains("\"bytes\":null"), "{faults:?}");
+    Ok(())
 }

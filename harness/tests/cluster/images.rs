@@ -62,6 +62,22 @@ fn copies(paths: impl IntoIterator<Item = PathBuf>) -> Layer {
     paths.into_iter().filter_map(|path| Some((path.clone(), fs::read(path).ok()?))).collect()
 }
 
+/// The same files under their real paths, and the symbolic links that lead there, without content.
+fn with_links(files: Layer) -> Layer {
+    fn links(path: &Path) -> Vec<PathBuf> {
+        let of_step = |step: &Path| {
+            let link = step.parent()?.canonicalize().ok()?.join(step.file_name()?);
+            let target = link.with_file_name("").join(link.read_link().ok()?);
+            Some([links(&target), vec![link]].concat())
+        };
+        path.ancestors().filter_map(of_step).flatten().collect()
+    }
+    let links = BTreeSet::from_iter(files.iter().flat_map(|(path, _)| links(path)));
+    let real =
+        files.into_iter().map(|(path, content)| (path.canonicalize().unwrap_or(path), content));
+    real.chain(links.into_iter().map(|link| (link, Vec::new()))).collect()
+}
+
 /// These programs with their libraries.
 fn programs(paths: &[&str]) -> Layer {
     let listed = Command::new("ldd").args(paths).output().expect("ldd is installed").stdout;
@@ -77,8 +93,15 @@ fn archive(files: Layer) -> Vec<u8> {
         let mut header = tar::Header::new_gnu();
         header.set_mode(path.metadata().map_or(0o755, |original| original.mode()));
         header.set_size(content.len() as u64);
-        let path = path.strip_prefix("/").unwrap_or(&path);
-        builder.append_data(&mut header, path, content.as_slice()).expect("it is memory");
+        let name = path.strip_prefix("/").unwrap_or(&path);
+        let added = match path.read_link().ok().filter(|_| content.is_empty()) {
+            Some(target) => {
+                header.set_entry_type(tar::EntryType::Symlink);
+                builder.append_link(&mut header, name, target)
+            }
+            None => builder.append_data(&mut header, name, content.as_slice()),
+        };
+        added.expect("it is memory");
     }
     builder.into_inner().expect("it is memory")
 }
@@ -296,7 +319,7 @@ fn a_replay_enters_the_image_of_the_harness() -> Result<(), Skipped> {
             .filter(|(path, _)| path.to_string_lossy().contains(".so")),
     );
     files.extend(texts(&[("/mnt/empty", "")]));
-    write_image(&dir.path().join("harness.tar"), vec![files], json!({}));
+    write_image(&dir.path().join("harness.tar"), vec![with_links(files)], json!({}));
     for folder in [system, dir.path().join("cache")] {
         fs::remove_dir_all(folder).expect("the folder is ours");
     }

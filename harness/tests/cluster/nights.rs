@@ -119,15 +119,19 @@ fn a_failure_outlasts_later_nights() -> Result<(), Skipped> {
 
 fn a_search_tries_earlier_findings_again() -> Result<(), Skipped> {
     let dir = TestFolder::new();
+    let store = dir.expect_run(0, &["describe", "store"])?.stdout;
+    let store = store.replace("\noptions = { ", "\noptions = { workload = ['cas-register'], ");
+    fs::write(dir.path().join("store.toml"), store).expect("the folder is ours");
     // Each search has time for one run.
-    let hunt = "hunt --world=real --side-by-side=1 --time-limit=7s --budget=23s";
+    let hunt =
+        "hunt --adapter=store.toml --world=real --side-by-side=1 --time-limit=7s --budget=23s";
     let (first, page) = night(&dir, 1, &format!("{hunt} --seed=1 --bug=cas-zero-unchecked"));
     assert!(page.contains("### New findings"), "{page}");
     let before = json(&first.join("hunt.json"));
     let mut findings = before["findings"].as_array().expect("a list").iter();
     let seed = &findings.find(|finding| finding["folder"].is_string()).expect("a real run")["seed"];
 
-    night(&dir, 2, "hunt --from-latest --budget=1s");
+    night(&dir, 2, "hunt --adapter=store.toml --from-latest --budget=1s");
     let (repaired, page) = night(&dir, 0, &format!("{hunt} --from-latest"));
     assert!(page.contains("### Found by the search before, and not seen now"), "{page}");
     let mut runs = fs::read_dir(repaired.join("runs")).expect("it has runs").flatten();

@@ -149,13 +149,17 @@ pub(crate) fn connections_meet_conditions(
     let sent: Vec<u8> = (0..200_000_u32).map(|at| at.to_le_bytes()[0] ^ 0x5a).collect();
     let expected = sent.clone();
     let writer = std::thread::spawn(move || client.write_all(&sent).map(|()| client));
-    let mut received = vec![0; expected.len()];
     server.set_read_timeout(Some(RETRANSMITTED)).expect("a valid timeout");
-    server.read_exact(&mut received).expect("all arrives in the end");
+    let mut received = vec![0; expected.len()];
+    let reader = std::thread::spawn(move || server.read_exact(&mut received).map(|()| received));
+    // Under lasting losses TCP may pause for longer than any timeout.
+    let errors = || fabric.tcp_counters(LINK.1).map_or(0, |counters| counters.checksum_errors);
+    eventually("corrupted packets arrive", || errors() > 2 || reader.is_finished());
+    fabric.shape(&BTreeMap::new(), SEED)?;
+    let received = reader.join().expect("no panic").expect("all arrives in the end");
     assert!(received == expected, "bytes were changed");
     let _client = writer.join().expect("no panic").expect("all was sent");
-    assert!(fabric.tcp_counters(LINK.1)?.checksum_errors > 0);
-    fabric.shape(&BTreeMap::new(), SEED)?;
+    assert!(errors() > 0);
 
     // An old connection stalls, while new ones do not. At the end the old one continues.
     // The connection above cannot be used: its losses may have raised the time between

@@ -42,6 +42,8 @@ while read -r order; do
     case $order in
     start) "$@" & ;;
     kill) kill -9 $!; wait $! ;;
+    pause) kill -STOP $!; echo paused ;;
+    resume) kill -CONT $! ;;
     wait) wait $!; echo "exit code $?" ;;
     leave*) mount -o "remount,size=$(($(df -B1 --output=used "$disk" | tail -n 1) + ${order#* }))" "$disk" ;;
     esac
@@ -335,7 +337,11 @@ async fn a_disk_that_another_program_fills_stops_writes_and_a_start_on_it_exits_
     machine.order("start");
     let mut client = client(&addresses);
     fill_patiently(&mut client, 2).await;
+    // A node that sees the disk half full begins a flush, and would end when that fails.
+    machine.order("pause");
+    machine.says("paused").await;
     machine.add_ballast();
+    machine.order("resume");
     let error = eventually("writes are refused", async || client.put("k", "v").await.err()).await;
     assert_eq!((error.failure().limit(), error.is_indefinite()), (Some(LIMIT_DISK_RESERVE), false));
     assert!(client.get("1").await.unwrap().found.is_some());

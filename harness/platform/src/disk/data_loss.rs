@@ -126,6 +126,8 @@ impl DataLoss {
         let relative = |path: &Path| path.strip_prefix(data).unwrap_or(path).to_owned();
         if matches!(kind, LossKind::File | LossKind::Folder) {
             let path = choose_removal(&entries, recent, kind, rng);
+            // A power loss may have brought an earlier one back.
+            let _ = remove(aside);
             fs::rename(path, aside)?;
             let original = Original::Moved(aside.to_owned());
             return Ok(Some(DataLoss { path: relative(path), bytes: None, original }));

@@ -174,7 +174,8 @@ impl Disk {
         baseline: &Baseline,
         rng: &mut ChaCha8Rng,
     ) -> Result<DataLoss, PlatformError> {
-        let aside = self.folder.join("removed");
+        // On the same file system as the data, also in a sealed world.
+        let aside = self.device.content().join("removed");
         let loss = self.alter(|data| DataLoss::inflict(data, &aside, kind, baseline, rng))?;
         let loss = loss.ok_or_else(|| PlatformError::Unsupported("it has no data".to_owned()))?;
         if !loss.is_in(&self.data()).map_err(os("read", &loss.path))? {

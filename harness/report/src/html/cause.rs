@@ -3,7 +3,7 @@
 
 use maud::{Markup, html};
 
-use crate::trace::{Contrast, Panel, Row, RowKind, Strike, Trace};
+use crate::trace::{Contrast, LOSSES, Panel, Row, RowKind, Strike, Trace};
 use crate::words;
 
 /// Width of a node's lane in a diagram; narrower if there are many.
@@ -25,6 +25,7 @@ pub fn cause(trace: &Trace) -> Markup {
                 @for fault in &trace.strikes { (strike(fault)) }
             }
         }
+        @if !trace.losses.is_empty() { section #losses { h2 { (LOSSES) } (events(&trace.losses)) } }
         @if let Some(found) = &trace.contrast { (contrast(found)) }
         @if !trace.panels.is_empty() {
             section #diagrams {

@@ -12,7 +12,7 @@ use crate::disks::OpenFile;
 use crate::events::Kind;
 use crate::files::Opened;
 use crate::network::addresses;
-use crate::places::NODES;
+use crate::places::{NODES, REMOVED_FILES};
 use crate::roots;
 use crate::striking::Occurrence;
 use crate::tables::{self, Id};
@@ -27,6 +27,9 @@ fn shown(path: &Path) -> String {
         return roots::as_inside(path).display().to_string();
     };
     let own: PathBuf = below.components().skip(1).collect();
+    if own.starts_with(REMOVED_FILES) {
+        return "a removed file".to_owned();
+    }
     let data = ["disk/data", "data"].iter().find_map(|data| own.strip_prefix(data).ok());
     match data.unwrap_or(&own).display().to_string() {
         empty if empty.is_empty() => ".".to_owned(),
@@ -138,6 +141,7 @@ mod tests {
         let names = ["n1/disk/data/wal/a", "n2/data/wal/a", "n1/data", "n1/config"];
         let names = names.map(|name| shown(&Path::new(NODES).join(name)));
         assert_eq!(names, ["wal/a", "wal/a", ".", "config"]);
+        assert_eq!(shown(&crate::places::removed_files(2).join("7")), "a removed file");
         assert_eq!(shown("/tmp/a".as_ref()), "/tmp/a");
     }
 }

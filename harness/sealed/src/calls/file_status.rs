@@ -44,6 +44,8 @@ struct Shown {
     /// Units of 512 bytes.
     blocks: u64,
     times: Times,
+    /// Whether the log leaves out its owner. In a copy of the machine as an image, one user owns all.
+    is_installed: bool,
 }
 
 /// A time as a `struct timespec`.
@@ -94,6 +96,7 @@ impl World {
             size,
             blocks: size.div_ceil(BLOCK) * (BLOCK / 512),
             times,
+            is_installed: is_of_machine && !is_changed,
         }
     }
 
@@ -133,18 +136,21 @@ impl World {
             size: status[6],
             modified: status[11],
         };
-        let Shown { number, links, size, blocks, times } = self.shown(id, &real);
+        let Shown { number, links, size, blocks, times, is_installed } = self.shown(id, &real);
         status[..3].copy_from_slice(&[1, number, links]);
-        if self.is_of_kernel(id, real.mode) {
+        let without_owner: fn(&mut [u64; 18]) = |status| {
             status[3] &= 0xffff_ffff;
-            status[4] = 0;
+            status[4] &= !0xffff_ffff;
+        };
+        if self.is_of_kernel(id, real.mode) {
+            without_owner(&mut status);
         }
         status[6..9].copy_from_slice(&[size, BLOCK, blocks]);
         if !self.options.leaks_clock {
             let times = [times.accessed, times.modified, times.changed].map(words);
             status[9..15].copy_from_slice(times.as_flattened());
         }
-        self.show(id, at, &status)
+        self.show(id, at, status, is_installed.then_some(without_owner))
     }
 
     /// `struct statx`, with fields of other sizes.
@@ -157,13 +163,16 @@ impl World {
             size: status[5],
             modified: status[14],
         };
-        let Shown { number, links, size, blocks, times } = self.shown(id, &real);
+        let Shown { number, links, size, blocks, times, is_installed } = self.shown(id, &real);
         // The known fields and the size of a block, then the attributes.
         status[..2].copy_from_slice(&[u64::from(STATX_BASIC_STATS | STATX_BTIME) | BLOCK << 32, 0]);
         status[2] = status[2] & !0xffff_ffff | links;
-        if self.is_of_kernel(id, real.mode) {
-            status[2] = links;
+        let without_owner: fn(&mut [u64; 32]) = |status| {
+            status[2] &= 0xffff_ffff;
             status[3] &= !0xffff_ffff;
+        };
+        if self.is_of_kernel(id, real.mode) {
+            without_owner(&mut status);
         }
         status[4..8].copy_from_slice(&[number, size, blocks, 0]);
         if !self.options.leaks_clock {
@@ -173,20 +182,28 @@ impl World {
         // The device 0:1, and no further fields.
         status[17] = 1 << 32;
         status[18..].fill(0);
-        self.show(id, at, &status)
+        self.show(id, at, status, is_installed.then_some(without_owner))
     }
 
     /// `struct statfs`.
     pub(super) fn hide_file_system(&mut self, id: Id, at: u64) -> Result<(), Trouble> {
         let free = if self.disks.is_full(self.node_of(id)) { 0 } else { 2 << 20 };
         // Blocks, free ones, available ones, files, free ones, and the id.
-        self.show(id, at + 16, &[4 << 20, free, free, 1 << 20, 1 << 20, 1])
+        self.show(id, at + 16, [4 << 20, free, free, 1 << 20, 1 << 20, 1], None)
     }
 
-    fn show(&mut self, id: Id, at: u64, words: &[u64]) -> Result<(), Trouble> {
-        let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
-        self.caller(id)?.tracee.write(at, &bytes)?;
-        self.saw(id, &bytes);
+    fn show<const N: usize>(
+        &mut self,
+        id: Id,
+        at: u64,
+        mut words: [u64; N],
+        for_log: Option<fn(&mut [u64; N])>,
+    ) -> Result<(), Trouble> {
+        self.caller(id)?.tracee.write(at, words.map(u64::to_le_bytes).as_flattened())?;
+        if let Some(change) = for_log {
+            change(&mut words);
+        }
+        self.saw(id, words.map(u64::to_le_bytes).as_flattened());
         Ok(())
     }
 

@@ -73,6 +73,7 @@ pub struct HuntArgs {
 
 // Further options of `hunt`; see `invocation`.
 #[derive(Debug, Default, Args)]
+#[command(group = clap::ArgGroup::new("part").args(["shard"]).conflicts_with("continued"))]
 pub(crate) struct HuntExtras {
     /// TOML file that describes your system; see docs/adapters.md
     #[arg(long, value_name = "FILE")]
@@ -105,40 +106,27 @@ pub fn run(args: &HuntArgs) -> anyhow::Result<i32> {
 }
 
 pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i32> {
-    if extras.shard.shard.is_some() && args.continued.is_some() {
-        return Err(BadUsage(
-            "--shard has no --continue: a stopped shard continues with its first command"
-                .to_owned(),
-        )
-        .into());
-    }
-    let results = SuiteFolder::new(extras.shard.earlier(&args.out), GROUP)?;
+    let earlier = SuiteFolder::new(extras.shard.earlier(&args.out), GROUP)?;
     let (subject, mut state) = match &args.continued {
         Some(folder) => continued(folder, extras.adapter.as_deref(), &args.out)?,
-        None => begin(args, extras, &results)?,
+        None => begin(args, extras, &earlier)?,
     };
-    let mut folder = args.continued.as_deref().map(std::path::absolute).transpose()?;
-    let mut home = results.clone();
     let shard = extras.shard.shard.map(|shard| {
         let plan = format!("{} {} {:?} {:?}", state.system, state.settings, state.bug, args.world);
         ShardRecord::new(GROUP, shard, plan, Some(&subject.description))
     });
-    if let Some(shard) = &shard {
-        home = shard.home(&args.out)?;
-        state.seed = stream(state.seed, &format!("shard {}", shard.shard));
-        folder = shard.unfinished(&home);
-        if let Some(folder) = &folder {
-            output::note(&format!("continuing {}", folder.display()));
-            state = State::read(folder)?;
-        }
-    }
+    let home = shard.as_ref().map_or_else(|| Ok(earlier.clone()), |shard| shard.home(&args.out))?;
+    let existing = match &shard {
+        Some(shard) => become_shard(shard, &home, &mut state)?,
+        None => args.continued.as_deref().map(std::path::absolute).transpose()?,
+    };
     let mut plan = plan(args, &subject, &state)?;
     plan.is_guided = !extras.unguided;
     preflight::check(&plan)?;
     if shard.is_some() && subject.description.external.is_none() {
         needs(&plan).check(&args.out)?;
     }
-    let folder = match folder {
+    let folder = match existing {
         Some(folder) => folder,
         None => home.create(&jiff::Timestamp::now().strftime("%Y-%m-%d").to_string())?.path,
     };
@@ -160,25 +148,37 @@ pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i
         plan.side_by_side = plan.places_on(cores().min(CORES_MAX));
     }
     let budget = Budget {
-        search: args.budget.saturating_sub(if shard.is_some() {
-            Duration::try_from_secs_f64(state.seconds).unwrap_or_default()
-        } else {
-            Duration::ZERO
-        }),
+        search: shard.as_ref().map_or(args.budget, |shard| shard.left_of(args.budget)),
         grace: extras.grace.unwrap_or(GRACE),
         explaining: extras.explain_budget.unwrap_or((args.budget / 4).max(EXPLAINING_MIN)),
         findings: args.findings.map(usize::from),
     };
     let origin = state.origin.as_ref().map(|origin| match &args.continued {
         Some(_) => folder.with_file_name(&origin.name),
-        None => results.run(&origin.name).path,
+        None => earlier.run(&origin.name).path,
     });
+    // Shards may share their --out.
+    let links_latest = args.continued.is_none() && shard.is_none();
     let hunt = Hunt::new(folder, state, plan, shard, origin);
     let code = hunt.run(&runs, found, budget)?;
-    if let Some(run) = hunt.first_failed_run().filter(|_| args.continued.is_none()) {
+    if let Some(run) = hunt.first_failed_run().filter(|_| links_latest) {
         report::files::link_latest(&std::path::absolute(&args.out)?, &run)?;
     }
     Ok(code)
+}
+
+/// Gives a new search the seed of a shard, or replaces it by the shard's unfinished one. Returns the
+/// folder of that.
+fn become_shard(
+    shard: &ShardRecord,
+    home: &SuiteFolder,
+    state: &mut State,
+) -> Result<Option<PathBuf>, BadUsage> {
+    state.seed = stream(state.seed, &format!("shard {}", shard.shard));
+    let Some(folder) = shard.unfinished(home) else { return Ok(None) };
+    output::note(&format!("continuing {}", folder.display()));
+    *state = State::read(&folder)?;
+    Ok(Some(folder))
 }
 
 /// The parts of the machine that the runs of a plan use.

@@ -256,6 +256,8 @@ impl Hunt {
         state.runs += 1;
         if outcome.is_failure() {
             state.failed += 1;
+            // Strikes at other sites of the same run would most likely fail too.
+            state.corpus.sites.forget(run.seed);
             status::clear();
             output::note(&format!("the run {} could not be made: {}", run.case, run.summary));
             if self.failures.fetch_add(1, Ordering::Relaxed) + 1 == FAILURES_MAX {
@@ -334,12 +336,19 @@ impl Hunt {
         let gaps = search.gaps(&state.corpus);
         let (never, acted): (Vec<_>, Vec<_>) = gaps.iter().partition(|it| it.never_acted.is_some());
         let missing: usize = acted.iter().map(|gap| gap.workloads.len() + gap.events.len()).sum();
-        let again = format!("hunt --continue {}", command_line::quoted(self.folder.as_os_str()));
+        let folder = command_line::quoted(self.folder.as_os_str());
+        let next = match self.shard {
+            Some(_) => String::new(),
+            None => format!(
+                "continue    {}\n",
+                command_line::with_arguments(&[format!("hunt --continue {folder}")])
+            ),
+        };
         format!(
             "\nruns        {}\n\
             behaviours  {}, new in each tenth of the time: {}\n\
             not reached {} of {} kinds of fault, and {missing} combinations of the others\n\
-            {}{}{}findings    {}\n{}results     {}\nindex       {}\ncontinue    {}\n",
+            {}{}{}findings    {}\n{}results     {}\nindex       {}\n{next}",
             state.effort(),
             words::count(state.corpus.behaviours.len() as u64),
             state.curve().map(|new| new.to_string()).join(" "),
@@ -362,7 +371,6 @@ impl Hunt {
             state.findings.summary(&self.folder),
             self.folder.display(),
             self.folder.join(INDEX).display(),
-            command_line::with_arguments(&[again]),
         )
     }
 

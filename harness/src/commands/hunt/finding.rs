@@ -1,5 +1,6 @@
 //! One kind of violation: how it is read from a run, and which others are like it.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -11,6 +12,7 @@ use workloads::checker::{Anomaly, Check, Verdict, checker};
 use super::behaviour::shape;
 use super::coverage::INSTALLATION;
 use super::merge::join_maps;
+use super::severity::Severity;
 use super::trial::Trial;
 use crate::cli::World;
 use crate::run::outcome::Outcome;
@@ -36,7 +38,7 @@ const REPETITIONS_MAX: u32 = 8;
 /// Number of runs of a finding that are kept, and from which their common choices mean something.
 const FEW_RUNS: u64 = 3;
 
-/// A kind of violation, described by its first run, or by its first sealed one.
+/// A kind of violation, described by one run: a sealed one if there is any, with the mildest faults.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Finding {
     /// The check, and for checks without explanations the shape of its summary.
@@ -70,6 +72,8 @@ pub(super) struct Finding {
     /// The folder of the run, relative to that of the search; none for a simulated cluster.
     pub(super) folder: Option<String>,
     pub(super) seed: u64,
+    #[serde(default)]
+    pub(super) severity: Severity,
     /// The choices for that run; none for a simulated cluster.
     trial: Option<Trial>,
     /// The choices and events that all its runs had.
@@ -100,6 +104,7 @@ impl Finding {
             command: command.to_owned(),
             folder: Some(folder.to_owned()),
             seed,
+            severity: Severity::of(&recorded_run::faults(&root.join(folder)).unwrap_or_default()),
             ..Finding::default()
         };
         let folder = root.join(folder);
@@ -153,7 +158,7 @@ impl Finding {
                 None => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
             },
             promise: checker.map_or(unnamed, |it| it.about).to_owned(),
-            summary: format!("{}: {}", check.name, cause.map_or(&check.summary, |it| &it.kind)),
+            summary: format!("{}: {}", check.name, cause.map_or(first_cause(check), |it| &it.kind)),
             operations: operations.iter().map(terminal::operation_line).collect(),
             explanation: explanation.to_vec(),
             ..self
@@ -164,7 +169,7 @@ impl Finding {
             for symptom in
                 symptoms(&kind(other), other.anomalies.iter().map(|anomaly| &anomaly.kind))
             {
-                let in_words = format!("{}: {}", other.name, other.summary);
+                let in_words = format!("{}: {}", other.name, first_cause(other));
                 others.insert(
                     symptom.clone(),
                     if other.anomalies.is_empty() { in_words } else { symptom },
@@ -221,6 +226,24 @@ impl Finding {
         self.trial.as_ref().is_some_and(|trial| trial.is_in(World::Sealed))
     }
 
+    /// Whether its run is the better example of the two. Only a sealed one can show the cause.
+    pub(super) fn is_better_than(&self, other: &Finding) -> bool {
+        let worth = |finding: &Finding| (finding.is_sealed(), Reverse(finding.severity));
+        other.trial.is_some() && worth(self) > worth(other)
+    }
+
+    /// Keeps a link to its run, which is about to be replaced and may have another cause.
+    fn name_run_if_more_severe(&mut self, other: Severity) {
+        let name = format!(
+            "{} {}",
+            self.kind.split(':').next().unwrap_or_default(),
+            self.severity.words()
+        );
+        self.also.extend(
+            self.folder.clone().filter(|_| self.severity > other).map(|folder| (name, folder)),
+        );
+    }
+
     /// Counts a further run. Returns whether that run is worth keeping.
     pub(super) fn merge(&mut self, mut other: Finding) -> bool {
         self.times += 1;
@@ -229,9 +252,9 @@ impl Finding {
         self.also_in_words.append(&mut other.also_in_words);
         self.further_plans.append(&mut other.further_plans);
         self.common.retain(|it| other.common.contains(it));
-        // Only a sealed run can show the cause.
-        let is_better = other.is_sealed() && !self.is_sealed() && self.trial.is_some();
+        let is_better = other.is_better_than(self);
         if is_better {
+            self.name_run_if_more_severe(other.severity);
             let Finding { anomalies, also, also_in_words, after, common, times, .. } =
                 std::mem::take(self);
             *self = Finding { anomalies, also, also_in_words, after, common, times, ..other };
@@ -241,10 +264,11 @@ impl Finding {
 
     /// Adds the same finding of another shard. The run that tells most stays the example.
     pub(super) fn join(&mut self, mut other: Finding) {
-        let worth = |finding: &Finding| (finding.is_sealed(), finding.shrunk.is_some());
-        if worth(&other) > worth(self) {
+        let is_smaller = other.shrunk.is_some() && self.shrunk.is_none();
+        if other.is_better_than(self) || is_smaller && !self.is_better_than(&other) {
             std::mem::swap(self, &mut other);
         }
+        other.name_run_if_more_severe(self.severity);
         self.times += other.times;
         self.after = self.after.min(other.after);
         self.common.retain(|choice| other.common.contains(choice));
@@ -364,6 +388,13 @@ impl Finding {
             all => format!("{runs}, and in {} of {all} repetitions", self.confirmed),
         }
     }
+}
+
+/// The summary of a check, without the number of further causes.
+fn first_cause(check: &Check) -> &str {
+    let counted =
+        check.summary.rsplit_once(" (and ").filter(|(_, rest)| rest.contains(" more finding"));
+    counted.map_or(&check.summary, |(first, _)| first)
 }
 
 /// The name of a check. A check without explanations, such as `crash`, can fail for unrelated causes,

@@ -17,7 +17,7 @@ const STEPS_MAX: usize = 6;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Novelty {
     Finding(String),
-    /// It is a known finding, but its run has another violation that no run had before.
+    /// It is a known finding, but its run has milder faults, or a violation that no run had before.
     Symptom(String),
     /// It is a known finding, and its run is one of the examples that are kept.
     Example,
@@ -36,7 +36,18 @@ impl Findings {
         finding.also.retain(|symptom, _| !seen.contains(symptom));
         let also = Vec::from_iter(finding.others().map(|(text, _)| text)).join("; ");
         if let Some((number, known)) = (1..).zip(&mut self.0).find(|(_, it)| it.is_like(&finding)) {
+            let is_milder = finding.is_better_than(known) && finding.severity < known.severity;
+            let milder = is_milder.then(|| {
+                let faults = finding.severity.words();
+                format!(
+                    "\nafter {took}: finding {number} also occurs {faults}: {}",
+                    details(&finding, &also)
+                )
+            });
             let is_example = known.merge(finding);
+            if let Some(text) = milder {
+                return Novelty::Symptom(text);
+            }
             if also.is_empty() {
                 return if is_example { Novelty::Example } else { Novelty::None };
             }
@@ -44,18 +55,8 @@ impl Findings {
                 "\nafter {took}: a run with finding {number} also violates {also}\n"
             ));
         }
-        let mut text =
-            format!("\nfinding {} after {took}: {}\n", self.0.len() + 1, finding.summary);
-        for operation in &finding.operations {
-            text += &format!("{operation}\n");
-        }
-        for (number, step) in (1..).zip(finding.explanation.iter().take(STEPS_MAX)) {
-            text += &format!("  {number}. {step}\n");
-        }
-        if !also.is_empty() {
-            text += &format!("  also    {also}\n");
-        }
-        text += &format!("  repeat  {}\n", finding.command);
+        let text =
+            format!("\nfinding {} after {took}: {}", self.0.len() + 1, details(&finding, &also));
         let own = finding.own_symptoms();
         for known in &mut self.0 {
             known.also.retain(|symptom, _| !own.contains(symptom));
@@ -125,8 +126,24 @@ impl Findings {
     }
 }
 
+/// A violation for the terminal. `also` names the others of its run.
+fn details(finding: &Finding, also: &str) -> String {
+    let mut text = format!("{}\n", finding.summary);
+    for operation in &finding.operations {
+        text += &format!("{operation}\n");
+    }
+    for (number, step) in (1..).zip(finding.explanation.iter().take(STEPS_MAX)) {
+        text += &format!("  {number}. {step}\n");
+    }
+    if !also.is_empty() {
+        text += &format!("  also    {also}\n");
+    }
+    text + &format!("  repeat  {}\n", finding.command)
+}
+
 #[cfg(test)]
 mod tests {
+    use super::super::severity::Severity;
     use super::*;
 
     fn finding(kind: &str, anomalies: &[&str], also: &[&str]) -> Finding {
@@ -136,6 +153,26 @@ mod tests {
         finding.also = also.iter().map(|&it| (it.to_owned(), "runs/1".to_owned())).collect();
         finding.explanation = vec!["A was lost.".to_owned()];
         finding.of_trial(Trial::default(), false)
+    }
+
+    #[test]
+    fn the_run_with_the_mildest_faults_is_the_example() {
+        let under = |severity, folder: &str| {
+            let mut found = finding("linearizable", &[], &[]);
+            found.severity = severity;
+            found.folder = Some(folder.to_owned());
+            found
+        };
+        let mut findings = Findings::default();
+        findings.add(under(Severity::DamagedFiles, "damaged"), 1.0);
+        let Novelty::Symptom(told) = findings.add(under(Severity::Restarts, "killed"), 2.0) else {
+            panic!("it is milder")
+        };
+        assert!(told.contains("finding 1 also occurs with restarts"), "{told}");
+        findings.add(under(Severity::Disks, "powerless"), 3.0);
+        assert_eq!(Vec::from_iter(findings.0[0].runs()), ["killed", "damaged"]);
+        findings.join(Findings(vec![under(Severity::NoFaults, "quiet")]));
+        assert_eq!(Vec::from_iter(findings.0[0].runs()), ["quiet", "damaged", "killed"]);
     }
 
     #[test]

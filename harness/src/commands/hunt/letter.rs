@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use maud::{Markup, html};
-use report::trace::{Contrast, Row, Trace};
+use report::recorded_run::RecordedRun;
+use report::trace::{Contrast, LOSSES, Row, Trace};
 use report::{disk_losses, files, html as report_html, recorded_run, words};
 use sealed::functions;
 
@@ -11,7 +12,7 @@ use super::finding::Finding;
 use super::state::State;
 use crate::commands::job_summary::JobSummary;
 use crate::commands::suite::{page, report_link};
-use crate::run::{command_line, recorded_images};
+use crate::run::{command_line, node_logs, recorded_images};
 use crate::scenario::Scenario;
 
 /// The folder with the files, in that of the search.
@@ -32,6 +33,8 @@ pub(super) struct Letter<'a> {
     system: String,
     facts: Vec<(&'static str, String)>,
     faults: Vec<String>,
+    /// A heading, and the lines of a node's log around its failure.
+    log: Option<(String, Vec<String>)>,
     scenario: Option<Scenario>,
     /// Whether its run was made in a container, in whose image `replay` repeats it.
     has_harness_image: bool,
@@ -59,6 +62,12 @@ fn rare_calls(trace: &Trace, state: &State) -> Vec<Row> {
         ..call.clone()
     };
     rare.into_iter().map(row).collect()
+}
+
+fn failure_in_log(run: &Path) -> Option<(String, Vec<String>)> {
+    let facts = RecordedRun::read(run).ok()?.facts;
+    let (node, lines) = node_logs::excerpt(run, facts.node_findings.first()?)?;
+    Some((format!("The log of {node} at its failure"), lines))
 }
 
 impl Letter<'_> {
@@ -133,6 +142,7 @@ impl Letter<'_> {
             system: info.map_or_else(|| state.system.clone(), |info| info.system_with_version()),
             facts,
             faults: faults.collect(),
+            log: run.as_deref().and_then(failure_in_log),
             scenario,
             rare: rare_calls(&trace, state),
             trace,
@@ -216,6 +226,9 @@ impl Letter<'_> {
                 }
                 dl.values { @for (name, value) in &self.facts { div { dt { (name) } dd { (value) } } } }
             }
+            @if let Some((heading, lines)) = &self.log {
+                section { h2 { (heading) } div.scroll { pre { (lines.join("\n")) } } }
+            }
             (report_html::cause(&self.trace))
             @if !self.rare.is_empty() {
                 section { h2 { "Rare code in this run" } (report_html::event_list(&self.rare)) }
@@ -248,6 +261,9 @@ impl Letter<'_> {
             self.facts.iter().map(|(name, value)| format!("{name:<9} {value}")).collect(),
         );
         block("Faults", self.faults.clone());
+        if let Some((heading, lines)) = &self.log {
+            block(heading, lines.clone());
+        }
         for strike in &self.trace.strikes {
             block(
                 &format!("The stack at the fault of {}", words::moment(strike.fault.time)),
@@ -260,6 +276,7 @@ impl Letter<'_> {
                 );
             }
         }
+        block(LOSSES, lines(&self.trace.losses));
         for (heading, rows) in self.trace.contrast.iter().flat_map(Contrast::lists) {
             block(&heading, lines(rows));
         }

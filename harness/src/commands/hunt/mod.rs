@@ -31,6 +31,7 @@ mod preflight;
 mod reach;
 mod routes;
 mod search;
+mod severity;
 mod sites;
 mod space;
 mod state;

@@ -119,7 +119,7 @@ fn finding(number: usize, finding: &Finding, has_page: bool) -> Markup {
             }
             @if !finding.also.is_empty() {
                 h3 { "Other violations in its runs" }
-                p { "They may have the same cause. One that comes first in a run is a finding of its own." }
+                p { "They may have the same cause. One that occurs alone is a finding of its own." }
                 ul { @for (symptom, folder) in finding.others() {
                     li { a href=(report_link(folder)) { (symptom) } }
                 } }

@@ -19,6 +19,8 @@ const ROUTES_MAX: usize = 48;
 const CRASHES_MAX: usize = 12;
 /// Seconds that the crashes add to a run.
 const CRASHES_COST: f64 = 2.0;
+/// A rename gets so many times the crashes of another operation, because it commits a task.
+const RENAME_WEIGHT: f64 = 2.5;
 
 /// A pattern of file operations in a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -52,7 +54,8 @@ pub(super) struct Routes {
 impl Routes {
     /// 1 for a site without a crash so far, and much less with each.
     fn promise(&self, stop: &Stop) -> f64 {
-        (1.0 + self.crashes.get(&stop.key).copied().unwrap_or(0.0)).powi(-3)
+        let weight = if stop.kind == Kind::Rename { RENAME_WEIGHT } else { 1.0 };
+        (1.0 + self.crashes.get(&stop.key).copied().unwrap_or(0.0) / weight).powi(-3)
     }
 
     /// The promise of the stops that one run can try, for each second of it.
@@ -70,6 +73,10 @@ impl Routes {
             let least = worths.min_by(|one, other| one.1.total_cmp(&other.1));
             self.routes.remove(least.map_or(0, |(position, _)| position));
         }
+    }
+
+    pub(super) fn forget(&mut self, seed: u64) {
+        self.routes.retain(|route| route.seed != seed);
     }
 
     pub(super) fn join(&mut self, other: Routes) {

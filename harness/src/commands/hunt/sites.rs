@@ -12,6 +12,7 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use sealed::events::{self, Call, Event, Kind, Observed};
 use sealed::functions;
+use sealed::triggers::Trigger;
 use serde::{Deserialize, Serialize};
 
 use super::merge::join_maps;
@@ -35,6 +36,8 @@ const BURST_MAX: usize = 25;
 /// File operations this close together, in nanoseconds, belong to one task, and so many of its first
 /// ones count as its beginning. A fault there meets all the rest of it.
 const TASK: (i64, usize) = (20_000_000, 3);
+/// The folder in which Python keeps compiled modules. They are no data of a node.
+const COMPILED: &str = "__pycache__";
 const MILLISECOND: u64 = 1_000_000;
 
 /// An event in a run that can be repeated.
@@ -149,7 +152,8 @@ impl Sites {
         let mut new = 0;
         let mut patterns: BTreeMap<(Kind, String), Vec<&Event>> = BTreeMap::new();
         let is_site = |event: &&Event| {
-            event.kind != Kind::Call && !event.kind.is_of_socket() && times.contains(&event.time)
+            let is_of_interest = event.kind != Kind::Call && !event.kind.is_of_socket();
+            is_of_interest && times.contains(&event.time) && !event.name.contains(COMPILED)
         };
         for event in observed.events.iter().filter(is_site) {
             let name = if event.kind == Kind::Role {
@@ -174,10 +178,11 @@ impl Sites {
             let event = all.choose(rng).expect("a pattern has an event");
             let weight =
                 if kind.is_of_file() { task_after(event, &observed.events) as f64 } else { 1.0 };
+            let trigger = Trigger::after_named(kind, &name);
             let is_earlier = |other: &&Event| {
                 (other.kind, other.node) == (kind, event.node)
                     && other.time < event.time
-                    && events::contains(&other.name, &name)
+                    && trigger.fits(&other.name)
             };
             let earlier = || {
                 observed
@@ -321,6 +326,12 @@ impl Sites {
         self.routes.join(other.routes);
     }
 
+    /// Builds no further runs on those with this seed. Other runs will bring their sites back.
+    pub(super) fn forget(&mut self, seed: u64) {
+        self.sites.retain(|_, site| site.example.seed != seed);
+        self.routes.forget(seed);
+    }
+
     /// Adds to the number of strikes at a site.
     pub(super) fn count(&mut self, key: &str, tries: f64) {
         self.sites.entry(key.to_owned()).and_modify(|site| site.tries += tries);
@@ -390,12 +401,20 @@ mod tests {
         observed.events.push(event(2 * SECOND, Kind::Sync, "wal/1.tmp"));
         observed.events.insert(0, event(5, Kind::Sync, "old-wal/2.tmp"));
         learn(&mut sites, &mut reach, &observed);
-        assert_eq!(sites.sites["sync wal/*.tmp"].example.from, MILLISECOND);
+        assert_eq!(sites.sites["sync wal/*.tmp"].example.from, 0);
         let mut rng = ChaCha8Rng::seed_from_u64(2);
         let drawn =
             Vec::from_iter((0..30).map(|_| sites.draw(&reach, |_| true, &mut rng).unwrap().0));
         let usual = |drawn: &[String]| drawn.iter().filter(|key| *key == "sync wal/*").count();
         assert!(usual(&drawn[..3]) == 0 && usual(&drawn) > 0, "{drawn:?}");
         assert!(sites.draw(&reach, |_| false, &mut rng).is_none());
+        sites.forget(7);
+        assert!(sites.draw(&reach, |_| true, &mut rng).is_none());
+        assert!(sites.routes.draw(|_| true, &mut rng).is_none());
+
+        observed.events =
+            vec![event(5, Kind::Log, "not saved 1"), event(SECOND, Kind::Log, "saved 2")];
+        learn(&mut sites, &mut reach, &observed);
+        assert_eq!(sites.sites["log saved *"].example.from, MILLISECOND);
     }
 }

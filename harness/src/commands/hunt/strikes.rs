@@ -99,8 +99,7 @@ fn along(route: Route, sites: &mut Sites, space: &Space, rng: &mut ChaCha8Rng) -
         let at = whole(Duration::from_nanos(
             rng.random_range(stop.first..=stop.first.midpoint(stop.last)),
         ));
-        let mut trigger = Trigger::after(stop.kind);
-        trigger.name = stop.name;
+        let mut trigger = Trigger::after_named(stop.kind, &stop.name);
         trigger.is_after = stop.kind != Kind::Sync || rng.random_bool(0.5);
         let Some(step) = step(&started.trial, &trigger, (at, at), &CRASHES, space, rng) else {
             continue;
@@ -164,8 +163,7 @@ fn trigger_at(
     rng: &mut ChaCha8Rng,
 ) -> Option<(Trigger, Duration)> {
     let example = &site.example;
-    let mut trigger = Trigger::after(site.kind);
-    trigger.name.clone_from(&site.name);
+    let mut trigger = Trigger::after_named(site.kind, &site.name);
     let mut at = example.from;
     if free.is_none() && !site.kind.is_of_file() && rng.random_bool(DEFERRED.0) {
         trigger = Trigger::after(*DEFERRED.1.choose(rng)?);

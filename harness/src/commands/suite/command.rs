@@ -291,7 +291,7 @@ pub(super) fn failure_lines(record: &Record) -> String {
             "{word}: {} seed {}\n  repeat: {}\n",
             run.case, run.seed, run.command
         ));
-        if run.exit_code == exit_code::INVALID {
+        if run.exit_code == exit_code::INVALID && *times > 0 {
             text.push_str(&format!(
                 "  with the same inputs again: invalid {again} of {times} times\n"
             ));

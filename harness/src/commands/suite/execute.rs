@@ -11,6 +11,7 @@ use platform::output;
 use report::{exit_code, words};
 
 use super::outcome::{Ended, outcome};
+use super::overruns::Overruns;
 use super::record::{Case, RunRecord, ending};
 use crate::run::child_runs::ChildRuns;
 use crate::run::command_line;
@@ -23,6 +24,8 @@ const SEALED_SEARCH_RUN: Duration = Duration::from_secs(3);
 /// Signals for a late run, each with its time after the deadline in grace periods. Between them the
 /// run has time to heal its faults, to wait for the recovery and to judge its history.
 const LATE_SIGNALS: [(u32, Signal); 2] = [(1, Signal::SIGTERM), (4, Signal::SIGKILL)];
+/// Time between two looks for sealed runs of a search that take too long.
+const OVERRUN_INTERVAL: Duration = Duration::from_secs(1);
 /// Most lines and bytes of the end of stderr that are kept for a run without results.
 const STDERR_LINES: usize = 3;
 const STDERR_BYTES: usize = 2_000;
@@ -67,6 +70,10 @@ impl Limits {
         is_shard: false,
     };
 
+    fn is_sealed_search(&self, job: &Job) -> bool {
+        self.is_search && job.case.option("world") == Some("sealed")
+    }
+
     /// The signals for late runs, in the order of their times.
     fn late_signals(&self) -> impl Iterator<Item = (Instant, Signal)> {
         self.deadline.zip(self.grace).into_iter().flat_map(|(deadline, grace)| {
@@ -79,6 +86,8 @@ struct Running {
     job: Job,
     out: PathBuf,
     started: String,
+    /// Number of signals that it got because it took too long.
+    signals: usize,
 }
 
 /// The end of the runs.
@@ -102,6 +111,7 @@ pub(crate) fn execute(
     let mut waiting: VecDeque<Job> = jobs.into();
     let mut pool = Pool::new(runs, limits.side_by_side);
     let mut late_signals = limits.late_signals().peekable();
+    let mut overruns = Overruns::default();
     loop {
         while pool.has_room() {
             if waiting.is_empty() && limits.deadline.is_some() {
@@ -112,7 +122,7 @@ pub(crate) fn execute(
             let request =
                 Request { arguments: job.arguments(), output: Output::Folder(out.clone()) };
             let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-            pool.start(Running { job, out, started }, request)?;
+            pool.start(Running { job, out, started, signals: 0 }, request)?;
         }
         if pool.is_empty() {
             return Ok(if pool.is_stopped() { End::Stopped } else { End::Finished });
@@ -124,8 +134,18 @@ pub(crate) fn execute(
             }
             pool.signal(signal);
         }
-        pool.wait(late_signals.peek().map(|&(time, _)| time))?;
+        pool.signal_each(|running, age| {
+            let signal = overruns.signal(age, running.signals);
+            signal
+                .filter(|_| limits.is_sealed_search(&running.job))
+                .inspect(|_| running.signals += 1)
+        });
+        let next_look = limits.is_search.then(|| Instant::now() + OVERRUN_INTERVAL);
+        pool.wait(late_signals.peek().map(|&(time, _)| time).into_iter().chain(next_look).min())?;
         while let Some((running, run)) = pool.take_ended() {
+            if running.signals == 0 && limits.is_sealed_search(&running.job) {
+                overruns.add(run.took);
+            }
             let is_made_again =
                 limits.is_shard && run.interrupted && run.exit_code != exit_code::INVALID;
             if is_made_again || run.exit_code == exit_code::INTERRUPTED_TWICE && pool.is_stopped() {
@@ -177,9 +197,8 @@ impl Job {
 fn next_in_time(waiting: &mut VecDeque<Job>, limits: Limits) -> Option<Job> {
     let Some(deadline) = limits.deadline else { return waiting.pop_front() };
     let left = deadline.saturating_duration_since(Instant::now());
-    let time = |job: &Job| match job.case.option("world") {
-        Some("sealed") if limits.is_search => SEALED_SEARCH_RUN,
-        _ => expected(&job.case),
+    let time = |job: &Job| {
+        if limits.is_sealed_search(job) { SEALED_SEARCH_RUN } else { expected(&job.case) }
     };
     let position = waiting.iter().position(|job| time(job) <= left)?;
     waiting.remove(position)
@@ -191,8 +210,19 @@ pub(crate) fn expected(case: &Case) -> Duration {
     limit.unwrap_or(Duration::from_secs(60)) + OVERHEAD
 }
 
-fn finish(root: &Path, Running { job, out, started }: Running, run: ChildRun) -> RunRecord {
-    let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
+fn finish(
+    root: &Path,
+    Running { job, out, started, signals }: Running,
+    run: ChildRun,
+) -> RunRecord {
+    let stderr = match signals {
+        0 => run.stderr_tail(STDERR_LINES).replace('\n', " "),
+        _ => format!(
+            "it was stopped after {} s, far longer than other runs take; a node may spin in a loop. See {}",
+            run.took.as_secs(),
+            out.display()
+        ),
+    };
     let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
     let arguments: Vec<String> =
         job.arguments().iter().map(|word| command_line::quoted(word)).collect();

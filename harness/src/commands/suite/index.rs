@@ -110,7 +110,7 @@ fn failures(record: &Record) -> Markup {
                     article class={ "failure " (verdict_class(ending(run.exit_code).0)) } {
                         h3 { span.word { (ending(run.exit_code).1) } ": " (run.case) ", seed " (run.seed) }
                         p { (run.summary) }
-                        @if run.exit_code == exit_code::INVALID {
+                        @if run.exit_code == exit_code::INVALID && *times > 0 {
                             p { "With the same inputs again: invalid " (again) " of " (times) " times." }
                         }
                         p.command { code { (run.command) } }

@@ -22,6 +22,7 @@ mod junit;
 mod merge;
 mod order;
 mod outcome;
+mod overruns;
 mod record;
 mod rounds;
 mod select;

@@ -6,6 +6,7 @@
 //! ```
 
 mod command;
+mod losses;
 mod panels;
 
 pub(crate) use command::{TraceArgs, gather, publish, run};

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use record::{EVENT, FaultRecord};
+use report::log_text::log_text;
 use report::recorded_run::RecordedRun;
 use report::results::Results;
 use report::trace::{Panel, Row, RowKind, Strike, Trace};
@@ -11,6 +12,9 @@ use report::words::{self, moment};
 use sealed::events::{Event, Kind, Message, Observed};
 use sealed::functions;
 use workloads::checker::CounterexampleOperation;
+
+use super::losses::losses;
+use crate::run::node_logs;
 
 /// A time of the run, and its meaning.
 pub(crate) type Moment = (u64, &'static str);
@@ -33,8 +37,6 @@ const LOGGERS: [&str; 10] = [
 ];
 const CALLS_MAX: usize = 10_000;
 const TEXT_MAX: usize = 300;
-/// Number of characters by which a node's finding is recognised in its log.
-const RECOGNISED: usize = 30;
 
 /// The names of the watched functions by their ids.
 pub(crate) fn function_names(observed: &Observed) -> BTreeMap<u64, String> {
@@ -49,7 +51,7 @@ pub(crate) fn function_names(observed: &Observed) -> BTreeMap<u64, String> {
 pub(crate) fn row(event: &Event) -> Option<Row> {
     let name = words::shorten(&event.name, TEXT_MAX);
     let (kind, text) = match event.kind {
-        Kind::Log => (RowKind::Log, name),
+        Kind::Log => (RowKind::Log, words::shorten(&log_text(&event.name), TEXT_MAX)),
         Kind::Role => (RowKind::Log, format!("is seen as {name}")),
         Kind::Rename => (RowKind::File, format!("rename to {name}")),
         kind if kind.is_of_file() => (RowKind::File, format!("{} {name}", kind.word())),
@@ -140,11 +142,8 @@ fn violation(run: &RecordedRun, results: &Results, observed: &Observed) -> Optio
         return Some((end, "The end of the counterexample"));
     }
     let finding = run.facts.node_findings.first().map_or("", String::as_str);
-    let (start, _) = finding.char_indices().rev().take(RECOGNISED).last().unwrap_or_default();
-    let last_words = finding[start..].trim_end_matches('…');
-    let is_cause = |event: &&Event| {
-        event.kind == Kind::Log && !last_words.is_empty() && event.name.contains(last_words)
-    };
+    let is_cause =
+        |event: &&Event| event.kind == Kind::Log && node_logs::quotes(finding, &event.name);
     let logged = observed.events.iter().find(is_cause).and_then(|event| event.time.try_into().ok());
     let unrecovered = run.facts.final_heal.filter(|_| run.facts.recovery.is_none());
     logged
@@ -266,6 +265,7 @@ pub(super) fn trace(
     Trace {
         nodes: run.info.nodes,
         strikes,
+        losses: losses(run, observed, violation.map(|(time, _)| time)),
         panels: moments
             .into_iter()
             .map(|moment| panel(moment, &events, &messages, &landmarks))

@@ -51,6 +51,11 @@ fn only(these: &[Traits], others: &[Traits]) -> Vec<Row> {
     };
     let mut telling =
         Vec::from_iter(these.first().into_iter().flatten().filter(|(key, _)| is_telling(key)));
+    // Futures often differ only in the node that leads or is hit.
+    let elsewhere = BTreeSet::from_iter(others.iter().flat_map(Traits::keys).map(|(_, text)| text));
+    if telling.iter().any(|((_, text), _)| !elsewhere.contains(text)) {
+        telling.retain(|((_, text), _)| !elsewhere.contains(text));
+    }
     telling.sort_by_key(|(_, row)| row.time);
     let mut seen = BTreeSet::new();
     telling.retain(|((_, text), _)| seen.insert(text));
@@ -79,5 +84,9 @@ mod tests {
         let found = contrast(0, &[future("zaxb"), future("abz")], &[future("ac"), future("acbd")]);
         let names = |rows: &[Row]| rows.iter().map(|row| row.text.as_str()).collect::<String>();
         assert_eq!([names(&found.only_failing), names(&found.only_good)], ["z", "c"]);
+
+        let on_n2 = |((_, text), row)| ((2, text), row);
+        let found = contrast(0, &[future("az")], &[future("a").into_iter().map(on_n2).collect()]);
+        assert_eq!([names(&found.only_failing), names(&found.only_good)], ["z", "a"]);
     }
 }

@@ -1,0 +1,50 @@
+//! Connects the files that lost data in a power loss with the code that handled them last.
+
+use report::disk_losses::{LostFile, lost_files};
+use report::recorded_run::RecordedRun;
+use report::trace::{Row, RowKind};
+use report::words::moment;
+use sealed::events::{Event, Observed};
+
+/// Most files that are named.
+const FILES_MAX: usize = 8;
+
+/// The losses before a violation at this time. Files that a node has named in its failure come first,
+/// and then the latest.
+pub(super) fn losses(run: &RecordedRun, observed: &Observed, violation: Option<u64>) -> Vec<Row> {
+    let began = |file: &LostFile| {
+        let fault = run.faults.iter().find(|fault| fault.index == file.fault)?;
+        fault.installed_time.filter(|time| violation.is_none_or(|end| *time <= end))
+    };
+    let is_named = |file: &LostFile| {
+        let mut findings = run.facts.node_findings.iter();
+        findings.any(|finding| finding.starts_with(&file.node) && finding.contains(&file.path))
+    };
+    let files = lost_files(&run.faults);
+    let mut files = Vec::from_iter(files.iter().filter_map(|file| Some((began(file)?, file))));
+    files.sort_by_key(|(time, file)| std::cmp::Reverse((is_named(file), *time)));
+    files.into_iter().filter_map(|(time, file)| row(file, time, observed)).take(FILES_MAX).collect()
+}
+
+fn row(file: &LostFile, time: u64, observed: &Observed) -> Option<Row> {
+    let node = file.node.strip_prefix('n')?.parse().ok()?;
+    let name = file.path.strip_prefix("data/")?;
+    let is_earlier = |event: &&Event| {
+        event.node == node
+            && event.kind.is_of_file()
+            && event.name == name
+            && event.time <= time.cast_signed()
+    };
+    let last = observed.events.iter().rfind(is_earlier);
+    let operation = last.map(|event| {
+        let when = u64::try_from(event.time).map_or("the start".to_owned(), moment);
+        format!("; last operation: {} at {when}", event.kind.word())
+    });
+    Some(Row {
+        time,
+        node,
+        kind: RowKind::File,
+        text: file.words.clone() + &operation.unwrap_or_default(),
+        stack: last.map(|event| event.stack.clone()).unwrap_or_default(),
+    })
+}
