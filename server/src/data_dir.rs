@@ -305,12 +305,23 @@ fn check_meta(
     Ok(meta.incarnation)
 }
 
+/// Creates a file that will be renamed. One that is left from before is removed and not truncated: a
+/// power loss during its rename may have left it as a second name of the file in use.
+pub(crate) fn create_anew(path: &Path) -> std::io::Result<File> {
+    match File::create_new(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
+            fs::remove_file(path).and_then(|()| File::create_new(path))
+        }
+        created => created,
+    }
+}
+
 /// Writes a new file, syncs it, moves it in place and syncs the directory, so that after a power
 /// loss there is either the old file (or none) or the whole new one.
 fn write_file(directory: &Path, name: &str, content: &[u8]) -> Result<(), DataDirError> {
     let new = directory.join(format!("{name}.new"));
     let path = directory.join(name);
-    let mut file = File::create(&new).map_err(io("create", &new))?;
+    let mut file = create_anew(&new).map_err(io("create", &new))?;
     file.write_all(content).map_err(io("write", &new))?;
     file.sync_all().map_err(io("sync", &new))?;
     fs::rename(&new, &path).map_err(io("create", &path))?;

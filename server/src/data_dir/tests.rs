@@ -91,6 +91,18 @@ fn a_damaged_meta_file_is_an_error() {
 }
 
 #[test]
+fn a_name_that_half_a_rename_has_left_is_not_written_through() {
+    let folder = tempfile::tempdir().unwrap();
+    write_file(folder.path(), "file", b"old").unwrap();
+    for name in ["file.new", "witness"] {
+        fs::hard_link(folder.path().join("file"), folder.path().join(name)).unwrap();
+    }
+    write_file(folder.path(), "file", b"new").unwrap();
+    let contents = ["file", "witness"].map(|name| fs::read(folder.path().join(name)).unwrap());
+    assert_eq!(contents, [b"new", b"old"]);
+}
+
+#[test]
 fn a_damaged_record_of_founders_is_an_error() {
     let parent = tempfile::tempdir().unwrap();
     let path = parent.path().join("data");

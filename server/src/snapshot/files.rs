@@ -12,6 +12,7 @@ use super::SnapshotError;
 use super::error::io;
 #[cfg(test)]
 use super::fuse::Fuse;
+use crate::data_dir::create_anew;
 
 /// Ends of names of what is not finished, and of what is being removed. A start removes both.
 pub(super) const UNFINISHED: &str = ".new";
@@ -82,7 +83,7 @@ impl Files {
     /// Writes a file such that it is whole, or as it was before.
     pub(super) fn write_whole(&self, path: &Path, bytes: &[u8]) -> Result<(), SnapshotError> {
         let new = with_end(path, UNFINISHED);
-        let mut file = File::create(&new).map_err(io("create", &new))?;
+        let mut file = create_anew(&new).map_err(io("create", &new))?;
         self.append(&mut file, &new, bytes)?;
         self.sync_file(&new)?;
         self.rename(&new, path)
