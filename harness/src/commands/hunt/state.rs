@@ -188,10 +188,9 @@ impl State {
     /// Such as `40 in 5 min, of which 1 unknown and 0 could not be made; 900 simulated clusters`.
     pub(super) fn effort(&self) -> String {
         let time = words::duration((self.seconds * 1e9) as u64);
-        let runs = format!(
-            "{} in {time}, of which {} unknown and {} could not be made",
-            self.runs, self.unknown, self.failed
-        );
+        let [runs, unknown, failed] = [self.runs, self.unknown, self.failed].map(words::count);
+        let runs =
+            format!("{runs} in {time}, of which {unknown} unknown and {failed} could not be made");
         match self.simulated {
             0 => runs,
             count => format!("{runs}; {}", words::counted(count, "simulated cluster")),

@@ -204,8 +204,9 @@ impl Record {
 
     /// Such as `3 runs: 1 valid, 2 invalid, 0 neither; 1 of 4 cases not run`.
     pub(super) fn totals(&self) -> String {
-        let [valid, invalid, other] = self.counts();
-        let runs = words::counted((valid + invalid + other) as u64, "run");
+        let counts = self.counts().map(|count| count as u64);
+        let runs = words::counted(counts.iter().sum::<u64>(), "run");
+        let [valid, invalid, other] = counts.map(words::count);
         let mut text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
         if !self.skipped.is_empty() {
             text += &format!("; {} skipped", words::counted(self.skipped.len() as u64, "case"));
