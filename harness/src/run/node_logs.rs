@@ -22,6 +22,8 @@ const FINDING_MAX: usize = 1_000;
 const FINDINGS_MAX: usize = 3;
 /// Stands between an exception and the function that raised it.
 const RAISED_IN: &str = " [in ";
+/// Stands between a run's folder and the name of a node in the paths of its files.
+const NODES: &str = "/nodes/";
 /// Number of lines that are shown before and after the line of a finding. They hold its stack trace.
 const CONTEXT: usize = 16;
 
@@ -77,17 +79,36 @@ pub(super) fn findings_in_log(
 /// A line that `reader` has just read, for a finding.
 fn told(line: &str, reader: &FatalLines, most: usize) -> String {
     let function = reader.raised_in().map(|function| format!("{RAISED_IN}{function}]"));
-    shorten(&log_text(line.trim()), most) + &function.unwrap_or_default()
+    shorten(&plain(line), most) + &function.unwrap_or_default()
+}
+
+/// A line as text, in which the paths of a node's files begin at the run's folder. They are then short,
+/// and the same in every run.
+fn plain(line: &str) -> String {
+    let text = log_text(line.trim());
+    let mut rest = &*text;
+    let mut plain = String::new();
+    while let Some((before, after)) = rest.split_once(NODES) {
+        let below = after.split_once('/').map_or("", |(_, below)| below);
+        let word =
+            before.rsplit(|sign: char| sign.is_whitespace() || "\"'`=([".contains(sign)).next();
+        let is_of_node = below.starts_with("data") || below.starts_with("disk");
+        let (before, nodes) = match word.filter(|folder| is_of_node && folder.starts_with('/')) {
+            Some(folder) => (&before[..before.len() - folder.len()], &NODES[1..]),
+            None => (before, NODES),
+        };
+        plain.extend([before, nodes]);
+        rest = after;
+    }
+    plain + rest
 }
 
 /// Whether a node's finding quotes this line of its log.
 pub(crate) fn quotes(finding: &str, line: &str) -> bool {
     let quote = finding.rsplit_once(RAISED_IN).map_or(finding, |(quote, _)| quote);
     let quote = quote.split_once(": ").map_or("", |(_, quote)| quote).trim_end_matches('…');
-    // The findings of a sealed run have paths below the run's folder.
-    let is_start = |line: &str| line.starts_with(quote);
-    let line = log_text(line.trim());
-    !quote.is_empty() && (is_start(&line) || is_start(&line.replace(&format!("{RUN}/"), "")))
+    // The findings of a sealed run have all paths below the run's folder.
+    !quote.is_empty() && plain(line).replace(&format!("{RUN}/"), "").starts_with(&plain(quote))
 }
 
 /// The node of a finding, and the part of its log around the line that the finding quotes.
@@ -127,7 +148,7 @@ pub(super) fn cause_of_end(log: &Path) -> Option<String> {
     let is_error =
         |line: &&str| line.contains("[ERROR]") || line.to_lowercase().starts_with("error: ");
     let error = tail.lines().rev().take(2).find(is_error);
-    fatal.or(error.map(|line| shorten(&log_text(line.trim()), CAUSE_MAX)))
+    fatal.or(error.map(|line| shorten(&plain(line), CAUSE_MAX)))
 }
 
 /// The last lines of a log.
@@ -156,6 +177,21 @@ mod tests {
         let structured = r#"{"level":"fatal","ts":1,"msg":"no start","error":"bad wal"}"#;
         assert_eq!(cause(structured).unwrap(), "fatal: no start: bad wal");
         assert_eq!(cause("[ERROR] no leader\nstarted\nserving\n"), None);
+    }
+
+    #[test]
+    fn the_paths_of_a_node_begin_at_the_folder_of_its_run() {
+        let line = "error: move /tmp/a+b/7/nodes/n1/disk/data/x to \"/tmp/nodes/n12/data\"";
+        let short = "error: move nodes/n1/disk/data/x to \"nodes/n12/data\"";
+        assert_eq!(plain(line), short);
+        for quote in [line, short] {
+            assert!(quotes(&format!("n1 logged: {quote}"), line));
+        }
+        for other in
+            ["no key /registry/nodes/n1/lease", "GET http://n1/v1/nodes/n1/data", "/nodes/"]
+        {
+            assert_eq!(plain(other), other);
+        }
     }
 
     #[test]
