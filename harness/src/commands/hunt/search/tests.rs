@@ -201,7 +201,13 @@ fn runs_near_a_finding_avoid_its_condition() {
     assert!(with_finding < of_bank / 3, "{with_finding} of {of_bank}");
     assert_eq!(
         findings.0[0].conditions(),
-        ["--disk-model=ext4", "--keys=1", "--workload=bank", "--world=sealed"]
+        [
+            "--disk-model=ext4",
+            "--keys=1",
+            "--recovery-limit=45s",
+            "--workload=bank",
+            "--world=sealed"
+        ]
     );
 }
 
