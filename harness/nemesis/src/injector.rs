@@ -143,20 +143,8 @@ impl Injector {
 
     fn new_record(&self, index: usize) -> FaultRecord {
         let planned = &self.plan[index];
-        FaultRecord {
-            index: index as u64,
-            kind: planned.kind.name.to_owned(),
-            description: format!("{}: {}", planned.kind.name, planned.fault.variant()),
-            targets: Vec::new(),
-            parameters: json!({}),
-            planned_time: planned.start.as_nanos() as u64,
-            installed_time: None,
-            healed_time: None,
-            outcome: FaultOutcome::Indeterminate,
-            reason: None,
-            heal_failure: None,
-            evidence: json!({}),
-        }
+        let planned_time = planned.start.as_nanos() as u64;
+        planned_record(index, planned.kind.name, &planned.fault.variant(), planned_time)
     }
 
     pub(super) fn heal(&self, index: usize) -> Option<FaultRecord> {
@@ -201,6 +189,29 @@ impl Injector {
             index,
             began: self.began,
         }
+    }
+}
+
+/// The record of a fault that has not begun.
+pub(super) fn planned_record(
+    index: usize,
+    kind: &str,
+    variant: &str,
+    planned_time: u64,
+) -> FaultRecord {
+    FaultRecord {
+        index: index as u64,
+        kind: kind.to_owned(),
+        description: format!("{kind}: {variant}"),
+        targets: Vec::new(),
+        parameters: json!({}),
+        planned_time,
+        installed_time: None,
+        healed_time: None,
+        outcome: FaultOutcome::Indeterminate,
+        reason: None,
+        heal_failure: None,
+        evidence: json!({}),
     }
 }
 

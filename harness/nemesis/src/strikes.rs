@@ -18,8 +18,8 @@ use serde_json::json;
 
 use crate::context::Observation;
 use crate::faults::{kind_of, losses};
-use crate::injector::{Injector, note, skipped};
-use crate::record::{EVENT, FaultOutcome, FaultRecord};
+use crate::injector::{Injector, note, planned_record, skipped};
+use crate::record::{EVENT, FaultRecord};
 
 /// Most characters of the name of an event in a description.
 const NAME_MAX: usize = 120;
@@ -49,21 +49,10 @@ impl Injector {
     fn follow_strike(&self, struck: &Struck, ended: &Receiver<()>, report: &dyn Fn(FaultRecord)) {
         let index = self.plan.len() + struck.index;
         let strike = &struck.strike;
-        let kind = kind_of(strike.effect).name;
-        let mut record = FaultRecord {
-            index: index as u64,
-            kind: kind.to_owned(),
-            description: format!("{kind}: {}", strike.trigger),
-            targets: Vec::new(),
-            parameters: json!({ EVENT: strike.trigger.to_string(), "seen": struck.seen }),
-            planned_time: u64::try_from(strike.from.as_nanos()).unwrap_or(u64::MAX),
-            installed_time: None,
-            healed_time: None,
-            outcome: FaultOutcome::Indeterminate,
-            reason: None,
-            heal_failure: None,
-            evidence: json!({}),
-        };
+        let trigger = strike.trigger.to_string();
+        let from = u64::try_from(strike.from.as_nanos()).unwrap_or(u64::MAX);
+        let mut record = planned_record(index, kind_of(strike.effect).name, &trigger, from);
+        record.parameters = json!({ EVENT: trigger, "seen": struck.seen });
         let hit = match &struck.hit {
             Ok(hit) => hit,
             Err(reason) => return report(skipped(record, reason.clone())),

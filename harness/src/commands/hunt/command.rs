@@ -128,7 +128,7 @@ pub(crate) fn run_with(args: &HuntArgs, extras: &HuntExtras) -> anyhow::Result<i
     }
     let folder = match existing {
         Some(folder) => folder,
-        None => home.create(&jiff::Timestamp::now().strftime("%Y-%m-%d").to_string())?.path,
+        None => home.create_today()?.path,
     };
     if shard.is_some() && state.runs == 0 {
         state.write(&folder)?;

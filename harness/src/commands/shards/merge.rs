@@ -121,7 +121,7 @@ fn merge_round(
     Round { parts, problems }: Round,
     folder: &SuiteFolder,
 ) -> anyhow::Result<i32> {
-    let night = folder.create(&jiff::Timestamp::now().strftime("%Y-%m-%d").to_string())?;
+    let night = folder.create_today()?;
     let merged =
         Merged { shards: parts.iter().map(|part| part.record.clone()).collect(), problems };
     let outcome = match group {

@@ -121,7 +121,7 @@ pub(crate) fn execute(
             let out = root.join("runs").join(&job.slot);
             let request =
                 Request { arguments: job.arguments(), output: Output::Folder(out.clone()) };
-            let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+            let started = super::command::now();
             pool.start(Running { job, out, started, signals: 0 }, request)?;
         }
         if pool.is_empty() {

@@ -86,6 +86,10 @@ impl SuiteFolder {
         Ok(())
     }
 
+    pub(crate) fn create_today(&self) -> Result<SuiteRunFolder, FolderError> {
+        self.create(&jiff::Timestamp::now().strftime("%Y-%m-%d").to_string())
+    }
+
     /// Creates a new folder for this date.
     pub(crate) fn create(&self, date: &str) -> Result<SuiteRunFolder, FolderError> {
         let error = |path: &Path, source| FolderError { what: "create", path: path.into(), source };

@@ -1,5 +1,6 @@
 //! Connects the files that lost data in a power loss with the code that handled them last.
 
+use record::NodeId;
 use report::disk_losses::{LostFile, lost_files};
 use report::recorded_run::RecordedRun;
 use report::trace::{Row, RowKind};
@@ -27,7 +28,7 @@ pub(super) fn losses(run: &RecordedRun, observed: &Observed, violation: Option<u
 }
 
 fn row(file: &LostFile, time: u64, observed: &Observed) -> Option<Row> {
-    let node = file.node.strip_prefix('n')?.parse().ok()?;
+    let node = NodeId::try_from(file.node.clone()).ok()?.0;
     let name = file.path.strip_prefix("data/")?;
     let is_earlier = |event: &&Event| {
         event.node == node

@@ -10,4 +10,4 @@ mod losses;
 mod panels;
 
 pub(crate) use command::{TraceArgs, gather, publish, run};
-pub(crate) use panels::{NO_RETURN, function_names, row};
+pub(crate) use panels::{NO_RETURN, call_row, function_names, row};

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use record::{EVENT, FaultRecord};
+use record::{EVENT, FaultRecord, NodeId};
 use report::log_text::log_text;
 use report::recorded_run::RecordedRun;
 use report::results::Results;
 use report::trace::{Panel, Row, RowKind, Strike, Trace};
 use report::words::{self, moment};
-use sealed::events::{Event, Kind, Message, Observed};
+use sealed::events::{Call, Event, Kind, Message, Observed};
 use sealed::functions;
 use workloads::checker::CounterexampleOperation;
 
@@ -66,6 +66,13 @@ pub(crate) fn row(event: &Event) -> Option<Row> {
     })
 }
 
+/// The row of a call; none before the run began, and for a function that is not among `names`.
+pub(crate) fn call_row(call: &Call, names: &BTreeMap<u64, String>) -> Option<Row> {
+    let text = names.get(&call.function)?.clone();
+    let time = call.time.try_into().ok()?;
+    Some(Row { time, node: call.node, kind: RowKind::Call, text, stack: Vec::new() })
+}
+
 /// The stack of an event, without the library that wrote a log line.
 fn callers(event: &Event) -> Vec<String> {
     let is_logger = |name: &&String| {
@@ -116,11 +123,8 @@ fn fault_rows(fault: &FaultRecord, observed: &Observed) -> impl Iterator<Item = 
 }
 
 fn operation_rows(operation: &CounterexampleOperation) -> impl Iterator<Item = Row> {
-    let node = operation
-        .node
-        .as_deref()
-        .and_then(|name| name.strip_prefix('n')?.parse().ok())
-        .unwrap_or(0);
+    let node = operation.node.clone().and_then(|name| NodeId::try_from(name).ok());
+    let node = node.map_or(0, |node| node.0);
     let row = |time, from, to, verb| Row {
         time,
         node: from,
@@ -218,17 +222,7 @@ fn calls(observed: &Observed) -> Vec<Row> {
     let names = function_names(observed);
     let mut seen = BTreeSet::new();
     let first = observed.calls.iter().filter(|call| seen.insert(call.function));
-    let rows = first.filter_map(|call| {
-        let text = names.get(&call.function)?.clone();
-        Some(Row {
-            time: call.time.try_into().ok()?,
-            node: call.node,
-            kind: RowKind::Call,
-            text,
-            stack: Vec::new(),
-        })
-    });
-    rows.take(CALLS_MAX).collect()
+    first.filter_map(|call| call_row(call, &names)).take(CALLS_MAX).collect()
 }
 
 /// The trace of a run. `without` has the outcome and the records of the run without its last strike.

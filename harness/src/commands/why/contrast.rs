@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use report::trace::{Contrast, Row, RowKind};
 use sealed::events::{Kind, Observed, pattern};
 
-use crate::commands::trace::row;
+use crate::commands::trace::{call_row, row};
 
 /// Most functions, and most log lines, in each list.
 const SHOWN: usize = 10;
@@ -15,14 +15,8 @@ pub(super) type Traits = BTreeMap<(u16, String), Row>;
 
 /// The traits of a future from this time on. `names` has the functions that matter.
 pub(super) fn traits(observed: &Observed, names: &BTreeMap<u64, String>, from: u64) -> Traits {
-    let calls = observed.calls.iter().filter_map(|call| {
-        let text = names.get(&call.function)?.clone();
-        let time = call.time.try_into().ok()?;
-        Some((
-            text.clone(),
-            Row { time, node: call.node, kind: RowKind::Call, text, stack: Vec::new() },
-        ))
-    });
+    let calls = observed.calls.iter().filter_map(|call| call_row(call, names));
+    let calls = calls.map(|row| (row.text.clone(), row));
     let lines = observed.events.iter().filter(|event| event.kind == Kind::Log);
     let lines = lines.filter_map(|event| Some((pattern(&event.name), row(event)?)));
     let mut traits = Traits::new();
