@@ -217,7 +217,7 @@ pub(super) async fn record(
     let mut node_checks = Vec::new();
     if extras.final_reads == FinalReads::EachLeader && facts.recovery.is_some() {
         match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
-            Ok(check) => node_checks.push(check),
+            Ok(check) => node_checks.extend(check),
             Err(error) => facts.harness_failures.push(output::chain(&error)),
         }
     }
