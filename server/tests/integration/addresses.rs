@@ -8,6 +8,7 @@ use server::types::{GroupId, NodeId};
 use crate::cluster::{Cluster, Kind};
 use crate::counting_load::operator;
 use crate::ctl::ctl;
+use crate::eventually::eventually;
 
 /// Three nodes whose groups have the addresses of their members in their configurations, because
 /// the members have changed.
@@ -15,7 +16,11 @@ async fn with_stored_addresses() -> Cluster {
     let cluster = Cluster::start(3, Kind::Rocksdb).await;
     cluster.lead(GroupId(0), 1).await;
     let mut operator = operator(&cluster);
-    operator.change_members(0, Change::Demote(DemoteMember { node: 3 })).await.unwrap();
+    // A new leader refuses changes until it has applied its first entry.
+    eventually("node 3 is demoted", async || {
+        operator.change_members(0, Change::Demote(DemoteMember { node: 3 })).await.ok()
+    })
+    .await;
     operator.change_members(0, Change::Promote(PromoteMember { node: 3 })).await.unwrap();
     cluster.client(1).put("k", "v").await.unwrap();
     cluster
