@@ -48,7 +48,7 @@ pub struct DataDir {
     path: PathBuf,
     incarnation: u64,
     /// Held for its lock, which ends with the process at the latest.
-    _lock: File,
+    _lock: Lock,
 }
 
 /// The content of `meta.json`.
@@ -252,7 +252,19 @@ fn sync_directory(path: &Path) -> Result<(), DataDirError> {
     File::open(path).and_then(|file| file.sync_all()).map_err(io("sync directory", path))
 }
 
-fn lock(directory: &Path) -> Result<File, DataDirError> {
+/// A locked file. Closing it is not enough to free it: a child that another thread is starting has a
+/// copy of the descriptor until it executes its program.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // The last close frees it in any case.
+        let _ = self.0.unlock();
+    }
+}
+
+fn lock(directory: &Path) -> Result<Lock, DataDirError> {
     let path = directory.join("lock");
     let file = File::options()
         .create(true)
@@ -261,7 +273,7 @@ fn lock(directory: &Path) -> Result<File, DataDirError> {
         .open(&path)
         .map_err(io("open", &path))?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(Lock(file)),
         Err(TryLockError::WouldBlock) => Err(DataDirError::Locked { path: directory.to_owned() }),
         Err(TryLockError::Error(error)) => Err(io("lock", &path)(error)),
     }

@@ -28,7 +28,11 @@ impl DataDir {
         // `check_meta` refuses a file that is damaged or has another format.
         let Owner { cluster, node } = serde_json::from_slice(&bytes).unwrap_or_default();
         let incarnation = check_meta(path, &meta_path, &bytes, &cluster, NodeId(node))?;
-        Ok((DataDir { path: path.to_owned(), incarnation, _lock: lock }, cluster, NodeId(node)))
+        Ok((
+            DataDir { path: path.to_owned(), incarnation, _lock: super::Lock(lock) },
+            cluster,
+            NodeId(node),
+        ))
     }
 }
 

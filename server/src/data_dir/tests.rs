@@ -27,6 +27,15 @@ fn a_directory_serves_one_process_at_a_time() {
 }
 
 #[test]
+fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
+    let directory = tempfile::tempdir().unwrap();
+    let held = lock(directory.path()).unwrap();
+    let _copy = held.0.try_clone().unwrap();
+    drop(held);
+    lock(directory.path()).unwrap();
+}
+
+#[test]
 fn another_node_or_cluster_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path(), "c", 1).unwrap());
