@@ -3,7 +3,7 @@
 #   docker compose -f deploy/compose.yaml --profile observe up --build    with Prometheus and Grafana
 #
 # The nodes trust their private network (--insecure-bind), and only this machine can reach the
-# published ports. For anything more, give them certificates and tokens; see `server config`.
+# published ports. For anything more, give them certificates and tokens; see `breakwater-server config`.
 name: breakwater
 
 x-node: &node

@@ -3,11 +3,10 @@
 //! `-h` fits on one screen, and `--help` has everything.
 
 use std::fmt::Write;
-use std::path::Path;
-use std::sync::LazyLock;
 
 use clap::Command;
 use clap::builder::StyledStr;
+use record::program;
 
 /// Commands or options under one heading.
 struct Group {
@@ -126,26 +125,12 @@ const RUN_EXAMPLES: [(&str, &str); 3] = [
     ("a result of `shrink`", "run --scenario shrunk.toml"),
 ];
 
-/// The name by which this program was called, if it can stand in a shell script as it is.
-pub(crate) fn program_name() -> &'static str {
-    static NAME: LazyLock<String> = LazyLock::new(|| {
-        let called = std::env::args_os().next().unwrap_or_default();
-        let is_plain = |name: &&str| {
-            name.starts_with(|first: char| first.is_ascii_alphabetic())
-                && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-')
-        };
-        let name = Path::new(&called).file_name().and_then(|name| name.to_str());
-        name.filter(is_plain).unwrap_or("harness").to_owned()
-    });
-    &NAME
-}
-
 /// Lays out the help of the program, which takes the options of a run too.
 pub(crate) fn of_program(program: Command) -> Command {
     let examples = examples(&program, &EXAMPLES);
     with_grouped_options(program)
         .mut_args(|option| option.hide_short_help(true))
-        .name(program_name())
+        .name(program::name())
         // Programs read the name in `--version`, also from a renamed copy.
         .display_name("harness")
         .after_help(examples)
@@ -184,7 +169,7 @@ fn with_grouped_options(command: Command) -> Command {
 /// Replaces clap's list of commands, which has no groups. The commands are hidden for that, so the
 /// result is not fit for completions and man pages.
 pub(crate) fn with_grouped_commands(program: Command) -> Command {
-    let name = program_name();
+    let name = program::name();
     let short = command_list(&program, Length::Short);
     let long = command_list(&program, Length::Long);
     program
@@ -243,7 +228,7 @@ fn examples(command: &Command, examples: &[(&str, &str)]) -> StyledStr {
     let header = command.get_styles().get_header();
     let mut text = format!("{header}Examples:{header:#}");
     for (comment, arguments) in examples {
-        let _ = write!(text, "\n  {} {arguments:<41}  # {comment}", program_name());
+        let _ = write!(text, "\n  {} {arguments:<41}  # {comment}", program::name());
     }
     text.into()
 }

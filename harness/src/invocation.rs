@@ -62,7 +62,7 @@ pub(crate) enum PrivateCommand {
     },
     /// Print the script that completes commands in a shell
     ///
-    /// For bash: source <(harness completions bash)
+    /// For bash, save the script as a file, and load it with `source FILE`
     Completions {
         /// The shell
         shell: clap_complete::Shell,

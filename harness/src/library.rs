@@ -125,6 +125,7 @@ pub fn before_main(registry: fn() -> Registry) {
         return;
     }
     command_line::IS_EMBEDDED.store(true, Ordering::Relaxed);
+    record::program::set_command(command_line::program());
     let spec = std::env::var(SPEC);
     // SAFETY: the process has one thread, and no handler is installed.
     unsafe {

@@ -91,14 +91,14 @@ pub enum MeetError {
     /// The peer was a first member, with another data directory.
     #[error(
         "node {0} has lost its data: its data directory is not the one that it began this cluster \
-         with\nhint: remove it (`server ctl member remove {0}`), delete its data, start it with \
+         with\nhint: remove it (`ctl member remove {0}`), delete its data, start it with \
          --join, and add it again"
     )]
     LostData(NodeId),
     /// The peer wants to bootstrap a cluster that exists already.
     #[error(
         "node {0} wants to start a new cluster, but this node belongs to an existing one\n\
-         hint: delete its data, start it with --join, and add it (`server ctl member add`)"
+         hint: delete its data, start it with --join, and add it (`ctl member add`)"
     )]
     BeginsAnew(NodeId),
     /// The record cannot be written.

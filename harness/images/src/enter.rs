@@ -52,7 +52,7 @@ fn start(words: &[OsString]) -> io::Result<()> {
 
     enter_namespaces(&container).map_err(|error| {
         io::Error::other(format!(
-            "{error}\nhint: images need user namespaces; see `harness doctor`"
+            "{error}\nhint: images need user namespaces; see the command `doctor`"
         ))
     })?;
     let mut binds = container.binds.clone();

@@ -6,6 +6,7 @@
 mod fault;
 mod node_id;
 pub mod output;
+pub mod program;
 mod read_mode;
 
 pub use fault::{EVENT, FaultOutcome, FaultRecord, replace_or_push};

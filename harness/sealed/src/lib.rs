@@ -259,7 +259,7 @@ pub struct Ended {
 pub enum WorldError {
     /// The machine does not allow the enclosure.
     #[error(
-        "{what}: {source}\nhint: a sealed world needs namespaces; `harness doctor` says how to enable them"
+        "{what}: {source}\nhint: a sealed world needs namespaces; the command `doctor` says how to enable them"
     )]
     Enclosure {
         /// The attempted action.

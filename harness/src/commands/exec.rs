@@ -12,7 +12,7 @@ use platform::own_process::own_binary;
 
 use crate::run::live_run;
 
-/// The environment variable from which `server ctl` reads the addresses of the nodes.
+/// The environment variable from which the store's `ctl` reads the addresses of the nodes.
 const ENDPOINTS: &str = "BREAKWATER_ENDPOINTS";
 
 /// Runs a command that can reach the nodes of the run in `folder`. Returns its exit code.

@@ -66,6 +66,7 @@ use nemesis::fault::Requirement;
 use platform::disk::{DiskModel, Disks};
 use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
+use record::program;
 use report::files::{self, WriteError};
 use report::results::{DESCRIPTION, FORMAT, Results, RunInfo};
 use report::{analysis, exit_code, recorded_run, terminal};
@@ -258,7 +259,8 @@ pub(crate) async fn operate(
     let recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
     if args.hold && recorded.is_ok() && !stop.requested() {
         output::note(&format!(
-            "the nodes are kept until Ctrl-C; such as: harness exec {} -- server ctl status",
+            "the nodes are kept until Ctrl-C; such as: {} exec {} -- server ctl status",
+            program::command(),
             relative(run_folder.path())
         ));
         stop.wait().await;
@@ -331,7 +333,8 @@ fn disks(chosen: &ChosenPlatform, nodes: &[NodeId], root: &Path) -> Disks {
     let disks = created.unwrap_or_else(|error| Disks::none(error.to_string()));
     if let Some(why) = disks.missing() {
         output::note(&format!(
-            "disk faults will be skipped: {why}\nhint: `harness doctor` shows how to enable them"
+            "disk faults will be skipped: {why}\nhint: `{} doctor` shows how to enable them",
+            program::command()
         ));
     }
     disks

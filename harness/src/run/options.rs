@@ -9,6 +9,7 @@ use nemesis::faults::trigger;
 use nemesis::plan::{PlanOptions, PlannedFault, left_out, plan};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
+use record::program;
 use systems::{Adapter, ReadMode, Settings, StorageMode, SystemEntry};
 use workloads::workload::Workload;
 
@@ -371,8 +372,9 @@ fn setup(
     if table.is_empty() || !description.uses_option("setup") {
         return Err(BadUsage(format!(
             "--setup {spec}: the system {} has no parameters of a setup\n\
-             hint: `harness list setups`, or --settings",
-            description.name()
+             hint: `{} list setups`, or --settings",
+            description.name(),
+            program::command()
         )));
     }
     spec.check(table).map_err(|error| BadUsage(format!("--setup: {error}")))?;

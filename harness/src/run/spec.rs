@@ -57,12 +57,12 @@ impl RunSpec {
         self
     }
 
-    /// Sets the workload: a name of `harness list workloads`, or one of your own.
+    /// Sets the workload: a name of `list workloads`, or one of your own.
     pub fn workload(self, name: &str) -> RunSpec {
         self.with(|args| name.clone_into(&mut args.workload))
     }
 
-    /// Sets the faults: names of `harness list faults`, separated by commas.
+    /// Sets the faults: names of `list faults`, separated by commas.
     pub fn faults(self, names: &str) -> RunSpec {
         self.with(|args| names.clone_into(&mut args.faults))
     }

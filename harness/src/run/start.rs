@@ -9,6 +9,7 @@ use platform::external::External;
 use platform::loopback::Loopback;
 use platform::namespaces::{EnterOptions, Namespaces, UserNamespace, enter};
 use platform::{Capabilities, Chosen, output};
+use record::program;
 
 use super::args::World;
 use super::extras::RunExtras;
@@ -60,7 +61,8 @@ pub(crate) fn enter_platform(options: &RunOptions) -> anyhow::Result<ChosenPlatf
             let name = description.name();
             anyhow::bail!(
                 "the nodes of the system {name} can be cut off on the platform namespaces only: {why}\n\
-                 hint: `harness doctor` says how to enable it"
+                 hint: `{} doctor` says how to enable it",
+                program::command()
             )
         }
         Chosen::Loopback { why } => {

@@ -30,8 +30,8 @@ const LOOK_AGAIN: Duration = Duration::from_millis(5);
 pub(super) const NOTES: [&str; 7] = [
     "a sealed world: the unchanged server programs ran under a tracer, one thread at a time, with \
      a virtual clock; all times of the run are virtual",
-    "exact: the same seed, programs and machine give the same history, byte for byte; `harness \
-     replay FOLDER` repeats the run and compares the two",
+    "exact: the same seed, programs and machine give the same history, byte for byte; the command \
+     `replay FOLDER` repeats the run and compares the two",
     "exact: faults begin and end at the planned moment of virtual time",
     "not exact: computing takes no time, so overload and long pauses of a garbage collector never \
      show",

@@ -11,7 +11,7 @@ use super::installed::version_line;
 use super::{BoxFuture, NodeContext, NodeStatus, Nodes, NotInstalled};
 
 /// Starts the nodes of the store with `breakwater-server serve`, which has the options of
-/// `harness node`.
+/// the command `node` of the harness.
 pub struct OtherServer {
     /// The built-in store.
     pub store: Arc<dyn Nodes>,

@@ -21,7 +21,7 @@ use super::settings::{Settings, SettingsError, Timing, TlsSettings};
 /// Runs one node of a cluster.
 #[derive(Debug, Clone, Args)]
 pub struct ServeArgs {
-    /// Settings file in TOML; flags win over it. `server config` prints one.
+    /// Settings file in TOML; flags win over it. The command `config` prints one.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Set any key of the settings file, such as limits.value-bytes=65536; may be repeated.

@@ -288,7 +288,7 @@ pub enum SettingsError {
         source: std::io::Error,
     },
     /// The file has invalid content. `source` has line and column, and the known keys.
-    #[error("read {}: {source}\nhint: `server config` prints every key with its default", path.display())]
+    #[error("read {}: {source}\nhint: the command `config` prints every key with its default", path.display())]
     File {
         /// The file.
         path: PathBuf,

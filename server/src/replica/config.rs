@@ -110,7 +110,7 @@ pub enum ReplicaError {
     /// The log contains a change of members that the state has not applied.
     #[error(
         "the members changed lately, so that it is not sure that the node is the only one\n\
-         hint: start it with --mode replicated, take a snapshot (`server ctl snapshot`), and try \
+         hint: start it with --mode replicated, take a snapshot (`ctl snapshot`), and try \
          again"
     )]
     MembersUnsettled,

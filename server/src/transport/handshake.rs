@@ -176,7 +176,7 @@ impl HandshakeVerifier {
         if from == to || !self.is_peer(handshake, header) {
             return Err(format!(
                 "node {from} is not a peer of node {to}\n\
-                 hint: this is expected until `server ctl member add` has added it; if it is a \
+                 hint: this is expected until `ctl member add` has added it; if it is a \
                  member already, add it to the --peers of node {to}"
             ));
         }

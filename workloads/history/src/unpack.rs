@@ -25,15 +25,15 @@ const BINARY: &[(&[u8], &str, &str)] = &[
         "a binary store of Jepsen",
         "history.edn, history.txt or jepsen.log in the same folder has the same history",
     ),
-    (b"\x28\xb5\x2f\xfd", "a file compressed with zstd", "zstd -dc FILE | harness check -"),
-    (b"\xfd7zXZ\0", "a file compressed with xz", "xz -dc FILE | harness check -"),
-    (b"BZh", "a file compressed with bzip2", "bzip2 -dc FILE | harness check -"),
-    (b"\x04\x22\x4d\x18", "a file compressed with lz4", "lz4 -dc FILE | harness check -"),
-    (b"\xff\xfe\0\0", "text in UTF-32", "iconv -f UTF-32 -t UTF-8 FILE | harness check -"),
-    (b"\0\0\xfe\xff", "text in UTF-32", "iconv -f UTF-32 -t UTF-8 FILE | harness check -"),
+    (b"\x28\xb5\x2f\xfd", "a file compressed with zstd", "pipe `zstd -dc FILE` into `check -`"),
+    (b"\xfd7zXZ\0", "a file compressed with xz", "pipe `xz -dc FILE` into `check -`"),
+    (b"BZh", "a file compressed with bzip2", "pipe `bzip2 -dc FILE` into `check -`"),
+    (b"\x04\x22\x4d\x18", "a file compressed with lz4", "pipe `lz4 -dc FILE` into `check -`"),
+    (b"\xff\xfe\0\0", "text in UTF-32", "pipe `iconv -f UTF-32 -t UTF-8 FILE` into `check -`"),
+    (b"\0\0\xfe\xff", "text in UTF-32", "pipe `iconv -f UTF-32 -t UTF-8 FILE` into `check -`"),
     (b"\x89PNG", "an image", "docs/histories.md shows the formats; all of them are text"),
     (b"%PDF", "a PDF document", "docs/histories.md shows the formats; all of them are text"),
-    (b"PK\x03\x04", "a zip archive", "unzip -p FILE | harness check -"),
+    (b"PK\x03\x04", "a zip archive", "pipe `unzip -p FILE` into `check -`"),
 ];
 
 /// Unpacks a source, if it is packed.

@@ -58,7 +58,9 @@ pub(super) fn hint<'n>(
         value.as_list().is_some_and(|list| matches!(list.first(), Some(Value::Map(_))))
     };
     if let Some((name, _)) = fields.iter().find(|(_, value)| is_list(value)) {
-        return format!("\nhint: jq -c '.{name}[]' FILE | harness check - reads the list {name}");
+        return format!(
+            "\nhint: for the list {name}, pipe `jq -c '.{name}[]' FILE` into `check -`"
+        );
     }
     match fields.iter().find(|(name, _)| usual(name) == Some(missing)) {
         Some((theirs, _)) => format!("\nhint: --field {missing}={theirs}, if that is its name"),

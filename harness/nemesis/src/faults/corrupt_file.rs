@@ -45,7 +45,7 @@ Finds: records and blocks without checksums, or with checksums that are not chec
 that are silently truncated at the damage, which loses votes and entries.
 Damages at most a minority, and only after the nodes that were damaged before have caught up, so \
 that good copies remain. Needs --storage rocksdb and FUSE \
-(`harness doctor`).",
+(see `doctor`).",
     nodes_min: 3,
     forgets: true,
     requirements: &[Requirement::Disk],

@@ -88,7 +88,7 @@ impl<M: ClockMotion> Fault for OnClocks<M> {
         record.description = format!("{verb} {}", self.selector);
         let Some(clocks) = context.platform.clocks() else {
             return Err(Skipped::new(
-                "clocks of nodes cannot be set on this machine, see `harness doctor`",
+                "clocks of nodes cannot be set on this machine, see the command `doctor`",
             ));
         };
         let chosen = self.selector.select(context, rng)?;

@@ -37,8 +37,8 @@ its old content again when it is read through the mounted file system. The recor
 name the files and bytes that were lost.
 Finds: a missing fsync (`--fsync off`, `--bug missing-fsync`) of a file or, after new files and \
 renames, of a directory; and torn records that are read as complete ones.
-With --keep-quorum: at most a minority. Needs --storage rocksdb, and FUSE (`harness doctor`) or \
---world sealed, where it can also begin at an event (--step, `harness crash-points`).",
+With --keep-quorum: at most a minority. Needs --storage rocksdb, and FUSE (see `doctor`) or \
+--world sealed, where it can also begin at an event (--step, `crash-points`).",
     nodes_min: 1,
     forgets: true,
     requirements: &[Requirement::Disk],

@@ -43,7 +43,7 @@ pub(crate) fn render_with(input: &ReportInput<'_>, trace: Option<&Trace>) -> Str
                 (super::cause(trace))
                 p.note { a href="trace.pcap" { "trace.pcap" } " has all packets of the run, for Wireshark." }
             } @else if verdict == Verdict::Invalid && run.world == "sealed" {
-                p.note { code { "harness trace" } " with the folder of this run adds diagrams of what the nodes did." }
+                p.note { "The command " code { "trace" } " with the folder of this run adds diagrams of what the nodes did." }
             }
             (tables::checks(input))
             (charts::throughput_section(input))

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Args;
 use platform::output;
+use record::program;
 use report::{exit_code, files, words};
 
 use super::file_tree::{
@@ -70,7 +71,7 @@ fn check_replaceable(folder: &Path, results: &Path) -> Result<(), BadUsage> {
 /// Writes the site into a new folder. Returns the lines for the terminal.
 fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<String> {
     create_folder(site)?;
-    files::write_atomically(&site.join(MARKER), b"`harness site` replaces this folder.\n")?;
+    files::write_atomically(&site.join(MARKER), b"The command `site` replaces this folder.\n")?;
     let groups = export_pages(&args.results, names, site)?;
     let runs = runs_by_priority(&groups);
     let write_index = |left_out: usize| {
@@ -88,8 +89,9 @@ fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<St
     let mut room = (args.max_size as u64).checked_sub(pages).ok_or_else(|| {
         BadUsage(format!(
             "the pages alone need {} bytes, more than --max-size\n\
-             hint: `harness prune --keep NUMBER` removes old results",
-            words::count(pages)
+             hint: `{} prune --keep NUMBER` removes old results",
+            words::count(pages),
+            program::command()
         ))
     })?;
     let mut left_out = 0;

@@ -1,4 +1,4 @@
-// Judges a history of registers with porcupine, for `harness bench --checkers`.
+// Judges a history of registers with porcupine, for `bench --checkers`.
 //
 //	porcupine MODEL FILE
 //

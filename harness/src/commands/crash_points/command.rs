@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use nix::sys::signal::Signal;
 use platform::disk::DiskModel;
 use platform::output;
-use record::EVENT;
+use record::{EVENT, program};
 use report::{disk_losses, exit_code, recorded_run, words};
 use sealed::events::{Event, Kind};
 use sealed::triggers::{Scope, Trigger};
@@ -184,7 +184,10 @@ impl Search {
                 return Ok(None);
             }
             Outcome::Invalid(_) | Outcome::NotRecovered => {
-                bail!("the run is {outcome} without a crash\nhint: `harness shrink` for such runs");
+                bail!(
+                    "the run is {outcome} without a crash\nhint: `{} shrink` for such runs",
+                    program::command()
+                );
             }
         }
         let mut events =

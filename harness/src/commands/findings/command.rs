@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use platform::output;
+use record::program;
 use report::{exit_code, files};
 
 use super::page;
@@ -115,8 +116,9 @@ fn rows_on(subject: &Subject, all: Vec<Row>, only: &[String]) -> Result<Vec<Row>
         ([], None) => {
             return Err(BadUsage(format!(
                 "no row is about a system with the name or the protocol of {}\n\
-                 hint: --only NAME chooses rows of `harness findings --list`",
-                subject.name()
+                 hint: --only NAME chooses rows of `{} findings --list`",
+                subject.name(),
+                program::command()
             )));
         }
         (only, _) => only.to_vec(),
@@ -161,7 +163,11 @@ fn make_runs(
 /// The reason why a row cannot run on this machine, if there is one.
 fn cannot_run(row: &Row) -> Option<String> {
     if systems::system(&row.system).is_none() {
-        return Some(format!("{} is not built in; `harness list systems`", row.system));
+        return Some(format!(
+            "{} is not built in; `{} list systems`",
+            row.system,
+            program::command()
+        ));
     }
     refusal(&row.case().ok()?).unwrap_or_else(|BadUsage(reason)| Some(reason))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use record::program;
 use serde::{Deserialize, Serialize};
 use toml::Value;
 
@@ -176,7 +177,7 @@ impl Row {
         let words = case.arguments[..1].iter().chain(&words).chain(&case.arguments[1..]);
         let words: Vec<String> =
             words.flat_map(|word| word.splitn(2, '=')).map(|word| quoted(word.as_ref())).collect();
-        Ok(format!("harness {}", words.join(" ")))
+        Ok(format!("{} {}", program::command(), words.join(" ")))
     }
 
     /// Whether `--only` selects the row, by its name or its system.

@@ -10,6 +10,7 @@ use nix::sys::signal::Signal;
 use platform::output;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
+use record::program;
 use report::words;
 
 use super::finding::Finding;
@@ -56,7 +57,8 @@ pub(super) fn run(
         let reason = &first.summary;
         let message = format!(
             "the system does not work in a short {world} run without faults: {reason}\n\
-             hint: `harness doctor --adapter FILE` names the part that fails; the run was\n{}",
+             hint: `{} doctor --adapter FILE` names the part that fails; the run was\n{}",
+            program::command(),
             first.command
         );
         return Err(BadUsage(message).into());

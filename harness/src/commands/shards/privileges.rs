@@ -93,7 +93,7 @@ fn try_container() -> Option<String> {
     Some(format!("no image can be entered: it {reason}"))
 }
 
-/// Runs `harness --version` in a sealed world, and returns the error.
+/// Runs this program with `--version` in a sealed world, and returns the error.
 fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
     let folder = out.join(format!(".probe-{}", crate::run::options::random_seed()));
     create_folder(&folder)?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use platform::output;
-use record::FaultRecord;
+use record::{FaultRecord, program};
 use report::exit_code;
 use report::files::WriteError;
 use report::results::Results;
@@ -49,7 +49,11 @@ pub struct ShrinkArgs {
 #[derive(Debug, thiserror::Error)]
 pub enum ShrinkError {
     /// The run is not invalid.
-    #[error("{} is not invalid: there is nothing to shrink\nhint: `harness replay` runs it again", .0.display())]
+    #[error(
+        "{} is not invalid: there is nothing to shrink\nhint: `{} replay` runs it again",
+        .0.display(),
+        program::command()
+    )]
     NotInvalid(PathBuf),
     /// Its files cannot be read.
     #[error(transparent)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Args;
 use platform::output;
+use record::program;
 use report::recorded_run::{self, RecordedRun};
 use report::trace::{self, Trace};
 use report::{exit_code, files};
@@ -107,7 +108,8 @@ pub(crate) fn gather(
         let (same, observed) = records(&replays[0])?;
         if RecordedRun::read(same)?.events != run.events {
             bail!(
-                "the replay has another history\nhint: `harness replay` names the first difference"
+                "the replay has another history\nhint: `{} replay` names the first difference",
+                program::command()
             );
         }
         fs::rename(same.join(PACKETS), folder.join(PACKETS)).context("keep the packets")?;

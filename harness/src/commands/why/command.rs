@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use nix::sys::signal::Signal;
 use platform::output;
+use record::program;
 use report::recorded_run::{self, RecordedRun};
 use report::trace::{Contrast, Trace};
 use report::{exit_code, files, node_log, words};
@@ -202,8 +203,9 @@ impl Futures<'_> {
         let past = self.original.events.partition_point(|event| event.time < at);
         if !RecordedRun::read(folder)?.events.starts_with(&self.original.events[..past]) {
             bail!(
-                "the run does not repeat up to {}\nhint: `harness replay` names the first difference",
-                words::moment(at)
+                "the run does not repeat up to {}\nhint: `{} replay` names the first difference",
+                words::moment(at),
+                program::command()
             );
         }
         // A future ends the faults, so those that were still planned never act.

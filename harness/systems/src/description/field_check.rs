@@ -1,5 +1,7 @@
 //! Checks that the fields of a description fit together.
 
+use record::program;
+
 use super::Adapter;
 use super::mistake::Mistake;
 use crate::protocol;
@@ -183,7 +185,8 @@ pub(super) fn workloads(adapter: &Adapter) -> Result<(), Mistake> {
         let mut models = workload.expectations.iter().map(|expected| expected.model);
         if !models.any(|model| workloads::registry::checker(model, Some(property)).is_some()) {
             let reason = format!(
-                "the workload {name} has no property {property:?}; see `harness list models`"
+                "the workload {name} has no property {property:?}; see `{} list models`",
+                program::command()
             );
             return Err(Mistake::new(format!("promises.{name}"), reason));
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use record::program;
 use serde::Deserialize;
 use workloads::generator::GeneratorOptions;
 use workloads::generator::weighted::{Argument, WeightedGenerator, WeightedOperation};
@@ -110,9 +111,10 @@ fn expectation(section: &WorkloadSection, here: &Path) -> Result<Expectation, St
     let model = &section.model;
     let property = section.property.as_deref();
     if !model.contains(['/', '.']) {
-        let checker = registry::checker(model, property).ok_or(
-            "expected a file, or a model and a property of `harness list models`".to_owned(),
-        )?;
+        let checker = registry::checker(model, property).ok_or_else(|| {
+            let program = program::command();
+            format!("expected a file, or a model and a property of `{program} list models`")
+        })?;
         return Ok(Expectation { model: leak(model), property: checker.property });
     }
     let path = here.join(model);

@@ -106,7 +106,7 @@ pub enum RecordingError {
         "the history begins with a completion: process {process} completes {f} that it never \
         invoked\nhint: completions alone do not show which operations overlapped; a property that \
         needs no times, such as serializable, can be judged\nhint: if the newest event comes first, \
-        `tac FILE | harness check -` turns the order"
+        `tac FILE` turns the order; pipe it into `check -`"
     )]
     BeginsWithCompletion {
         /// The process.

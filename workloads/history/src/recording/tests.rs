@@ -109,7 +109,7 @@ fn what_is_not_text_is_named() {
         "line 1: expected a history, got a binary store of Jepsen\nhint: history.edn, history.txt \
         or jepsen.log in the same folder has the same history"
     );
-    assert!(said(b"\x28\xb5\x2f\xfd\0\0").contains("hint: zstd -dc FILE | harness check -"));
+    assert!(said(b"\x28\xb5\x2f\xfd\0\0").contains("hint: pipe `zstd -dc FILE` into `check -`"));
     assert!(said(b"\x01\0\0\0\x02").contains("got binary data"));
 }
 

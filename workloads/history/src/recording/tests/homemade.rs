@@ -60,7 +60,7 @@ fn a_missing_field_is_looked_for_among_the_others() {
     );
     assert_eq!(
         error(r#"{"history":[{"process":0}]}"#),
-        "jq -c '.history[]' FILE | harness check - reads the list history"
+        "for the list history, pipe `jq -c '.history[]' FILE` into `check -`"
     );
     assert!(error(r#"{"op":"read","start":1,"end":2}"#).starts_with("this looks like a whole"));
 }

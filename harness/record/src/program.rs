@@ -1,0 +1,100 @@
+//! How texts for people name this program, which is installed under another name than it is built.
+//!
+//! Messages and hints use [`command`]. Static texts, and those from inside of a sealed world or an
+//! image, name only the subcommand: "see `doctor`".
+
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
+use std::sync::{LazyLock, OnceLock};
+
+/// A variable that replaces the name of this program in printed commands. Child runs get it.
+pub const VARIABLE: &str = "BREAKWATER_COMMAND";
+/// The [`command`] of a program that `cargo run` started.
+pub const CARGO_RUN: &str = "cargo run -p harness --";
+
+/// The package of the program, and its name if it has no usable one.
+const PACKAGE: &str = "harness";
+
+static REPLACED: OnceLock<String> = OnceLock::new();
+
+/// The shell command with which this program was called.
+pub fn command() -> String {
+    if let Some(command) = REPLACED.get() {
+        return command.clone();
+    }
+    let Some(called) = called() else { return PACKAGE.to_owned() };
+    if let Ok(given) = std::env::var(VARIABLE) {
+        return given;
+    }
+    // Cargo sets this variable for the programs that it runs.
+    if std::env::var_os("CARGO_PKG_NAME").is_some_and(|package| package == PACKAGE) {
+        return CARGO_RUN.to_owned();
+    }
+    quoted(&called)
+}
+
+/// Sets the [`command`] of a program that its path alone does not start. Only the first call counts.
+pub fn set_command(command: String) {
+    let _ = REPLACED.set(command);
+}
+
+/// The file name by which this program was called, if it can stand in a shell script as it is. For
+/// the help, completions and man pages, which need a single word.
+pub fn name() -> &'static str {
+    static NAME: LazyLock<String> = LazyLock::new(|| {
+        let called = called().unwrap_or_default();
+        let is_plain = |name: &&str| {
+            name.starts_with(|first: char| first.is_ascii_alphabetic())
+                && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-')
+        };
+        let name = Path::new(&called).file_name().and_then(|name| name.to_str());
+        name.filter(is_plain).unwrap_or(PACKAGE).to_owned()
+    });
+    &NAME
+}
+
+/// The first word of the command line. None in a test program, which has no subcommands.
+fn called() -> Option<OsString> {
+    std::env::args_os().next().filter(|called| !is_test_program(called))
+}
+
+/// Cargo ends the names of test programs with a hash.
+fn is_test_program(path: &OsStr) -> bool {
+    path.to_string_lossy().rsplit_once('-').is_some_and(|(_, hash)| {
+        hash.len() == 16 && hash.chars().all(|digit| digit.is_ascii_hexdigit())
+    })
+}
+
+/// Quotes an argument for a shell. Bytes that are not UTF-8, which only a path can have, are lost.
+pub fn quoted(argument: &OsStr) -> String {
+    let text = argument.to_string_lossy();
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./,:=+@%".contains(c);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        text.into_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_program_is_called_harness() {
+        assert_eq!(command(), "harness");
+        assert_eq!(name(), "harness");
+        for installed in ["breakwater", "/opt/breakwater-0.1.0/breakwater", "breakwater-2"] {
+            assert!(!is_test_program(OsStr::new(installed)), "{installed}");
+        }
+    }
+
+    #[test]
+    fn what_a_shell_would_change_is_quoted() {
+        let shell = |text: &str| quoted(OsStr::new(text));
+        assert_eq!(shell("--faults=partition,kill"), "--faults=partition,kill");
+        assert_eq!(shell(""), "''");
+        assert_eq!(shell("a b;$c"), "'a b;$c'");
+        assert_eq!(shell("it's"), r"'it'\''s'");
+    }
+}
