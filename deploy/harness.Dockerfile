@@ -13,6 +13,8 @@ RUN --mount=type=cache,target=/src/target \
     --mount=type=cache,target=/usr/local/cargo/registry \
     cargo build --locked --release --package harness --bin breakwater \
     && cp target/release/breakwater /usr/local/bin/breakwater
+# This one is a program of the workspace, not a system to test.
+RUN cp -r harness/examples /examples && rm /examples/sample_report.rs
 
 FROM debian:bookworm-slim
 # Python runs the clients of `breakwater init`, and skopeo fetches the images of nodes by their names.
@@ -20,5 +22,6 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates python3 skopeo \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /usr/local/bin/breakwater /usr/local/bin/breakwater
+COPY --from=build /examples /usr/share/doc/breakwater/harness/examples
 WORKDIR /data
 ENTRYPOINT ["breakwater"]
