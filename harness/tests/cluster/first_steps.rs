@@ -1,22 +1,116 @@
-//! The first steps of a user: `init`, the tutorial, and the installed program's manuals.
+//! The first steps of a user: the README, `init`, the tutorial, and what the installed program says.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+use clap::ValueEnum;
+use harness::cli::Table;
 
 use crate::TestFn;
 use crate::binary::{Ended, Skipped, TestFolder};
+use crate::common::install;
 
 pub(crate) const TESTS: &[(&str, TestFn)] = &[
+    ("first_steps::the_quick_start_works", || the_quick_start_works(Length::Shortened)),
+    ("first_steps::your_own_system_works", || your_own_system_works(Length::Shortened)),
     ("first_steps::the_tutorial_works", the_tutorial_works),
     ("first_steps::init_overwrites_nothing", init_overwrites_nothing),
     ("first_steps::the_client_in_go_works", || the_client_works("go", "go")),
     ("first_steps::the_client_in_rust_works", || the_client_works("rust", "cargo")),
     ("first_steps::printed_commands_of_run_work", printed_commands_of_run_work),
     ("first_steps::manuals_have_the_installed_name", manuals_have_the_installed_name),
+    ("first_steps::help_and_hints_have_the_installed_name", help_and_hints_have_the_installed_name),
+    ("first_steps::no_source_has_a_fixed_program_name", no_source_has_a_fixed_program_name),
 ];
 
+pub(crate) const FULL_TESTS: &[(&str, TestFn)] = &[
+    ("first_steps::the_quick_start_works_unchanged", || the_quick_start_works(Length::Unchanged)),
+    ("first_steps::your_own_system_works_unchanged", || your_own_system_works(Length::Unchanged)),
+];
+
+const CHECKOUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+const README: &str = include_str!("../../../README.md");
 const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
+
+/// Stands in for cargo in a checkout. It runs the built program, which has `check` as a subcommand.
+const CARGO: &str = r#"#!/bin/sh
+set -eu
+line=$*
+refuse() {
+    echo "cargo $line: the test does not know $1" >&2
+    exit 101
+}
+# These tests are a part of that command.
+[ "$line" != "test --workspace" ] || exit 0
+[ "$1" = run ] || refuse "$1"
+shift
+package=
+features=
+while [ "$1" != -- ]; do
+    case $1 in
+    -p) package=$2 ;;
+    --features) features=$2 ;;
+    --target-dir) ;;
+    *) refuse "$1" ;;
+    esac
+    shift 2
+done
+shift
+case $package in
+harness) manifest=$CHECKOUT/harness/Cargo.toml ;;
+check)
+    manifest=$CHECKOUT/harness/check/Cargo.toml
+    set -- check "$@"
+    ;;
+*) refuse "the package $package" ;;
+esac
+grep -qx "name = \"$package\"" "$manifest" || refuse "the package $package"
+for feature in $(echo "$features" | tr , ' '); do
+    sed -n '/^\[features]/,/^\[/p' "$manifest" | grep -q "^$feature = " || refuse "the feature $feature"
+done
+exec breakwater "$@"
+"#;
+
+/// Stands in for `.ci/setup`, which would change the machine.
+const SETUP: &str = "#!/bin/sh\n[ $# = 0 ] && [ -x \"$CHECKOUT/.ci/setup\" ]\n";
+
+/// Whether the long commands of the README get the options of [`SHORTCUTS`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Length {
+    Shortened,
+    Unchanged,
+}
+
+/// Options that end a long command early.
+struct Shortcut {
+    /// A part of the command.
+    marker: &'static str,
+    options: &'static str,
+    /// Whether the command may end too early for the verdict that the page promises.
+    has_any_verdict: bool,
+}
+
+/// The first one that fits a command is used.
+const SHORTCUTS: &[Shortcut] = &[
+    // The violation ends the run, so a busy machine has the whole time limit to show it.
+    Shortcut {
+        marker: " --bug ",
+        options: "--nodes 3 --interval 5s --fail-fast",
+        has_any_verdict: false,
+    },
+    // One fault, under which a majority answers.
+    Shortcut {
+        marker: "cargo run -p harness ",
+        options: "--nodes 3 --time-limit 14s --interval 9s --keep-quorum",
+        has_any_verdict: false,
+    },
+    Shortcut {
+        marker: "breakwater hunt ",
+        options: "--world real --jobs 1 --budget 1s --time-limit 7s --explain-budget 1s",
+        has_any_verdict: true,
+    },
+];
 
 /// An empty folder for a user, and the program as `breakwater` on the PATH.
 struct Installed {
@@ -35,46 +129,147 @@ impl Installed {
         Installed { dir }
     }
 
-    /// Runs a line in a shell, which must end with this code.
+    /// The same in a folder with the parts of a checkout that the README uses.
+    fn in_checkout() -> Installed {
+        let user = Installed::new();
+        let prepare = "mkdir .ci results && cp -r \"$CHECKOUT/results/sample\" results";
+        user.run(prepare).assert_code(0);
+        let source = user.dir.path().join("stand-in");
+        for (path, script) in [("bin/cargo", CARGO), ("home/.ci/setup", SETUP)] {
+            fs::write(&source, script).expect("the folder is ours");
+            install(&source, &user.dir.path().join(path));
+        }
+        user
+    }
+
+    /// Runs a line in a shell.
     #[track_caller]
-    fn expect(&self, code: i32, line: &str) -> Result<Ended, Skipped> {
+    fn run(&self, line: &str) -> Ended {
         let path = std::env::var("PATH").unwrap_or_default();
         let mut shell = self.dir.command_of(Path::new("bash"), &["-c", line]);
         shell
             .current_dir(self.dir.path().join("home"))
             // The Python of a version manager is a script, which is slow to start.
             .env("PATH", format!("{}/bin:/usr/bin:{path}", self.dir.path().display()))
+            .env("CHECKOUT", CHECKOUT)
             .env("CARGO_NET_OFFLINE", "true")
+            .env_remove("BREAKWATER_COMMAND")
             .env_remove("CARGO_PKG_NAME");
-        let ended = self.dir.start_command(shell).wait().unless_skipped()?;
-        assert_eq!(ended.code(), Some(code), "{line}\n{}\n{}", ended.stdout, ended.stderr);
+        self.dir.start_command(shell).wait()
+    }
+
+    /// Runs a line in a shell, which must end with this code.
+    #[track_caller]
+    fn expect(&self, code: i32, line: &str) -> Result<Ended, Skipped> {
+        self.expect_one_of(&[code], line)
+    }
+
+    #[track_caller]
+    fn expect_one_of(&self, codes: &[i32], line: &str) -> Result<Ended, Skipped> {
+        let ended = self.run(line).unless_skipped()?;
+        assert!(
+            ended.code().is_some_and(|code| codes.contains(&code)),
+            "{line}\nended with {:?}, not {codes:?}\n{}\n{}",
+            ended.code(),
+            ended.stdout,
+            ended.stderr
+        );
         Ok(ended)
+    }
+
+    /// Runs the commands of a page in their order.
+    fn follow(&self, steps: &[Step], length: Length) -> Result<(), Skipped> {
+        assert!(!steps.is_empty(), "the page has commands");
+        for &Step { command, code } in steps {
+            let shortcut = SHORTCUTS.iter().find(|shortcut| command.contains(shortcut.marker));
+            let Some(shortcut) = shortcut.filter(|_| length == Length::Shortened) else {
+                self.expect(code, command)?;
+                continue;
+            };
+            let codes = if shortcut.has_any_verdict { vec![0, 1, 2] } else { vec![code] };
+            self.expect_one_of(&codes, &format!("{command} {}", shortcut.options))?;
+        }
+        Ok(())
     }
 }
 
-/// The content of the tutorial's code blocks in this language.
-fn code_blocks(language: &str) -> impl Iterator<Item = &'static str> {
-    let blocks = TUTORIAL.split("```").skip(1).step_by(2);
-    blocks.filter_map(move |block| block.strip_prefix(language)?.strip_prefix('\n'))
+/// A line in a block of shell commands.
+struct Step {
+    /// The line without its comment.
+    command: &'static str,
+    /// The exit code at the end of its comment, or else 0.
+    code: i32,
 }
 
-/// Each command must end with the exit code in its comment, or else with 0.
+/// The content of a page's code blocks in this language.
+fn code_blocks(page: &'static str, language: &str) -> Vec<&'static str> {
+    let mut blocks = Vec::new();
+    for block in page.split("```").skip(1).step_by(2) {
+        let (named, content) = block.split_once('\n').expect("a block has lines");
+        // Commands in a block of another name would not be run.
+        assert!(["sh", "text", "python"].contains(&named), "an unknown kind of block: {block}");
+        if named == language {
+            blocks.push(content);
+        }
+    }
+    blocks
+}
+
+/// All commands of a page. They may call only programs that leave the machine as it is.
+fn steps(page: &'static str, programs: &[&str]) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for line in code_blocks(page, "sh").into_iter().flat_map(str::lines) {
+        let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
+        for part in command.split(['&', '|', ';']) {
+            let program = part.split_whitespace().next();
+            let is_known = program.is_none_or(|program| programs.contains(&program));
+            assert!(is_known, "the test does not know how to run this: {line}");
+        }
+        steps.push(Step { command, code: exit_code(comment) });
+    }
+    steps
+}
+
+fn exit_code(comment: &str) -> i32 {
+    comment.split_once("exit code ").map_or(0, |(_, code)| code.parse().expect("it is a number"))
+}
+
+/// Where a command of the README is typed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    Checkout,
+    EmptyFolder,
+}
+
+fn readme_steps(place: Place) -> Vec<Step> {
+    let place_of = |step: &Step| match step.command.starts_with("breakwater ") {
+        true => Place::EmptyFolder,
+        false => Place::Checkout,
+    };
+    let all = steps(README, &[".ci/setup", "cargo", "breakwater"]);
+    all.into_iter().filter(|step| place_of(step) == place).collect()
+}
+
+fn the_quick_start_works(length: Length) -> Result<(), Skipped> {
+    Installed::in_checkout().follow(&readme_steps(Place::Checkout), length)
+}
+
+fn your_own_system_works(length: Length) -> Result<(), Skipped> {
+    Installed::new().follow(&readme_steps(Place::EmptyFolder), length)
+}
+
 fn the_tutorial_works() -> Result<(), Skipped> {
     let user = Installed::new();
     // The tutorial needs a sealed world, and so namespaces.
     let probe =
         "doctor --adapter python-example --workload register --platform namespaces --out ..";
     user.expect(0, &format!("breakwater {probe}"))?;
-    let mut codes = Vec::new();
-    for line in code_blocks("sh").flat_map(str::lines) {
-        let comment = line.split_once("# exit code ");
-        let code = comment.map_or(0, |(_, code)| code.parse().expect("it is a number"));
-        user.expect(code, line)?;
-        codes.push(code);
-    }
+    let steps = steps(TUTORIAL, &["breakwater", "grep", "sed"]);
+    let codes: Vec<i32> = steps.iter().map(|step| step.code).collect();
     assert!(codes.contains(&1) && codes.last() == Some(&0), "{codes:?}");
+    user.follow(&steps, Length::Unchanged)?;
     let original = include_str!("../../examples/adapter/store.py");
-    let bug = code_blocks("python").next().expect("the tutorial shows the bug");
+    let bug = *code_blocks(TUTORIAL, "python").first().expect("the tutorial shows the bug");
     let repaired = fs::read_to_string(user.dir.path().join("home/store.py"));
     assert_eq!(repaired.expect("init wrote it"), original.replace(bug, ""));
     Ok(())
@@ -145,5 +340,129 @@ fn manuals_have_the_installed_name() -> Result<(), Skipped> {
     }
     let unknown = user.expect(254, "breakwater describe command")?;
     assert!(unknown.stderr.contains("etcd"), "{}", unknown.stderr);
+    Ok(())
+}
+
+/// The subcommands of the program, each of which has a man page.
+fn subcommands(user: &Installed) -> Result<Vec<String>, Skipped> {
+    let pages = user.expect(0, "breakwater man pages && ls pages")?.stdout;
+    let names =
+        pages.lines().filter_map(|page| page.strip_prefix("breakwater-")?.strip_suffix(".1"));
+    let names: Vec<String> = names.map(str::to_owned).collect();
+    assert!(names.iter().any(|name| name == "doctor"), "{pages}");
+    Ok(names)
+}
+
+/// The commands in a text that call `harness` or `server`, which no package installs.
+fn calls_of_missing_programs(text: &str, subcommands: &[String]) -> Vec<String> {
+    const OF_SERVER: [&str; 6] = ["serve", "config", "ctl", "restore", "recover", "verify"];
+    // After these the name is a noun, a package, or the program that `exec` provides.
+    const NO_CALL_AFTER: [&str; 7] = ["the", "The", "a", "this", "-p", "--package", "--"];
+    let is_in_name = |sign: char| sign.is_alphanumeric() || "-_/.".contains(sign);
+    // Lines are joined, also those of strings and comments.
+    let text = text.replace("\\n", " ");
+    let words = text.split_whitespace().filter(|word| !["\\", "///", "#"].contains(word));
+    let words: Vec<&str> = words.collect();
+    let mut calls = Vec::new();
+    for (position, pair) in words.windows(2).enumerate() {
+        let program = pair[0].rsplit(|sign: char| !is_in_name(sign)).next().unwrap_or_default();
+        let argument = pair[1].split(|sign: char| !is_in_name(sign)).next().unwrap_or_default();
+        let argument = argument.trim_end_matches('.');
+        let is_call = match program {
+            "harness" => {
+                subcommands.iter().any(|name| name == argument)
+                    || argument.starts_with("--")
+                    || pair[1].starts_with("{}")
+            }
+            "server" => OF_SERVER.contains(&argument),
+            _ => false,
+        };
+        let before = words[..position].last().filter(|_| pair[0] == program);
+        let is_excused = before.is_some_and(|word| NO_CALL_AFTER.contains(word));
+        if is_call && !is_excused {
+            calls.push(pair.join(" "));
+        }
+    }
+    calls
+}
+
+fn help_and_hints_have_the_installed_name() -> Result<(), Skipped> {
+    let user = Installed::new();
+    let subcommands = subcommands(&user)?;
+    let mut lines = vec!["--help".to_owned()];
+    lines.extend(subcommands.iter().map(|name| format!("{name} --help")));
+    let tables = Table::value_variants().iter().filter_map(Table::to_possible_value);
+    lines.extend(tables.map(|table| format!("list {}", table.get_name())));
+    for table in ["faults", "scenarios"] {
+        let rows = user.expect(0, &format!("breakwater list {table}"))?.stdout;
+        let names = rows.lines().filter_map(|row| row.split(' ').next());
+        lines.extend(
+            names.filter(|name| !name.is_empty()).map(|name| format!("list {table} {name}")),
+        );
+    }
+    for line in lines {
+        let printed = user.expect(0, &format!("breakwater {line}"))?.stdout;
+        let calls = calls_of_missing_programs(&printed, &subcommands);
+        assert!(calls.is_empty(), "breakwater {line}: {calls:?}");
+    }
+
+    let description = "format = 2\nname = 'mine'\nworkloads = ['register']\n\
+        [promises]\nregister = 'none-such'\n[node]\nstart = ['true']\n[client]\nrun = ['true']\n";
+    fs::write(user.dir.path().join("home/mine.toml"), description).expect("the folder is ours");
+    for (variable, program) in [("", "breakwater"), ("BREAKWATER_COMMAND=./wrapper", "./wrapper")] {
+        let refused = user.expect(254, &format!("{variable} breakwater --adapter mine.toml"))?;
+        assert!(refused.stderr.contains(&format!("`{program} list models`")), "{}", refused.stderr);
+    }
+    Ok(())
+}
+
+/// The files below a folder whose texts can reach a user.
+fn sources(folder: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).expect("the checkout is readable").flatten() {
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_of_tests =
+            name.ends_with("tests") || name.ends_with("tests.rs") || name == "fixtures.rs";
+        if is_of_tests || ["target", "results"].contains(&name.as_str()) {
+            continue;
+        }
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            files.extend(sources(&path));
+        } else if [".rs", ".toml", ".py", ".go", ".sh"].iter().any(|ending| name.ends_with(ending))
+        {
+            files.push(path);
+        }
+    }
+    files
+}
+
+fn no_source_has_a_fixed_program_name() -> Result<(), Skipped> {
+    let subcommands = subcommands(&Installed::new())?;
+    let calls = |text: &str| calls_of_missing_programs(text, &subcommands);
+    for call in
+        ["see `harness \\\n doctor`", "x | harness check -", "\"harness {}\"", "(`server ctl`)"]
+    {
+        assert_eq!(calls(call).len(), 1, "{call}");
+    }
+    let mut found = Vec::new();
+    let folders = ["harness", "server", "workloads"].map(|name| Path::new(CHECKOUT).join(name));
+    for path in folders.iter().flat_map(|folder| sources(folder)) {
+        let text = fs::read_to_string(&path).expect("a source is text");
+        let begins_tests =
+            |line: &str| line.ends_with("mod tests {") || line.ends_with("mod fixtures {");
+        let code = text.lines().take_while(|line| !begins_tests(line));
+        // clap prints comments that begin with three slashes.
+        let is_comment = |line: &str| line.starts_with("//") && !line.starts_with("///");
+        let lines: Vec<&str> = code.filter(|line| !is_comment(line.trim_start())).collect();
+        for call in calls(&lines.join("\n")) {
+            found.push(format!("{}: {call}", path.display()));
+        }
+    }
+    assert!(
+        found.is_empty(),
+        "use `record::program::command`, or name only the subcommand:\n{}",
+        found.join("\n")
+    );
     Ok(())
 }
