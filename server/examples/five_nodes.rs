@@ -21,7 +21,7 @@ use server::types::GroupId;
 use server::{Server, Settings};
 
 const NODES: u64 = 5;
-/// Time limit for the election of a leader.
+/// Time limit for a request, and for the election of a leader.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The nodes that run, by number.
@@ -40,7 +40,7 @@ pub(crate) async fn main() -> anyhow::Result<()> {
         let address = servers[&node].address().to_string();
         let add = Change::Add(AddMember { node, address, stay_learner: false });
         // Writes are forwarded to the leader; an operator is told where it is, and goes there.
-        let options = ClientOptions { follow_leader: true, ..ClientOptions::new() };
+        let options = ClientOptions { follow_leader: true, ..options() };
         let mut operator = Client::new(vec![servers[&1].address().to_string()], options);
         let members = operator.change_members(0, add).await;
         let members = members.with_context(|| format!("add node {node}"))?;
@@ -107,7 +107,12 @@ async fn any_node_serves(servers: &Servers) -> anyhow::Result<()> {
 
 /// A client that speaks to one node only.
 fn client(servers: &Servers, node: u64) -> Client {
-    Client::new(vec![servers[&node].address().to_string()], ClientOptions::new())
+    Client::new(vec![servers[&node].address().to_string()], options())
+}
+
+/// The default timeouts are too short for a busy machine.
+fn options() -> ClientOptions {
+    ClientOptions { timeout: PATIENCE, attempt_timeout: PATIENCE, ..ClientOptions::new() }
 }
 
 /// The node that leads and that all of these follow.

@@ -24,6 +24,7 @@ use tonic::{Code, Request, Status};
 
 use crate::eventually::eventually;
 use crate::http::{ask, with_http};
+use crate::timeouts::ELECTION_TICKS;
 
 /// The credentials that a route needs, and those that a caller has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -325,6 +326,7 @@ async fn walk(nodes: u64, peer_port: PeerPort) {
         let config = ServerConfig {
             security: security.clone(),
             tick: Duration::from_millis(20),
+            election_ticks: ELECTION_TICKS,
             ..with_http(settings.resolve(Bugs::NONE).unwrap())
         };
         servers.push(Server::start_with(config, listeners).await.unwrap());

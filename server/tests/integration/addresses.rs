@@ -8,7 +8,6 @@ use server::types::{GroupId, NodeId};
 use crate::cluster::{Cluster, Kind};
 use crate::counting_load::operator;
 use crate::ctl::ctl;
-use crate::eventually::eventually;
 
 /// Three nodes whose groups have the addresses of their members in their configurations, because
 /// the members have changed.
@@ -16,11 +15,7 @@ async fn with_stored_addresses() -> Cluster {
     let cluster = Cluster::start(3, Kind::Rocksdb).await;
     cluster.lead(GroupId(0), 1).await;
     let mut operator = operator(&cluster);
-    // A new leader refuses changes until it has applied its first entry.
-    eventually("node 3 is demoted", async || {
-        operator.change_members(0, Change::Demote(DemoteMember { node: 3 })).await.ok()
-    })
-    .await;
+    operator.change_members(0, Change::Demote(DemoteMember { node: 3 })).await.unwrap();
     operator.change_members(0, Change::Promote(PromoteMember { node: 3 })).await.unwrap();
     cluster.client(1).put("k", "v").await.unwrap();
     cluster
@@ -31,7 +26,7 @@ async fn all_nodes_move_at_once() {
     let mut cluster = with_stored_addresses().await;
     for node in 1..=3 {
         cluster.stop(node).await;
-        cluster.relocate(node);
+        cluster.relocate(node).await;
     }
     for node in 1..=3 {
         cluster.restart(node).await;
@@ -45,7 +40,7 @@ async fn a_node_moves_to_the_address_that_an_operator_sets() {
     let mut cluster = with_stored_addresses().await;
     let before = cluster.address(3);
     cluster.stop(3).await;
-    cluster.relocate(3);
+    cluster.relocate(3).await;
     cluster.restart(3).await;
     let (endpoint, now) = (cluster.address(1), cluster.address(3));
     let (out, err, code) = ctl(&["--endpoints", &endpoint, "member", "update", "3", &now]).await;

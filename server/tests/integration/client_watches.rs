@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use proto::client::{Client, ClientOptions, Keys};
+use proto::client::{Client, Keys};
 
 use crate::cluster::{Cluster, Kind};
 use crate::proxy::Proxy;
+use crate::timeouts::client_options;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -48,7 +49,7 @@ async fn a_watch_survives_cuts_and_dead_nodes_without_loss_or_repetition() {
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let proxy = Proxy::start(cluster.address(follower)).await;
     let addresses = vec![proxy.address(), cluster.address(leader)];
-    let client = Client::new(addresses, ClientOptions::new());
+    let client = Client::new(addresses, client_options());
     let mut watch = client.watch(Keys::prefix("k"), 0).await.unwrap();
     let mut writer = cluster.client(leader);
     let mut expected = Vec::new();

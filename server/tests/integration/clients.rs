@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::path::Path;
 use std::pin::pin;
 use std::task::Poll;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use proto::admin::RemoveMember;
 use proto::admin::change_members_request::Change;
@@ -14,15 +14,12 @@ use server::types::GroupId;
 
 use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
+use crate::timeouts::client_options;
 
 /// Writes a file with one node. All its versions have one modification time, as after `cp -p`.
 fn write_cluster_file(path: &Path, address: &str) {
     fs::write(path, format!("[nodes]\n1 = \"{address}\"\n")).unwrap();
     File::options().append(true).open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
-}
-
-fn patient() -> ClientOptions {
-    ClientOptions { timeout: Duration::from_secs(20), ..ClientOptions::new() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,7 +28,7 @@ async fn a_cluster_file_is_read_again_when_it_changes() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("cluster.toml");
     write_cluster_file(&path, &old.address(1));
-    let mut client = Client::from_cluster_file(&path, ClientOptions::new()).unwrap();
+    let mut client = Client::from_cluster_file(&path, client_options()).unwrap();
     let mut sibling = client.sibling();
     client.put("k", "old").await.unwrap();
     write_cluster_file(&path, &new.address(1));
@@ -47,7 +44,7 @@ async fn a_cluster_file_is_read_again_when_it_changes() {
 async fn sibling_clients_share_the_known_leader() {
     let cluster = Cluster::start(3, Kind::Memory).await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
-    let options = ClientOptions { follow_leader: true, ..ClientOptions::new() };
+    let options = ClientOptions { follow_leader: true, ..client_options() };
     let mut client = Client::new(vec![cluster.address(follower)], options);
     assert_eq!(client.put("k", "v").await.unwrap().header.node, leader);
     // One attempt is enough now, because the client knows the leader.
@@ -61,7 +58,7 @@ async fn sibling_clients_share_the_known_leader() {
 async fn a_client_with_several_addresses_finds_one_that_answers() {
     let mut cluster = Cluster::start(3, Kind::Memory).await;
     let addresses = cluster.nodes().map(|node| cluster.address(node)).collect();
-    let mut client = Client::new(addresses, ClientOptions::new());
+    let mut client = Client::new(addresses, client_options());
     client.open_session().await.unwrap();
     for round in 1..=2 {
         client.put("k", round.to_string()).await.unwrap();
@@ -95,7 +92,7 @@ async fn an_operation_that_waits_finds_new_nodes_in_the_cluster_file() {
     // A leader that was removed does not know its successor.
     remove(&cluster, removed).await;
 
-    let mut client = Client::from_cluster_file(&path, patient()).unwrap();
+    let mut client = Client::from_cluster_file(&path, client_options()).unwrap();
     let mut put = pin!(client.put("k", "v"));
     let first_poll = poll_fn(|context| Poll::Ready(put.as_mut().poll(context))).await;
     assert!(first_poll.is_pending());
@@ -116,6 +113,6 @@ async fn a_client_leaves_a_node_that_names_a_leader_and_cannot_reach_it() {
     cluster.stop(leader).await;
 
     let addresses = vec![cluster.address(removed), cluster.address(cluster.acting_leader().await)];
-    let mut client = Client::new(addresses, patient());
+    let mut client = Client::new(addresses, client_options());
     assert_eq!(client.get("k").await.unwrap().found, None);
 }

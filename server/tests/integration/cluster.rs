@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
 
-use proto::client::{Client, ClientOptions};
+use proto::client::Client;
 use server::ServerError;
 use server::bug::Bugs;
 use server::config::Mode;
@@ -15,6 +15,8 @@ use tempfile::TempDir;
 use tonic::transport::Channel;
 
 use crate::eventually::eventually;
+use crate::loopback::own_listener;
+use crate::timeouts::{ELECTION_TICKS, client_options, single_attempt};
 
 /// Some nodes, some of them running.
 pub(crate) struct Cluster {
@@ -24,7 +26,7 @@ pub(crate) struct Cluster {
     shards: u32,
     addresses: BTreeMap<u64, SocketAddr>,
     running: BTreeMap<u64, Server>,
-    /// Earlier addresses of nodes, which stay bound so that no other process gets them.
+    /// Earlier addresses of nodes, where connections are never answered.
     left: Vec<TcpListener>,
     /// Last, so that it is removed after the servers have closed their stores. RocksDB sleeps for a
     /// second after a failed flush.
@@ -56,6 +58,13 @@ impl Cluster {
         };
         cluster.0.mode = mode;
         Cluster::start_on(cluster, |config| config).await
+    }
+
+    /// Three nodes in memory with a long election timeout, for a test that stops the followers and
+    /// needs a leader that has not noticed it yet.
+    pub(crate) async fn start_slow_to_step_down(limits: Limits) -> Cluster {
+        let slow = |config| ServerConfig { election_ticks: 3 * ELECTION_TICKS, ..config };
+        Cluster::start_all(3, Kind::Memory, limits, 1, slow).await
     }
 
     /// With configurations that are not the ordinary ones.
@@ -98,7 +107,7 @@ impl Cluster {
         shards: u32,
     ) -> (Cluster, BTreeMap<u64, TcpListener>) {
         let listeners: BTreeMap<u64, TcpListener> =
-            (1..=nodes).map(|node| (node, TcpListener::bind("127.0.0.1:0").unwrap())).collect();
+            (1..=nodes).map(|node| (node, own_listener())).collect();
         let addresses =
             listeners.iter().map(|(node, it)| (*node, it.local_addr().unwrap())).collect();
         let directory = tempfile::tempdir().unwrap();
@@ -146,7 +155,9 @@ impl Cluster {
                 }
             },
             tick: Duration::from_millis(20),
-            election_ticks: 15,
+            election_ticks: ELECTION_TICKS,
+            // Otherwise leaders would move in a test that takes long.
+            balance_leaders: Duration::ZERO,
             limits: self.limits,
             ..config
         }
@@ -176,13 +187,12 @@ impl Cluster {
 
     /// A client of one node.
     pub(crate) fn client(&self, node: u64) -> Client {
-        Client::new(vec![self.address(node)], ClientOptions::new())
+        Client::new(vec![self.address(node)], client_options())
     }
 
     /// A client of one node that never retries.
     pub(crate) fn impatient_client(&self, node: u64) -> Client {
-        let options = ClientOptions::single_attempt(Duration::from_secs(3));
-        Client::new(vec![self.address(node)], options)
+        Client::new(vec![self.address(node)], single_attempt())
     }
 
     /// A bare connection to one node.
@@ -196,8 +206,11 @@ impl Cluster {
         self.leader_of(GroupId(0)).await
     }
 
-    /// The node that leads a group and that all running nodes with a replica of it follow.
+    /// The node that leads a group and that all running nodes with a replica of it follow. It
+    /// has applied the first entry of its term, before which it refuses changes of members.
     pub(crate) async fn leader_of(&self, group: GroupId) -> u64 {
+        // The end of the leader's log when its term was first seen. The log may grow all the time.
+        let mut log_ends = BTreeMap::new();
         eventually("the nodes agree on a leader", async || {
             let mut leaders = Vec::new();
             for server in self.running.values() {
@@ -207,7 +220,12 @@ impl Cluster {
             }
             let first = *leaders.first()?;
             let agreed = leaders.iter().all(|leader| *leader == first);
-            (agreed && self.running.contains_key(&first.0)).then_some(first.0)
+            let status = self.running.get(&first.0)?.node().status(group)?;
+            if !agreed || status.leader != Some(first) {
+                return None;
+            }
+            let log_end = *log_ends.entry(status.term).or_insert(status.last_index);
+            (status.applied >= log_end).then_some(first.0)
         })
         .await
     }
@@ -218,7 +236,7 @@ impl Cluster {
             let leader = self.leader_of(group).await;
             if leader != node {
                 // Another node may lead it by now, which the next round will show.
-                let _ = self.client(leader).transfer_leader(group.0, node).await;
+                let _ = self.impatient_client(leader).transfer_leader(group.0, node).await;
             }
             (leader == node).then_some(())
         })
@@ -260,7 +278,7 @@ impl Cluster {
 
     /// Starts one more node, which waits to be added.
     pub(crate) async fn join(&mut self, node: u64, change: impl Fn(ServerConfig) -> ServerConfig) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = own_listener();
         self.addresses.insert(node, listener.local_addr().unwrap());
         let config = ServerConfig { join: true, ..change(self.config(node)) };
         self.running.insert(node, Server::start_on(config, listener).await.unwrap());
@@ -277,7 +295,7 @@ impl Cluster {
 
     /// Starts one more node, which is empty and waits to be added.
     pub(crate) async fn start_new(&mut self, node: u64) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = own_listener();
         self.addresses.insert(node, listener.local_addr().unwrap());
         let config = ServerConfig { join: true, ..self.config(node) };
         self.running.insert(node, Server::start_on(config, listener).await.unwrap());
@@ -302,10 +320,10 @@ impl Cluster {
 
     /// Gives a stopped node another address. Connections to the old one are never answered.
     #[cfg(feature = "rocksdb")]
-    pub(crate) fn relocate(&mut self, node: u64) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let before = self.addresses.insert(node, listener.local_addr().unwrap());
-        self.left.push(TcpListener::bind(before.unwrap()).unwrap());
+    pub(crate) async fn relocate(&mut self, node: u64) {
+        let before = self.addresses.insert(node, crate::loopback::own_address()).unwrap();
+        let silent = eventually("the port is free", async || TcpListener::bind(before).ok()).await;
+        self.left.push(silent);
     }
 
     /// Removes what a node that is stopped has on disk.
@@ -326,8 +344,7 @@ impl Cluster {
         change: impl Fn(ServerConfig) -> ServerConfig,
     ) {
         let config = change(self.config(node));
-        // While the node was down, its port may have gone to an outgoing connection of another
-        // test.
+        // A child that another test is starting has a copy of the old listener until its `exec`.
         let server = eventually("the node's port is free", async || {
             match Server::start(config.clone()).await {
                 Err(ServerError::Listen { .. }) => None,

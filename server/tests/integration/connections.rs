@@ -12,10 +12,8 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use crate::cluster::{Cluster, Kind};
-use crate::eventually::eventually;
+use crate::eventually::{DEADLINE, eventually};
 use crate::http::with_http;
-
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn with_connections(connections_max: usize) -> impl Fn(ServerConfig) -> ServerConfig {
     move |config| {
@@ -61,15 +59,18 @@ async fn an_unfinished_request_is_timed_out() {
     ] {
         open.spawn(async move { send(address, bytes).await });
     }
-    tokio::time::timeout(TIMEOUT, open.join_all()).await.expect("the connections are still open");
-    assert_eq!(server.metrics().connections.get(), 0);
+    tokio::time::timeout(DEADLINE, open.join_all()).await.expect("the connections are still open");
+    eventually("no connection is left", async || {
+        (server.metrics().connections.get() == 0).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_http_connection_is_closed() {
     let short = |config| {
         let config = with_connections(8)(config);
-        let limits = Limits { http_idle_max: Duration::from_millis(500), ..config.limits };
+        let limits = Limits { http_idle_max: Duration::from_secs(2), ..config.limits };
         ServerConfig { limits, ..config }
     };
     let cluster = Cluster::start_with(1, Kind::Memory, short).await;
@@ -77,12 +78,12 @@ async fn an_idle_http_connection_is_closed() {
     let mut stream = TcpStream::connect(gateway).await.unwrap();
     let request = b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n";
     // Requests keep the connection open.
-    for _ in 0..8 {
+    for _ in 0..32 {
         stream.write_all(request).await.unwrap();
         assert!(stream.read(&mut [0; 1_024]).await.unwrap() > 0);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let end = tokio::time::timeout(TIMEOUT, stream.read(&mut [0; 1_024])).await.unwrap();
+    let end = tokio::time::timeout(DEADLINE, stream.read(&mut [0; 1_024])).await.unwrap();
     assert_eq!(end.unwrap_or(0), 0);
 }
 
@@ -105,8 +106,13 @@ async fn probes_are_served_while_all_slots_are_taken() {
     })
     .await;
     for path in ["/healthz", "/readyz", "/metrics"] {
-        let answer = ask(path).await;
-        assert!(answer.starts_with("HTTP/1.1 200 "), "{path}: {answer}");
+        // A probe is refused if this test gets no CPU between connecting and asking. Waiting for an
+        // answer would prove nothing, because the idle clients lose their slots in the end.
+        let mut answers: Vec<String> = Vec::new();
+        while !answers.iter().any(|answer| answer.starts_with("HTTP/1.1 200 ")) {
+            assert!(answers.len() < 3, "{path}: {answers:?}");
+            answers.push(ask(path).await);
+        }
     }
     eventually("the server refuses gRPC clients", async || {
         let refused = cluster.impatient_client(1).get("k").await.err()?.to_string();

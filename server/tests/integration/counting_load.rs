@@ -10,11 +10,14 @@ use proto::client::{Client, ClientOptions};
 use tokio::task::JoinSet;
 
 use crate::cluster::Cluster;
-use crate::eventually::eventually;
+use crate::eventually::{DEADLINE, eventually};
+use crate::timeouts::client_options;
 
 pub(crate) const WRITERS: usize = 4;
 const READERS: usize = 3;
 const KEYS_OF_A_WRITER: usize = 60;
+/// Between two requests of a client. Without it the load takes all the CPU time that it can get.
+pub(crate) const PAUSE: Duration = Duration::from_millis(10);
 
 /// Writers that count upwards in keys of their own, and readers that see to it that no value ever
 /// goes back.
@@ -27,6 +30,10 @@ pub(crate) struct Load {
 
 impl Load {
     pub(crate) async fn start(cluster: &Cluster) -> Load {
+        Load::start_with_pause(cluster, PAUSE).await
+    }
+
+    pub(crate) async fn start_with_pause(cluster: &Cluster, pause: Duration) -> Load {
         let keys = (0..WRITERS).flat_map(keys_of).map(|key| (key, 0.into()));
         let mut load = Load {
             stop: Arc::default(),
@@ -36,11 +43,17 @@ impl Load {
         for writer in 0..WRITERS {
             let mut client = patient_client(cluster, writer);
             client.open_session().await.unwrap();
-            load.tasks.spawn(write(client, writer, load.stop.clone(), load.acknowledged.clone()));
+            load.tasks.spawn(write(
+                client,
+                writer,
+                pause,
+                load.stop.clone(),
+                load.acknowledged.clone(),
+            ));
         }
         for reader in 0..READERS {
             let client = patient_client(cluster, reader);
-            load.tasks.spawn(read(client, load.stop.clone(), load.acknowledged.clone()));
+            load.tasks.spawn(read(client, pause, load.stop.clone(), load.acknowledged.clone()));
         }
         load
     }
@@ -94,13 +107,20 @@ pub(crate) fn patient_client(cluster: &Cluster, number: usize) -> Client {
     let mut addresses: Vec<String> = cluster.nodes().map(|node| cluster.address(node)).collect();
     let first = number % addresses.len();
     addresses.rotate_left(first);
-    let timeout = Duration::from_secs(20);
-    Client::new(addresses, ClientOptions { timeout, ..ClientOptions::new() })
+    Client::new(addresses, client_options())
+}
+
+/// Pauses, except in the last round of a client, for which the test waits.
+async fn rest(pause: Duration, stop: &AtomicBool) {
+    if !pause.is_zero() && !stop.load(Ordering::SeqCst) {
+        tokio::time::sleep(pause).await;
+    }
 }
 
 async fn write(
     mut client: Client,
     writer: usize,
+    pause: Duration,
     stop: Arc<AtomicBool>,
     acknowledged: Arc<BTreeMap<String, AtomicU64>>,
 ) -> u64 {
@@ -112,6 +132,7 @@ async fn write(
             client.put(key.clone(), value.to_string()).await.unwrap();
             acknowledged[&key].store(value, Ordering::SeqCst);
             count += 1;
+            rest(pause, &stop).await;
         }
     }
     count
@@ -119,6 +140,7 @@ async fn write(
 
 async fn read(
     mut client: Client,
+    pause: Duration,
     stop: Arc<AtomicBool>,
     acknowledged: Arc<BTreeMap<String, AtomicU64>>,
 ) -> u64 {
@@ -132,6 +154,7 @@ async fn read(
             assert!(found >= least, "{key} held {least} before, and now {found}");
             seen.insert(key, found);
             count += 1;
+            rest(pause, &stop).await;
         }
     }
     count
@@ -144,10 +167,10 @@ pub(crate) async fn add_group(cluster: &Cluster) -> u32 {
 /// A client that waits for changes of the cluster.
 pub(crate) fn operator(cluster: &Cluster) -> Client {
     let options = ClientOptions {
-        timeout: Duration::from_secs(30),
-        attempt_timeout: Duration::from_secs(30),
+        timeout: DEADLINE,
+        attempt_timeout: DEADLINE,
         follow_leader: true,
-        ..ClientOptions::new()
+        ..client_options()
     };
     let addresses = cluster.running().map(|node| cluster.address(node)).collect();
     Client::new(addresses, options)

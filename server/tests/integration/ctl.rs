@@ -8,6 +8,7 @@ use serde_json::Value;
 use server::cli::{CtlArgs, perform};
 
 use crate::cluster::{Cluster, Kind};
+use crate::loopback::own_address;
 
 #[derive(Parser)]
 struct Ctl {
@@ -195,9 +196,7 @@ async fn ctl_prints_text_and_tables() {
 async fn failures_have_a_code_and_a_hint() {
     let (_, err, code) = ctl(&["get", "k", "--endpoints", "nowhere"]).await;
     assert_eq!(code, 254, "{err}");
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    drop(listener);
+    let address = own_address().to_string();
     let unreachable = ["put", "k", "v", "--timeout", "200ms", "--endpoints", &address];
     let (_, err, code) = ctl(&unreachable).await;
     assert_eq!(code, 1, "{err}");

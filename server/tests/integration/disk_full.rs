@@ -4,15 +4,15 @@
 //! The disk is a tmpfs in a mount namespace of the node's own, which goes with it.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use proto::client::{Client, ClientOptions};
+use proto::client::Client;
 
 use crate::eventually::eventually;
+use crate::loopback::own_address;
 use crate::skip;
+use crate::timeouts::client_options;
 
 /// Starts the node on a disk with a file in the way, says how it ended, takes the file away, and
 /// starts it again. Arguments: the directory, then the node's command line.
@@ -60,8 +60,8 @@ pub(crate) fn namespaces(directory: &Path) -> Option<Command> {
     })
 }
 
-fn client(address: &str, timeout: Duration) -> Client {
-    Client::new(vec![address.to_owned()], ClientOptions { timeout, ..ClientOptions::new() })
+fn client(address: &str) -> Client {
+    Client::new(vec![address.to_owned()], client_options())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,13 +70,9 @@ async fn a_full_disk_ends_the_node_and_space_brings_it_back() {
     let (disk, output) = (directory.path().join("disk"), directory.path().join("output"));
     fs::create_dir(&disk).unwrap();
     let Some(mut command) = namespaces(&disk) else {
-        let reason = "no right to mount a file system in a namespace";
-        return skip::record("a_full_disk_ends_the_node_and_space_brings_it_back", reason);
+        return skip::without_mounts("a_full_disk_ends_the_node_and_space_brings_it_back");
     };
-    let address = {
-        let free = TcpListener::bind("127.0.0.1:0").unwrap();
-        free.local_addr().unwrap().to_string()
-    };
+    let address = own_address().to_string();
     let words = File::create(&output).unwrap();
     let _machine = Machine(
         command
@@ -84,6 +80,7 @@ async fn a_full_disk_ends_the_node_and_space_brings_it_back() {
             .arg(&disk)
             .arg(env!("CARGO_BIN_EXE_server"))
             .args(["serve", "--node=1", "--tick=20ms", "--set=limits.disk-reserve-bytes=0"])
+            .arg("--set=limits.request-timeout=30s")
             .arg(format!("--peers=1={address}"))
             .arg("--data")
             .arg(disk.join("data"))
@@ -94,7 +91,7 @@ async fn a_full_disk_ends_the_node_and_space_brings_it_back() {
             .unwrap(),
     );
 
-    let mut writer = client(&address, Duration::from_secs(10));
+    let mut writer = client(&address);
     let value = |write: usize| format!("{write:0>VALUE_BYTES$}");
     let mut acknowledged = Vec::new();
     for write in 0..WRITES_MAX {
@@ -117,7 +114,7 @@ async fn a_full_disk_ends_the_node_and_space_brings_it_back() {
     assert!(said.contains("hint: free space") && !said.contains("panicked"), "{said}");
 
     // Every key holds its last acknowledged value, or the one whose fate is unknown.
-    let mut reader = client(&address, Duration::from_secs(30));
+    let mut reader = client(&address);
     let in_doubt = acknowledged.len();
     for write in &acknowledged[in_doubt - KEYS..] {
         let read = reader.get(format!("k{}", write % KEYS)).await;

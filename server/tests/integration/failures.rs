@@ -1,15 +1,14 @@
 //! Nodes come and go.
 
-use std::time::Duration;
-
 use proto::raft::peer_client::PeerClient;
 use proto::raft::{Batch, Frame, Handshake, Standing, frame};
+use server::Limits;
 use server::metrics::Refused;
 use server::transport::PEER_FORMAT;
 use tokio_stream::StreamExt as _;
 
 use crate::cluster::{Cluster, Kind};
-use crate::eventually::eventually;
+use crate::eventually::{DEADLINE, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_majority_serves_without_its_leader() {
@@ -27,7 +26,7 @@ async fn a_majority_serves_without_its_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_a_write_is_in_doubt_and_a_read_is_not() {
-    let mut cluster = Cluster::start(3, Kind::Memory).await;
+    let mut cluster = Cluster::start_slow_to_step_down(Limits::STANDARD).await;
     let leader = cluster.leader().await;
     let mut writer = cluster.impatient_client(leader);
     let mut reader = cluster.impatient_client(leader);
@@ -88,7 +87,7 @@ async fn the_peer_service_refuses_handshakes_that_do_not_match() {
         let first = Frame { frame: Some(frame::Frame::Handshake(handshake)) };
         // The stream stays open, so that an answer is a refusal and not the stream's end.
         let stream = tokio_stream::once(first).chain(tokio_stream::pending());
-        let answer = tokio::time::timeout(Duration::from_secs(10), client.stream(stream)).await;
+        let answer = tokio::time::timeout(DEADLINE, client.stream(stream)).await;
         let status = answer.unwrap().unwrap_err();
         assert!(status.message().contains(reason), "{status}");
     }
@@ -142,6 +141,8 @@ async fn a_stopped_node_comes_back_and_catches_up() {
     let mut client = cluster.client(cluster.follower().await);
     client.put("before", "1").await.unwrap();
     cluster.stop(stopped).await;
+    // A write that is forwarded to the stopped node would be in doubt.
+    cluster.leader().await;
     let missed = client.put("missed", "2").await.unwrap().header.revision;
     cluster.restart(stopped).await;
     let mut back = cluster.client(stopped);

@@ -1,7 +1,7 @@
 //! Groups that are added while clients read and write.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proto::admin::RemoveMember;
 use proto::admin::change_members_request::Change;
@@ -17,7 +17,7 @@ use server::types::{GroupId, NodeId};
 use tokio::task::JoinSet;
 
 use crate::cluster::{Cluster, Kind};
-use crate::counting_load::{Load, WRITERS, add_group, keys_of, operator, patient_client};
+use crate::counting_load::{Load, PAUSE, WRITERS, add_group, keys_of, operator, patient_client};
 use crate::eventually::eventually;
 
 /// The groups that a node knows, once no migration is under way there.
@@ -53,8 +53,18 @@ async fn remains(cluster: &Cluster, node: u64, group: u32, migration: u64) -> us
 
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_are_added_under_load_and_nothing_is_lost() {
+    add_groups_under_load(PAUSE).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full size; .ci/full runs it"]
+async fn groups_are_added_under_load_and_nothing_is_lost_at_full_size() {
+    add_groups_under_load(Duration::ZERO).await;
+}
+
+async fn add_groups_under_load(pause: Duration) {
     let cluster = Cluster::start(3, Kind::Memory).await;
-    let load = Load::start(&cluster).await;
+    let load = Load::start_with_pause(&cluster, pause).await;
     load.has_gone_round().await;
     assert_eq!(add_group(&cluster).await, 1);
     load.has_gone_round().await;
@@ -101,7 +111,7 @@ async fn the_addition_goes_on_under_other_leaders() {
     filler.join_all().await;
     let load = Load::start(&cluster).await;
     let begun = cluster.leader().await;
-    let mut client = cluster.client(begun);
+    let mut client = cluster.impatient_client(begun);
     let adding = tokio::spawn(async move { client.add_group().await });
     eventually("the addition has begun", async || {
         let list = cluster.client(begun).list_groups().await.unwrap();
@@ -112,7 +122,7 @@ async fn the_addition_goes_on_under_other_leaders() {
         let leader = cluster.leader().await;
         let next = cluster.nodes().find(|node| *node != leader).unwrap();
         // Another node may lead it by now, which does as well.
-        let _ = cluster.client(leader).transfer_leader(0, next).await;
+        let _ = cluster.impatient_client(leader).transfer_leader(0, next).await;
     }
     let victim = cluster.leader().await;
     cluster.stop(victim).await;
@@ -136,7 +146,7 @@ async fn keys_of_leases_hold_the_addition_up_until_the_leases_end() {
     let cluster = Cluster::start(3, Kind::Memory).await;
     let leader = cluster.leader().await;
     let mut client = cluster.client(leader);
-    let lease = client.grant_lease(Duration::from_secs(60)).await.unwrap().id;
+    let lease = client.grant_lease(Duration::from_secs(600)).await.unwrap().id;
     for key in 0..20 {
         client.put_with_lease(format!("leased {key}"), "v", lease).await.unwrap();
     }
@@ -153,7 +163,7 @@ async fn keys_of_leases_hold_the_addition_up_until_the_leases_end() {
     assert_eq!(groups(&cluster, leader).await, [0, 1]);
     assert_eq!(client.get("leased 7").await.unwrap().found, None);
     // Leases and locks go on in the first group.
-    let lease = client.grant_lease(Duration::from_secs(60)).await.unwrap().id;
+    let lease = client.grant_lease(Duration::from_secs(600)).await.unwrap().id;
     assert!(client.lock("l", lease).await.unwrap().acquired);
 }
 
@@ -208,7 +218,7 @@ async fn one_group_at_a_time() {
     let cluster = Cluster::start_sharded(3, Kind::Memory, 2).await;
     let leader = cluster.leader().await;
     let mut client = cluster.client(leader);
-    let lease = client.grant_lease(Duration::from_secs(60)).await.unwrap().id;
+    let lease = client.grant_lease(Duration::from_secs(600)).await.unwrap().id;
     for key in 0..60 {
         // Those of the other group cannot have it.
         let _ = client.put_with_lease(format!("leased {key}"), "v", lease).await;
@@ -253,7 +263,7 @@ async fn an_added_group_survives_restarts_also_in_the_middle() {
     let mut cluster = Cluster::start(3, Kind::Rocksdb).await;
     let load = Load::start(&cluster).await;
     load.has_gone_round().await;
-    let mut client = cluster.client(cluster.leader().await);
+    let mut client = operator(&cluster);
     let adding = tokio::spawn(async move { client.add_group().await });
     for _ in 0..3 {
         let victim = cluster.leader().await;
@@ -288,7 +298,7 @@ async fn an_addition_is_given_up_and_begun_again() {
     assert!(
         client.abort_group().await.unwrap_err().to_string().contains("no group is being added")
     );
-    let lease = client.grant_lease(Duration::from_secs(60)).await.unwrap().id;
+    let lease = client.grant_lease(Duration::from_secs(600)).await.unwrap().id;
     for key in 0..20 {
         client.put_with_lease(format!("leased {key}"), "v", lease).await.unwrap();
     }
@@ -360,7 +370,7 @@ async fn a_group_that_loses_its_majority_gets_no_keys() {
     let mut cluster = Cluster::start_sharded(8, Kind::Memory, 2).await;
     let leader = cluster.leader().await;
     let mut client = cluster.client(leader);
-    let lease = client.grant_lease(Duration::from_secs(60)).await.unwrap().id;
+    let lease = client.grant_lease(Duration::from_secs(600)).await.unwrap().id;
     for key in 0..60 {
         // Those of the other group cannot have it.
         let _ = client.put_with_lease(format!("leased {key}"), "v", lease).await;
@@ -388,12 +398,11 @@ async fn a_group_that_loses_its_majority_gets_no_keys() {
         cluster.stop(node).await;
     }
     client.revoke_lease(lease).await.unwrap();
-    let begun = Instant::now();
-    while client.list_groups().await.unwrap().groups.len() == 3 {
-        assert!(begun.elapsed() < Duration::from_secs(60), "it is not abandoned");
-        for key in 0..10 {
-            client.put(format!("key {key}"), "v").await.unwrap();
-        }
-    }
+    let mut keys = (0..10).cycle();
+    eventually("the group is abandoned", async || {
+        client.put(format!("key {}", keys.next().unwrap()), "v").await.unwrap();
+        (client.list_groups().await.unwrap().groups.len() != 3).then_some(())
+    })
+    .await;
     assert!(adding.await.unwrap().is_err());
 }

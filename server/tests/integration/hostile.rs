@@ -6,7 +6,7 @@ use std::time::Duration;
 use prost::Message as _;
 use proto::admin::AddMember;
 use proto::admin::change_members_request::Change;
-use proto::client::{Client, ClientOptions, Keys};
+use proto::client::{Client, Keys};
 use proto::kv::kv_client::KvClient;
 use proto::kv::{ErrorDetail, ErrorKind, PutRequest, RequestContext};
 use proto::raft::peer_client::PeerClient;
@@ -28,6 +28,8 @@ use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
 use crate::failures::handshake;
 use crate::http::with_http;
+use crate::loopback::own_address;
+use crate::timeouts::client_options;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -148,7 +150,7 @@ async fn recorded<F: Future<Output = ()>>(
 
 async fn conversations(clients: SocketAddr, peers: SocketAddr, http: SocketAddr) -> Conversations {
     let as_client = async |address: String| {
-        let mut client = Client::new(vec![address], ClientOptions::new());
+        let mut client = Client::new(vec![address], client_options());
         client.open_session().await.unwrap();
         client.put("recorded", "1").await.unwrap();
         client.append("recorded", "2").await.unwrap();
@@ -228,10 +230,10 @@ async fn malformed_streams_do_not_affect_other_clients() {
     };
     let listeners = Listeners { clients, peers: Some(peers), http: Some(http) };
     let server = Server::start_with(config, listeners).await.unwrap();
-    let mut client = Client::new(vec![client_port.to_string()], ClientOptions::new());
+    let mut client = Client::new(vec![client_port.to_string()], client_options());
     client.put("before", "1").await.unwrap();
     // A learner that never starts, so that the test can pose as a peer.
-    let add = AddMember { node: 2, address: "127.0.0.1:1".to_owned(), stay_learner: true };
+    let add = AddMember { node: 2, address: own_address().to_string(), stay_learner: true };
     client.change_members(0, Change::Add(add)).await.unwrap();
 
     let said = conversations(client_port, peer_port, http_port).await;

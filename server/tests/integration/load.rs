@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
 
 use proto::client::{Client, ClientOptions};
 use tokio::sync::watch;
@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use crate::eventually::eventually;
+use crate::timeouts::{REQUEST_TIMEOUT, client_options};
 
 const WRITERS: u64 = 4;
 /// From the start of one write of a writer to the start of its next, if it is answered by then.
@@ -19,13 +20,44 @@ const PACE: Duration = Duration::from_millis(8);
 /// Entries in a key, so that no value grows large.
 const ENTRIES: u64 = 100;
 
+/// The resolution of a [`Clock`].
+const TICK: Duration = Duration::from_millis(10);
+
+/// Time as the nodes count it: ticks that are missed on a busy machine are not made up for.
+#[derive(Clone)]
+struct Clock {
+    ticks: Arc<AtomicU32>,
+}
+
+impl Clock {
+    /// It runs until its last clone is dropped.
+    fn start() -> Clock {
+        let ticks = Arc::new(AtomicU32::new(0));
+        let counter = Arc::downgrade(&ticks);
+        tokio::spawn(async move {
+            let mut interval = tokio::time::interval(TICK);
+            interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            loop {
+                interval.tick().await;
+                let Some(ticks) = counter.upgrade() else { return };
+                ticks.fetch_add(1, Ordering::SeqCst);
+            }
+        });
+        Clock { ticks }
+    }
+
+    fn elapsed(&self) -> Duration {
+        TICK * self.ticks.load(Ordering::SeqCst)
+    }
+}
+
 /// Writers at work. Each appends its own numbers, from 1, to keys of its own.
 pub(crate) struct Load {
     stop: watch::Sender<bool>,
     acknowledged: Arc<AtomicU64>,
     writers: JoinSet<Written>,
-    started: Instant,
-    marks: Vec<(Instant, String)>,
+    clock: Clock,
+    marks: Vec<(Duration, String)>,
 }
 
 /// The answers that one writer got.
@@ -36,13 +68,14 @@ struct Written {
     /// Surely without an effect.
     refused: BTreeSet<u64>,
     in_doubt: BTreeSet<u64>,
-    times: Vec<Instant>,
+    times: Vec<Duration>,
 }
 
 /// The answers that all writers got.
 #[derive(Debug)]
 pub(crate) struct Told {
     writers: Vec<Written>,
+    /// By the [`Clock`].
     pub(crate) longest_gap: Duration,
     /// The event in the cluster before and during the longest gap.
     pub(crate) gap_began: String,
@@ -53,26 +86,28 @@ impl Load {
     pub(crate) fn start(cluster_file: &Path) -> Load {
         let (stop, stopping) = watch::channel(false);
         let acknowledged = Arc::new(AtomicU64::new(0));
+        let clock = Clock::start();
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             // Half of them let the nodes forward, half go to the leader.
             let follow_leader = writer % 2 == 0;
             let options = ClientOptions {
-                timeout: Duration::from_secs(15),
+                timeout: REQUEST_TIMEOUT,
                 attempt_timeout: Duration::from_secs(1),
                 follow_leader,
                 seed: writer,
-                ..ClientOptions::new()
+                ..client_options()
             };
             let client = Client::from_cluster_file(cluster_file, options).unwrap();
-            writers.spawn(write(writer, client, stopping.clone(), Arc::clone(&acknowledged)));
+            let acknowledged = Arc::clone(&acknowledged);
+            writers.spawn(write(writer, client, stopping.clone(), acknowledged, clock.clone()));
         }
-        Load { stop, acknowledged, writers, started: Instant::now(), marks: Vec::new() }
+        Load { stop, acknowledged, writers, clock, marks: Vec::new() }
     }
 
     /// Remembers when this was done to the cluster.
     pub(crate) fn mark(&mut self, what: impl Into<String>) {
-        self.marks.push((Instant::now(), what.into()));
+        self.marks.push((self.clock.elapsed(), what.into()));
     }
 
     /// Waits until so many more writes are acknowledged.
@@ -87,9 +122,9 @@ impl Load {
     /// Lets the writers end their last write.
     pub(crate) async fn finish(self) -> Told {
         let _ = self.stop.send(true);
-        let stopped = Instant::now();
+        let stopped = self.clock.elapsed();
         let writers = self.writers.join_all().await;
-        let mut times: Vec<Instant> = vec![self.started, stopped];
+        let mut times = vec![Duration::ZERO, stopped];
         times.extend(writers.iter().flat_map(|it| &it.times));
         times.retain(|time| *time <= stopped);
         times.sort_unstable();
@@ -106,6 +141,7 @@ async fn write(
     mut client: Client,
     stopping: watch::Receiver<bool>,
     acknowledged: Arc<AtomicU64>,
+    clock: Clock,
 ) -> Written {
     client.open_session().await.unwrap();
     let mut pace = tokio::time::interval(PACE);
@@ -119,7 +155,7 @@ async fn write(
         match client.append(key(writer, number / ENTRIES), format!("{number} ")).await {
             Ok(_) => {
                 written.acknowledged.insert(number);
-                written.times.push(Instant::now());
+                written.times.push(clock.elapsed());
                 acknowledged.fetch_add(1, Ordering::SeqCst);
             }
             Err(error) => {

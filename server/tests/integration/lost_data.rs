@@ -4,6 +4,7 @@
 use proto::admin::change_members_request::Change;
 use proto::admin::{AddMember, RemoveMember};
 use proto::client::{Client, ReadMode};
+use server::Limits;
 use server::metrics::Refused;
 use server::types::{GroupId, NodeId, Role};
 
@@ -30,8 +31,7 @@ async fn campaigns_in_vain(cluster: &Cluster, node: u64) {
 
 /// Three nodes with data, of which one has lost its own and was started as before. Returns a node
 /// that leads, and the one without data.
-async fn with_a_lost_voter(storage: Kind) -> (Cluster, u64, u64) {
-    let mut cluster = Cluster::start(3, storage).await;
+async fn with_a_lost_voter(mut cluster: Cluster) -> (Cluster, u64, u64) {
     let (leader, lost) = (cluster.leader().await, cluster.follower().await);
     put_many(&mut cluster.client(leader), 0..50).await;
     cluster.stop(lost).await;
@@ -41,7 +41,7 @@ async fn with_a_lost_voter(storage: Kind) -> (Cluster, u64, u64) {
 }
 
 async fn is_refused_until_it_is_added_anew(storage: Kind) {
-    let (mut cluster, leader, lost) = with_a_lost_voter(storage).await;
+    let (mut cluster, leader, lost) = with_a_lost_voter(Cluster::start(3, storage).await).await;
     let others: Vec<u64> = cluster.nodes().filter(|node| *node != lost).collect();
     for node in others {
         eventually("each of the others refuses it, and counts that", async || {
@@ -90,7 +90,8 @@ async fn a_voter_that_lost_its_directory_is_refused_until_it_is_added_again() {
 /// If it still counted as a voter, it would form a majority with another node that lacks the data.
 #[tokio::test(flavor = "multi_thread")]
 async fn it_is_no_part_of_any_majority() {
-    let (mut cluster, leader, lost) = with_a_lost_voter(Kind::Memory).await;
+    let cluster = Cluster::start_slow_to_step_down(Limits::STANDARD).await;
+    let (mut cluster, leader, lost) = with_a_lost_voter(cluster).await;
     let other = cluster.nodes().find(|node| ![leader, lost].contains(node)).unwrap();
     cluster.stop(other).await;
     let mut client = cluster.impatient_client(leader);

@@ -1,4 +1,4 @@
-//! Whole servers, on loopback, on ports that the operating system chooses.
+//! Whole servers, on loopback, at addresses that no other test can take.
 
 #![expect(clippy::unwrap_used, reason = "a test that meets the unexpected should stop there")]
 
@@ -28,6 +28,7 @@ mod groups;
 mod hostile;
 mod http;
 mod load;
+mod loopback;
 mod lost_data;
 mod members;
 mod merged_scans;
@@ -49,11 +50,11 @@ mod sessions;
 mod several_keys;
 mod shards;
 #[cfg(feature = "rocksdb")]
-#[path = "../../../harness/tests/common/skip.rs"]
 mod skip;
 #[cfg(feature = "rocksdb")]
 mod space;
 mod start;
+mod timeouts;
 mod under_load;
 mod unread;
 mod watches;

@@ -1,6 +1,6 @@
 //! Members that come and go, leaders that hand over, snapshots that are sent, leases that live.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use proto::admin::change_members_request::Change;
 use proto::admin::{AddMember, DemoteMember, PromoteMember, RemoveMember};
@@ -11,6 +11,7 @@ use server::{Server, ServerConfig, SnapshotConfig};
 
 use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
+use crate::timeouts::client_options;
 
 /// Snapshots so often that a node that was away needs one.
 fn often(config: ServerConfig) -> ServerConfig {
@@ -35,8 +36,10 @@ async fn the_log_is_compacted_and_a_node_that_was_away_gets_a_snapshot() {
     cluster.stop(follower).await;
     client.delete("gone").await.unwrap();
     put_many(&mut client, 20..300).await;
-    let status = client.status().await.unwrap();
-    assert!(status.first_index > 100, "{status:?}");
+    let status = eventually("the log is compacted", async || {
+        Some(client.status().await.unwrap()).filter(|status| status.first_index > 100)
+    })
+    .await;
     assert!(status.snapshot_index >= status.first_index, "{status:?}");
 
     // It returns without data, which a node with storage in memory must not do under its old
@@ -88,10 +91,12 @@ async fn role(client: &mut Client, node: u64) -> String {
 async fn leases_are_kept_alive_and_end() {
     let cluster = Cluster::start(3, Kind::Memory).await;
     let mut client = cluster.client(cluster.leader().await);
-    let lease = client.grant_lease(Duration::from_millis(400)).await.unwrap().id;
+    let ttl = Duration::from_secs(2);
+    let lease = client.grant_lease(ttl).await.unwrap().id;
+    let granted = Instant::now();
     client.put_with_lease("k", "v", lease).await.unwrap();
-    for _ in 0..4 {
-        tokio::time::sleep(Duration::from_millis(200)).await;
+    while granted.elapsed() < 2 * ttl {
+        tokio::time::sleep(ttl / 20).await;
         client.keep_alive(lease).await.unwrap();
     }
     assert!(client.get("k").await.unwrap().found.is_some());
@@ -116,14 +121,20 @@ async fn a_node_with_a_cluster_of_its_own_is_not_taken_over() {
         ..cluster.config(1)
     };
     let other = Server::start_on(config, listener).await.unwrap();
-    let mut of_other = Client::new(vec![address.to_string()], ClientOptions::new());
+    let mut of_other = Client::new(vec![address.to_string()], client_options());
     of_other.put("k", "theirs").await.unwrap();
     let mut client = cluster.client(1);
     client.put("k", "ours").await.unwrap();
     let add = AddMember { node: 2, address: address.to_string(), stay_learner: false };
-    let added = client.change_members(0, Change::Add(add)).await;
-    assert!(added.is_err(), "{added:?}");
-    assert!(other.metrics().refusals(Refused::Peer) > 0);
+    // The addition cannot end, so its timeout is short.
+    let options = ClientOptions::single_attempt(Duration::from_millis(2_500));
+    let mut operator = Client::new(vec![cluster.address(1)], options);
+    eventually("the other node is a member, and refuses its leader", async || {
+        let added = operator.change_members(0, Change::Add(add.clone())).await;
+        assert!(added.is_err(), "{added:?}");
+        (other.metrics().refusals(Refused::Peer) > 0).then_some(())
+    })
+    .await;
     assert_eq!(role(&mut client, 2).await, "learner");
     client.put("k", "ours still").await.unwrap();
     assert_eq!(of_other.get("k").await.unwrap().found.unwrap().value, "theirs");

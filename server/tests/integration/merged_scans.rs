@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::client::{Client, ClientOptions, ErrorKind, Keys, ReadMode, Travel};
@@ -10,10 +11,11 @@ use server::types::GroupId;
 use tokio::task::JoinSet;
 
 use crate::cluster::{Cluster, Kind};
-use crate::counting_load::{add_group, patient_client};
+use crate::counting_load::{PAUSE, add_group, patient_client};
 use crate::ctl::ctl;
-use crate::eventually::eventually;
+use crate::eventually::{DEADLINE, eventually};
 use crate::http::{ask, with_http};
+use crate::timeouts::client_options;
 
 /// Writes so many keys with the prefix `k/`, and one on each side of them.
 async fn fill(cluster: &Cluster, count: usize) -> Vec<Bytes> {
@@ -24,7 +26,7 @@ async fn fill(cluster: &Cluster, count: usize) -> Vec<Bytes> {
         let mut client = client.sibling();
         writes.spawn(async move { while client.put(key.clone(), "v").await.is_err() {} });
     }
-    let written = tokio::time::timeout(std::time::Duration::from_secs(60), writes.join_all());
+    let written = tokio::time::timeout(DEADLINE, writes.join_all());
     written.await.unwrap();
     keys
 }
@@ -41,7 +43,7 @@ async fn every_node_lists_the_keys_of_all_groups_in_order() {
     let keys = fill(&cluster, 50).await;
     for node in cluster.nodes() {
         for (travel, page_keys) in [(Travel::Unary, 0), (Travel::Pipelined, 7)] {
-            let options = ClientOptions { travel, ..ClientOptions::new() };
+            let options = ClientOptions { travel, ..client_options() };
             let mut client = Client::new(vec![cluster.address(node)], options);
             assert_eq!(list(&mut client, page_keys, ReadMode::Linearizable).await, keys);
             eventually("the replicas have all keys", async || {
@@ -67,6 +69,16 @@ async fn every_node_lists_the_keys_of_all_groups_in_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_key_is_missed_or_listed_twice_while_groups_are_added() {
+    scan_while_groups_are_added(2 * PAUSE).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full size; .ci/full runs it"]
+async fn no_key_is_missed_or_listed_twice_while_groups_are_added_at_full_size() {
+    scan_while_groups_are_added(Duration::ZERO).await;
+}
+
+async fn scan_while_groups_are_added(pause: Duration) {
     let cluster = Cluster::start(3, Kind::Memory).await;
     let keys = fill(&cluster, 120).await;
     let mut paused = patient_client(&cluster, 0);
@@ -85,6 +97,7 @@ async fn no_key_is_missed_or_listed_twice_while_groups_are_added() {
                 if is_last {
                     return;
                 }
+                tokio::time::sleep(pause).await;
             }
         });
     }

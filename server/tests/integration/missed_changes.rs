@@ -1,8 +1,6 @@
 //! A voter that was down during a change of members follows the leader that the change concerns,
 //! with the command line that it had before.
 
-use std::time::Duration;
-
 use proto::admin::change_members_request::Change;
 use proto::admin::{AddMember, RemoveMember, UpdateMember};
 use proto::client::ReadMode;
@@ -14,10 +12,10 @@ use crate::cluster::{Cluster, Kind};
 use crate::counting_load::operator;
 use crate::eventually::eventually;
 
-/// Snapshots so often that a node that was away needs one, and leaders that stay where they are.
+/// Snapshots so often that a node that was away needs one.
 fn settings(config: ServerConfig) -> ServerConfig {
     let snapshot = SnapshotConfig { entries: 20, ..SnapshotConfig::STANDARD };
-    ServerConfig { snapshot, balance_leaders: Duration::ZERO, ..config }
+    ServerConfig { snapshot, ..config }
 }
 
 async fn change(cluster: &Cluster, group: u32, change: Change) {
@@ -98,7 +96,7 @@ async fn a_voter_follows_a_member_whose_new_address_it_missed() {
     let mut cluster = Cluster::start_with(3, Kind::Rocksdb, settings).await;
     let unchanged = settings(cluster.config(3));
     cluster.stop(1).await;
-    cluster.relocate(1);
+    cluster.relocate(1).await;
     cluster.leader().await;
     let update = UpdateMember { node: 1, address: cluster.address(1) };
     cluster.stop(3).await;
@@ -120,7 +118,8 @@ async fn a_member_of_another_cluster_with_the_same_name_stays_out() {
     add_leader(&mut theirs, 2, 1).await;
     // Their node 2 finds our node 1 at the address that it tries first for theirs.
     let update = UpdateMember { node: 1, address: ours.address(1) };
-    let _ = operator(&theirs).change_members(0, Change::Update(update)).await;
+    let mut operator = operator(&theirs);
+    tokio::spawn(async move { operator.change_members(0, Change::Update(update)).await });
     let metrics = ours.server(1).metrics();
     eventually("node 2 is refused", async || (metrics.refusals(Refused::Peer) > 0).then_some(()))
         .await;

@@ -1,15 +1,16 @@
 //! Servers with a low limit of open files.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command};
 
-use proto::client::{Client, ClientOptions};
+use proto::client::Client;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::eventually::eventually;
+use crate::loopback::own_address;
+use crate::timeouts::client_options;
 
 /// The preface of HTTP/2 and an empty SETTINGS frame.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -24,7 +25,7 @@ struct Limited {
 impl Limited {
     /// Starts a node after `ulimit` with these arguments, and waits until it serves.
     async fn start(directory: &Path, ulimit: &str) -> Limited {
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let address = own_address().to_string();
         let process = Command::new("sh")
             .args(["-c", &format!("ulimit {ulimit} && exec \"$@\""), "sh"])
             .args([env!("CARGO_BIN_EXE_server"), "serve", "--node=1"])
@@ -35,7 +36,7 @@ impl Limited {
             .stderr(File::create(directory.join("log")).unwrap())
             .spawn()
             .unwrap();
-        let client = Client::new(vec![address.clone()], ClientOptions::new());
+        let client = Client::new(vec![address.clone()], client_options());
         let mut node = Limited { process, address, client };
         eventually("the node serves", async || node.client.put("k", "v").await.ok()).await;
         node

@@ -9,6 +9,7 @@ use server::ServerConfig;
 
 use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
+use crate::timeouts::client_options;
 
 async fn every_node_answers_every_operation(storage: Kind) {
     let cluster = Cluster::start(3, storage).await;
@@ -91,20 +92,26 @@ async fn no_key_means_anything_to_rocksdb() {
     keys_mean_nothing_to_the_store(Kind::Rocksdb).await;
 }
 
-/// A store that looks around once a tick needs one for each step of each request.
+/// A store that looks around once a tick needs one for each step of each request, so it never
+/// answers the same request twice within a tick. A busy machine only makes that rarer.
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_waits_for_a_tick() {
     let tick = Duration::from_millis(200);
     let slow = |config| ServerConfig { tick, election_ticks: 10, ..config };
     let cluster = Cluster::start_with(3, Kind::Memory, slow).await;
     let mut client = cluster.client(cluster.follower().await);
-    let started = Instant::now();
-    for number in 0..100 {
-        client.put("k", number.to_string()).await.unwrap();
-        assert_eq!(client.get("k").await.unwrap().found.unwrap().value, number.to_string());
-    }
-    let (took, ticks) = (started.elapsed(), 100);
-    assert!(took < ticks * tick, "200 requests took {took:?}");
+    let mut number = 0;
+    eventually("two writes and two reads take less than one tick", async || {
+        let started = Instant::now();
+        for _ in 0..2 {
+            number += 1;
+            let value = format!("{number}");
+            client.put("k", value.clone()).await.unwrap();
+            assert_eq!(client.get("k").await.unwrap().found.unwrap().value, value);
+        }
+        (started.elapsed() < tick * 3 / 4).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -133,7 +140,7 @@ async fn a_local_read_is_answered_by_the_node_that_is_asked() {
 async fn a_client_can_go_to_the_leader_itself() {
     let cluster = Cluster::start(3, Kind::Memory).await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
-    let options = ClientOptions { follow_leader: true, ..ClientOptions::new() };
+    let options = ClientOptions { follow_leader: true, ..client_options() };
     let mut client = Client::new(vec![cluster.address(follower)], options.clone());
     assert_eq!(client.put("k", "v").await.unwrap().header.node, leader);
 

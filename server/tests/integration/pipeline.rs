@@ -1,7 +1,6 @@
 //! Many requests on one stream.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use proto::client::{Client, ClientOptions, ErrorKind, Travel};
 use proto::kv::kv_client::KvClient;
@@ -14,7 +13,9 @@ use tokio_stream::StreamExt as _;
 
 use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
+use crate::loopback::own_address;
 use crate::proxy::Proxy;
+use crate::timeouts::{client_options, single_attempt, with_long_requests};
 
 const CONTEXT: RequestContext = RequestContext { session: 0, sequence: 0, no_forward: false };
 
@@ -69,17 +70,28 @@ async fn requests_of_one_stream_are_applied_in_their_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_in_flight_from_many_clients_all_end_well() {
-    let cluster = Cluster::start(3, Kind::Memory).await;
+    many_clients_write_and_read(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full size; .ci/full runs it"]
+async fn thousands_in_flight_from_many_clients_all_end_well_at_full_size() {
+    many_clients_write_and_read(8).await;
+}
+
+async fn many_clients_write_and_read(rounds: u64) {
+    let limits = with_long_requests(Limits::STANDARD);
+    let cluster = Cluster::start_with_limits(3, Kind::Memory, limits).await;
     let mut tasks = JoinSet::new();
     for node in cluster.nodes() {
         for travel in [Travel::Pipelined, Travel::Unary] {
-            let options = ClientOptions { travel, ..ClientOptions::new() };
+            let options = ClientOptions { travel, ..client_options() };
             let first = Client::new(vec![cluster.address(node)], options);
             for writer in 0..64 {
                 let mut client = first.sibling();
                 tasks.spawn(async move {
                     let key = format!("{node} {travel:?} {writer}");
-                    for version in 1..=8 {
+                    for version in 1..=rounds {
                         client.put(key.clone(), "v").await.unwrap();
                         let found = client.get(key.clone()).await.unwrap().found.unwrap();
                         assert_eq!(found.version, version);
@@ -139,7 +151,7 @@ async fn a_stream_with_too_much_in_flight_is_held_up_and_not_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn more_requests_than_the_node_allows_are_refused_and_say_so() {
     let limits = Limits { concurrent_requests_max: 8, ..Limits::STANDARD };
-    let mut cluster = Cluster::start_with_limits(3, Kind::Memory, limits).await;
+    let mut cluster = Cluster::start_slow_to_step_down(limits).await;
     let leader = cluster.leader().await;
     for node in cluster.nodes().filter(|node| *node != leader).collect::<Vec<_>>() {
         cluster.stop(node).await;
@@ -164,7 +176,7 @@ async fn more_requests_than_the_node_allows_are_refused_and_say_so() {
 #[tokio::test(flavor = "multi_thread")]
 async fn more_writes_than_may_wait_are_refused_and_say_so() {
     let limits = Limits { proposals_max: 4, ..Limits::STANDARD };
-    let mut cluster = Cluster::start_with_limits(3, Kind::Memory, limits).await;
+    let mut cluster = Cluster::start_slow_to_step_down(limits).await;
     let leader = cluster.leader().await;
     for node in cluster.nodes().filter(|node| *node != leader).collect::<Vec<_>>() {
         cluster.stop(node).await;
@@ -186,11 +198,10 @@ async fn more_writes_than_may_wait_are_refused_and_say_so() {
 
 /// Cuts the connection of a write and a read to a leader that cannot answer.
 async fn cut_in_the_middle(travel: Travel) {
-    let mut cluster = Cluster::start(3, Kind::Memory).await;
+    let mut cluster = Cluster::start_slow_to_step_down(with_long_requests(Limits::STANDARD)).await;
     let leader = cluster.leader().await;
     let proxy = Proxy::start(cluster.address(leader)).await;
-    let options =
-        ClientOptions { travel, ..ClientOptions::single_attempt(Duration::from_secs(10)) };
+    let options = ClientOptions { travel, ..single_attempt() };
     let mut writer = Client::new(vec![proxy.address()], options);
     writer.put("k", "before").await.unwrap();
     for node in cluster.nodes().filter(|node| *node != leader).collect::<Vec<_>>() {
@@ -226,11 +237,7 @@ async fn a_call_cut_in_the_middle_leaves_writes_in_doubt_and_reads_not() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_never_left_had_no_effect() {
-    let proxy = Proxy::start("127.0.0.1:1".to_owned()).await;
-    let address = proxy.address();
-    drop(proxy);
-    let options = ClientOptions::single_attempt(Duration::from_secs(2));
-    let mut client = Client::new(vec![address], options);
+    let mut client = Client::new(vec![own_address().to_string()], single_attempt());
     let error = client.put("k", "v").await.unwrap_err();
     assert!(!error.is_indefinite(), "{error}");
 }
@@ -239,7 +246,7 @@ async fn a_request_that_never_left_had_no_effect() {
 async fn a_session_rides_out_a_cut_and_writes_once() {
     let cluster = Cluster::start(3, Kind::Memory).await;
     let proxy = Proxy::start(cluster.address(cluster.follower().await)).await;
-    let mut client = Client::new(vec![proxy.address()], ClientOptions::new());
+    let mut client = Client::new(vec![proxy.address()], client_options());
     client.open_session().await.unwrap();
     let mut versions = BTreeSet::new();
     for round in 0..20 {

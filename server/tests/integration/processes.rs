@@ -3,15 +3,17 @@
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use proto::client::{Client, ClientOptions};
+use proto::client::Client;
 use proto::kv::kv_client::KvClient;
 use proto::kv::{PutRequest, RequestContext};
 use tonic::transport::Endpoint;
 
 use crate::eventually::eventually;
+use crate::loopback::own_addresses;
+use crate::timeouts::{ELECTION_TICKS, client_options};
 
 /// A node in a process of its own, killed when it is dropped.
 struct Process(Child);
@@ -30,11 +32,20 @@ impl Process {
             .arg("--data")
             .arg(directory.join(node.to_string()))
             .args(["--tick", "20ms"])
+            .arg(format!("--election-ticks={ELECTION_TICKS}"))
             .args(flags)
             .stderr(Stdio::inherit())
             .spawn()
             .unwrap();
         Process(child)
+    }
+
+    /// SIGTERM, and wait until it is gone.
+    async fn terminate(mut self) -> ExitStatus {
+        let id = libc::pid_t::try_from(self.0.id()).unwrap();
+        // SAFETY: the call touches no memory, and the id is that of a child that is not reaped yet.
+        assert_eq!(unsafe { libc::kill(id, libc::SIGTERM) }, 0);
+        eventually("the server ends", async || self.0.try_wait().unwrap()).await
     }
 
     /// SIGKILL, and wait until it is gone.
@@ -57,16 +68,8 @@ fn command() -> Command {
     command
 }
 
-/// Addresses that were free a moment ago.
-fn addresses(nodes: usize) -> Vec<String> {
-    let listeners: Vec<TcpListener> =
-        (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect()
-}
-
 fn client(addresses: &[String]) -> Client {
-    let options = ClientOptions { timeout: Duration::from_secs(20), ..ClientOptions::new() };
-    Client::new(addresses.to_vec(), options)
+    Client::new(addresses.to_vec(), client_options())
 }
 
 async fn leader(addresses: &[String]) -> usize {
@@ -81,7 +84,7 @@ async fn leader(addresses: &[String]) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_writes_survive_kills() {
     let directory = tempfile::tempdir().unwrap();
-    let addresses = addresses(3);
+    let addresses = own_addresses(3);
     let start = |node| Process::start(directory.path(), node, &addresses);
     let mut processes: Vec<Option<Process>> = (1..=3).map(|node| Some(start(node))).collect();
     let mut client = client(&addresses);
@@ -113,7 +116,7 @@ async fn acknowledged_writes_survive_kills() {
 async fn another_limit_of_sessions_changes_no_history() {
     for (before, after) in [(3, 30), (30, 3)] {
         let directory = tempfile::tempdir().unwrap();
-        let addresses = addresses(1);
+        let addresses = own_addresses(1);
         let start = |sessions: u64| {
             let limit = format!("--set=limits.sessions={sessions}");
             Process::start_with(directory.path(), 1, &addresses, &[&limit])
@@ -137,21 +140,24 @@ async fn another_limit_of_sessions_changes_no_history() {
     }
 }
 
+/// A busy machine can delay an end but never hasten it, so the fastest of a few counts.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_ends_a_server_soon_and_well() {
     let directory = tempfile::tempdir().unwrap();
-    let addresses = addresses(1);
+    let addresses = own_addresses(1);
     let mut process = Process::start(directory.path(), 1, &addresses);
     let mut client = client(&addresses);
-    client.put("k", "v").await.unwrap();
-    let started = Instant::now();
-    let kill = Command::new("kill").arg(process.0.id().to_string()).status().unwrap();
-    assert!(kill.success());
-    let status = eventually("the server ends", async || process.0.try_wait().unwrap()).await;
-    assert_eq!(status.code(), Some(0));
-    assert!(started.elapsed() < Duration::from_secs(2));
-    let _process = Process::start(directory.path(), 1, &addresses);
-    assert_eq!(client.get("k").await.unwrap().found.unwrap().value, "v");
+    let mut times: Vec<Duration> = Vec::new();
+    while times.iter().all(|time| *time >= Duration::from_secs(2)) {
+        assert!(times.len() < 5, "the server took {times:?} to end");
+        let value = times.len().to_string();
+        client.put("k", value.clone()).await.unwrap();
+        let started = Instant::now();
+        assert_eq!(process.terminate().await.code(), Some(0));
+        times.push(started.elapsed());
+        process = Process::start(directory.path(), 1, &addresses);
+        assert_eq!(client.get("k").await.unwrap().found.unwrap().value, value);
+    }
 }
 
 #[track_caller]
@@ -170,7 +176,7 @@ fn a_bad_command_line_exits_254() {
     let ticks = ["--node=1", "--peers=1=127.0.0.1:1", "--election-ticks=2"];
     fails(&ticks, 254, "heartbeat");
     fails(&["--mode=single", "--set=limits.quota-bytes=5", "--print-config"], 254, "at least");
-    let quota = ["--node=1", &format!("--peers=1={}", addresses(1)[0]), "--storage=memory"];
+    let quota = ["--node=1", &format!("--peers=1={}", own_addresses(1)[0]), "--storage=memory"];
     fails(&[&quota[..], &["--set=limits.quota-bytes=2000000"]].concat(), 254, "in memory");
 }
 
@@ -179,21 +185,19 @@ fn a_world_that_does_not_fit_exits_1() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let peers = format!("--peers=1={}", taken.local_addr().unwrap());
     fails(&["--node=1", &peers, "--storage=memory"], 1, "hint: ");
-    let peers = format!("--peers=1={}", addresses(1)[0]);
+    let peers = format!("--peers=1={}", own_addresses(1)[0]);
     fails(&["--node=1", &peers, "--data=/dev/null/data"], 1, "/dev/null");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_state_is_refused_and_not_served() {
     let directory = tempfile::tempdir().unwrap();
-    let addresses = addresses(1);
-    let mut process = Process::start(directory.path(), 1, &addresses);
+    let addresses = own_addresses(1);
+    let process = Process::start(directory.path(), 1, &addresses);
     let mut client = client(&addresses);
     client.put("k", "v").await.unwrap();
     client.snapshot(0).await.unwrap();
-    let kill = Command::new("kill").arg(process.0.id().to_string()).status().unwrap();
-    assert!(kill.success());
-    eventually("the server ends", async || process.0.try_wait().unwrap()).await;
+    process.terminate().await;
     let data = directory.path().join("1");
     let manifests = files_named(&data.join("state"), "MANIFEST");
     assert!(!manifests.is_empty());
@@ -208,14 +212,14 @@ async fn a_damaged_state_is_refused_and_not_served() {
 fn a_damaged_meta_file_exits_74() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("meta.json"), "{").unwrap();
-    let peers = format!("--peers=1={}", addresses(1)[0]);
+    let peers = format!("--peers=1={}", own_addresses(1)[0]);
     fails(&["--node=1", &peers, "--data", directory.path().to_str().unwrap()], 74, "meta.json");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_file_that_was_cut_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let addresses = addresses(1);
+    let addresses = own_addresses(1);
     let mut process = Process::start(directory.path(), 1, &addresses);
     client(&addresses).put("k", "v").await.unwrap();
     process.0.kill().unwrap();

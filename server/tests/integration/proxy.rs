@@ -9,6 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::loopback::own_address;
+
 /// Passes connections on to one address.
 pub(crate) struct Proxy {
     address: String,
@@ -20,7 +22,7 @@ pub(crate) struct Proxy {
 
 impl Proxy {
     pub(crate) async fn start(target: String) -> Proxy {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(own_address()).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let cuts = Arc::new(watch::Sender::new(0));
         let is_mute = Arc::new(AtomicBool::new(false));

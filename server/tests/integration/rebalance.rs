@@ -8,7 +8,7 @@ use server::ServerConfig;
 use server::types::GroupId;
 
 use crate::cluster::{Cluster, Kind};
-use crate::counting_load::{Load, add_group, operator};
+use crate::counting_load::{Load, PAUSE, add_group, operator};
 use crate::eventually::eventually;
 
 /// Each node hosts these numbers of groups.
@@ -23,8 +23,18 @@ async fn replicas_become(cluster: &Cluster, expected: &[usize]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_come_and_go_under_load() {
+    add_and_remove_nodes_under_load(PAUSE).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full size; .ci/full runs it"]
+async fn nodes_come_and_go_under_load_at_full_size() {
+    add_and_remove_nodes_under_load(Duration::ZERO).await;
+}
+
+async fn add_and_remove_nodes_under_load(pause: Duration) {
     let mut cluster = Cluster::start_sharded(3, Kind::Memory, 2).await;
-    let load = Load::start(&cluster).await;
+    let load = Load::start_with_pause(&cluster, pause).await;
     assert_eq!(add_group(&cluster).await, 2);
     cluster.start_new(4).await;
     let address = cluster.address(4);
@@ -94,7 +104,7 @@ async fn leaders_are_spread_until_they_are_even() {
     // One node becomes leader of all groups, faster than it hands them over.
     for group in 0..6 {
         let leader = cluster.leader_of(GroupId(group)).await;
-        let _ = cluster.client(leader).transfer_leader(group, 1).await;
+        let _ = cluster.impatient_client(leader).transfer_leader(group, 1).await;
     }
     eventually("each node leads two groups", async || {
         let mut leads = BTreeMap::<u64, usize>::new();

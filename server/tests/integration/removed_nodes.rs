@@ -15,6 +15,7 @@ use crate::cluster::{Cluster, Kind};
 use crate::counting_load::patient_client;
 use crate::eventually::eventually;
 use crate::http::{ask, with_http};
+use crate::timeouts::client_options;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -28,7 +29,7 @@ async fn a_removed_node_is_not_ready_and_its_clients_go_on_elsewhere() {
     let leader = cluster.leader().await;
     let removed = cluster.follower().await;
     let addresses = vec![cluster.address(removed), cluster.address(leader)];
-    let options = ClientOptions { follow_leader: false, ..ClientOptions::new() };
+    let options = ClientOptions { follow_leader: false, ..client_options() };
     let mut client = Client::new(addresses, options);
     let mut watch = client.watch(Keys::all(), 0).await.unwrap();
     let mut writer = patient_client(&cluster, 0);

@@ -22,8 +22,9 @@ use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 use tonic::{Code, Request, Status};
 
 use crate::certificates::Authority;
-use crate::eventually::eventually;
+use crate::eventually::{DEADLINE, eventually};
 use crate::failures::handshake;
+use crate::timeouts::{ELECTION_TICKS, REQUEST_TIMEOUT};
 
 /// Nodes with ports of their own for peers.
 struct Secured {
@@ -56,6 +57,7 @@ impl Secured {
             let config = ServerConfig {
                 security: security.clone(),
                 tick: Duration::from_millis(20),
+                election_ticks: ELECTION_TICKS,
                 ..settings.resolve(Bugs::NONE).unwrap()
             };
             let listeners = Listeners { clients, peers: Some(peers), http: None };
@@ -96,7 +98,7 @@ async fn connect(address: SocketAddr, tls: Option<ClientTlsConfig>) -> Option<Ch
             endpoint.tls_config(tls).unwrap()
         }
     };
-    endpoint.connect_timeout(Duration::from_secs(5)).connect().await.ok()
+    endpoint.connect_timeout(REQUEST_TIMEOUT).connect().await.ok()
 }
 
 fn with_token<T>(message: T, token: Option<&str>) -> Request<T> {
@@ -104,7 +106,7 @@ fn with_token<T>(message: T, token: Option<&str>) -> Request<T> {
     if let Some(token) = token {
         request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
     }
-    request.set_timeout(Duration::from_secs(5));
+    request.set_timeout(REQUEST_TIMEOUT);
     request
 }
 
@@ -295,10 +297,9 @@ async fn streams_end_when_their_token_is_revoked() {
     let mut watch = client.watch(watch).await.unwrap().into_inner();
     watch.message().await.unwrap().unwrap();
     fs::write(security.tokens.unwrap(), "reader-token read\n").unwrap();
-    let patience = Duration::from_secs(10);
-    let end = tokio::time::timeout(patience, pipeline.message()).await.expect("the pipeline ends");
+    let end = tokio::time::timeout(DEADLINE, pipeline.message()).await.expect("the pipeline ends");
     denied(end.map(drop), Code::Unauthenticated, ErrorKind::Unauthenticated);
-    let end = tokio::time::timeout(patience, watch.message()).await.expect("the watch ends");
+    let end = tokio::time::timeout(DEADLINE, watch.message()).await.expect("the watch ends");
     denied(end.map(drop), Code::Unauthenticated, ErrorKind::Unauthenticated);
     // A client that keeps its right stays connected.
     let other = tokio::time::timeout(Duration::from_millis(100), other.message()).await;

@@ -13,6 +13,7 @@ use crate::eventually::eventually;
 use crate::observability::{metrics, value};
 use crate::proxy::Proxy;
 use crate::shards::a_key_each;
+use crate::timeouts::client_options;
 
 fn put(session: u64, sequence: u64, value: &'static str) -> PutRequest {
     let context = RequestContext { session, sequence, no_forward: false };
@@ -89,7 +90,7 @@ async fn a_write_in_doubt_is_not_taken_to_another_session() {
     let options = ClientOptions {
         timeout: Duration::from_secs(60),
         attempt_timeout: Duration::from_secs(1),
-        ..ClientOptions::new()
+        ..client_options()
     };
     let mut client = Client::new(vec![proxy.address()], options);
     client.open_session().await.unwrap();

@@ -8,6 +8,7 @@ use proto::client::{
 };
 
 use crate::cluster::{Cluster, Kind};
+use crate::timeouts::client_options;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn appends_add_up() {
@@ -84,8 +85,8 @@ async fn a_scan_goes_from_page_to_page_within_its_bounds() {
 async fn a_lock_is_held_by_one_lease_and_freed_with_it() {
     let cluster = Cluster::start(3, Kind::Memory).await;
     let (mut one, mut two) = (cluster.client(1), cluster.client(2));
-    let first = one.grant_lease(Duration::from_secs(60)).await.unwrap();
-    let second = two.grant_lease(Duration::from_secs(60)).await.unwrap();
+    let first = one.grant_lease(Duration::from_secs(600)).await.unwrap();
+    let second = two.grant_lease(Duration::from_secs(600)).await.unwrap();
     let held = one.lock("door", first.id).await.unwrap();
     assert!(held.acquired);
     let refused = two.lock("door", second.id).await.unwrap();
@@ -111,7 +112,7 @@ async fn a_lock_is_held_by_one_lease_and_freed_with_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_of_their_own_answer_as_a_pipeline_does() {
     let cluster = Cluster::start(1, Kind::Memory).await;
-    let options = ClientOptions { travel: Travel::Unary, ..ClientOptions::new() };
+    let options = ClientOptions { travel: Travel::Unary, ..client_options() };
     let mut client = proto::client::Client::new(vec![cluster.address(1)], options);
     client.open_session().await.unwrap();
     client.append("k", "ab").await.unwrap();
@@ -119,7 +120,7 @@ async fn calls_of_their_own_answer_as_a_pipeline_does() {
     let txn = client.txn(Txn::new().then(Step::get("k"))).await.unwrap();
     assert_eq!(txn.results[0].as_ref().unwrap().value, "c");
     assert_eq!(client.scan(Keys::all()).collect().await.unwrap().len(), 1);
-    let lease = client.grant_lease(Duration::from_secs(9)).await.unwrap();
+    let lease = client.grant_lease(Duration::from_secs(600)).await.unwrap();
     let locked = client.lock("l", lease.id).await.unwrap();
     assert!(client.unlock("l", locked.token).await.unwrap());
     client.revoke_lease(lease.id).await.unwrap();

@@ -4,13 +4,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::client::{Client, ClientError, ClientOptions, ErrorKind};
+use proto::client::{Client, ClientError, ErrorKind};
 use proto::client::{LIMIT_DISK_RESERVE, LIMIT_QUOTA};
 use proto::kv::kv_client::KvClient;
 use proto::kv::{PutRequest, RequestContext};
@@ -22,9 +22,11 @@ use crate::ctl::ctl;
 use crate::disk_full::namespaces;
 use crate::eventually::eventually;
 use crate::http::ask;
+use crate::loopback::{own_address, own_addresses};
 use crate::observability::value;
 use crate::overload::{Process, connect};
 use crate::skip;
+use crate::timeouts::client_options;
 
 const MIB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 256 << 10;
@@ -70,6 +72,7 @@ impl Machine {
             .arg(&disk)
             .arg(format!("{disk_mib}m"))
             .args([env!("CARGO_BIN_EXE_server"), "serve", "--election-ticks=20"])
+            .arg("--set=limits.request-timeout=10s")
             .arg(format!("--node={node}"))
             .arg(format!("--peers={}", peers.join(",")))
             .arg("--data")
@@ -120,20 +123,13 @@ impl Drop for Machine {
     }
 }
 
-/// Addresses that were free a moment ago.
-fn addresses(count: usize) -> Vec<String> {
-    let listeners: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect()
-}
-
 fn client(addresses: &[String]) -> Client {
-    let options = ClientOptions { timeout: Duration::from_secs(30), ..ClientOptions::new() };
-    Client::new(addresses.to_vec(), options)
+    Client::new(addresses.to_vec(), client_options())
 }
 
 /// Starts a cluster with disks of these sizes, which node 1 leads.
 async fn start(disks_mib: &[u64]) -> Option<(Vec<Machine>, Vec<String>)> {
-    let addresses = addresses(disks_mib.len());
+    let addresses = own_addresses(disks_mib.len());
     let mut machines = Vec::new();
     for (disk_mib, node) in disks_mib.iter().zip(1..) {
         let mut machine = Machine::new(node, &addresses, *disk_mib).await?;
@@ -149,15 +145,14 @@ async fn start(disks_mib: &[u64]) -> Option<(Vec<Machine>, Vec<String>)> {
     Some((machines, addresses))
 }
 
-fn skip(test: &str) {
-    skip::record(test, "no right to mount a file system in a namespace");
-}
-
 /// A value that cannot be compressed.
 fn noise() -> Bytes {
-    let mut value = vec![0; VALUE_BYTES];
-    ChaCha8Rng::seed_from_u64(1).fill(&mut value[..]);
-    value.into()
+    static NOISE: LazyLock<Bytes> = LazyLock::new(|| {
+        let mut value = vec![0; VALUE_BYTES];
+        ChaCha8Rng::seed_from_u64(1).fill(&mut value[..]);
+        value.into()
+    });
+    Bytes::clone(&NOISE)
 }
 
 /// Puts new keys until so many are written or the cluster is out of space. Returns their number.
@@ -203,7 +198,7 @@ fn largest_file(directory: &Path) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn at_the_quota_only_writes_that_add_data_are_refused_until_keys_are_deleted() {
     let directory = tempfile::tempdir().unwrap();
-    let http: SocketAddr = addresses(1)[0].parse().unwrap();
+    let http = own_address();
     let (_process, address) = Process::start(&[
         &format!("--data={}", directory.path().display()),
         &format!("--http={http}"),
@@ -265,7 +260,7 @@ async fn at_the_quota_only_writes_that_add_data_are_refused_until_keys_are_delet
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_with_nearly_full_disks_stop_writes_survive_a_restart_and_free_space() {
     let Some((mut machines, addresses)) = start(&[1_000, 100, 100]).await else {
-        return skip(
+        return skip::without_mounts(
             "followers_with_nearly_full_disks_stop_writes_survive_a_restart_and_free_space",
         );
     };
@@ -299,7 +294,7 @@ async fn followers_with_nearly_full_disks_stop_writes_survive_a_restart_and_free
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_follower_frees_the_deleted_data_in_its_snapshots() {
     let Some((mut machines, addresses)) = start(&[4_000, 4_000]).await else {
-        return skip("an_idle_follower_frees_the_deleted_data_in_its_snapshots");
+        return skip::without_mounts("an_idle_follower_frees_the_deleted_data_in_its_snapshots");
     };
     let mut client = client(&addresses[..1]);
     let mut follower = self::client(&addresses[1..]);
@@ -324,9 +319,11 @@ async fn an_idle_follower_frees_the_deleted_data_in_its_snapshots() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_another_program_fills_stops_writes_and_a_start_on_it_exits_74() {
-    let addresses = addresses(1);
+    let addresses = own_addresses(1);
     let Some(mut machine) = Machine::new(1, &addresses, 64).await else {
-        return skip("a_disk_that_another_program_fills_stops_writes_and_a_start_on_it_exits_74");
+        return skip::without_mounts(
+            "a_disk_that_another_program_fills_stops_writes_and_a_start_on_it_exits_74",
+        );
     };
     machine.add_ballast();
     machine.order("start\nwait");

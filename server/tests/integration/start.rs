@@ -1,7 +1,6 @@
 //! Settings and data directories with which a server refuses to start.
 
 use std::net::TcpListener;
-use std::time::Duration;
 
 use proto::admin::DieRequest;
 use proto::admin::admin_client::AdminClient;
@@ -10,6 +9,7 @@ use server::{ConfigError, Server, ServerConfig, ServerError};
 use tonic::Code;
 
 use crate::cluster::{Cluster, Kind};
+use crate::eventually::DEADLINE;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_port_in_use_is_an_error_with_a_hint() {
@@ -63,7 +63,7 @@ async fn a_request_ends_a_server_only_if_it_was_started_for_tests() {
     let hooks = |config| ServerConfig { test_hooks: true, ..config };
     let cluster = Cluster::start_with(1, Kind::Memory, hooks).await;
     die(&cluster).await.unwrap();
-    let wanted = tokio::time::timeout(Duration::from_secs(10), cluster.server(1).stop_wanted());
+    let wanted = tokio::time::timeout(DEADLINE, cluster.server(1).stop_wanted());
     wanted.await.expect("the server wants to stop");
 }
 
@@ -99,7 +99,8 @@ async fn mode_single_refuses_the_data_of_a_group_with_several_members() {
     let mut config = cluster.config(2);
     config.mode = Mode::Single;
     config.peers.retain(|node, _| *node == NodeId(2));
-    let error = Server::start(config).await.err().unwrap().to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let error = Server::start_on(config, listener).await.err().unwrap().to_string();
     assert!(error.contains("members are 1, 2, 3") && error.contains("hint: "), "{error}");
     // The attempt has changed nothing.
     cluster.restart(2).await;

@@ -20,7 +20,8 @@ const ELECTION_TICKS: usize = 10;
 /// The longest time without an acknowledged write. A follower campaigns one to two election
 /// timeouts after it last heard of its leader; where two do so at once, the next attempt is as far
 /// away; a client's pause between attempts is half a second at most. That makes 2.5 s, and a
-/// machine that is busy with other tests is allowed as much again.
+/// machine that is busy with other tests is allowed as much again. The load counts this time in
+/// ticks, as the nodes do, so a process that gets no CPU does not use it up.
 const GAP_MAX: Duration = Duration::from_secs(5);
 /// Writes to wait for between two steps.
 const SOME: u64 = 40;
@@ -62,7 +63,7 @@ impl Storm {
         self.load.mark(what);
         let cluster = &self.cluster;
         eventually(what, async || {
-            let mut client = cluster.client(cluster.acting_leader().await);
+            let mut client = cluster.impatient_client(cluster.acting_leader().await);
             if client.change_members(0, change.clone()).await.is_ok() {
                 return Some(());
             }
@@ -120,6 +121,20 @@ impl Storm {
             (status(node)?.applied >= committed).then_some(())
         })
         .await;
+    }
+
+    /// Stops the leader. Returns the number of elections until writes go on: each takes one term.
+    async fn elections_after_stopping_the_leader(&mut self) -> u64 {
+        let leader = self.cluster.leader().await;
+        let before = self.term_at(leader);
+        self.load.mark(format!("node {leader} dies"));
+        self.cluster.stop(leader).await;
+        self.load.goes_on(SOME).await;
+        self.term_at(self.cluster.leader().await) - before
+    }
+
+    fn term_at(&self, node: u64) -> u64 {
+        self.cluster.handle(node).leadership(GroupId(0)).unwrap().term.0
     }
 
     async fn end(self) -> (Cluster, Told) {
@@ -263,7 +278,7 @@ async fn leaders_hand_over_under_load() {
         storm.load.mark(format!("node {leader} hands over to node {to}"));
         // Another change may be in progress, or the voter may be behind: then it is repeated.
         eventually("leadership is handed over", async || {
-            let mut client = storm.cluster.client(storm.cluster.acting_leader().await);
+            let mut client = storm.cluster.impatient_client(storm.cluster.acting_leader().await);
             let new = client.transfer_leader(0, to).await.ok()?;
             (new == to).then_some(())
         })
@@ -273,14 +288,22 @@ async fn leaders_hand_over_under_load() {
     storm.end().await;
 }
 
+/// A split vote, or a leader that gets no CPU, costs a further election by chance, and nothing
+/// makes a death cost less than the store needs. So clusters are tried until the first and the
+/// second death have each cost exactly one, which never happens if the store needs several.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_leader_costs_one_election() {
-    let mut storm = Storm::begin(5, Kind::Memory).await;
-    for _ in 0..2 {
-        let leader = storm.cluster.leader().await;
-        storm.load.mark(format!("node {leader} dies"));
-        storm.cluster.stop(leader).await;
-        storm.load.goes_on(SOME).await;
+    const CLUSTERS_MAX: usize = 10;
+    let mut first_deaths = Vec::new();
+    let mut second_deaths = Vec::new();
+    while !(first_deaths.contains(&1) && second_deaths.contains(&1)) {
+        assert!(
+            first_deaths.len() < CLUSTERS_MAX,
+            "elections after the first deaths: {first_deaths:?}, the second: {second_deaths:?}"
+        );
+        let mut storm = Storm::begin(5, Kind::Memory).await;
+        first_deaths.push(storm.elections_after_stopping_the_leader().await);
+        second_deaths.push(storm.elections_after_stopping_the_leader().await);
+        storm.end().await;
     }
-    storm.end().await;
 }

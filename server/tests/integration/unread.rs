@@ -53,7 +53,8 @@ async fn alone(limits: Limits) -> (Cluster, u64) {
     let limits = Limits { request_timeout: Duration::from_secs(1), ..limits };
     let mut cluster = Cluster::start_with_limits(3, Kind::Memory, limits).await;
     let leader = cluster.leader().await;
-    cluster.client(leader).put("large", vec![7; LARGE]).await.unwrap();
+    let mut client = cluster.client(leader);
+    eventually("a write is in time", async || client.put("large", vec![7; LARGE]).await.ok()).await;
     for node in cluster.nodes().filter(|node| *node != leader).collect::<Vec<_>>() {
         cluster.stop(node).await;
     }
@@ -112,7 +113,8 @@ async fn unread_replies_take_little_memory() {
     let directory = tempfile::tempdir().unwrap();
     let data = format!("--data={}", directory.path().display());
     let (process, address) = Process::start(&["--storage=rocksdb", &data]);
-    let mut other = proto::client::Client::new(vec![address.clone()], Default::default());
+    let mut other =
+        proto::client::Client::new(vec![address.clone()], crate::timeouts::client_options());
     eventually("the node leads", async || other.put("large", vec![7; LARGE]).await.ok()).await;
     let before = process.memory();
     let unread =

@@ -6,14 +6,15 @@ mod verify;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use proto::client::{Client, ClientOptions};
+use proto::client::Client;
 
 use crate::ctl::ctl;
+use crate::loopback::own_addresses;
+use crate::timeouts::{ELECTION_TICKS, client_options};
 
 /// Nodes in processes of their own, killed when they are dropped.
 #[derive(Default)]
@@ -25,14 +26,10 @@ struct Nodes {
 }
 
 impl Nodes {
-    /// Nodes at addresses that were free a moment ago.
+    /// Nodes that do not run yet.
     fn at_free_addresses(ids: &[u64]) -> Nodes {
-        let bind = |node: &u64| (*node, TcpListener::bind("127.0.0.1:0").unwrap());
-        let listeners: Vec<(u64, TcpListener)> = ids.iter().map(bind).collect();
         let mut nodes = Nodes::default();
-        for (node, listener) in &listeners {
-            nodes.addresses.insert(*node, listener.local_addr().unwrap().to_string());
-        }
+        nodes.addresses.extend(ids.iter().copied().zip(own_addresses(ids.len())));
         nodes
     }
 
@@ -61,7 +58,8 @@ impl Nodes {
     }
 
     fn start(&mut self, node: u64) {
-        let child = program(&self.lines[&node]).args(["--tick", "20ms"]).spawn().unwrap();
+        let line = format!("{} --tick 20ms --election-ticks {ELECTION_TICKS}", self.lines[&node]);
+        let child = program(&line).spawn().unwrap();
         self.running.insert(node, child);
     }
 
@@ -82,8 +80,7 @@ impl Nodes {
     }
 
     fn client(&self) -> Client {
-        let options = ClientOptions { timeout: Duration::from_secs(20), ..ClientOptions::new() };
-        Client::new(self.addresses.values().cloned().collect(), options)
+        Client::new(self.addresses.values().cloned().collect(), client_options())
     }
 
     /// A client with a session, which repeats writes during elections.

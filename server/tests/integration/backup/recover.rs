@@ -11,6 +11,7 @@ use super::{Nodes, assert_keys, begin_adding, fails, put_keys, run, tree};
 use crate::cluster::{Cluster, Kind};
 use crate::counting_load::patient_client;
 use crate::eventually::eventually;
+use crate::timeouts::client_options;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_survivor_of_three_keeps_its_log_and_old_members_stay_out() {
@@ -37,7 +38,7 @@ async fn one_survivor_of_three_keeps_its_log_and_old_members_stay_out() {
     // The old node 3 is no second vote for the new node 1, and learns nothing from it.
     new.start(1);
     old.start(3);
-    let of = |node| Client::new(vec![new.addresses[&node].clone()], ClientOptions::new());
+    let of = |node| Client::new(vec![new.addresses[&node].clone()], client_options());
     let mut old_member = of(3);
     let mut lonely = of(1);
     eventually("both campaign", async || {

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::{Nodes, assert_keys, back_up, begin_adding, fails, program, put_keys, run};
 use crate::cluster::{Cluster, Kind};
-use crate::counting_load::patient_client;
+use crate::counting_load::{PAUSE, patient_client};
 use crate::ctl::ctl;
 use crate::eventually::eventually;
 
@@ -46,6 +46,7 @@ async fn a_backup_under_load_has_every_write_acknowledged_before_it() {
         for number in 0.. {
             client.put(format!("key {number}"), format!("value {number}")).await.unwrap();
             counter.store(number + 1, Ordering::SeqCst);
+            tokio::time::sleep(PAUSE).await;
         }
     });
     let before = eventually("writes succeed", async || {
@@ -116,7 +117,7 @@ async fn a_restored_lease_runs_out() {
     let directory = tempfile::tempdir().unwrap();
     let old = Cluster::start(1, Kind::Memory).await;
     let mut client = old.client(1);
-    let lease = client.grant_lease(Duration::from_secs(2)).await.unwrap();
+    let lease = client.grant_lease(Duration::from_secs(3)).await.unwrap();
     let _keeper = client.keep_lease(&lease);
     client.put_with_lease("leased", "v", lease.id).await.unwrap();
     let file = directory.path().join("backup");

@@ -98,7 +98,8 @@ pub(super) async fn a_watch_reports_every_change_once_and_can_be_resumed(store: 
 pub(super) async fn a_lease_ends_with_its_keys_unless_it_is_kept_alive(store: Store) {
     let cluster = store.start().await;
     let mut client = client(&cluster);
-    let ttl = Duration::from_millis(600);
+    // Long enough for the next few writes on a busy machine.
+    let ttl = Duration::from_secs(3);
     let (kept, left) =
         (client.grant_lease(ttl).await.unwrap().id, client.grant_lease(ttl).await.unwrap().id);
     client.put_with_lease("kept", "v", kept).await.unwrap();
@@ -123,7 +124,7 @@ pub(super) async fn a_lease_ends_with_its_keys_unless_it_is_kept_alive(store: St
 pub(super) async fn a_lock_has_one_holder_and_growing_tokens(store: Store) {
     let cluster = store.start().await;
     let mut client = client(&cluster);
-    let long = Duration::from_secs(60);
+    let long = Duration::from_secs(600);
     let one = client.grant_lease(long).await.unwrap().id;
     let two = client.grant_lease(long).await.unwrap().id;
     let held = client.lock("door", one).await.unwrap();

@@ -27,6 +27,7 @@ use self::nodes::*;
 use self::refusals::*;
 use self::several_keys::*;
 use crate::cluster::{Cluster, Kind};
+use crate::timeouts::with_long_requests;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -88,7 +89,7 @@ impl Store {
     }
 
     async fn start_with(self, limits: Limits) -> Cluster {
-        Cluster::start_mode(self.mode, self.kind, limits).await
+        Cluster::start_mode(self.mode, self.kind, with_long_requests(limits)).await
     }
 
     fn keeps_data(self) -> bool {
