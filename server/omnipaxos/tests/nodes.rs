@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that meets the unexpected should stop there")]
 
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ struct Cluster {
 impl Cluster {
     fn start(nodes: usize) -> Cluster {
         let folder = tempfile::tempdir().unwrap();
-        let addresses = (0..nodes).map(|_| free_ports()).collect();
+        let addresses = (0..nodes).map(address).collect();
         let mut cluster = Cluster { folder, addresses, nodes: Vec::new() };
         cluster.nodes.resize_with(nodes, || None);
         (0..nodes).for_each(|node| cluster.start_node(node));
@@ -66,17 +66,11 @@ impl Drop for Cluster {
     }
 }
 
-/// An address whose next port is free too.
-fn free_ports() -> String {
-    loop {
-        let first = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = first.local_addr().unwrap();
-        if let Some(next) = address.port().checked_add(1)
-            && TcpListener::bind(("127.0.0.1", next)).is_ok()
-        {
-            return address.to_string();
-        }
-    }
+/// The address of a node, which takes the next port too. Nobody else gets them while the node is
+/// down: the host is in 127.64.0.0/10 and belongs to this process, and the ports are not ephemeral.
+fn address(node: usize) -> String {
+    let host = Ipv4Addr::from_bits(Ipv4Addr::new(127, 64, 0, 0).to_bits() + std::process::id());
+    format!("{host}:{}", 21_300 + 2 * node)
 }
 
 /// Repeats a request until it succeeds and its answer is as expected.
