@@ -203,11 +203,12 @@ mod tests {
     fn a_change_is_seen_at_the_next_look_and_a_broken_file_changes_nothing() {
         let (_folder, path) = file("c.toml", "[nodes]\n1 = \"a:1\"");
         let mut watch = ClusterWatch::open(&path).expect("a good file");
-        let later = |seconds| Instant::now() + Duration::from_secs(seconds);
+        let start = Instant::now();
+        let later = |seconds| start + Duration::from_secs(seconds);
         let write = |text: &str| fs::write(&path, text).expect("a small file");
         assert_eq!(watch.look(later(2)), None);
         write("[nodes]\n1 = \"b:2\"");
-        assert_eq!(watch.look(Instant::now()), None, "it looks once a second only");
+        assert_eq!(watch.look(start), None, "it looks once a second only");
         let seen = watch.look(later(4)).expect("a change");
         assert_eq!(seen.nodes["1"], "b:2");
         write("[nod");

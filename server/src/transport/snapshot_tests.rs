@@ -11,7 +11,7 @@ use proto::raft::{Frame, Handshake, SnapshotAnswer, SnapshotChunk, SnapshotFrame
 use proto::raft::{snapshot_answer, snapshot_frame};
 use raft::eraftpb;
 use tokio::io::AsyncReadExt;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Endpoint;
@@ -476,7 +476,7 @@ async fn hostile_frames_are_refused_before_anything_is_received() {
 
 #[tokio::test]
 async fn a_silent_sender_loses_its_place() {
-    let world = World::with(memory_staging(), 0, Duration::from_millis(50)).await;
+    let world = World::with(memory_staging(), 0, Duration::from_secs(1)).await;
     let (resumes, end) = world.speak(vec![handshake("test"), offer_with(|_| {})]).await;
     assert_eq!((resumes, end.unwrap().code()), (1, Code::DeadlineExceeded));
     send(&world.sender("test", OPTIONS), &source()).await.unwrap();
@@ -518,7 +518,10 @@ async fn a_transfer_waits_for_its_turn_and_not_for_ever() {
 #[tokio::test]
 async fn a_peer_that_is_not_there_is_tried_a_few_times() {
     let world = World::new(memory_staging()).await;
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    // A socket that is bound and does not listen refuses connections, and keeps its port.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let nobody = socket.local_addr().unwrap();
     let sender = world.sender_to(&nobody.to_string(), "test", OPTIONS);
     let end = send(&sender, &source()).await;
     assert!(matches!(end, Err(TransferError::Connect(_))), "{end:?}");

@@ -61,7 +61,8 @@ mod tests {
         let mut request = Request::new(());
         let allowed = Duration::from_secs(2);
         let left = |request: &Request<()>| deadline(request, allowed) - Instant::now();
-        assert!(left(&request) > Duration::from_millis(1_900));
+        let before = Instant::now();
+        assert!(deadline(&request, allowed) >= before + allowed);
         request.set_timeout(Duration::from_secs(1));
         assert!(left(&request) <= Duration::from_millis(900));
         request.set_timeout(Duration::from_secs(60));

@@ -159,15 +159,29 @@ fn config(cases: u32) -> ProptestConfig {
     ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
 }
 
+fn check_runs(log: &[CommittedEntry], runs: &[(usize, bool)]) {
+    let expected = one_by_one(log);
+    check_indexes(&expected.dump);
+    check_events(&expected);
+    assert_eq!(apply(&mut in_memory(), log, runs), expected);
+}
+
+proptest! {
+    #![proptest_config(config(100))]
+
+    #[test]
+    fn runs_and_restarts_cannot_be_seen(log in log(), runs in runs()) {
+        check_runs(&log, &runs);
+    }
+}
+
 proptest! {
     #![proptest_config(config(400))]
 
     #[test]
-    fn runs_and_restarts_cannot_be_seen(log in log(), runs in runs()) {
-        let expected = one_by_one(&log);
-        check_indexes(&expected.dump);
-        check_events(&expected);
-        prop_assert_eq!(apply(&mut in_memory(), &log, &runs), expected);
+    #[ignore = "full size; .ci/full runs it"]
+    fn runs_and_restarts_cannot_be_seen_at_full_size(log in log(), runs in runs()) {
+        check_runs(&log, &runs);
     }
 }
 
