@@ -10,6 +10,9 @@
 //! [`CHECKERS`] is the table of all checkers, by model and property. [`model`] has the sequential
 //! specifications of the objects. [`evidence`] proves verdicts, and shares no code with the
 //! checkers.
+//!
+//! Sorts use `sort_by_cached_key`, whose code all sorts with one type of key share. `sort_by_key`
+//! compiles a whole sort for each closure and each model, which would be a fifth of this crate.
 
 #![warn(missing_docs)]
 

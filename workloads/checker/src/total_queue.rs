@@ -248,7 +248,7 @@ impl<'a> Queue<'a, '_> {
             }
         }
         let mut takers: Vec<(&Value, Vec<usize>)> = takers.into_iter().collect();
-        takers.sort_unstable_by_key(|(_, positions)| positions.first().copied());
+        takers.sort_by_cached_key(|(_, positions)| positions.first().copied());
         for (value, mut positions) in takers {
             let (times, surplus) = (positions.len() as u64, self.elements[value].surplus);
             positions.truncate(4);
@@ -278,7 +278,7 @@ impl<'a> Queue<'a, '_> {
             .filter(|(_, it)| it.acknowledged > it.taken)
             .filter_map(|(value, it)| Some((*value, it.last_enqueue?, it.acknowledged - it.taken)))
             .collect();
-        missing.sort_unstable_by_key(|&(_, position, _)| position);
+        missing.sort_by_cached_key(|&(_, position, _)| position);
         self.tally.recovered += self
             .elements
             .values()

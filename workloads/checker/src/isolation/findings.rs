@@ -74,7 +74,7 @@ impl Findings {
 
     /// The described anomalies, by kind, the smaller ones first.
     pub(super) fn into_shown(mut self) -> Vec<Anomaly> {
-        self.shown.sort_by_key(|(kind, anomaly)| (*kind, anomaly.operations.len()));
+        self.shown.sort_by_cached_key(|(kind, anomaly)| (*kind, anomaly.operations.len()));
         self.shown.into_iter().map(|(_, anomaly)| anomaly).collect()
     }
 }

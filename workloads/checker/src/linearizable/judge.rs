@@ -220,7 +220,7 @@ fn summarise(
         }
     }
     // The simplest first, and among equals the earliest.
-    counterexamples.sort_by_key(|it: &Counterexample| {
+    counterexamples.sort_by_cached_key(|it: &Counterexample| {
         let last = it.operations.iter().map(|operation| operation.invoke_time).max();
         (it.operations.len(), last)
     });

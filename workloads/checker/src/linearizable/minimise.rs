@@ -46,7 +46,7 @@ pub(super) fn minimise<M: Model>(
             decide(model, known, &mut meter) == Ok(Decision::Impossible)
         })
         .unwrap_or_else(|| entries.to_vec());
-    entries.sort_by_key(|entry| entry.invoked);
+    entries.sort_by_cached_key(|entry| entry.invoked);
     let mut weakened = entries.clone();
     for entry in weakened.iter_mut().filter(|entry| entry.is_crashed()) {
         entry.op = model.weaken(&entry.op);

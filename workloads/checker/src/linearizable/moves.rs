@@ -63,7 +63,8 @@ impl<M: Model> Search<'_, M> {
                 self.scored.push(((score, self.entry(op).invoked), op));
             }
         }
-        self.scored.sort_unstable_by(|a, b| b.cmp(a));
+        self.scored.sort_unstable();
+        self.scored.reverse();
         self.moves.extend(self.scored.iter().map(|&(_, op)| op));
     }
 

@@ -123,8 +123,8 @@ impl<'a, M: Model> Search<'a, M> {
     fn new(model: &'a M, given: &'a [Entry<M::Op>]) -> Self {
         let (mut entries, mut crashed): (Vec<_>, Vec<_>) =
             given.iter().partition(|entry| !entry.is_crashed());
-        entries.sort_by_key(|entry| entry.invoked);
-        crashed.sort_by_key(|entry| entry.invoked);
+        entries.sort_by_cached_key(|entry| entry.invoked);
+        crashed.sort_by_cached_key(|entry| entry.invoked);
         let acknowledged = entries.len();
         entries.append(&mut crashed);
 

@@ -50,6 +50,6 @@ pub(super) fn entries<O>(
         let (invoked, completed) = (2 * operation.invoke_index, completion(operation));
         entries.push(Entry { id, op, invoked, completed });
     }
-    entries.sort_by_key(|entry| entry.invoked);
+    entries.sort_by_cached_key(|entry| entry.invoked);
     Ok(entries)
 }

@@ -220,7 +220,7 @@ pub(super) fn earlier_changes<M: Model + ?Sized>(
 ) -> Vec<Vec<usize>> {
     let mut changes: Vec<usize> =
         (0..entries.len()).filter(|&position| !model.is_read_only(&entries[position].op)).collect();
-    changes.sort_by_key(|&position| entries[position].invoked);
+    changes.sort_by_cached_key(|&position| entries[position].invoked);
     let mut support: Vec<Vec<usize>> = vec![Vec::new(); entries.len()];
     for pair in changes.windows(2) {
         support[pair[1]].push(pair[0]);

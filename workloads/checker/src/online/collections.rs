@@ -100,7 +100,7 @@ impl Collections {
         }
         let mut operations: Vec<Operation> =
             self.kept.iter().chain(self.open.values()).cloned().collect();
-        operations.sort_unstable_by_key(|operation| operation.invoke_index);
+        operations.sort_by_cached_key(|operation| operation.invoke_index);
         let check =
             (self.checker.check)(&operations, &self.options, &StepBudget::new(QUESTIONS_MAX));
         let found = match check {

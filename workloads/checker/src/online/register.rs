@@ -270,7 +270,7 @@ impl Record {
     /// Fixes the beginning of an order of the tail: all but `lag` operations, as far as they began
     /// and ended before the event `horizon`.
     fn place(&mut self, order: &[u64], lag: usize, horizon: u64) {
-        self.pending.sort_unstable_by_key(|operation| operation.invoke_index);
+        self.pending.sort_by_cached_key(|operation| operation.invoke_index);
         let mut is_placed = vec![false; self.pending.len()];
         for &invoked in &order[..order.len().saturating_sub(lag)] {
             let found = self.pending.binary_search_by_key(&invoked, |kept| kept.invoke_index);
@@ -438,7 +438,7 @@ fn between<'o>(
             operation.outcome = Outcome::Info;
         }
     }
-    operations.sort_unstable_by_key(|operation| operation.invoke_index);
+    operations.sort_by_cached_key(|operation| operation.invoke_index);
     operations
 }
 

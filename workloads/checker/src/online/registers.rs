@@ -116,7 +116,7 @@ impl Registers {
             record.probe(effort, &mut self.results);
         }
         let mut violations = std::mem::take(&mut self.results.violations);
-        violations.sort_by_key(|violation| violation.index);
+        violations.sort_by_cached_key(|violation| violation.index);
         violations
     }
 
@@ -155,7 +155,7 @@ impl Registers {
         let goal = self.capacity / 2;
         let lag = self.lag();
         let mut records: Vec<(Option<Value>, Record)> = self.records.drain().collect();
-        records.sort_unstable_by_key(|(_, record)| record.latest);
+        records.sort_by_cached_key(|(_, record)| record.latest);
         let settle = |record: &mut Record, lag, results: &mut Results| {
             let budget = &StepBudget::new(QUESTIONS_MAX);
             record.settle(Effort { budget, is_last: false, lag }, now, results);

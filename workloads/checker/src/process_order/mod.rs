@@ -132,7 +132,7 @@ fn processes<'a, O>(operations: &[&Operation], entries: &'a [Entry<O>]) -> Vec<V
     let mut numbers = rustc_hash::FxHashMap::default();
     let mut processes: Vec<Vec<&Entry<O>>> = Vec::new();
     let mut sorted: Vec<&Entry<O>> = entries.iter().collect();
-    sorted.sort_by_key(|entry| entry.invoked);
+    sorted.sort_by_cached_key(|entry| entry.invoked);
     for entry in sorted {
         let number = *numbers.entry(operations[entry.id].process).or_insert(processes.len());
         if number == processes.len() {

@@ -108,7 +108,7 @@ impl<'a, M: Model> Search<'a, M> {
             next(it).is_some_and(|entry| self.model.step(&state, &entry.op).is_some())
         });
         // The order of time is usually right; crashed operations come last.
-        moves.sort_by_key(|&it| {
+        moves.sort_by_cached_key(|&it| {
             std::cmp::Reverse(next(it).map(|entry| (entry.is_crashed(), entry.completed)))
         });
         self.state_bytes += self.model.state_bytes(&state);

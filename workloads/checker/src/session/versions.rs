@@ -107,7 +107,7 @@ fn graph(
     add_cas(&mut graph, entries, is_ambiguous);
     let mut sessions: FxHashMap<u64, Session> = FxHashMap::default();
     let mut order: Vec<usize> = (0..entries.len()).collect();
-    order.sort_by_key(|&position| entries[position].invoked);
+    order.sort_by_cached_key(|&position| entries[position].invoked);
     for position in order {
         let entry = &entries[position];
         let session = sessions.entry(operations[entry.id].process).or_default();
@@ -324,7 +324,7 @@ impl Told<'_> {
         for (_, _, reason) in cycle {
             positions.extend([reason.earlier, reason.later]);
         }
-        positions.sort_by_key(|&position| self.entries[position as usize].invoked);
+        positions.sort_by_cached_key(|&position| self.entries[position as usize].invoked);
         positions.dedup();
         let mut anomaly = self.anomaly(guarantee.name(), &positions);
         let name = |position: u32| {

@@ -43,7 +43,7 @@ impl<'a> Changes<'a> {
                 }
             }
         }
-        all.sort_by_key(|known| known.revision);
+        all.sort_by_cached_key(|known| known.revision);
         let mut keys: FxHashMap<&Value, Vec<usize>> = FxHashMap::default();
         for (number, known) in all.iter().enumerate() {
             keys.entry(known.key).or_default().push(number);

@@ -147,8 +147,8 @@ impl<'a> Judge<'a, '_> {
         };
         let mut ended: Vec<_> = operations.iter().enumerate().filter_map(reached).collect();
         ended.extend(&told);
-        ended.sort_by_key(|&(position, _)| operations[position].complete_time);
-        told.sort_by_key(|&(position, _)| operations[position].invoke_time);
+        ended.sort_by_cached_key(|&(position, _)| operations[position].complete_time);
+        told.sort_by_cached_key(|&(position, _)| operations[position].invoke_time);
         let mut ended = ended.into_iter().peekable();
         let mut newest: Option<(i64, usize)> = None;
         for (position, revision) in told {

@@ -261,7 +261,7 @@ impl<'a> Builder<'a> {
             .map(|(moment, _, entry)| (*moment, entry))
             .chain(left.map(|(moment, entry)| (*moment, entry)))
             .collect();
-        wanted.sort_by_key(|(moment, _)| *moment);
+        wanted.sort_by_cached_key(|(moment, _)| *moment);
         let mut given = self.history.hidden.iter();
         for (moment, entry) in wanted {
             match given.next() {

@@ -21,7 +21,7 @@ pub(in crate::model) fn support(
 ) -> Vec<Vec<usize>> {
     let mut sources: Vec<Sources> = (0..values).map(|_| Sources::default()).collect();
     let mut by_invocation: Vec<usize> = (0..entries.len()).collect();
-    by_invocation.sort_by_key(|&position| entries[position].invoked);
+    by_invocation.sort_by_cached_key(|&position| entries[position].invoked);
     for &position in &by_invocation {
         let op = entries[position].op;
         // A cas that replaces a value by the same one is not a source of it.
@@ -96,9 +96,9 @@ impl Sources {
 fn overwritten_before(entries: &[Entry<RegisterOp>]) -> Vec<u64> {
     let mut by_completion: Vec<usize> =
         (0..entries.len()).filter(|&position| entries[position].op.writes().is_some()).collect();
-    by_completion.sort_by_key(|&position| entries[position].completed);
+    by_completion.sort_by_cached_key(|&position| entries[position].completed);
     let mut by_invocation: Vec<usize> = (0..entries.len()).collect();
-    by_invocation.sort_by_key(|&position| entries[position].invoked);
+    by_invocation.sort_by_cached_key(|&position| entries[position].invoked);
 
     // The latest invocation so far, and the latest one among writes of other values.
     let mut latest: Option<(u64, u32)> = None;

@@ -91,7 +91,7 @@ impl Line<'_> {
     /// Places the next step. The error is an earlier operation, and one of this step that was over
     /// before that began.
     fn step(&mut self, operations: &mut [u32]) -> Result<(), (u32, u32)> {
-        operations.sort_unstable_by_key(|&it| self.entries[it as usize].invoked);
+        operations.sort_by_cached_key(|&it| self.entries[it as usize].invoked);
         for &mut position in operations {
             let entry = &self.entries[position as usize];
             if entry.completed < self.moment {

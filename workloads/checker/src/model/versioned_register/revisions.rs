@@ -132,7 +132,7 @@ fn order(initial: VersionedRegisterState, entries: &[Entry<Op>]) -> Result<Vec<u
         }
     }
     for writers in crashed.values_mut() {
-        writers.make_contiguous().sort_unstable_by_key(|&it| entries[it].invoked);
+        writers.make_contiguous().sort_by_cached_key(|&it| entries[it].invoked);
     }
     known.sort_unstable();
     let mut order = Vec::with_capacity(entries.len());
