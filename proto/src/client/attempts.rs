@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use prost::Message;
 use tonic::Status;
 
+use super::BoxFuture;
 use super::connections::{Connection, Connections};
 use super::error::{ClientError, Failure};
 use super::kv::Client;
@@ -176,7 +177,11 @@ impl Client {
 }
 
 impl Attempt {
-    async fn perform(&self, request: Request) -> Result<Response, Failure> {
+    fn perform(&self, request: Request) -> BoxFuture<'_, Result<Response, Failure>> {
+        Box::pin(self.send(request))
+    }
+
+    async fn send(&self, request: Request) -> Result<Response, Failure> {
         let address = &self.connection.address;
         match self.travel {
             Travel::Unary => {

@@ -12,6 +12,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{ConnectError, Request, Status};
 
+use super::BoxFuture;
 use super::error::{Failure, describe};
 use super::options::{ClientTls, Security, Token};
 use super::pipeline::Pipeline;
@@ -63,8 +64,17 @@ impl Connections {
         if let Some(connection) = self.lock().open.get(address) {
             return Ok(connection.clone());
         }
-        // Boxed, because this future is large, and every request would carry and copy it.
-        Box::pin(self.connect(address, security, timeout)).await
+        self.connect_boxed(address, security, timeout).await
+    }
+
+    /// This future is large, and every request would carry and copy it.
+    fn connect_boxed<'a>(
+        &'a self,
+        address: &'a str,
+        security: &'a Security,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<Connection, Failure>> {
+        Box::pin(self.connect(address, security, timeout))
     }
 
     async fn connect(

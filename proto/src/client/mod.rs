@@ -49,3 +49,7 @@ pub use watch::{Change, Changes, Watch};
 pub use crate::admin::change_members_request::Change as MemberChange;
 pub use crate::admin::{Group, ListGroupsResponse, ListMembersResponse, Member, StatusResponse};
 pub use crate::kv::{ErrorKind, ReadMode, Relation};
+
+/// The code of an `async fn` is compiled in each crate that awaits it, at that crate's level of
+/// optimisation. Behind this type it is compiled once, here.
+type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
