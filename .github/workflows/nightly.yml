@@ -27,7 +27,7 @@ env:
   CARGO_TARGET_DIR: ${{ github.workspace }}/target
   HARNESS: ${{ github.workspace }}/program/harness
   # Readers of the summaries repeat failures in a checkout of their own.
-  BREAKWATER_COMMAND: cargo run -p harness ${{ inputs.bug && '--all-features ' || '' }}--
+  BREAKWATER_COMMAND: cargo run --profile checked -p harness --
   RESULTS_KEY: results-${{ github.run_id }}-${{ github.run_attempt }}
   RESULTS: |
     results/nightly
@@ -45,14 +45,12 @@ jobs:
       - uses: ./.github/actions/prepare
 
       - name: Build the harness
-        run: cargo build --locked -p harness --bin harness ${BUG:+--all-features}
-        env:
-          BUG: ${{ inputs.bug }}
+        run: cargo build --locked --profile checked -p harness --bin harness
 
       - uses: actions/upload-artifact@v7
         with:
           name: program
-          path: target/debug/harness
+          path: target/checked/harness
           overwrite: true
           retention-days: 3
 

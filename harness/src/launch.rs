@@ -178,6 +178,12 @@ fn bench(args: BenchArgs) -> i32 {
         output::note(&format!("error: {message}"));
         return exit_code::BAD_USAGE;
     }
+    if !crate::host::is_optimised() {
+        output::note(
+            "warning: this build is not optimised, so the figures understate its speed\n\
+             hint: cargo run --release -p harness -- bench",
+        );
+    }
     log_to_stderr();
     let result = if args.checkers {
         commands::checker_bench::run(&args.of_checkers, args.seed, args.json).map_err(Into::into)

@@ -2,8 +2,8 @@
 
 /// Runs a real node, and returns the exit code of the process.
 pub(crate) fn run_node(args: server::cli::ServeArgs) -> i32 {
-    #[cfg(feature = "planted-bugs")]
+    #[cfg(all(debug_assertions, feature = "planted-bugs"))]
     return planted_bugs::run(args);
-    #[cfg(not(feature = "planted-bugs"))]
+    #[cfg(not(all(debug_assertions, feature = "planted-bugs")))]
     server::cli::run(args)
 }

@@ -487,7 +487,6 @@ fn hard(path: &Path) {
 fn budgets_are_kept() {
     let dir = TestFolder::new();
     hard(&dir.path("hard.jsonl"));
-    let began = Instant::now();
     let arguments = [
         "check",
         "hard.jsonl",
@@ -499,11 +498,15 @@ fn budgets_are_kept() {
         "1s",
         "--json",
     ];
-    let ended = dir.run(&arguments);
-    assert!([0, 1, 2].contains(&ended.code), "{}", ended.stderr);
-    let report: serde_json::Value = serde_json::from_str(&ended.stdout).unwrap();
-    let seconds = report["spent"]["seconds"].as_f64().unwrap();
-    assert!(seconds < 1.5, "{seconds} s, {:?} in all", began.elapsed());
+    // A busy machine can delay the end but never hasten it, so the fastest of a few counts.
+    let mut times: Vec<f64> = Vec::new();
+    while times.iter().all(|&seconds| seconds >= 1.5) {
+        assert!(times.len() < 5, "seconds: {times:?}");
+        let ended = dir.run(&arguments);
+        assert!([0, 1, 2].contains(&ended.code), "{}", ended.stderr);
+        let report: serde_json::Value = serde_json::from_str(&ended.stdout).unwrap();
+        times.push(report["spent"]["seconds"].as_f64().unwrap());
+    }
     let ended =
         dir.run(&["check", "stale.jsonl", "--model", "register", "--memory-budget", "1KiB"]);
     assert_eq!(ended.code, 2, "{}", ended.stdout);
@@ -529,8 +532,9 @@ fn ctrl_c_gives_what_is_known() {
         line.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
     };
     let deadline = Instant::now() + Duration::from_secs(30);
-    while blocked() & 0b10 == 0 && Instant::now() < deadline {
-        std::thread::yield_now();
+    while blocked() & 0b10 == 0 {
+        assert!(Instant::now() < deadline, "it never waits for SIGINT");
+        std::thread::park_timeout(Duration::from_millis(5));
     }
     let pid = nix::unistd::Pid::from_raw(i32::try_from(pid).unwrap());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();

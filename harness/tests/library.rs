@@ -17,6 +17,8 @@ use harness::workloads::generator::weighted::{Argument, WeightedGenerator, Weigh
 use harness::workloads::history::{Operation, Outcome};
 use harness::workloads::workload::{Expectation, Interface, Workload};
 use harness::{Finished, Registry, RunSpec};
+use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Test;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
@@ -26,6 +28,18 @@ harness::embed!(
         .workload(TAKE_TICKETS)
         .checker(DISTINCT)
 );
+
+fn main() {
+    let tests = vec![
+        Test::new("a_correct_server_is_valid", &[Python], a_correct_server_is_valid),
+        Test::new("a_violation_is_a_result", &[Python], || a_violation_is_a_result(World::Real)),
+        Test::new("a_sealed_violation_is_a_result", &[Python, SealedWorld], || {
+            a_violation_is_a_result(World::Sealed);
+        }),
+        Test::new("a_refused_run_is_an_error_with_its_message", &[], a_refused_run_is_an_error),
+    ];
+    test_runner::main(tests, 2)
+}
 
 /// A server that answers each connection with the next number.
 const DESCRIPTION: &str = r#"
@@ -140,10 +154,11 @@ fn run(
         .seed(1)
         .out(folder.path().join("results"))
         .with(|args| args.rate = 30.0);
-    change(spec).run()
+    let spec = change(spec);
+    // A function with `#[test]` has a thread of its own too.
+    std::thread::spawn(move || spec.run()).join().unwrap()
 }
 
-#[test]
 fn a_correct_server_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let finished = run(&folder, |spec| spec).unwrap();
@@ -152,24 +167,19 @@ fn a_correct_server_is_valid() {
     assert!(finished.folder.join("report.html").is_file());
 }
 
-#[test]
-fn a_violation_is_a_result_in_both_worlds() {
-    for world in [World::Real, World::Sealed] {
-        let folder = tempfile::tempdir().unwrap();
-        let forgets =
-            |spec: RunSpec| spec.settings("counter=forgotten").with(|args| args.world = world);
-        let finished = run(&folder, forgets).unwrap();
-        assert_eq!(finished.results.verdict, Verdict::Invalid);
-        assert!(finished.results.checks[0].summary.ends_with("was taken twice"));
-        assert!(
-            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| finished.assert_valid()))
-                .is_err()
-        );
-    }
+fn a_violation_is_a_result(world: World) {
+    let folder = tempfile::tempdir().unwrap();
+    let forgets =
+        |spec: RunSpec| spec.settings("counter=forgotten").with(|args| args.world = world);
+    let finished = run(&folder, forgets).unwrap();
+    assert_eq!(finished.results.verdict, Verdict::Invalid);
+    assert!(finished.results.checks[0].summary.ends_with("was taken twice"));
+    assert!(
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| finished.assert_valid())).is_err()
+    );
 }
 
-#[test]
-fn a_refused_run_is_an_error_with_its_message() {
+fn a_refused_run_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     let error = run(&folder, |spec| spec.faults("meteor")).unwrap_err();
     assert!(

@@ -22,7 +22,7 @@ pub fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>)
 pub fn no_planted_bugs(name: &str) -> BadUsage {
     BadUsage(format!(
         "--bug {name}: this build has no planted bugs\n\
-         hint: cargo run -p harness --features planted-bugs -- --bug {name}"
+         hint: in a checkout, cargo run -p harness -- --bug {name}; at full speed with --profile checked"
     ))
 }
 
@@ -67,9 +67,9 @@ mod tests {
     }
 
     #[test]
-    fn a_build_without_planted_bugs_names_the_feature() {
+    fn a_build_without_planted_bugs_names_those_with_them() {
         let BadUsage(message) = no_planted_bugs("local-reads");
-        for part in ["no planted bugs", "hint: cargo run", "planted-bugs"] {
+        for part in ["no planted bugs", "cargo run -p harness -- --bug", "--profile checked"] {
             assert!(message.contains(part), "{message}");
         }
     }

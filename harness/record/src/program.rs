@@ -9,8 +9,6 @@ use std::sync::{LazyLock, OnceLock};
 
 /// A variable that replaces the name of this program in printed commands. Child runs get it.
 pub const VARIABLE: &str = "BREAKWATER_COMMAND";
-/// The [`command`] of a program that `cargo run` started.
-pub const CARGO_RUN: &str = "cargo run -p harness --";
 
 /// The package of the program, and its name if it has no usable one.
 const PACKAGE: &str = "harness";
@@ -28,9 +26,20 @@ pub fn command() -> String {
     }
     // Cargo sets this variable for the programs that it runs.
     if std::env::var_os("CARGO_PKG_NAME").is_some_and(|package| package == PACKAGE) {
-        return CARGO_RUN.to_owned();
+        return cargo_run(Path::new(&called));
     }
     quoted(&called)
+}
+
+/// The command of cargo that builds and runs the program at this path, in the same profile.
+fn cargo_run(program: &Path) -> String {
+    let folder = program.parent().and_then(Path::file_name).and_then(OsStr::to_str);
+    match folder {
+        Some(profile @ ("release" | "checked")) => {
+            format!("cargo run --profile {profile} -p {PACKAGE} --")
+        }
+        _ => format!("cargo run -p {PACKAGE} --"),
+    }
 }
 
 /// Sets the [`command`] of a program that its path alone does not start. Only the first call counts.
@@ -87,6 +96,13 @@ mod tests {
         for installed in ["breakwater", "/opt/breakwater-0.1.0/breakwater", "breakwater-2"] {
             assert!(!is_test_program(OsStr::new(installed)), "{installed}");
         }
+    }
+
+    #[test]
+    fn a_command_of_cargo_keeps_its_profile() {
+        let command = |path: &str| cargo_run(Path::new(path));
+        assert_eq!(command("target/debug/harness"), "cargo run -p harness --");
+        assert_eq!(command("target/checked/harness"), "cargo run --profile checked -p harness --");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Commands that are printed for the user to copy into a shell.
 
-use record::program::{CARGO_RUN, VARIABLE, command};
+use record::program::{VARIABLE, command};
 
 pub use record::program::quoted;
 
@@ -8,10 +8,12 @@ pub use record::program::quoted;
 pub const PROGRAM: &str = VARIABLE;
 
 /// The shell command with which this program was called. Under `cargo run` it names these features.
+#[doc(hidden)]
 pub fn program(features: &[&str]) -> String {
     let called = command();
-    if features.is_empty() || called != CARGO_RUN || std::env::var_os(PROGRAM).is_some() {
-        return called;
+    let is_own = std::env::var_os(PROGRAM).is_none();
+    match called.strip_suffix(" --").filter(|_| is_own && !features.is_empty()) {
+        Some(cargo) => format!("{cargo} --features {} --", features.join(",")),
+        None => called,
     }
-    format!("cargo run -p harness --features {} --", features.join(","))
 }

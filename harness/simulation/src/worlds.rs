@@ -93,7 +93,7 @@ fn threads() -> usize {
 /// The value of `--bug`. Refuses it in a build without planted bugs, and unknown bugs.
 pub fn bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
     let Some(name) = name else { return Ok(None) };
-    if !cfg!(feature = "planted-bugs") {
+    if !cfg!(all(debug_assertions, feature = "planted-bugs")) {
         return Err(no_planted_bugs(name));
     }
     let names = BUGS.iter().map(|bug| bug.name());

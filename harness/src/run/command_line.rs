@@ -40,11 +40,7 @@ pub(crate) fn program() -> String {
             quoted(platform::own_process::own_binary().as_os_str())
         );
     }
-    let features = [
-        cfg!(feature = "planted-bugs").then_some("planted-bugs"),
-        cfg!(feature = "postgres").then_some("postgres"),
-    ];
-    report::shell::program(&features.into_iter().flatten().collect::<Vec<_>>())
+    record::program::command()
 }
 
 fn without_seed_and_runs(mut given: impl Iterator<Item = OsString>) -> Vec<OsString> {

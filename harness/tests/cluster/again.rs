@@ -2,13 +2,20 @@
 
 use std::fs;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use test_runner::Test;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("again::a_scenario_is_run_replayed_and_compared", a_scenario_is_run_replayed_and_compared),
-    ("again::a_scenario_that_cannot_be_run", a_scenario_that_cannot_be_run),
-];
+use crate::binary::TestFolder;
+
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "again::a_scenario_is_run_replayed_and_compared",
+            &[],
+            a_scenario_is_run_replayed_and_compared,
+        ),
+        Test::new("again::a_scenario_that_cannot_be_run", &[], a_scenario_that_cannot_be_run),
+    ]
+}
 
 const SCENARIO: &str = "\
 format = 1
@@ -26,10 +33,10 @@ variant = \"one\"
 seed = \"7\"
 ";
 
-fn a_scenario_is_run_replayed_and_compared() -> Result<(), Skipped> {
+fn a_scenario_is_run_replayed_and_compared() {
     let dir = TestFolder::new();
     fs::write(dir.path().join("pause.toml"), SCENARIO).expect("the folder is ours");
-    dir.expect_run(0, &["--scenario", "pause.toml", "--rate", "100", "--seed", "1"])?;
+    dir.expect_run(0, &["--scenario", "pause.toml", "--rate", "100", "--seed", "1"]);
     let run = dir.only_run();
     run.assert_valid();
     let paused = run.installed("pause");
@@ -51,10 +58,9 @@ fn a_scenario_is_run_replayed_and_compared() -> Result<(), Skipped> {
     let shrunk = dir.run(&["shrink", run.path()]);
     shrunk.assert_code(254);
     assert!(shrunk.stderr.contains("there is nothing to shrink"), "{}", shrunk.stderr);
-    Ok(())
 }
 
-fn a_scenario_that_cannot_be_run() -> Result<(), Skipped> {
+fn a_scenario_that_cannot_be_run() {
     let dir = TestFolder::new();
     let step = "[[step]]\nat = \"3s\"\nfor = \"2s\"\nfault = \"kill\"\n";
     for (text, words) in [
@@ -65,12 +71,11 @@ fn a_scenario_that_cannot_be_run() -> Result<(), Skipped> {
         (&format!("format = 1\n{step}{step}"), "begins before the previous one has ended"),
     ] {
         fs::write(dir.path().join("x.toml"), text).expect("the folder is ours");
-        let ended = dir.expect_run(254, &["--scenario", "x.toml"])?;
+        let ended = dir.expect_run(254, &["--scenario", "x.toml"]);
         assert!(ended.stderr.contains(words), "{text}: {}", ended.stderr);
     }
-    let absent = dir.expect_run(254, &["--scenario", "absent.toml"])?;
+    let absent = dir.expect_run(254, &["--scenario", "absent.toml"]);
     assert!(absent.stderr.starts_with("error: read scenario absent.toml"), "{}", absent.stderr);
-    let both = dir.expect_run(254, &["--scenario", "x.toml", "--faults", "kill"])?;
+    let both = dir.expect_run(254, &["--scenario", "x.toml", "--faults", "kill"]);
     assert!(both.stderr.contains("error: "), "{}", both.stderr);
-    Ok(())
 }

@@ -2,15 +2,22 @@
 
 use std::process::Stdio;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use test_runner::Test;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("answers::lists_doctor_help_and_version", lists_doctor_help_and_version),
-    ("answers::a_reader_that_goes_away_is_no_failure", a_reader_that_goes_away_is_no_failure),
-];
+use crate::binary::TestFolder;
 
-fn lists_doctor_help_and_version() -> Result<(), Skipped> {
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("answers::lists_doctor_help_and_version", &[], lists_doctor_help_and_version),
+        Test::new(
+            "answers::a_reader_that_goes_away_is_no_failure",
+            &[],
+            a_reader_that_goes_away_is_no_failure,
+        ),
+    ]
+}
+
+fn lists_doctor_help_and_version() {
     let dir = TestFolder::new();
     let table: &[(&[&str], &[&str])] = &[
         (&["list", "workloads"], &["register  "]),
@@ -24,16 +31,15 @@ fn lists_doctor_help_and_version() -> Result<(), Skipped> {
         (&["--version"], &["harness "]),
     ];
     for (arguments, texts) in table {
-        let ended = dir.expect_run(0, arguments)?;
+        let ended = dir.expect_run(0, arguments);
         for text in *texts {
             assert!(ended.stdout.contains(text), "{arguments:?}: {text:?} in {}", ended.stdout);
         }
     }
     assert!(dir.runs().is_empty());
-    Ok(())
 }
 
-fn a_reader_that_goes_away_is_no_failure() -> Result<(), Skipped> {
+fn a_reader_that_goes_away_is_no_failure() {
     let dir = TestFolder::new();
     for (arguments, code) in
         [(["list", "faults"], 0), (["doctor", "--help"], 0), (["report", "nothing"], 254)]
@@ -45,5 +51,4 @@ fn a_reader_that_goes_away_is_no_failure() -> Result<(), Skipped> {
         let status = child.wait().expect("it is our child");
         assert_eq!(status.code(), Some(code), "{arguments:?}: {status}");
     }
-    Ok(())
 }

@@ -4,24 +4,48 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
+use test_runner::Requirement::{Namespaces, Python, SealedWorld};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use crate::binary::TestFolder;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("assertions::a_violation_survives_a_kill", || survives("real", "kill")),
-    ("assertions::a_violation_survives_a_sealed_power_loss", || survives("sealed", "power-loss")),
-    ("assertions::those_that_hold_are_a_valid_check", those_that_hold_are_a_valid_check),
-    ("assertions::a_search_has_a_finding_for_each", a_search_has_a_finding_for_each),
-    ("assertions::a_search_counts_its_preflight", a_search_counts_its_preflight),
-    ("assertions::a_search_ends_if_nodes_do_not_start", a_search_ends_if_nodes_do_not_start),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("assertions::a_violation_survives_a_kill", &[Namespaces, Python], || {
+            survives("real", "kill")
+        }),
+        Test::new(
+            "assertions::a_violation_survives_a_sealed_power_loss",
+            &[SealedWorld, Python],
+            || survives("sealed", "power-loss"),
+        ),
+        Test::new(
+            "assertions::those_that_hold_are_a_valid_check",
+            &[Namespaces, Python],
+            those_that_hold_are_a_valid_check,
+        ),
+        Test::new(
+            "assertions::a_search_has_a_finding_for_each",
+            &[SealedWorld, Python],
+            a_search_has_a_finding_for_each,
+        ),
+        Test::new(
+            "assertions::a_search_counts_its_preflight",
+            &[Namespaces, Python],
+            a_search_counts_its_preflight,
+        ),
+        Test::new(
+            "assertions::a_search_ends_if_nodes_do_not_start",
+            &[Namespaces, Python],
+            a_search_ends_if_nodes_do_not_start,
+        ),
+    ]
+}
 
 const GAPS: &str = r#"always "the <log> has no gaps" was false on n1 (start 1)"#;
 
 /// A folder with `mine.toml`, whose server has this switch.
-fn folder_with(switch: &str) -> Result<TestFolder, Skipped> {
-    platform::find_program("python3".as_ref()).map_err(|error| Skipped(error.to_string()))?;
+fn folder_with(switch: &str) -> TestFolder {
     let dir = TestFolder::new();
     let description = format!(
         r#"
@@ -34,26 +58,25 @@ fn folder_with(switch: &str) -> Result<TestFolder, Skipped> {
     );
     fs::write(dir.path().join("mine.toml"), description).expect("the folder is ours");
     fs::write(dir.path().join("asserting.py"), include_str!("asserting.py")).expect("it is ours");
-    Ok(dir)
+    dir
 }
 
 /// Makes a run in which the only node has this fault. Returns what it printed.
-fn run(dir: &TestFolder, world: &str, fault: &str, code: i32) -> Result<String, Skipped> {
+fn run(dir: &TestFolder, world: &str, fault: &str, code: i32) -> String {
     let scenario = format!(
         "format = 1\n\
          options = {{ world = '{world}', nodes = 1, keys = 1, rate = 30, time-limit = '4s' }}\n\
          step = [{{ at = '1s', for = '500ms', fault = '{fault}', variant = 'all' }}]"
     );
     fs::write(dir.path().join("steps.toml"), scenario).expect("the folder is ours");
-    let ended = dir.run(&["--adapter=mine.toml", "--scenario=steps.toml"]).unless_skipped()?;
-    crate::sealed::skip_if_forbidden(&ended.stderr)?;
+    let ended = dir.run(&["--adapter=mine.toml", "--scenario=steps.toml"]);
     ended.assert_code(code);
-    Ok(ended.stdout)
+    ended.stdout
 }
 
-fn survives(world: &str, fault: &str) -> Result<(), Skipped> {
-    let dir = folder_with("broken")?;
-    let printed = run(&dir, world, fault, 1)?;
+fn survives(world: &str, fault: &str) {
+    let dir = folder_with("broken");
+    let printed = run(&dir, world, fault, 1);
     for text in [GAPS, "asserting.py:7 in serve", "index = 17", "was reached on n1."] {
         assert!(printed.contains(text), "{text} in {printed}");
     }
@@ -66,33 +89,30 @@ fn survives(world: &str, fault: &str) -> Result<(), Skipped> {
     let again = dir.run(&["report", &folder.to_string_lossy()]);
     again.assert_code(1);
     assert!(again.stdout.contains(GAPS), "{}", again.stdout);
-    Ok(())
 }
 
-fn those_that_hold_are_a_valid_check() -> Result<(), Skipped> {
-    let printed = run(&folder_with("correct")?, "real", "kill", 0)?;
+fn those_that_hold_are_a_valid_check() {
+    let printed = run(&folder_with("correct"), "real", "kill", 0);
     let line = "assertions: no violation in 3 evaluated assertions; this run did not reach 1";
     assert!(printed.contains(line), "{printed}");
-    Ok(())
 }
 
 /// The server breaks its assertions after a restart. It exits in a sealed world, whose programs lack
 /// the variables of the test.
-fn a_search_has_a_finding_for_each() -> Result<(), Skipped> {
-    let dir = folder_with("real-only")?;
+fn a_search_has_a_finding_for_each() {
+    let dir = folder_with("real-only");
     let limits = ["--side-by-side=1", "--time-limit=7s", "--budget=40s", "--findings=2"];
-    let first = dir.expect_run(1, &[&["hunt", "--adapter=mine.toml"][..], &limits].concat())?;
+    let first = dir.expect_run(1, &[&["hunt", "--adapter=mine.toml"][..], &limits].concat());
     assert_eq!(first.stderr.matches("so all runs are real").count(), 1, "{}", first.stderr);
     let missed = r#"not reached: reachable "a snapshot is taken" at asserting.py:7"#;
     assert!(first.stdout.contains(missed), "{}", first.stdout);
     let (_, folder) = first.stdout.rsplit_once("--continue ").expect("a command");
     let folder = folder.trim();
 
-    let elsewhere = folder_with("real-only")?;
-    let other =
-        elsewhere.expect_run(254, &["hunt", "--continue", folder, "--adapter=mine.toml"])?;
+    let elsewhere = folder_with("real-only");
+    let other = elsewhere.expect_run(254, &["hunt", "--continue", folder, "--adapter=mine.toml"]);
     assert!(other.stderr.contains("is a search of mine"), "{}", other.stderr);
-    elsewhere.expect_run(1, &["hunt", "--continue", folder, "--world=real", "--budget=1s"])?;
+    elsewhere.expect_run(1, &["hunt", "--continue", folder, "--world=real", "--budget=1s"]);
 
     let read = |file| fs::read_to_string(Path::new(folder).join(file)).expect("the search has it");
     let findings: Vec<Value> = serde_json::from_str(&read("findings.json")).expect("it is JSON");
@@ -105,22 +125,19 @@ fn a_search_has_a_finding_for_each() -> Result<(), Skipped> {
     assert_eq!(findings[0]["repeated"], findings[1]["repeated"], "they share their run");
     assert!(read("index.html").contains("a snapshot is taken"));
     assert!(read("summary.md").contains("a snapshot is taken"));
-    Ok(())
 }
 
-fn a_search_counts_its_preflight() -> Result<(), Skipped> {
+fn a_search_counts_its_preflight() {
     let arguments = ["hunt", "--adapter=mine.toml", "--world=real", "--budget=1s"];
-    let printed = folder_with("broken")?.expect_run(1, &arguments)?.stdout;
+    let printed = folder_with("broken").expect_run(1, &arguments).stdout;
     assert!(printed.contains(GAPS) && printed.contains("findings    2"), "{printed}");
-    Ok(())
 }
 
-fn a_search_ends_if_nodes_do_not_start() -> Result<(), Skipped> {
-    let dir = folder_with("correct")?;
+fn a_search_ends_if_nodes_do_not_start() {
+    let dir = folder_with("correct");
     fs::write(dir.path().join("asserting.py"), "raise SystemExit('no licence')")
         .expect("it is ours");
-    let ended = dir.expect_run(254, &["hunt", "--adapter=mine.toml"])?;
+    let ended = dir.expect_run(254, &["hunt", "--adapter=mine.toml"]);
     assert!(ended.stderr.contains("does not work in a short real run"), "{}", ended.stderr);
     assert!(!ended.stdout.contains("findings"), "{}", ended.stdout);
-    Ok(())
 }

@@ -2,34 +2,47 @@
 //! code.
 
 use std::fs;
+use std::os::unix::fs::DirBuilderExt;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder, User};
+use test_runner::Requirement::{Namespaces, OrdinaryUser};
+use test_runner::Test;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("bad_input::options_of_a_run", options_of_a_run),
-    ("bad_input::histories", histories),
-    ("bad_input::a_folder_that_cannot_be_written", a_folder_that_cannot_be_written),
-    ("bad_input::a_node_that_dies_at_start_is_quoted", a_node_that_dies_at_start_is_quoted),
-];
+use crate::binary::TestFolder;
+
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("bad_input::options_of_a_run", &[], options_of_a_run),
+        Test::new("bad_input::histories", &[], histories),
+        Test::new(
+            "bad_input::a_folder_that_cannot_be_written",
+            &[OrdinaryUser],
+            a_folder_that_cannot_be_written,
+        ),
+        Test::new("bad_input::a_dead_node_is_quoted_namespaces", &[Namespaces], || {
+            a_dead_node_is_quoted("namespaces")
+        }),
+        Test::new("bad_input::a_dead_node_is_quoted_loopback", &[], || {
+            a_dead_node_is_quoted("loopback")
+        }),
+    ]
+}
 
 const BAD_USAGE: i32 = 254;
 const HARNESS_FAILURE: i32 = 255;
 
 /// Checks that the arguments are refused, with all of these words on stderr and nothing on stdout.
 #[track_caller]
-fn refused(dir: &TestFolder, code: i32, arguments: &[&str], words: &[&str]) -> Result<(), Skipped> {
-    let ended = dir.expect_run(code, arguments)?;
+fn refused(dir: &TestFolder, code: i32, arguments: &[&str], words: &[&str]) {
+    let ended = dir.expect_run(code, arguments);
     for word in words {
         assert!(ended.stderr.contains(word), "{arguments:?}: {word:?} in {}", ended.stderr);
     }
     assert!(ended.stderr.starts_with("error: "), "{arguments:?}: {}", ended.stderr);
     assert_eq!(ended.stderr.matches("error: ").count(), 1, "{arguments:?}: {}", ended.stderr);
     assert_eq!(ended.stdout, "", "{arguments:?}");
-    Ok(())
 }
 
-fn options_of_a_run() -> Result<(), Skipped> {
+fn options_of_a_run() {
     let dir = TestFolder::new();
     let table: &[(&[&str], &[&str])] = &[
         (&["--workload", "nope"], &["unknown workload \"nope\"", "hint: one of register"]),
@@ -80,14 +93,13 @@ fn options_of_a_run() -> Result<(), Skipped> {
         (&["bench", "--nodes", "10"], &["'10' for '--nodes"]),
     ];
     for (arguments, words) in table {
-        refused(&dir, BAD_USAGE, arguments, words)?;
+        refused(&dir, BAD_USAGE, arguments, words);
     }
     assert!(dir.runs().is_empty(), "nothing was started");
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn histories() -> Result<(), Skipped> {
+fn histories() {
     let dir = TestFolder::new();
     let good = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"write","key":1,"value":2}"#;
     let write = |name: &str, text: &[u8]| {
@@ -127,44 +139,40 @@ fn histories() -> Result<(), Skipped> {
         (&["check", "push", "--model", "register"], &["push"]),
     ];
     for (arguments, words) in table {
-        refused(&dir, BAD_USAGE, arguments, words)?;
+        refused(&dir, BAD_USAGE, arguments, words);
     }
     // This is no input error, but nothing is proved either.
-    let ended = dir.expect_run(2, &["check", "empty", "--model", "register"])?;
+    let ended = dir.expect_run(2, &["check", "empty", "--model", "register"]);
     assert!(ended.stdout.contains("Unknown  linearizable: no operation"), "{}", ended.stdout);
-    Ok(())
 }
 
-fn a_folder_that_cannot_be_written() -> Result<(), Skipped> {
-    let dir = TestFolder::of(User::Ordinary);
-    let arguments = ["--out", "/root-only/results", "--platform", "loopback"];
-    refused(&dir, HARNESS_FAILURE, &arguments, &["create /root-only/results", "hint: --out"])?;
+fn a_folder_that_cannot_be_written() {
+    let dir = TestFolder::new();
+    let closed = dir.path().join("closed");
+    fs::DirBuilder::new().mode(0o555).create(closed).expect("the folder is ours");
+    let arguments = ["--out", "closed/results", "--platform", "loopback"];
+    refused(&dir, HARNESS_FAILURE, &arguments, &["create ", "closed/results", "hint: --out"]);
     dir.assert_nothing_runs();
-    Ok(())
 }
 
 /// The file names of the nodes are too long for the kernel, while those of the run just fit.
-fn a_node_that_dies_at_start_is_quoted() -> Result<(), Skipped> {
+fn a_dead_node_is_quoted(platform: &str) {
     const LONGEST_PATH: usize = 4095;
     const ROOM_IN_RUN_FOLDER: usize = 20;
-    for platform in ["namespaces", "loopback"] {
-        let dir = TestFolder::new();
-        let name = "/register-none/20261122T130501Z-1/";
-        let length = LONGEST_PATH - ROOM_IN_RUN_FOLDER - name.len();
-        let mut out = format!("{}/results", dir.path().display());
-        while length - out.len() > 200 {
-            out = format!("{out}/{}", "d".repeat(150));
-        }
-        out = format!("{out}/{}", "e".repeat(length - out.len() - 1));
-        let options = ["--nodes", "3", "--faults", "none", "--time-limit", "5s", "--seed", "1"];
-        let platform = ["--platform", platform, "--out", &out];
-        let ended = dir.expect_run(HARNESS_FAILURE, &[&options[..], &platform[..]].concat())?;
-        for words in
-            [" ended at start with status 1; its last words:", "File name too long", "hint: "]
-        {
-            assert!(ended.stderr.contains(words), "{words:?} in {}", ended.stderr);
-        }
-        dir.assert_nothing_runs();
+    let dir = TestFolder::new();
+    let name = "/register-none/20261122T130501Z-1/";
+    let length = LONGEST_PATH - ROOM_IN_RUN_FOLDER - name.len();
+    let mut out = format!("{}/results", dir.path().display());
+    while length - out.len() > 200 {
+        out = format!("{out}/{}", "d".repeat(150));
     }
-    Ok(())
+    out = format!("{out}/{}", "e".repeat(length - out.len() - 1));
+    let options = ["--nodes", "3", "--faults", "none", "--time-limit", "5s", "--seed", "1"];
+    let platform = ["--platform", platform, "--out", &out];
+    let ended = dir.expect_run(HARNESS_FAILURE, &[&options[..], &platform[..]].concat());
+    for words in [" ended at start with status 1; its last words:", "File name too long", "hint: "]
+    {
+        assert!(ended.stderr.contains(words), "{words:?} in {}", ended.stderr);
+    }
+    dir.assert_nothing_runs();
 }

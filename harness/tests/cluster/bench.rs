@@ -3,16 +3,19 @@
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
+use test_runner::Requirement::Etcd;
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use crate::binary::TestFolder;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("bench::the_store_alone", the_store_alone),
-    ("bench::beside_etcd", beside_etcd),
-    ("bench::another_server_beside_the_store", another_server_beside_the_store),
-    ("bench::without_etcd_there_is_a_hint", without_etcd_there_is_a_hint),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("bench::the_store_alone", &[], the_store_alone),
+        Test::new("bench::beside_etcd", &[Etcd], beside_etcd),
+        Test::new("bench::another_server_beside_the_store", &[], another_server_beside_the_store),
+        Test::new("bench::without_etcd_there_is_a_hint", &[], without_etcd_there_is_a_hint),
+    ]
+}
 
 const SHORT: [&str; 11] = [
     "bench",
@@ -49,31 +52,30 @@ fn assert_measured(report: &Value, systems: &[&str]) {
     assert_eq!(report["exit_code"], 0);
 }
 
-fn the_store_alone() -> Result<(), Skipped> {
+fn the_store_alone() {
     let dir = TestFolder::new();
-    let ended = dir.expect_run(0, &SHORT)?;
+    let ended = dir.expect_run(0, &SHORT);
     for words in ["put", "get", "clients", "all numbers: results/bench/"] {
         assert!(ended.stdout.contains(words), "{words:?} in {}", ended.stdout);
     }
     let run = dir.only_run();
     let report = run.json("bench.json");
     assert_measured(&report, &["store"]);
+    let is_optimised = matches!(env!("BREAKWATER_OPT_LEVEL"), "2" | "3");
+    assert_eq!(report["optimised"], is_optimised);
+    assert_eq!(ended.stderr.contains("not optimised"), !is_optimised, "{}", ended.stderr);
     assert_eq!(report["ratio"]["throughput"], Value::Object(serde_json::Map::new()));
     assert!(!run.text("nodes/store/n1/log").is_empty());
     assert!(!run.0.join("nodes/store/n1/data").exists(), "data is removed");
     assert!(!run.0.join("nodes/disk-probe").exists(), "the probe is removed");
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn beside_etcd() -> Result<(), Skipped> {
-    if std::process::Command::new("etcd").arg("--version").output().is_err() {
-        return Err(Skipped("there is no etcd on the PATH".to_owned()));
-    }
+fn beside_etcd() {
     let dir = TestFolder::new();
     let arguments: Vec<&str> =
         SHORT.into_iter().chain(["--compare", "etcd", "--json", "--data", "elsewhere"]).collect();
-    let ended = dir.expect_run(0, &arguments)?;
+    let ended = dir.expect_run(0, &arguments);
     let report: Value = serde_json::from_str(&ended.stdout).expect("stdout is JSON");
     assert_eq!(report, dir.only_run().json("bench.json"));
     assert_measured(&report, &["store", "etcd", "store-unary"]);
@@ -91,10 +93,9 @@ fn beside_etcd() -> Result<(), Skipped> {
     }
     assert!(dir.path().join("elsewhere").is_dir(), "data lies where it should");
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn another_server_beside_the_store() -> Result<(), Skipped> {
+fn another_server_beside_the_store() {
     let dir = TestFolder::new();
     let program = dir.path().join("old-server");
     let script = format!(
@@ -104,7 +105,7 @@ fn another_server_beside_the_store() -> Result<(), Skipped> {
     );
     std::fs::write(&program, script).expect("the folder is ours");
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
-    dir.expect_run(0, &[&SHORT[..], &["--server", "./old-server", "--compare", "store"]].concat())?;
+    dir.expect_run(0, &[&SHORT[..], &["--server", "./old-server", "--compare", "store"]].concat());
     let run = dir.only_run();
     let report = run.json("bench.json");
     assert_measured(&report, &["server", "store"]);
@@ -115,10 +116,9 @@ fn another_server_beside_the_store() -> Result<(), Skipped> {
     assert!(missing.stderr.contains("hint: --server needs"), "{}", missing.stderr);
     dir.run(&["bench", "--compare", "store"]).assert_code(254);
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn without_etcd_there_is_a_hint() -> Result<(), Skipped> {
+fn without_etcd_there_is_a_hint() {
     let dir = TestFolder::new();
     let mut command = dir.command(&["bench", "--compare", "etcd"]);
     command.env("PATH", "/nowhere");
@@ -128,5 +128,4 @@ fn without_etcd_there_is_a_hint() -> Result<(), Skipped> {
     assert!(ended.stderr.contains("hint: apt-get install etcd-server"), "{}", ended.stderr);
     assert!(dir.runs().is_empty(), "nothing was started");
     dir.assert_nothing_runs();
-    Ok(())
 }

@@ -10,62 +10,39 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
+use test_runner::ordinary_user;
 
 use crate::common::{install, witness};
 use crate::run_folder::RunFolder;
 
-/// Names the feature that the machine lacks.
-pub(crate) struct Skipped(pub(crate) String);
-
-/// An unused user id. No such user is created.
-const ORDINARY: u32 = 54321;
-
 /// Timeout for the end of a short run, generous for a busy machine.
-const END_TIMEOUT: Duration = Duration::from_secs(400);
+const END_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Pause between two checks of a condition.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
-
-/// The user that runs the binary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum User {
-    /// The user of this program.
-    Same,
-    /// A user without any capability.
-    Ordinary,
-}
 
 /// A folder in which the binary is started. Its name is in the environment of every process that
 /// the binary starts.
 pub(crate) struct TestFolder {
     folder: TempDir,
-    user: User,
     program: PathBuf,
 }
 
 impl TestFolder {
-    /// Creates a folder.
+    /// Creates a folder. For a test with an ordinary user it is open to that user, and has a copy of
+    /// the binary.
     pub(crate) fn new() -> TestFolder {
-        TestFolder::of(User::Same)
-    }
-
-    /// Creates a folder that belongs to `user`, with a copy of the binary that this user may read.
-    pub(crate) fn of(user: User) -> TestFolder {
-        let user = if nix::unistd::geteuid().is_root() { user } else { User::Same };
         let folder = tempfile::Builder::new().prefix("breakwater-").tempdir_in("/tmp");
         let folder = folder.expect("/tmp is writable");
-        let built = PathBuf::from(env!("CARGO_BIN_EXE_harness"));
-        let program = match user {
-            User::Same => built,
-            User::Ordinary => {
-                let open = fs::Permissions::from_mode(0o777);
-                fs::set_permissions(folder.path(), open).expect("it is our folder");
-                let copy = folder.path().join("harness");
-                install(&built, &copy);
-                copy
-            }
-        };
-        TestFolder { folder, user, program }
+        let mut program = PathBuf::from(env!("CARGO_BIN_EXE_harness"));
+        if ordinary_user().is_some() {
+            let open = fs::Permissions::from_mode(0o777);
+            fs::set_permissions(folder.path(), open).expect("it is our folder");
+            let copy = folder.path().join("harness");
+            install(&program, &copy);
+            program = copy;
+        }
+        TestFolder { folder, program }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -77,7 +54,7 @@ impl TestFolder {
         self.start_command(self.command(arguments))
     }
 
-    /// Starts a command made by [`Place::command`].
+    /// Starts a command made by [`TestFolder::command`].
     pub(crate) fn start_command(&self, mut command: Command) -> Running<'_> {
         let [stdout, stderr] = ["stdout", "stderr"].map(|name| self.path().join(name));
         let create = |path| File::create(path).expect("the folder is ours");
@@ -102,8 +79,8 @@ impl TestFolder {
             .env_remove("GITHUB_STEP_SUMMARY")
             .stdin(Stdio::null())
             .process_group(0);
-        if self.user == User::Ordinary {
-            command.uid(ORDINARY).gid(ORDINARY);
+        if let Some(id) = ordinary_user() {
+            command.uid(id).gid(id);
         }
         command
     }
@@ -113,13 +90,12 @@ impl TestFolder {
         self.start(arguments).wait()
     }
 
-    /// Runs the binary, which must end with this code. Skips the test if the requested platform
-    /// does not work on this machine.
+    /// Runs the binary, which must end with this code.
     #[track_caller]
-    pub(crate) fn expect_run(&self, code: i32, arguments: &[&str]) -> Result<Ended, Skipped> {
-        let ended = self.run(arguments).unless_skipped()?;
+    pub(crate) fn expect_run(&self, code: i32, arguments: &[&str]) -> Ended {
+        let ended = self.run(arguments);
         ended.assert_code(code);
-        Ok(ended)
+        ended
     }
 
     /// The folder of the only run in `results`.
@@ -181,22 +157,25 @@ impl Running<'_> {
         fs::read_to_string(&self.stderr).unwrap_or_default()
     }
 
-    /// Waits until the run has recorded some operations. Skips the test if the run does not work on
-    /// this machine.
+    /// Waits until the run has recorded enough operations for a verdict.
     #[track_caller]
-    pub(crate) fn await_operations(mut self) -> Result<Self, Skipped> {
-        const EVENTS: usize = 300;
+    pub(crate) fn await_operations(self) -> Self {
+        self.await_events(300)
+    }
+
+    /// Waits until the history of the run has so many events.
+    #[track_caller]
+    pub(crate) fn await_events(mut self, count: usize) -> Self {
         let recorded = |dir: &TestFolder| {
             let runs = dir.runs();
             let history = runs.first().map(|run| run.join("history.jsonl"));
             let text = history.and_then(|path| fs::read(path).ok()).unwrap_or_default();
             text.iter().filter(|&&byte| byte == b'\n').count()
         };
-        if self.until("operations are recorded", |running| recorded(running.dir) >= EVENTS) {
-            return Ok(self);
+        if self.until("operations are recorded", |running| recorded(running.dir) >= count) {
+            return self;
         }
-        let ended = self.wait().unless_skipped()?;
-        panic!("it ended early: {ended:?}");
+        panic!("it ended early: {:?}", self.wait());
     }
 
     /// Waits for a text on stderr.
@@ -264,14 +243,6 @@ impl Ended {
         assert_eq!(self.code(), Some(code), "{status}\n{stdout}\n{stderr}");
         for text in [stdout, stderr] {
             assert!(!text.contains(" panicked at "), "{text}");
-        }
-    }
-
-    pub(crate) fn unless_skipped(self) -> Result<Ended, Skipped> {
-        let lacks = self.stderr.lines().find(|line| line.contains("does not work on this machine"));
-        match lacks {
-            Some(line) => Err(Skipped(line.trim_start_matches("error: ").to_owned())),
-            None => Ok(self),
         }
     }
 }

@@ -1,23 +1,28 @@
 //! `debug`: a sealed run stops at a function or a time, and gdb sees it there.
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use test_runner::Requirement::{Etcd, Gdb, SealedWorld};
+use test_runner::Test;
+
+use crate::binary::TestFolder;
 use crate::sealed::run_scenario;
 
-pub(crate) const TESTS: &[(&str, TestFn)] =
-    &[("debugging::gdb_sees_a_stopped_node", gdb_sees_a_stopped_node)];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![Test::new(
+        "debugging::gdb_sees_a_stopped_node",
+        &[SealedWorld, Etcd, Gdb],
+        gdb_sees_a_stopped_node,
+    )]
+}
 
 /// Debian's etcd has no ELF symbols, but its C library does.
-fn gdb_sees_a_stopped_node() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
-    platform::find_program("gdb".as_ref()).map_err(|_| Skipped("there is no gdb".to_owned()))?;
+fn gdb_sees_a_stopped_node() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", system = "etcd", nodes = 1, time-limit = "6s", rate = 20, seed = "7" }
         step = [{ at = "1s", for = "1s", fault = "kill", variant = "all" }]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     let debug = |options: &str, code: i32| {
         let options: Vec<&str> = options.split(' ').collect();
         let ended = dir.run(&[&["debug", run.path(), "--node=n1"], &options[..]].concat());
@@ -46,5 +51,4 @@ fn gdb_sees_a_stopped_node() -> Result<(), Skipped> {
         debug("--at=handleSnapshot", 254),
         &["the run ended before n1 called", "(*raft).handleSnapshot"],
     );
-    Ok(())
 }

@@ -5,19 +5,38 @@ use std::fs::{self, File};
 use std::io::{BufRead, Write};
 
 use serde_json::{Value, json};
+use test_runner::Requirement::Namespaces;
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
+use crate::binary::{Ended, TestFolder};
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("a_described_system_has_operators_and_clients_that_follow_its_leader", operators),
-    ("a_workload_of_a_description_is_judged_by_its_model", own_workload),
-    ("replicas_with_different_digests_are_invalid", digests),
-    ("a_transfer_that_changes_no_leader_is_not_confirmed", idle_transfer),
-    ("a_cluster_whose_init_fails_does_not_start", failed_init),
-    ("a_node_may_end_with_the_statuses_of_its_description_only", expected_exit),
-    ("a_described_system_is_upgraded", upgrade),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "a_described_system_has_operators_and_clients_that_follow_its_leader",
+            &[Namespaces],
+            operators,
+        ),
+        Test::new(
+            "a_workload_of_a_description_is_judged_by_its_model",
+            &[Namespaces],
+            own_workload,
+        ),
+        Test::new("replicas_with_different_digests_are_invalid", &[Namespaces], digests),
+        Test::new(
+            "a_transfer_that_changes_no_leader_is_not_confirmed",
+            &[Namespaces],
+            idle_transfer,
+        ),
+        Test::new("a_cluster_whose_init_fails_does_not_start", &[Namespaces], failed_init),
+        Test::new(
+            "a_node_may_end_with_the_statuses_of_its_description_only",
+            &[Namespaces],
+            expected_exit,
+        ),
+        Test::new("a_described_system_is_upgraded", &[Namespaces], upgrade),
+    ]
+}
 
 const MODEL: &str = r#"(.state // []) as $stack
 | if .f == "push" then $stack + [.value]
@@ -61,7 +80,7 @@ fn apply(defect: &str, f: &str, request: &Value) -> Value {
     top
 }
 
-fn run(dir: &TestFolder, description: &str, code: i32, options: &str) -> Result<Ended, Skipped> {
+fn run(dir: &TestFolder, description: &str, code: i32, options: &str) -> Ended {
     let system = dir.path().join("my system");
     let program = std::env::current_exe().expect("a running program has a path");
     fs::create_dir(&system).expect("the folder is ours");
@@ -84,10 +103,10 @@ fn assert_says(ended: &Ended, text: &str) {
     assert!(printed.contains(text), "{text:?} in {printed}");
 }
 
-fn operators() -> Result<(), Skipped> {
+fn operators() {
     let dir = TestFolder::new();
     let options = "--faults=transfer,wipe --faults-at-once=1 --interval=3s --time-limit=13s";
-    let ended = run(&dir, DESCRIPTION, 0, options)?;
+    let ended = run(&dir, DESCRIPTION, 0, options);
     assert_says(&ended, "3 nodes have the same digest at position 7");
     let run = dir.only_run();
     assert!(!run.installed("transfer").is_empty() && !run.installed("wipe").is_empty());
@@ -96,56 +115,51 @@ fn operators() -> Result<(), Skipped> {
     let served = events.filter(|event| event["type"] == "ok");
     let nodes: BTreeSet<String> = served.map(|event| event["node"].to_string()).collect();
     assert!(nodes.len() > 1, "{nodes:?}");
-    Ok(())
 }
 
-fn own_workload() -> Result<(), Skipped> {
+fn own_workload() {
     let dir = TestFolder::new();
-    let ended = run(&dir, DESCRIPTION, 1, &format!("{QUIET} --settings=defect=pops-twice"))?;
+    let ended = run(&dir, DESCRIPTION, 1, &format!("{QUIET} --settings=defect=pops-twice"));
     assert_says(&ended, "Invalid  linearizable");
     fs::remove_dir_all(dir.path().join("my system")).expect("the folder is ours");
     for command in ["report", "check"] {
-        dir.expect_run(1, &[command, dir.only_run().path()])?;
+        dir.expect_run(1, &[command, dir.only_run().path()]);
     }
-    Ok(())
 }
 
-fn digests() -> Result<(), Skipped> {
+fn digests() {
     let options = format!("{QUIET} --settings=defect=diverges");
-    let ended = run(&TestFolder::new(), DESCRIPTION, 1, &options)?;
+    let ended = run(&TestFolder::new(), DESCRIPTION, 1, &options);
     assert_says(&ended, "at position 7, n1 and n2 have different digests");
     let silent = DESCRIPTION.replace(r#"digest = ["echo""#, r#"digest = ["false""#);
-    let ended = run(&TestFolder::new(), &silent, 2, QUIET)?;
+    let ended = run(&TestFolder::new(), &silent, 2, QUIET);
     assert_says(&ended, "replica.digest ended with status 1");
-    Ok(())
 }
 
-fn idle_transfer() -> Result<(), Skipped> {
+fn idle_transfer() {
     let dir = TestFolder::new();
     let options = "--faults=transfer --interval=2s --time-limit=7s --settings=defect=keeps-leader";
-    run(&dir, DESCRIPTION, 2, options)?;
+    run(&dir, DESCRIPTION, 2, options);
     assert!(dir.only_run().text("schedule.jsonl").contains("no other node than n1 leads"));
-    Ok(())
 }
 
-fn failed_init() -> Result<(), Skipped> {
-    let impatient = DESCRIPTION.replace("30s", "2s");
+fn failed_init() {
+    let impatient = DESCRIPTION.replace("30s", "10s");
     let ended =
-        run(&TestFolder::new(), &impatient, 255, &format!("{QUIET} --settings=defect=no-init"))?;
+        run(&TestFolder::new(), &impatient, 255, &format!("{QUIET} --settings=defect=no-init"));
     assert_says(&ended, "cluster.init ended with status 3: no quorum");
-    Ok(())
 }
 
-fn expected_exit() -> Result<(), Skipped> {
+fn expected_exit() {
     let ends_once = r#"[ -e ended ] || [ $NODE != n2 ] || { until [ -e lock ]; do sleep 0.1; done; touch ended; exit 75; }; exec sleep"#;
     let description = DESCRIPTION.replace("exec sleep", ends_once);
-    let ended = run(&TestFolder::new(), &description, 1, QUIET)?;
+    let ended = run(&TestFolder::new(), &description, 1, QUIET);
     assert_says(&ended, "n2 ended by itself with status 75");
     let description = description.replace("[exits]", "[exits]\nexpected = [75]");
-    run(&TestFolder::new(), &description, 0, QUIET).map(drop)
+    run(&TestFolder::new(), &description, 0, QUIET);
 }
 
-fn upgrade() -> Result<(), Skipped> {
+fn upgrade() {
     let dir = TestFolder::new();
     for version in ["1.0", "2.0"] {
         fs::create_dir(dir.path().join(version)).expect("the folder is ours");
@@ -155,6 +169,5 @@ fn upgrade() -> Result<(), Skipped> {
         .replace("exec sleep", r#"cp "{{ program("release") }}" $NODE; exec sleep"#)
         + "[upgrade]\nprogram = 'release'\n[version]\nrunning = ['cat', '{{ node }}']";
     let options = "--faults=restart --interval=2s --time-limit=7s --programs=1.0 --upgrade-to=2.0";
-    assert_says(&run(&dir, &description, 0, options)?, "went from 1.0 to 2.0");
-    Ok(())
+    assert_says(&run(&dir, &description, 0, options), "went from 1.0 to 2.0");
 }

@@ -3,12 +3,10 @@
 
 use std::fs;
 
-use libtest_mimic::Trial;
+use test_runner::Requirement::{Fuse, SealedWorld};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
-use crate::common::suite::{self, Outcome};
-use crate::sealed::skip_if_forbidden;
+use crate::binary::{Ended, TestFolder};
 
 /// Most seeds that are tried for a bug that only some torn states show.
 const SEEDS_MAX: u64 = 15;
@@ -55,20 +53,29 @@ const CASES: &[Case] = &[
     ("real", "msync-range", "ext4", Faults::PowerLoss),
 ];
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("disk_bugs::a_race_around_a_sync_is_found", a_race_around_a_sync_is_found),
-    ("disk_bugs::crash_points_tear_writes", crash_points_tear_writes),
-    ("disk_bugs::sealed_peers_hear_nothing", || peers_hear_nothing("sealed")),
-    ("disk_bugs::real_peers_hear_nothing", || peers_hear_nothing("real")),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "disk_bugs::a_race_around_a_sync_is_found",
+            &[SealedWorld],
+            a_race_around_a_sync_is_found,
+        ),
+        Test::new("disk_bugs::crash_points_tear_writes", &[SealedWorld], crash_points_tear_writes),
+        Test::new("disk_bugs::sealed_peers_hear_nothing", &[SealedWorld], || {
+            peers_hear_nothing("sealed")
+        }),
+        Test::new("disk_bugs::real_peers_hear_nothing", &[Fuse], || peers_hear_nothing("real")),
+    ]
+}
 
-pub(crate) fn trials() -> impl Iterator<Item = Trial> {
-    CASES.iter().map(|case| {
-        suite::trial(&format!("disk_bugs::{}::{}", case.0, case.1), move || match find(case) {
-            Ok(()) => Outcome::Passed,
-            Err(Skipped(reason)) => Outcome::Skipped(reason),
-        })
-    })
+/// One test for each bug in each of its worlds.
+pub(crate) fn tests_of_cases() -> Vec<Test> {
+    let test = |case: &'static Case| {
+        let &(world, bug, ..) = case;
+        let requirement = if world == "sealed" { SealedWorld } else { Fuse };
+        Test::new(&format!("disk_bugs::{world}::{bug}"), &[requirement], || find(case))
+    };
+    CASES.iter().map(test).collect()
 }
 
 fn step(at: u32, length: u32, fault: &str, variant: &str) -> String {
@@ -114,11 +121,7 @@ pub(crate) fn write_saver(dir: &TestFolder, server: [&str; 2], more: &str) {
 }
 
 /// Runs the server in a folder of its own.
-fn run(
-    server: [&str; 2],
-    (seconds, steps): (u32, String),
-    options: &str,
-) -> Result<(Ended, TestFolder), Skipped> {
+fn run(server: [&str; 2], (seconds, steps): (u32, String), options: &str) -> (Ended, TestFolder) {
     let dir = TestFolder::new();
     write_saver(&dir, server, "");
     fs::write(dir.path().join("given.toml"), format!("format = 1\n{steps}"))
@@ -127,15 +130,11 @@ fn run(
         "--scenario=given.toml --adapter=saver.toml --workload=set --nodes=1 --keys=1 --rate=100 \
          --time-limit={seconds}s --recovery-limit=10s {options}"
     );
-    let ended = dir.run(&arguments.split(' ').collect::<Vec<_>>()).unless_skipped()?;
-    skip_if_forbidden(&ended.stderr)?;
-    match ended.stderr.lines().find(|line| line.starts_with("disk faults will be skipped")) {
-        Some(reason) => Err(Skipped(reason.to_owned())),
-        None => Ok((ended, dir)),
-    }
+    let ended = dir.run(&arguments.split(' ').collect::<Vec<_>>());
+    (ended, dir)
 }
 
-fn find(&(world, bug, model, faults): &Case) -> Result<(), Skipped> {
+fn find(&(world, bug, model, faults): &Case) {
     let run = |state, model, seed| {
         run(
             [bug, state],
@@ -145,7 +144,7 @@ fn find(&(world, bug, model, faults): &Case) -> Result<(), Skipped> {
     };
     let mut seed = 1;
     let (found, dir) = loop {
-        let (ended, dir) = run("broken", model, seed)?;
+        let (ended, dir) = run("broken", model, seed);
         if ended.code() != Some(0) || !matches!(faults, Faults::At(_)) || seed == SEEDS_MAX {
             break (ended, dir);
         }
@@ -168,45 +167,42 @@ fn find(&(world, bug, model, faults): &Case) -> Result<(), Skipped> {
     assert!(!report.contains("data/settings"), "the files of the harness are durable");
     assert!(dir.only_run().text("scenario.toml").contains(&format!("disk-model = \"{model}\"")));
 
-    run("repaired", "posix", seed)?.0.assert_code(0);
+    run("repaired", "posix", seed).0.assert_code(0);
     // Only the harsher model shows some bugs, and the repair holds under both.
     let state = if model == "posix" { "broken" } else { "repaired" };
     if world == "sealed" {
-        run(state, "ext4", seed)?.0.assert_code(0);
+        run(state, "ext4", seed).0.assert_code(0);
     }
-    Ok(())
 }
 
 /// The server reads its count, writes there, syncs, and raises the count, all without a lock.
-fn a_race_around_a_sync_is_found() -> Result<(), Skipped> {
+fn a_race_around_a_sync_is_found() {
     for seed in 1..=5 {
         for (state, code) in [("broken", 1), ("repaired", 0)] {
             let options = format!("--world=sealed --seed={seed} --rate=500 --time-limit=2s");
-            run(["race", state], Faults::None.plan(), &options)?.0.assert_code(code);
+            run(["race", state], Faults::None.plan(), &options).0.assert_code(code);
         }
     }
-    Ok(())
 }
 
 /// Only a torn state shows this bug.
-fn crash_points_tear_writes() -> Result<(), Skipped> {
+fn crash_points_tear_writes() {
     let options = "--world=sealed --seed=1 --disk-model=posix";
-    let (ended, dir) = run(["tail", "broken"], Faults::None.plan(), options)?;
+    let (ended, dir) = run(["tail", "broken"], Faults::None.plan(), options);
     ended.assert_code(0);
     let searched = dir.run(&["crash-points", dir.only_run().path(), "--findings=1"]);
     searched.assert_code(1);
     for text in [", torn: ", "it may need the disk model posix: an append left"] {
         assert!(searched.stdout.contains(text), "{}", searched.stdout);
     }
-    Ok(())
 }
 
 /// A kill closes the connections of a node at once, and a power loss does not.
-fn peers_hear_nothing(world: &str) -> Result<(), Skipped> {
+fn peers_hear_nothing(world: &str) {
     for fault in ["kill", "power-loss"] {
         let options = format!("--world={world} --seed=1 --nodes=3 --rate=20");
         let plan = (6, step(1000, 2000, fault, "one"));
-        let (ended, dir) = run(["missing-sync", "repaired"], plan, &options)?;
+        let (ended, dir) = run(["missing-sync", "repaired"], plan, &options);
         ended.assert_code(0);
         let folder = dir.only_run();
         let target = folder.installed(fault)[0]["targets"][0].to_string();
@@ -217,5 +213,4 @@ fn peers_hear_nothing(world: &str) -> Result<(), Skipped> {
         let silence = line.and_then(|line| line.trim_end_matches(" ms").parse::<u64>().ok());
         assert_eq!(silence.map(|silence| silence > 1500), Some(fault == "power-loss"), "{log}");
     }
-    Ok(())
 }

@@ -2,20 +2,52 @@
 
 use std::fs;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
+use test_runner::Requirement::{Namespaces, Python};
+use test_runner::Test;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("doctor::the_example_works", the_example_works),
-    ("doctor::a_built_in_system_works", a_built_in_system_works),
-    ("doctor::mistakes_of_the_file_are_named", mistakes_of_the_file_are_named),
-    ("doctor::mistakes_of_the_start_are_named", mistakes_of_the_start_are_named),
-    ("doctor::mistakes_of_the_client_are_named", mistakes_of_the_client_are_named),
-    ("doctor::mistakes_of_operations_are_named", mistakes_of_operations_are_named),
-    ("doctor::mistakes_of_restarts_are_named", mistakes_of_restarts_are_named),
-    ("doctor::mistakes_of_commands_are_named", mistakes_of_commands_are_named),
-    ("doctor::an_interrupted_doctor_reports_no_success", an_interrupted_doctor_reports_no_success),
-];
+use crate::binary::{Ended, TestFolder};
+
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("doctor::the_example_works", &[Python], the_example_works),
+        Test::new("doctor::a_built_in_system_works", &[Namespaces], a_built_in_system_works),
+        Test::new(
+            "doctor::mistakes_of_the_file_are_named",
+            &[Python],
+            mistakes_of_the_file_are_named,
+        ),
+        Test::new(
+            "doctor::mistakes_of_the_start_are_named",
+            &[Python],
+            mistakes_of_the_start_are_named,
+        ),
+        Test::new(
+            "doctor::mistakes_of_the_client_are_named",
+            &[Python],
+            mistakes_of_the_client_are_named,
+        ),
+        Test::new(
+            "doctor::mistakes_of_operations_are_named",
+            &[Python],
+            mistakes_of_operations_are_named,
+        ),
+        Test::new(
+            "doctor::mistakes_of_restarts_are_named",
+            &[Python],
+            mistakes_of_restarts_are_named,
+        ),
+        Test::new(
+            "doctor::mistakes_of_commands_are_named",
+            &[Python],
+            mistakes_of_commands_are_named,
+        ),
+        Test::new(
+            "doctor::an_interrupted_doctor_reports_no_success",
+            &[Python],
+            an_interrupted_doctor_reports_no_success,
+        ),
+    ]
+}
 
 const ADAPTER: &str = "adapter.toml";
 const CLIENT: &str = "client.py";
@@ -27,9 +59,9 @@ type Edit<'a> = (&'a str, &'a str, &'a str);
 /// For clusters that never serve.
 const SHORT_START: Edit = (ADAPTER, "[node]\n", "[node]\nstart-timeout = \"8s\"\n");
 
-fn edited_example(edits: &[Edit]) -> Result<TestFolder, Skipped> {
+fn edited_example(edits: &[Edit]) -> TestFolder {
     let dir = TestFolder::new();
-    dir.expect_run(0, &["init"])?;
+    dir.expect_run(0, &["init"]);
     for (file, old, new) in edits {
         let path = dir.path().join(file);
         let text = fs::read_to_string(&path).expect("init wrote it");
@@ -37,7 +69,7 @@ fn edited_example(edits: &[Edit]) -> Result<TestFolder, Skipped> {
         let text = if old.is_empty() { text + new } else { text.replacen(old, new, 1) };
         fs::write(path, text).expect("the folder is ours");
     }
-    Ok(dir)
+    dir
 }
 
 /// The parts whose entries begin with this word.
@@ -48,22 +80,21 @@ fn parts<'a>(ended: &'a Ended, state: &str) -> Vec<&'a str> {
 
 /// Checks that exactly these parts fail, with these texts.
 #[track_caller]
-fn check(edits: &[Edit], failed: &[&str], texts: &[&str]) -> Result<Ended, Skipped> {
-    let dir = edited_example(edits)?;
+fn check(edits: &[Edit], failed: &[&str], texts: &[&str]) -> Ended {
+    let dir = edited_example(edits);
     let code = if failed == ["file"] { 254 } else { 1 };
-    let ended =
-        dir.expect_run(code, &["doctor", "--adapter", ADAPTER, "--workload", "register"])?;
+    let ended = dir.expect_run(code, &["doctor", "--adapter", ADAPTER, "--workload", "register"]);
     assert_eq!(parts(&ended, "FAILED"), failed, "{}", ended.stdout);
     for text in texts {
         assert!(ended.stdout.contains(text), "{text:?} in {}", ended.stdout);
     }
     dir.assert_nothing_runs();
-    Ok(ended)
+    ended
 }
 
-fn the_example_works() -> Result<(), Skipped> {
-    let dir = edited_example(&[])?;
-    let ended = dir.expect_run(0, &["doctor", "--adapter", ADAPTER])?;
+fn the_example_works() {
+    let dir = edited_example(&[]);
+    let ended = dir.expect_run(0, &["doctor", "--adapter", ADAPTER]);
     let passed = parts(&ended, "ok");
     for part in ["node.start", "leader", "workload register", "workload session", "node.restart"] {
         assert!(passed.contains(&part), "{part} in {}", ended.stdout);
@@ -71,68 +102,61 @@ fn the_example_works() -> Result<(), Skipped> {
     assert!(parts(&ended, "absent").contains(&"operators.members"), "{}", ended.stdout);
     assert!(ended.stdout.contains("the faults membership and wipe"), "{}", ended.stdout);
     assert!(dir.runs().is_empty());
-    Ok(())
 }
 
-fn a_built_in_system_works() -> Result<(), Skipped> {
+fn a_built_in_system_works() {
     let arguments =
         ["doctor", "--system", "store", "--workload=revisions", "--platform=namespaces"];
-    let ended = TestFolder::new().expect_run(0, &arguments)?;
+    let ended = TestFolder::new().expect_run(0, &arguments);
     let passed = parts(&ended, "ok");
     for command in ["snapshot", "transfer", "members", "demote", "promote", "remove", "add"] {
         assert!(passed.contains(&format!("operators.{command}").as_str()), "{}", ended.stdout);
     }
     assert!(passed.contains(&"replica.digest"), "{}", ended.stdout);
-    Ok(())
 }
 
-fn mistakes_of_the_file_are_named() -> Result<(), Skipped> {
-    check(&[(ADAPTER, "own-ports", "own-port")], &["file"], &["own-port", "line "])?;
+fn mistakes_of_the_file_are_named() {
+    check(&[(ADAPTER, "own-ports", "own-port")], &["file"], &["own-port", "line "]);
     let version = "[version]\ncommand = [\"echo\", \"1.2\"]\nleast = \"2.0\"\n";
-    check(&[(ADAPTER, "", version)], &["version"], &["2.0", "1.2"])?;
-    Ok(())
+    check(&[(ADAPTER, "", version)], &["version"], &["2.0", "1.2"]);
 }
 
-fn mistakes_of_the_start_are_named() -> Result<(), Skipped> {
+fn mistakes_of_the_start_are_named() {
     let missing_module = (STORE, "import json\n", "import json, no_such_library\n");
-    check(&[missing_module], &["node.start"], &["ended with status 1", "no_such_library"])?;
+    check(&[missing_module], &["node.start"], &["ended with status 1", "no_such_library"]);
     let other_port = (ADAPTER, "\"{{ address }}\"", "\"{{ ip }}:{{ port + 1 }}\"");
-    check(&[SHORT_START, other_port], &["node.start"], &["nothing listens on", "serving on"])?;
+    check(&[SHORT_START, other_port], &["node.start"], &["nothing listens on", "serving on"]);
     let init = "[cluster]\ninit = [\"sh\", \"-c\", \"echo no $0 >&2; exit 3\", \"quorum\"]\n";
-    check(&[SHORT_START, (ADAPTER, "", init)], &["cluster.init"], &["no quorum"])?;
-    Ok(())
+    check(&[SHORT_START, (ADAPTER, "", init)], &["cluster.init"], &["no quorum"]);
 }
 
-fn mistakes_of_the_client_are_named() -> Result<(), Skipped> {
+fn mistakes_of_the_client_are_named() {
     let missing_module = (CLIENT, "import json\n", "import json, no_such_driver\n");
-    let ended = check(&[SHORT_START, missing_module], &["client open"], &["no_such_driver"])?;
+    let ended = check(&[SHORT_START, missing_module], &["client open"], &["no_such_driver"]);
     assert_eq!(ended.stderr, "");
     let no_status = (CLIENT, "reply = node.call(\"role\")", "reply = {\"type\": \"fine\"}");
-    check(&[SHORT_START, no_status], &["client status"], &["fine"])?;
-    check(&[SHORT_START, (CLIENT, "== \"primary\"", "== \"master\"")], &["leader"], &["leads"])?;
-    Ok(())
+    check(&[SHORT_START, no_status], &["client status"], &["fine"]);
+    check(&[SHORT_START, (CLIENT, "== \"primary\"", "== \"master\"")], &["leader"], &["leads"]);
 }
 
-fn mistakes_of_operations_are_named() -> Result<(), Skipped> {
+fn mistakes_of_operations_are_named() {
     let no_cas = (CLIENT, "function == \"cas\"", "function == \"swap\"");
-    check(&[no_cas], &["workload register"], &["no `cas` succeeded", "unknown function cas"])?;
+    check(&[no_cas], &["workload register"], &["no `cas` succeeded", "unknown function cas"]);
     let read = "        # A read has no effect";
     let as_text = format!("        reply[\"value\"] = str(reply[\"value\"])\n{read}");
-    check(&[(CLIENT, read, &as_text)], &["workload register"], &["read null gave \""])?;
-    Ok(())
+    check(&[(CLIENT, read, &as_text)], &["workload register"], &["read null gave \""]);
 }
 
-fn mistakes_of_restarts_are_named() -> Result<(), Skipped> {
+fn mistakes_of_restarts_are_named() {
     let lock = "        self.lock = threading.Lock()\n";
     let lock_file = format!("{lock}        os.mkdir(folder + \"/lock\")\n");
-    check(&[(STORE, lock, &lock_file)], &["node.restart"], &["File exists"])?;
-    check(&[(STORE, "os._exit(0)", "os._exit(7)")], &["exits.shutdown"], &["`shutdown = 7`"])?;
+    check(&[(STORE, lock, &lock_file)], &["node.restart"], &["File exists"]);
+    check(&[(STORE, "os._exit(0)", "os._exit(7)")], &["exits.shutdown"], &["`shutdown = 7`"]);
     let fatal = "[logs]\nfatal = ['serving on .* as proxy']\n";
-    check(&[(ADAPTER, "", fatal)], &["logs"], &["as proxy"])?;
-    Ok(())
+    check(&[(ADAPTER, "", fatal)], &["logs"], &["as proxy"]);
 }
 
-fn mistakes_of_commands_are_named() -> Result<(), Skipped> {
+fn mistakes_of_commands_are_named() {
     let commands = r#"
         [upgrade]
         program = "python3"
@@ -159,7 +183,7 @@ fn mistakes_of_commands_are_named() -> Result<(), Skipped> {
         "operators.remove",
     ];
     let texts = ["no banner", "no space", "no other node than n1 leads", "n3 is no member"];
-    let ended = check(&[(ADAPTER, "", commands)], &failed, &texts)?;
+    let ended = check(&[(ADAPTER, "", commands)], &failed, &texts);
     for part in ["operators.members", "fault harmless"] {
         assert!(parts(&ended, "ok").contains(&part), "{part} in {}", ended.stdout);
     }
@@ -169,13 +193,12 @@ fn mistakes_of_commands_are_named() -> Result<(), Skipped> {
         install = ["true"]
         heal = ["sh", "-c", "echo no $0; exit 1", "way back"]
     "#;
-    check(&[(ADAPTER, "", lasting)], &["fault lasting"], &["fault.heal", "no way back"])?;
-    Ok(())
+    check(&[(ADAPTER, "", lasting)], &["fault lasting"], &["fault.heal", "no way back"]);
 }
 
-fn an_interrupted_doctor_reports_no_success() -> Result<(), Skipped> {
+fn an_interrupted_doctor_reports_no_success() {
     let never_ends = "[cluster]\ninit = [\"sh\", \"-c\", \"touch began; exit 1\"]\n";
-    let dir = edited_example(&[(ADAPTER, "", never_ends)])?;
+    let dir = edited_example(&[(ADAPTER, "", never_ends)]);
     let running = dir.start(&["doctor", "--adapter", ADAPTER]);
     crate::common::witness::eventually("the nodes start", || dir.path().join("began").exists());
     running.interrupt();
@@ -183,5 +206,4 @@ fn an_interrupted_doctor_reports_no_success() -> Result<(), Skipped> {
     ended.assert_code(2);
     assert!(ended.stdout.contains("stopped before all parts"), "{}", ended.stdout);
     dir.assert_nothing_runs();
-    Ok(())
 }

@@ -6,16 +6,23 @@ use std::fs;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use test_runner::Requirement::Namespaces;
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Running, Skipped, TestFolder};
+use crate::binary::{Running, TestFolder};
 use crate::common::witness::{children, eventually};
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("ended::outer_process_of_namespaces", || killed("namespaces", outer)),
-    ("ended::inner_process_of_namespaces", || killed("namespaces", inner)),
-    ("ended::process_of_loopback", || killed("loopback", outer)),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("ended::outer_process_of_namespaces", &[Namespaces], || {
+            killed("namespaces", outer)
+        }),
+        Test::new("ended::inner_process_of_namespaces", &[Namespaces], || {
+            killed("namespaces", inner)
+        }),
+        Test::new("ended::process_of_loopback", &[], || killed("loopback", outer)),
+    ]
+}
 
 /// The process that was started.
 fn outer(running: &Running<'_>) -> Pid {
@@ -37,12 +44,12 @@ fn mounts_and_devices() -> BTreeSet<String> {
     mounts.lines().map(str::to_owned).chain(devices).collect()
 }
 
-fn killed(platform: &str, victim: fn(&Running<'_>) -> Pid) -> Result<(), Skipped> {
+fn killed(platform: &str, victim: fn(&Running<'_>) -> Pid) {
     let before = mounts_and_devices();
     let dir = TestFolder::new();
     let options = ["--nodes", "3", "--time-limit", "60s", "--interval", "10s"];
     let options = [&options[..], &["--platform", platform]].concat();
-    let mut running = dir.start(&options).await_operations()?;
+    let mut running = dir.start(&options).await_operations();
     running.await_stderr("fault: partition");
     assert!(dir.nodes().len() >= 3, "{:?}", dir.nodes());
     kill(victim(&running), Signal::SIGKILL).expect("it runs");
@@ -57,9 +64,9 @@ fn killed(platform: &str, victim: fn(&Running<'_>) -> Pid) -> Result<(), Skipped
     let mut text = fs::read_to_string(&history).expect("it is there");
     text.push_str("{\"index\":");
     fs::write(&history, text).expect("it is ours");
-    let check = dir.expect_run(0, &["check", run.path()])?;
+    let check = dir.expect_run(0, &["check", run.path()]);
     assert!(check.stderr.contains("is truncated and was left out"), "{}", check.stderr);
-    let report = dir.expect_run(255, &["report", run.path()])?;
+    let report = dir.expect_run(255, &["report", run.path()]);
     let failure = "the harness was killed during the run";
     assert!(report.stdout.contains(failure), "{}", report.stdout);
     assert!(run.text("report.html").contains(failure));
@@ -70,5 +77,4 @@ fn killed(platform: &str, victim: fn(&Running<'_>) -> Pid) -> Result<(), Skipped
         (&linearizable["name"], &linearizable["verdict"]),
         (&"linearizable".into(), &"valid".into())
     );
-    Ok(())
 }

@@ -5,33 +5,58 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
+use test_runner::Requirement::{Etcd, SealedWorld};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
+use crate::binary::{Ended, TestFolder};
 use crate::disk_bugs::write_saver;
 use crate::run_folder::RunFolder;
-use crate::sealed::skip_if_forbidden;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("events::a_run_is_the_same_up_to_its_strike", a_run_is_the_same_up_to_its_strike),
-    ("events::every_kind_of_event_begins_a_fault", every_kind_of_event_begins_a_fault),
-    ("events::a_step_that_cannot_work_says_why", a_step_that_cannot_work_says_why),
-    ("events::a_search_finds_a_short_window", a_search_finds_a_short_window_and_names_its_code),
-    ("events::an_ending_shows_lost_data", an_ending_shows_lost_data),
-    ("events::a_sealed_node_can_lose_a_folder", a_sealed_node_can_lose_a_folder),
-    ("events::each_node_leads_and_one_only_reads", each_node_leads_and_one_only_reads),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "events::a_run_is_the_same_up_to_its_strike",
+            &[SealedWorld, Etcd],
+            a_run_is_the_same_up_to_its_strike,
+        ),
+        Test::new(
+            "events::every_kind_of_event_begins_a_fault",
+            &[SealedWorld],
+            every_kind_of_event_begins_a_fault,
+        ),
+        Test::new(
+            "events::a_step_that_cannot_work_says_why",
+            &[SealedWorld],
+            a_step_that_cannot_work_says_why,
+        ),
+        Test::new(
+            "events::a_search_finds_a_short_window",
+            &[SealedWorld],
+            a_search_finds_a_short_window_and_names_its_code,
+        ),
+        Test::new("events::an_ending_shows_lost_data", &[SealedWorld], an_ending_shows_lost_data),
+        Test::new(
+            "events::a_sealed_node_can_lose_a_folder",
+            &[SealedWorld],
+            a_sealed_node_can_lose_a_folder,
+        ),
+        Test::new(
+            "events::each_node_leads_and_one_only_reads",
+            &[SealedWorld],
+            each_node_leads_and_one_only_reads,
+        ),
+    ]
+}
 
 const STORE: &str = "--world=sealed --nodes=3 --seed=7 --rate=30 --faults=none";
 
 /// Makes a run with these options and steps, in a folder of its own.
-fn run(options: &str, steps: &[&str], code: i32) -> Result<(TestFolder, Ended), Skipped> {
+fn run(options: &str, steps: &[&str], code: i32) -> (TestFolder, Ended) {
     let dir = TestFolder::new();
     let steps = steps.iter().flat_map(|step| ["--step", step]);
     let ended = dir.run(&Vec::from_iter(options.split(' ').chain(steps)));
-    skip_if_forbidden(&ended.stderr)?;
     ended.assert_code(code);
-    Ok((dir, ended))
+    (dir, ended)
 }
 
 fn history(run: &RunFolder) -> Vec<Value> {
@@ -40,26 +65,24 @@ fn history(run: &RunFolder) -> Vec<Value> {
 }
 
 /// Debian's etcd has no ELF symbols.
-fn a_run_is_the_same_up_to_its_strike() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+fn a_run_is_the_same_up_to_its_strike() {
     let options = format!("{STORE} --system=etcd --time-limit=5s --snapshot-entries=30");
-    let (plain, _) = run(&options, &[], 0)?;
-    let (observed, _) = run(&format!("{options} --observe={{}}"), &[], 0)?;
+    let (plain, _) = run(&options, &[], 0);
+    let (observed, _) = run(&format!("{options} --observe={{}}"), &[], 0);
     let calls = |dir: &TestFolder| dir.only_run().json("world.json")["hash"].clone();
     assert_eq!(calls(&plain), calls(&observed));
     let events = observed.only_run().json("events.json");
     assert!(events["calls"].as_array().expect("a list").len() > 1_000);
 
     let step = "1s for 300ms: kill one, before call: (*Snapshotter).save";
-    let (struck, _) = run(&options, &[step], 0)?;
+    let (struck, _) = run(&options, &[step], 0);
     let time = struck.only_run().installed("kill")[0]["installed_time"].as_u64();
     let [plain, struck] = [&plain, &struck].map(|dir| history(&dir.only_run()));
     let past = plain.partition_point(|event| event["time"].as_u64() < time);
     assert!(past > 40 && struck.starts_with(&plain[..past]) && struck != plain, "{past}");
-    Ok(())
 }
 
-fn every_kind_of_event_begins_a_fault() -> Result<(), Skipped> {
+fn every_kind_of_event_begins_a_fault() {
     let steps = [
         (
             "1s for 200ms: kill one, after create of n1: snapshot",
@@ -79,7 +102,7 @@ fn every_kind_of_event_begins_a_fault() -> Result<(), Skipped> {
         ("8s for 200ms: kill one, before call: Files::rename", "called server::snapshot"),
     ];
     let options = format!("{STORE} --time-limit=11s --snapshot-entries=5");
-    let (dir, _) = run(&options, &steps.map(|(step, _)| step), 0)?;
+    let (dir, _) = run(&options, &steps.map(|(step, _)| step), 0);
     let faults = dir.only_run().faults();
     for (step, part) in steps {
         let fits = |fault: &Value| {
@@ -89,13 +112,12 @@ fn every_kind_of_event_begins_a_fault() -> Result<(), Skipped> {
     }
     let again = dir.run(&["replay", dir.only_run().path()]);
     assert!(again.stdout.contains("system calls   the same"), "{}", again.stdout);
-    Ok(())
 }
 
-fn a_step_that_cannot_work_says_why() -> Result<(), Skipped> {
+fn a_step_that_cannot_work_says_why() {
     let options = format!("{STORE} --time-limit=2s");
     let steps = ["500ms for 200ms: kill one", "1s for 200ms: kill one, before call: Files::renam"];
-    let (_, missed) = run(&options, &steps, 2)?;
+    let (_, missed) = run(&options, &steps, 2);
     assert!(
         missed.stdout.contains("no program has this function; similar are"),
         "{}",
@@ -107,22 +129,20 @@ fn a_step_that_cannot_work_says_why() -> Result<(), Skipped> {
         ("1s for 1s: kill one, after sync of n4", "no node n4"),
         ("1s for 1s: kill one, after fsync", "is no event"),
     ] {
-        let (_, refused) = run(&options, &[step], 254)?;
+        let (_, refused) = run(&options, &[step], 254);
         assert!(refused.stderr.contains(part), "{}", refused.stderr);
     }
-    Ok(())
 }
 
 /// The server answers before its sync, so a power loss must come within a millisecond.
-fn a_search_finds_a_short_window_and_names_its_code() -> Result<(), Skipped> {
+fn a_search_finds_a_short_window_and_names_its_code() {
     let dir = TestFolder::new();
     let ranges =
         "hunt.options = { nodes = [1], faults = ['power-loss'], rate = [5], keys = [1] }\n";
     write_saver(&dir, ["early-answer", "broken"], ranges);
     let hunt =
-        "hunt --adapter=saver.toml --world=sealed --seed=1 --jobs=1 --findings=1 --budget=200s";
+        "hunt --adapter=saver.toml --world=sealed --seed=1 --jobs=1 --findings=1 --budget=10m";
     let ended = dir.run(&Vec::from_iter(hunt.split(' ')));
-    skip_if_forbidden(&ended.stderr)?;
     ended.assert_code(1);
     let (_, folder) = ended.stdout.rsplit_once("--continue ").expect("a command");
     let folder = Path::new(folder.trim());
@@ -140,28 +160,26 @@ fn a_search_finds_a_short_window_and_names_its_code() -> Result<(), Skipped> {
 
     let scenario = folder.join("findings/1.toml");
     let again = TestFolder::new();
-    again.expect_run(1, &["--scenario", &scenario.to_string_lossy()])?;
+    again.expect_run(1, &["--scenario", &scenario.to_string_lossy()]);
     let run = again.only_run();
-    again.expect_run(0, &["trace", run.path()])?;
+    again.expect_run(0, &["trace", run.path()]);
     assert!(run.text("report.html").contains("Without this fault the same run is"));
     let packets = fs::read(Path::new(run.path()).join("trace.pcap")).expect("it has packets");
     // The header of the file, that of a packet, and the first byte of IPv4.
     assert!(packets.len() > 1_000 && packets[24 + 16] == 0x45);
-    Ok(())
 }
 
 /// The store syncs nothing here.
-fn an_ending_shows_lost_data() -> Result<(), Skipped> {
+fn an_ending_shows_lost_data() {
     let options = format!("{STORE} --time-limit=3s --workload=set --fsync=off --ending=");
-    run(&format!("{options}restart"), &[], 0)?;
-    let (_, lost) = run(&format!("{options}power-loss"), &[], 1)?;
+    run(&format!("{options}restart"), &[], 0);
+    let (_, lost) = run(&format!("{options}power-loss"), &[], 1);
     assert!(lost.stdout.contains("lost"), "{}", lost.stdout);
-    Ok(())
 }
 
-fn each_node_leads_and_one_only_reads() -> Result<(), Skipped> {
+fn each_node_leads_and_one_only_reads() {
     let more = "--final-reads=each-leader --read-only-nodes=1 --compare-every=500ms";
-    let (dir, ended) = run(&format!("{STORE} --time-limit=3s {more}"), &[], 0)?;
+    let (dir, ended) = run(&format!("{STORE} --time-limit=3s {more}"), &[], 0);
     for part in ["under n1, n2 and n3 as leader", "comparisons showed no difference"] {
         assert!(ended.stdout.contains(part), "{}", ended.stdout);
     }
@@ -169,13 +187,12 @@ fn each_node_leads_and_one_only_reads() -> Result<(), Skipped> {
     let writes =
         |node: &str| history.iter().any(|event| event["node"] == node && event["f"] != "read");
     assert_eq!(["n1", "n2", "n3"].map(writes), [true, true, false]);
-    run(&format!("{STORE} --workload=lock --read-only-nodes=1"), &[], 254).map(drop)
+    run(&format!("{STORE} --workload=lock --read-only-nodes=1"), &[], 254);
 }
 
-fn a_sealed_node_can_lose_a_folder() -> Result<(), Skipped> {
+fn a_sealed_node_can_lose_a_folder() {
     let steps = ["2s for 5s: corrupt-file others-away, remove-folder"];
-    let (dir, _) = run(&format!("{STORE} --time-limit=12s"), &steps, 0)?;
+    let (dir, _) = run(&format!("{STORE} --time-limit=12s"), &steps, 0);
     let faults = dir.only_run().installed("corrupt-file");
     assert!(faults[0].to_string().contains("\"bytes\":null"), "{faults:?}");
-    Ok(())
 }

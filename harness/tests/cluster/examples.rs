@@ -4,40 +4,57 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use systems::Adapter;
+use test_runner::Requirement::{Clocks, Dqlite, MongoDb, Namespaces, Python, SealedWorld};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
+use crate::binary::{Ended, TestFolder};
 use crate::common::install;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("examples::every_description_can_be_read", every_description_can_be_read),
-    ("examples::a_maelstrom_program_is_judged", a_maelstrom_program_is_judged),
-    ("examples::a_maelstrom_counter_must_converge", a_maelstrom_counter_must_converge),
-];
-
-/// Tests that are ignored by default. `.ci/full` installs their servers and runs them.
-pub(crate) const FULL_TESTS: &[(&str, TestFn)] = &[
-    ("examples::dqlite_is_valid_under_faults", dqlite_is_valid_under_faults),
-    ("examples::mongodb_loses_writes_with_w_1_only", mongodb_loses_writes_with_w_1_only),
-    ("examples::mongodb_is_valid_under_operators", mongodb_is_valid_under_operators),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("examples::every_description_can_be_read", &[], every_description_can_be_read),
+        Test::new(
+            "examples::a_maelstrom_program_is_judged",
+            &[Python],
+            a_maelstrom_program_is_judged,
+        ),
+        Test::new(
+            "examples::a_maelstrom_counter_must_converge",
+            &[],
+            a_maelstrom_counter_must_converge,
+        ),
+        Test::new(
+            "examples::dqlite_is_valid_under_faults",
+            &[SealedWorld, Dqlite, Python],
+            dqlite_is_valid_under_faults,
+        )
+        .full_size(),
+        Test::new(
+            "examples::mongodb_loses_writes_with_w_1_only",
+            &[Namespaces, MongoDb],
+            mongodb_loses_writes_with_w_1_only,
+        )
+        .full_size(),
+        Test::new(
+            "examples::mongodb_is_valid_under_operators",
+            &[Namespaces, Clocks, MongoDb],
+            mongodb_is_valid_under_operators,
+        )
+        .full_size(),
+    ]
+}
 
 pub(crate) const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
 const MAELSTROM_NODE: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/maelstrom_node.py");
 
 /// Runs an example on three nodes. `options` has spaces between its words.
-fn run(
-    dir: &TestFolder,
-    example: &str,
-    options: &str,
-    variables: &[(&str, &str)],
-) -> Result<Ended, Skipped> {
+fn run(dir: &TestFolder, example: &str, options: &str, variables: &[(&str, &str)]) -> Ended {
     let adapter = format!("{EXAMPLES}/{example}/adapter.toml");
     let mut command = dir.command(&["--adapter", &adapter]);
     command.args("--nodes 3 --keys 1 --rate 40 --seed 1".split(' ').chain(options.split(' ')));
     command.envs(variables.iter().copied());
-    dir.start_command(command).wait().unless_skipped()
+    dir.start_command(command).wait()
 }
 
 #[track_caller]
@@ -55,7 +72,7 @@ fn assert_valid_under(dir: &TestFolder, ended: &Ended, faults: &str) {
     dir.assert_nothing_runs();
 }
 
-fn every_description_can_be_read() -> Result<(), Skipped> {
+fn every_description_can_be_read() {
     let entries = fs::read_dir(EXAMPLES).expect("the checkout has examples").flatten();
     let files = entries.map(|entry| entry.path().join("adapter.toml")).filter(|file| file.exists());
     let read = |file: PathBuf| Adapter::read(&file).unwrap_or_else(|error| panic!("{error}"));
@@ -63,26 +80,24 @@ fn every_description_can_be_read() -> Result<(), Skipped> {
     for name in ["dqlite", "maelstrom", "mongodb"] {
         assert!(names.iter().any(|other| other == name), "{name} in {names:?}");
     }
-    Ok(())
 }
 
 /// Runs the program `maelstrom_node.py`, which keeps its state in this service.
-fn run_maelstrom(dir: &TestFolder, service: &str, options: &str) -> Result<Ended, Skipped> {
+fn run_maelstrom(dir: &TestFolder, service: &str, options: &str) -> Ended {
     install(Path::new(MAELSTROM_NODE), &dir.path().join("maelstrom-node"));
     run(dir, "maelstrom", &format!("--programs . --settle 1s {options}"), &[("SERVICE", service)])
 }
 
-fn a_maelstrom_program_is_judged() -> Result<(), Skipped> {
+fn a_maelstrom_program_is_judged() {
     let dir = TestFolder::new();
-    let ended = run_maelstrom(&dir, "lin-kv", "--faults kill --time-limit 10s --interval 4s")?;
+    let ended = run_maelstrom(&dir, "lin-kv", "--faults kill --time-limit 10s --interval 4s");
     assert_valid_under(&dir, &ended, "kill");
 
-    let stale = run_maelstrom(&TestFolder::new(), "seq-kv", "--faults none --time-limit 4s")?;
+    let stale = run_maelstrom(&TestFolder::new(), "seq-kv", "--faults none --time-limit 4s");
     assert_invalid(&stale, "linearizable");
-    Ok(())
 }
 
-fn a_maelstrom_counter_must_converge() -> Result<(), Skipped> {
+fn a_maelstrom_counter_must_converge() {
     for (last_read, code) in [(-1, 0), (2, 1)] {
         let dir = TestFolder::new();
         let operations = [("add", 2), ("add", -3), ("read", 2), ("final-read", last_read)];
@@ -93,19 +108,15 @@ fn a_maelstrom_counter_must_converge() -> Result<(), Skipped> {
         });
         fs::write(dir.path().join("history.jsonl"), events.concat()).expect("the folder is ours");
         let model = format!("{EXAMPLES}/maelstrom/counter.jq");
-        dir.expect_run(code, &["check", "history.jsonl", "--model", &model])?;
+        dir.expect_run(code, &["check", "history.jsonl", "--model", &model]);
     }
-    Ok(())
 }
 
-fn dqlite_is_valid_under_faults() -> Result<(), Skipped> {
-    if platform::find_program("dqlite-demo".as_ref()).is_err() {
-        return Err(Skipped("dqlite-demo is missing; .ci/setup --full installs it".to_owned()));
-    }
+fn dqlite_is_valid_under_faults() {
     let dir = TestFolder::new();
     let faults = "partition,kill,transfer";
     let options = format!("--workload append --faults {faults} --program single --time-limit 40s");
-    let ended = run(&dir, "dqlite", &options, &[])?;
+    let ended = run(&dir, "dqlite", &options, &[]);
     assert_valid_under(&dir, &ended, faults);
     let dir = TestFolder::new();
     let faults = "partition,kill,power-loss";
@@ -113,46 +124,31 @@ fn dqlite_is_valid_under_faults() -> Result<(), Skipped> {
         "--world sealed --workload append --faults {faults} --program single \
          --time-limit 40s"
     );
-    let ended = run(&dir, "dqlite", &options, &[])?;
-    crate::sealed::skip_if_forbidden(&ended.stderr)?;
+    let ended = run(&dir, "dqlite", &options, &[]);
     assert_valid_under(&dir, &ended, faults);
-    Ok(())
-}
-
-/// The folder with a program that `.ci/setup --full` has installed.
-pub(crate) fn installed_tool(tool: &str, program: &str) -> Result<PathBuf, Skipped> {
-    let default = || std::env::home_dir().unwrap_or_default().join(".cache/breakwater-tools");
-    let tools = std::env::var_os("BREAKWATER_TOOLS").map_or_else(default, PathBuf::from);
-    let programs = tools.join(tool).join("bin");
-    match programs.join(program).exists() {
-        true => Ok(programs),
-        false => Err(Skipped(format!("{program} is missing; .ci/setup --full installs it"))),
-    }
 }
 
 /// Runs the MongoDB that `.ci/setup --full` has installed.
-fn run_mongodb(dir: &TestFolder, options: &str) -> Result<Ended, Skipped> {
-    let programs = installed_tool("mongodb", "mongod")?;
+fn run_mongodb(dir: &TestFolder, options: &str) -> Ended {
+    let programs = MongoDb.path().with_file_name("");
     std::os::unix::fs::symlink(programs, dir.path().join("bin")).expect("the folder is ours");
     run(dir, "mongodb", &format!("--programs bin --workload set {options}"), &[])
 }
 
-fn mongodb_loses_writes_with_w_1_only() -> Result<(), Skipped> {
-    let lossy = run_mongodb(&TestFolder::new(), "--scenario cut-off-leader --settings w=1")?;
+fn mongodb_loses_writes_with_w_1_only() {
+    let lossy = run_mongodb(&TestFolder::new(), "--scenario cut-off-leader --settings w=1");
     assert_invalid(&lossy, "set-full");
     assert!(lossy.stdout.contains("lost-element"), "{}", lossy.stdout);
 
     let dir = TestFolder::new();
-    let control = run_mongodb(&dir, "--scenario cut-off-leader")?;
+    let control = run_mongodb(&dir, "--scenario cut-off-leader");
     assert_valid_under(&dir, &control, "partition");
-    Ok(())
 }
 
-fn mongodb_is_valid_under_operators() -> Result<(), Skipped> {
+fn mongodb_is_valid_under_operators() {
     let dir = TestFolder::new();
     let faults = "membership,wipe,transfer,clock-jump";
     let options = format!("--faults {faults} --program single --interval 15s --time-limit 65s");
-    let ended = run_mongodb(&dir, &options)?;
+    let ended = run_mongodb(&dir, &options);
     assert_valid_under(&dir, &ended, faults);
-    Ok(())
 }

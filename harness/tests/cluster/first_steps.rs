@@ -1,35 +1,43 @@
-//! The first steps of a user: the README, `init`, the tutorial, and what the installed program says.
+//! The first steps of a user: the README, `init` and the tutorial.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::Path;
 
-use clap::ValueEnum;
-use harness::cli::Table;
+use test_runner::Requirement::{Go, Python, SealedWorld};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
+use crate::binary::{Ended, TestFolder};
 use crate::common::install;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("first_steps::the_quick_start_works", || the_quick_start_works(Length::Shortened)),
-    ("first_steps::your_own_system_works", || your_own_system_works(Length::Shortened)),
-    ("first_steps::the_tutorial_works", the_tutorial_works),
-    ("first_steps::init_overwrites_nothing", init_overwrites_nothing),
-    ("first_steps::the_client_in_go_works", || the_client_works("go", "go")),
-    ("first_steps::the_client_in_rust_works", || the_client_works("rust", "cargo")),
-    ("first_steps::printed_commands_of_run_work", printed_commands_of_run_work),
-    ("first_steps::manuals_have_the_installed_name", manuals_have_the_installed_name),
-    ("first_steps::help_and_hints_have_the_installed_name", help_and_hints_have_the_installed_name),
-    ("first_steps::no_source_has_a_fixed_program_name", no_source_has_a_fixed_program_name),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("first_steps::the_quick_start_works", &[], || {
+            the_quick_start_works(Length::Shortened)
+        }),
+        Test::new("first_steps::your_own_system_works", &[Python], || {
+            your_own_system_works(Length::Shortened)
+        }),
+        Test::new("first_steps::the_tutorial_works", &[SealedWorld, Python], the_tutorial_works),
+        Test::new("first_steps::init_overwrites_nothing", &[], init_overwrites_nothing),
+        Test::new("first_steps::the_client_in_go_works", &[Python, Go], || the_client_works("go")),
+        Test::new("first_steps::the_client_in_rust_works", &[Python], || the_client_works("rust")),
+        Test::new(
+            "first_steps::printed_commands_of_run_work",
+            &[SealedWorld],
+            printed_commands_of_run_work,
+        ),
+        Test::new("first_steps::the_quick_start_works_unchanged", &[], || {
+            the_quick_start_works(Length::Unchanged)
+        })
+        .full_size(),
+        Test::new("first_steps::your_own_system_works_unchanged", &[Python], || {
+            your_own_system_works(Length::Unchanged)
+        })
+        .full_size(),
+    ]
+}
 
-pub(crate) const FULL_TESTS: &[(&str, TestFn)] = &[
-    ("first_steps::the_quick_start_works_unchanged", || the_quick_start_works(Length::Unchanged)),
-    ("first_steps::your_own_system_works_unchanged", || your_own_system_works(Length::Unchanged)),
-];
-
-const CHECKOUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+pub(crate) const CHECKOUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const README: &str = include_str!("../../../README.md");
 const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 
@@ -113,12 +121,12 @@ const SHORTCUTS: &[Shortcut] = &[
 ];
 
 /// An empty folder for a user, and the program as `breakwater` on the PATH.
-struct Installed {
-    dir: TestFolder,
+pub(crate) struct Installed {
+    pub(crate) dir: TestFolder,
 }
 
 impl Installed {
-    fn new() -> Installed {
+    pub(crate) fn new() -> Installed {
         let dir = TestFolder::new();
         for folder in ["bin", "home"] {
             fs::create_dir(dir.path().join(folder)).expect("the folder is ours");
@@ -149,8 +157,7 @@ impl Installed {
         let mut shell = self.dir.command_of(Path::new("bash"), &["-c", line]);
         shell
             .current_dir(self.dir.path().join("home"))
-            // The Python of a version manager is a script, which is slow to start.
-            .env("PATH", format!("{}/bin:/usr/bin:{path}", self.dir.path().display()))
+            .env("PATH", format!("{}/bin:{path}", self.dir.path().display()))
             .env("CHECKOUT", CHECKOUT)
             .env("CARGO_NET_OFFLINE", "true")
             .env_remove("BREAKWATER_COMMAND")
@@ -160,13 +167,13 @@ impl Installed {
 
     /// Runs a line in a shell, which must end with this code.
     #[track_caller]
-    fn expect(&self, code: i32, line: &str) -> Result<Ended, Skipped> {
+    pub(crate) fn expect(&self, code: i32, line: &str) -> Ended {
         self.expect_one_of(&[code], line)
     }
 
     #[track_caller]
-    fn expect_one_of(&self, codes: &[i32], line: &str) -> Result<Ended, Skipped> {
-        let ended = self.run(line).unless_skipped()?;
+    fn expect_one_of(&self, codes: &[i32], line: &str) -> Ended {
+        let ended = self.run(line);
         assert!(
             ended.code().is_some_and(|code| codes.contains(&code)),
             "{line}\nended with {:?}, not {codes:?}\n{}\n{}",
@@ -174,22 +181,21 @@ impl Installed {
             ended.stdout,
             ended.stderr
         );
-        Ok(ended)
+        ended
     }
 
     /// Runs the commands of a page in their order.
-    fn follow(&self, steps: &[Step], length: Length) -> Result<(), Skipped> {
+    fn follow(&self, steps: &[Step], length: Length) {
         assert!(!steps.is_empty(), "the page has commands");
         for &Step { command, code } in steps {
             let shortcut = SHORTCUTS.iter().find(|shortcut| command.contains(shortcut.marker));
             let Some(shortcut) = shortcut.filter(|_| length == Length::Shortened) else {
-                self.expect(code, command)?;
+                self.expect(code, command);
                 continue;
             };
             let codes = if shortcut.has_any_verdict { vec![0, 1, 2] } else { vec![code] };
-            self.expect_one_of(&codes, &format!("{command} {}", shortcut.options))?;
+            self.expect_one_of(&codes, &format!("{command} {}", shortcut.options));
         }
-        Ok(())
     }
 }
 
@@ -250,63 +256,53 @@ fn readme_steps(place: Place) -> Vec<Step> {
     all.into_iter().filter(|step| place_of(step) == place).collect()
 }
 
-fn the_quick_start_works(length: Length) -> Result<(), Skipped> {
+fn the_quick_start_works(length: Length) {
     Installed::in_checkout().follow(&readme_steps(Place::Checkout), length)
 }
 
-fn your_own_system_works(length: Length) -> Result<(), Skipped> {
+fn your_own_system_works(length: Length) {
     Installed::new().follow(&readme_steps(Place::EmptyFolder), length)
 }
 
-fn the_tutorial_works() -> Result<(), Skipped> {
+fn the_tutorial_works() {
     let user = Installed::new();
-    // The tutorial needs a sealed world, and so namespaces.
-    let probe =
-        "doctor --adapter python-example --workload register --platform namespaces --out ..";
-    user.expect(0, &format!("breakwater {probe}"))?;
     let steps = steps(TUTORIAL, &["breakwater", "grep", "sed"]);
     let codes: Vec<i32> = steps.iter().map(|step| step.code).collect();
     assert!(codes.contains(&1) && codes.last() == Some(&0), "{codes:?}");
-    user.follow(&steps, Length::Unchanged)?;
+    user.follow(&steps, Length::Unchanged);
     let original = include_str!("../../examples/adapter/store.py");
     let bug = *code_blocks(TUTORIAL, "python").first().expect("the tutorial shows the bug");
     let repaired = fs::read_to_string(user.dir.path().join("home/store.py"));
     assert_eq!(repaired.expect("init wrote it"), original.replace(bug, ""));
-    Ok(())
 }
 
-fn init_overwrites_nothing() -> Result<(), Skipped> {
+fn init_overwrites_nothing() {
     let dir = TestFolder::new();
     fs::write(dir.path().join("store.py"), "mine").expect("the folder is ours");
-    let refused = dir.expect_run(254, &["init"])?;
+    let refused = dir.expect_run(254, &["init"]);
     assert!(refused.stderr.contains("store.py exists"), "{}", refused.stderr);
     assert_eq!(fs::read_to_string(dir.path().join("store.py")).expect("it stays"), "mine");
     assert!(!dir.path().join("adapter.toml").exists());
-    Ok(())
 }
 
 /// Follows the printed commands up to `doctor`, in a folder whose name a shell would split.
-fn the_client_works(language: &str, compiler: &str) -> Result<(), Skipped> {
-    if Command::new(compiler).arg("version").stdout(Stdio::null()).status().is_err() {
-        return Err(Skipped(format!("{compiler} is not installed")));
-    }
+fn the_client_works(language: &str) {
     let user = Installed::new();
-    let init = user.expect(0, &format!("breakwater init 'my system' --language {language}"))?;
+    let init = user.expect(0, &format!("breakwater init 'my system' --language {language}"));
     let next: Vec<&str> = init.stdout.lines().filter_map(|line| line.strip_prefix("  ")).collect();
     let [build, doctor, _hunt] = next[..] else { panic!("{}", init.stdout) };
-    let unbuilt = user.expect(254, doctor)?;
+    let unbuilt = user.expect(254, doctor);
     assert!(unbuilt.stdout.contains("client.run"), "{}", unbuilt.stdout);
-    user.expect(0, build)?;
-    user.expect(0, doctor)?;
-    Ok(())
+    user.expect(0, build);
+    user.expect(0, doctor);
 }
 
-fn printed_commands_of_run_work() -> Result<(), Skipped> {
+fn printed_commands_of_run_work() {
     let user = Installed::new();
     let scenario = "format = 1\n[options]\nnodes = 1\nrate = 20\ntime-limit = \"3s\"\n\
         fault-order = \"single\"\ncheck-time-budget = \"9s\"\n";
     fs::write(user.dir.path().join("home/short.toml"), scenario).expect("the folder is ours");
-    user.expect(0, "breakwater run --scenario short.toml --world sealed --seed 1 --runs 2")?;
+    user.expect(0, "breakwater run --scenario short.toml --world sealed --seed 1 --runs 2");
     let latest_run = || -> serde_json::Value {
         let text = fs::read(user.dir.path().join("home/results/latest/run.json"));
         serde_json::from_slice(&text.expect("a run was made")).expect("it is JSON")
@@ -316,153 +312,8 @@ fn printed_commands_of_run_work() -> Result<(), Skipped> {
     assert_eq!(first["options"]["check_time_budget"], "9s");
     let repeat = first["command"].as_str().expect("it is a text");
     assert!(repeat.starts_with("breakwater run "), "{repeat}");
-    user.expect(0, repeat)?;
+    user.expect(0, repeat);
     let second = latest_run();
     assert_ne!(second["run"], first["run"]);
     assert_eq!((&second["seed"], &second["nodes"]), (&first["seed"], &first["nodes"]));
-    Ok(())
-}
-
-fn manuals_have_the_installed_name() -> Result<(), Skipped> {
-    let user = Installed::new();
-    let complete = "source <(breakwater completions bash); COMP_WORDS=(breakwater run --fault-o); \
-        COMP_CWORD=2; _breakwater breakwater --fault-o run; echo \"${COMPREPLY[@]}\"";
-    let table = [
-        ("breakwater -h", "\n  breakwater run --system etcd"),
-        (complete, "--fault-order\n"),
-        ("breakwater man pages && cat pages/breakwater.1", "breakwater\\-hunt(1)"),
-        ("cat pages/breakwater-run.1", "\\-\\-time\\-limit"),
-        ("breakwater describe etcd", "\nprotocol = \"etcd\"\n"),
-    ];
-    for (line, text) in table {
-        let ended = user.expect(0, line)?;
-        assert!(ended.stdout.contains(text), "{text:?} in {}", ended.stdout);
-    }
-    let unknown = user.expect(254, "breakwater describe command")?;
-    assert!(unknown.stderr.contains("etcd"), "{}", unknown.stderr);
-    Ok(())
-}
-
-/// The subcommands of the program, each of which has a man page.
-fn subcommands(user: &Installed) -> Result<Vec<String>, Skipped> {
-    let pages = user.expect(0, "breakwater man pages && ls pages")?.stdout;
-    let names =
-        pages.lines().filter_map(|page| page.strip_prefix("breakwater-")?.strip_suffix(".1"));
-    let names: Vec<String> = names.map(str::to_owned).collect();
-    assert!(names.iter().any(|name| name == "doctor"), "{pages}");
-    Ok(names)
-}
-
-/// The commands in a text that call `harness` or `server`, which no package installs.
-fn calls_of_missing_programs(text: &str, subcommands: &[String]) -> Vec<String> {
-    const OF_SERVER: [&str; 6] = ["serve", "config", "ctl", "restore", "recover", "verify"];
-    // After these the name is a noun, a package, or the program that `exec` provides.
-    const NO_CALL_AFTER: [&str; 7] = ["the", "The", "a", "this", "-p", "--package", "--"];
-    let is_in_name = |sign: char| sign.is_alphanumeric() || "-_/.".contains(sign);
-    // Lines are joined, also those of strings and comments.
-    let text = text.replace("\\n", " ");
-    let words = text.split_whitespace().filter(|word| !["\\", "///", "#"].contains(word));
-    let words: Vec<&str> = words.collect();
-    let mut calls = Vec::new();
-    for (position, pair) in words.windows(2).enumerate() {
-        let program = pair[0].rsplit(|sign: char| !is_in_name(sign)).next().unwrap_or_default();
-        let argument = pair[1].split(|sign: char| !is_in_name(sign)).next().unwrap_or_default();
-        let argument = argument.trim_end_matches('.');
-        let is_call = match program {
-            "harness" => {
-                subcommands.iter().any(|name| name == argument)
-                    || argument.starts_with("--")
-                    || pair[1].starts_with("{}")
-            }
-            "server" => OF_SERVER.contains(&argument),
-            _ => false,
-        };
-        let before = words[..position].last().filter(|_| pair[0] == program);
-        let is_excused = before.is_some_and(|word| NO_CALL_AFTER.contains(word));
-        if is_call && !is_excused {
-            calls.push(pair.join(" "));
-        }
-    }
-    calls
-}
-
-fn help_and_hints_have_the_installed_name() -> Result<(), Skipped> {
-    let user = Installed::new();
-    let subcommands = subcommands(&user)?;
-    let mut lines = vec!["--help".to_owned()];
-    lines.extend(subcommands.iter().map(|name| format!("{name} --help")));
-    let tables = Table::value_variants().iter().filter_map(Table::to_possible_value);
-    lines.extend(tables.map(|table| format!("list {}", table.get_name())));
-    for table in ["faults", "scenarios"] {
-        let rows = user.expect(0, &format!("breakwater list {table}"))?.stdout;
-        let names = rows.lines().filter_map(|row| row.split(' ').next());
-        lines.extend(
-            names.filter(|name| !name.is_empty()).map(|name| format!("list {table} {name}")),
-        );
-    }
-    for line in lines {
-        let printed = user.expect(0, &format!("breakwater {line}"))?.stdout;
-        let calls = calls_of_missing_programs(&printed, &subcommands);
-        assert!(calls.is_empty(), "breakwater {line}: {calls:?}");
-    }
-
-    let description = "format = 2\nname = 'mine'\nworkloads = ['register']\n\
-        [promises]\nregister = 'none-such'\n[node]\nstart = ['true']\n[client]\nrun = ['true']\n";
-    fs::write(user.dir.path().join("home/mine.toml"), description).expect("the folder is ours");
-    for (variable, program) in [("", "breakwater"), ("BREAKWATER_COMMAND=./wrapper", "./wrapper")] {
-        let refused = user.expect(254, &format!("{variable} breakwater --adapter mine.toml"))?;
-        assert!(refused.stderr.contains(&format!("`{program} list models`")), "{}", refused.stderr);
-    }
-    Ok(())
-}
-
-/// The files below a folder whose texts can reach a user.
-fn sources(folder: &Path) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    for entry in fs::read_dir(folder).expect("the checkout is readable").flatten() {
-        let path = entry.path();
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let is_of_tests =
-            name.ends_with("tests") || name.ends_with("tests.rs") || name == "fixtures.rs";
-        if is_of_tests || ["target", "results"].contains(&name.as_str()) {
-            continue;
-        }
-        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            files.extend(sources(&path));
-        } else if [".rs", ".toml", ".py", ".go", ".sh"].iter().any(|ending| name.ends_with(ending))
-        {
-            files.push(path);
-        }
-    }
-    files
-}
-
-fn no_source_has_a_fixed_program_name() -> Result<(), Skipped> {
-    let subcommands = subcommands(&Installed::new())?;
-    let calls = |text: &str| calls_of_missing_programs(text, &subcommands);
-    for call in
-        ["see `harness \\\n doctor`", "x | harness check -", "\"harness {}\"", "(`server ctl`)"]
-    {
-        assert_eq!(calls(call).len(), 1, "{call}");
-    }
-    let mut found = Vec::new();
-    let folders = ["harness", "server", "workloads"].map(|name| Path::new(CHECKOUT).join(name));
-    for path in folders.iter().flat_map(|folder| sources(folder)) {
-        let text = fs::read_to_string(&path).expect("a source is text");
-        let begins_tests =
-            |line: &str| line.ends_with("mod tests {") || line.ends_with("mod fixtures {");
-        let code = text.lines().take_while(|line| !begins_tests(line));
-        // clap prints comments that begin with three slashes.
-        let is_comment = |line: &str| line.starts_with("//") && !line.starts_with("///");
-        let lines: Vec<&str> = code.filter(|line| !is_comment(line.trim_start())).collect();
-        for call in calls(&lines.join("\n")) {
-            found.push(format!("{}: {call}", path.display()));
-        }
-    }
-    assert!(
-        found.is_empty(),
-        "use `record::program::command`, or name only the subcommand:\n{}",
-        found.join("\n")
-    );
-    Ok(())
 }

@@ -7,19 +7,41 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
+use test_runner::Requirement::{Etcd, Fuse, Namespaces, OrdinaryUser, SealedWorld};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder, User};
+use crate::binary::{Ended, TestFolder};
 use crate::run_folder::RunFolder;
-use crate::sealed::skip_if_forbidden;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("images::the_settings_of_an_image_apply", the_settings_of_an_image_apply),
-    ("images::a_volume_loses_what_was_not_synced", a_volume_loses_what_was_not_synced),
-    ("images::a_replay_has_the_recorded_image", a_replay_has_the_recorded_image),
-    ("images::a_name_is_exported_once", a_name_is_exported_once),
-    ("images::a_replay_enters_the_image_of_the_harness", a_replay_enters_the_image_of_the_harness),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "images::the_settings_of_an_image_apply",
+            &[OrdinaryUser, SealedWorld],
+            the_settings_of_an_image_apply,
+        ),
+        Test::new(
+            "images::a_volume_loses_what_was_not_synced",
+            &[OrdinaryUser, SealedWorld, Fuse, Etcd],
+            a_volume_loses_what_was_not_synced,
+        ),
+        Test::new(
+            "images::a_replay_has_the_recorded_image",
+            &[OrdinaryUser, SealedWorld],
+            a_replay_has_the_recorded_image,
+        ),
+        Test::new(
+            "images::a_name_is_exported_once",
+            &[OrdinaryUser, Namespaces],
+            a_name_is_exported_once,
+        ),
+        Test::new(
+            "images::a_replay_enters_the_image_of_the_harness",
+            &[OrdinaryUser, SealedWorld],
+            a_replay_enters_the_image_of_the_harness,
+        ),
+    ]
+}
 
 /// Tells its surroundings, and counts its starts in the writable layer and in the volume.
 const ENTRYPOINT: &str = r#"#!/bin/sh
@@ -145,7 +167,7 @@ fn write_sleeper(path: &Path, version: &str) {
 }
 
 fn with_sleeper() -> TestFolder {
-    let dir = TestFolder::of(User::Ordinary);
+    let dir = TestFolder::new();
     write_sleeper(&dir.path().join("db.tar"), "v1");
     for (name, text) in [("adapter.toml", DESCRIPTION), ("client.sh", CLIENT)] {
         fs::write(dir.path().join(name), text).expect("the folder is ours");
@@ -153,27 +175,17 @@ fn with_sleeper() -> TestFolder {
     dir
 }
 
-fn run_with_cache(
-    dir: &TestFolder,
-    line: &str,
-    variables: &[(&str, &str)],
-) -> Result<Ended, Skipped> {
+fn run_with_cache(dir: &TestFolder, line: &str, variables: &[(&str, &str)]) -> Ended {
     let mut command = dir.command(&Vec::from_iter(line.split_whitespace()));
     command.env("BREAKWATER_IMAGE_CACHE", dir.path().join("cache")).envs(variables.iter().copied());
-    let ended = dir.start_command(command).wait().unless_skipped()?;
-    skip_if_forbidden(&ended.stderr).map(|()| ended)
+    dir.start_command(command).wait()
 }
 
 #[track_caller]
-fn expect(
-    dir: &TestFolder,
-    code: i32,
-    line: &str,
-    variables: &[(&str, &str)],
-) -> Result<Ended, Skipped> {
-    let ended = run_with_cache(dir, line, variables)?;
+fn expect(dir: &TestFolder, code: i32, line: &str, variables: &[(&str, &str)]) -> Ended {
+    let ended = run_with_cache(dir, line, variables);
     ended.assert_code(code);
-    Ok(ended)
+    ended
 }
 
 fn latest(dir: &TestFolder) -> RunFolder {
@@ -182,13 +194,13 @@ fn latest(dir: &TestFolder) -> RunFolder {
 
 const SHORT: &str = "--adapter adapter.toml --workload unique-ids --nodes 2 --keys 1 --concurrency 2 --rate 20 --seed 1 --platform namespaces";
 
-fn the_settings_of_an_image_apply() -> Result<(), Skipped> {
+fn the_settings_of_an_image_apply() {
     let dir = with_sleeper();
     write_sleeper(&dir.path().join("new.tar"), "v2");
     let restart = format!("{SHORT} --faults none --time-limit 3s --ending restart");
     for world in ["real", "sealed"] {
         for (upgrade, starts) in [("", "2/2"), ("--upgrade-to new.tar", "1/2")] {
-            expect(&dir, 0, &format!("{restart} --world {world} {upgrade}"), &[])?;
+            expect(&dir, 0, &format!("{restart} --world {world} {upgrade}"), &[]);
             let line =
                 "user=999 in=/srv home=/home/db of-image=yes own=n2 outer=none from=v1 host=n1";
             assert_eq!(
@@ -204,19 +216,16 @@ fn the_settings_of_an_image_apply() -> Result<(), Skipped> {
         DESCRIPTION.replace("env =", "entrypoint = [], start = ['python3'], env ="),
     )
     .expect("it is ours");
-    let missing = expect(&dir, 255, &restart, &[])?;
+    let missing = expect(&dir, 255, &restart, &[]);
     assert!(missing.stderr.contains("db.tar has no program \"python3\""), "{}", missing.stderr);
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn a_volume_loses_what_was_not_synced() -> Result<(), Skipped> {
-    if !Path::new("/usr/bin/etcd").exists() {
-        return Err(Skipped("there is no /usr/bin/etcd".to_owned()));
-    }
-    let dir = TestFolder::of(User::Ordinary);
+fn a_volume_loses_what_was_not_synced() {
+    let dir = TestFolder::new();
     let config = json!({"Entrypoint": ["etcd"], "Env": ["ETCD_DATA_DIR=/data/etcd"], "Volumes": {"/data": {}}});
-    write_image(&dir.path().join("etcd.tar"), vec![programs(&["/usr/bin/etcd"])], config);
+    let etcd = programs(&[&Etcd.path().to_string_lossy()]);
+    write_image(&dir.path().join("etcd.tar"), vec![etcd], config);
     let description = r#"
         format = 2
         settings.lazy.values = ["false", "true"]
@@ -228,24 +237,23 @@ fn a_volume_loses_what_was_not_synced() -> Result<(), Skipped> {
     "#;
     fs::write(dir.path().join("adapter.toml"), description).expect("the folder is ours");
     let run = "--adapter adapter.toml --nodes 1 --workload set --rate 20 --seed 1 --time-limit 3s --faults none --ending power-loss";
-    expect(&dir, 0, &format!("{run} --world sealed"), &[])?;
-    let replay = expect(&dir, 0, "replay results/latest", &[])?;
+    expect(&dir, 0, &format!("{run} --world sealed"), &[]);
+    let replay = expect(&dir, 0, "replay results/latest", &[]);
     assert!(replay.stdout.contains("system calls   the same"), "{}", replay.stdout);
     for world in ["sealed", "real --platform namespaces"] {
         // It loses writes, or does not serve again.
         let ended =
-            run_with_cache(&dir, &format!("{run} --settings lazy=true --world {world}"), &[])?;
+            run_with_cache(&dir, &format!("{run} --settings lazy=true --world {world}"), &[]);
         assert!(matches!(ended.code(), Some(1..=3)), "{ended:?}");
         let faults = latest(&dir).text("schedule.jsonl");
         assert!(faults.contains("volumes/data/etcd/member/wal"), "{faults}");
     }
-    Ok(())
 }
 
-fn a_replay_has_the_recorded_image() -> Result<(), Skipped> {
+fn a_replay_has_the_recorded_image() {
     let dir = with_sleeper();
     let first =
-        expect(&dir, 0, &format!("{SHORT} --faults none --time-limit 2s --world sealed"), &[])?;
+        expect(&dir, 0, &format!("{SHORT} --faults none --time-limit 2s --world sealed"), &[]);
     assert_eq!(first.stderr.matches("unpacking the image").count(), 1, "{}", first.stderr);
     let run = latest(&dir);
     let recorded = run.json("run.json")["options"]["description"]["images"].clone();
@@ -255,20 +263,19 @@ fn a_replay_has_the_recorded_image() -> Result<(), Skipped> {
 
     write_sleeper(&dir.path().join("db.tar"), "v2");
     let replay = format!("replay {}", run.path());
-    assert!(expect(&dir, 0, &replay, &[])?.stdout.contains("system calls   the same"));
-    expect(&dir, 0, &format!("--scenario {}/scenario.toml", run.path()), &[])?;
+    assert!(expect(&dir, 0, &replay, &[]).stdout.contains("system calls   the same"));
+    expect(&dir, 0, &format!("--scenario {}/scenario.toml", run.path()), &[]);
     assert!(
         latest(&dir).text("nodes/n1/log").contains("from=v2"),
         "a scenario tests the current image"
     );
 
     fs::remove_dir_all(dir.path().join("cache")).expect("the cache can be removed");
-    let refused = expect(&dir, 254, &replay, &[])?;
+    let refused = expect(&dir, 254, &replay, &[]);
     assert!(refused.stderr.contains(digest), "{}", refused.stderr);
-    Ok(())
 }
 
-fn a_name_is_exported_once() -> Result<(), Skipped> {
+fn a_name_is_exported_once() {
     let dir = with_sleeper();
     let docker = "#!/bin/sh\necho \"$1\" >>calls\ncase $* in *other*) echo no such image >&2; exit 1 ;; save*) /bin/cp db.tar \"$3\" ;; *) echo id ;; esac\n";
     fs::write(dir.path().join("docker.sh"), docker).expect("the folder is ours");
@@ -280,23 +287,22 @@ fn a_name_is_exported_once() -> Result<(), Skipped> {
         expect(&dir, code, &format!("{SHORT} --faults none --time-limit 1s"), &only_docker)
     };
     for _ in 0..2 {
-        with_name("db:1", 0)?;
+        with_name("db:1", 0);
     }
     assert_eq!(
         fs::read_to_string(dir.path().join("calls")).expect("it was called"),
         "image\nsave\nimage\n"
     );
-    let refused = with_name("other:1", 254)?;
+    let refused = with_name("other:1", 254);
     assert!(
         refused.stderr.contains("docker ended with status 1: no such image"),
         "{}",
         refused.stderr
     );
-    Ok(())
 }
 
 /// The image has only the files that the run has used. The description is gone from the machine.
-fn a_replay_enters_the_image_of_the_harness() -> Result<(), Skipped> {
+fn a_replay_enters_the_image_of_the_harness() {
     let dir = with_sleeper();
     let system = dir.path().join("system");
     fs::create_dir(&system).expect("the folder is ours");
@@ -307,7 +313,7 @@ fn a_replay_enters_the_image_of_the_harness() -> Result<(), Skipped> {
         "{} --faults none --time-limit 2s --world sealed",
         SHORT.replace("adapter.toml", "system/adapter.toml")
     );
-    expect(&dir, 0, &run, &[("BREAKWATER_HARNESS_IMAGE", "oci-archive:missing")])?;
+    expect(&dir, 0, &run, &[("BREAKWATER_HARNESS_IMAGE", "oci-archive:missing")]);
     let world = latest(&dir).json("world.json");
     let names = [&world["files"], &world["fingerprint"]["code"]]
         .map(|files| files.as_object().expect("a table").keys());
@@ -324,10 +330,9 @@ fn a_replay_enters_the_image_of_the_harness() -> Result<(), Skipped> {
         fs::remove_dir_all(folder).expect("the folder is ours");
     }
 
-    let refused = expect(&dir, 254, "replay results/latest", &[])?;
+    let refused = expect(&dir, 254, "replay results/latest", &[]);
     assert!(refused.stderr.contains("--harness-image"), "{}", refused.stderr);
-    let replay = expect(&dir, 0, "replay results/latest --harness-image harness.tar", &[])?;
+    let replay = expect(&dir, 0, "replay results/latest --harness-image harness.tar", &[]);
     assert_eq!(replay.stdout.matches("the same, byte for byte").count(), 3, "{}", replay.stdout);
     assert!(replay.stdout.contains("system calls   the same"), "{}", replay.stdout);
-    Ok(())
 }

@@ -5,29 +5,46 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
+use test_runner::Requirement::Namespaces;
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use crate::binary::TestFolder;
 use crate::common::witness;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("interrupted::the_first_heals_saves_and_judges", the_first_heals_saves_and_judges),
-    ("interrupted::the_first_frees_paused_clients", the_first_frees_paused_clients),
-    ("interrupted::the_second_ends_at_once_namespaces", || second("namespaces")),
-    ("interrupted::the_second_ends_at_once_loopback", || second("loopback")),
-    ("interrupted::nohup_survives_its_terminal", nohup_survives_its_terminal),
-    ("interrupted::no_further_run_is_started", no_further_run_is_started),
-    ("interrupted::a_search_ends_although_a_run_hangs", a_search_ends_although_a_run_hangs),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "interrupted::the_first_heals_saves_and_judges",
+            &[Namespaces],
+            the_first_heals_saves_and_judges,
+        ),
+        Test::new(
+            "interrupted::the_first_frees_paused_clients",
+            &[],
+            the_first_frees_paused_clients,
+        ),
+        Test::new("interrupted::the_second_ends_at_once_namespaces", &[Namespaces], || {
+            second("namespaces")
+        }),
+        Test::new("interrupted::the_second_ends_at_once_loopback", &[], || second("loopback")),
+        Test::new("interrupted::nohup_survives_its_terminal", &[], nohup_survives_its_terminal),
+        Test::new("interrupted::no_further_run_is_started", &[], no_further_run_is_started),
+        Test::new(
+            "interrupted::a_search_ends_although_a_run_hangs",
+            &[],
+            a_search_ends_although_a_run_hangs,
+        ),
+    ]
+}
 
 /// Longer than the period in which a repeated signal counts as an echo of the first.
 const SECOND_THOUGHTS: Duration = Duration::from_millis(200);
 
-fn the_first_heals_saves_and_judges() -> Result<(), Skipped> {
+fn the_first_heals_saves_and_judges() {
     let dir = TestFolder::new();
     let arguments =
         ["--nodes", "3", "--interval", "20s", "--time-limit", "60s", "--platform", "namespaces"];
-    let mut running = dir.start(&arguments).await_operations()?;
+    let mut running = dir.start(&arguments).await_operations();
     running.await_stderr("fault: partition");
     running.interrupt();
     let ended = running.wait();
@@ -42,30 +59,28 @@ fn the_first_heals_saves_and_judges() -> Result<(), Skipped> {
     assert_eq!(run.installed("partition").len(), 1, "healed, with evidence");
     let summary = results["summary"].as_str().expect("the summary is text");
     assert!(summary.contains("the run was stopped early"), "{summary}");
-    dir.expect_run(0, &["check", run.path()])?;
+    dir.expect_run(0, &["check", run.path()]);
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn the_first_frees_paused_clients() -> Result<(), Skipped> {
+fn the_first_frees_paused_clients() {
     let dir = TestFolder::new();
     let arguments =
         ["--nodes", "3", "--faults", "client-pause", "--interval", "30s", "--time-limit", "60s"];
-    let mut running = dir.start(&arguments).await_operations()?;
+    let mut running = dir.start(&arguments).await_operations();
     running.await_stderr("fault: client-pause");
     running.interrupt();
     running.wait();
     assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], true);
     dir.assert_nothing_runs();
-    Ok(())
 }
 
 /// The nodes hang, so the first Ctrl-C cannot end the run in order.
-fn second(platform: &str) -> Result<(), Skipped> {
+fn second(platform: &str) {
     let dir = TestFolder::new();
     let arguments =
         ["--nodes", "3", "--faults", "none", "--time-limit", "60s", "--platform", platform];
-    let mut running = dir.start(&arguments).await_operations()?;
+    let mut running = dir.start(&arguments).await_operations();
     let nodes = dir.nodes();
     assert!(nodes.len() >= 3, "{nodes:?}");
     for &node in &nodes {
@@ -77,10 +92,9 @@ fn second(platform: &str) -> Result<(), Skipped> {
     running.interrupt();
     running.wait().assert_code(130);
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn nohup_survives_its_terminal() -> Result<(), Skipped> {
+fn nohup_survives_its_terminal() {
     let dir = TestFolder::new();
     let arguments = ["--nodes", "3", "--faults", "none", "--time-limit", "5s"];
     let mut command = dir.command(&arguments);
@@ -91,17 +105,16 @@ fn nohup_survives_its_terminal() -> Result<(), Skipped> {
             Ok(())
         });
     }
-    let running = dir.start_command(command).await_operations()?;
+    let running = dir.start_command(command).await_events(1);
     killpg(running.pid(), Signal::SIGHUP).expect("it runs");
     running.wait().assert_code(0);
     assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], false);
-    Ok(())
 }
 
-fn no_further_run_is_started() -> Result<(), Skipped> {
+fn no_further_run_is_started() {
     let dir = TestFolder::new();
     let arguments = ["--runs", "3", "--nodes", "3", "--faults", "none", "--time-limit", "60s"];
-    let running = dir.start(&arguments).await_operations()?;
+    let running = dir.start(&arguments).await_operations();
     running.interrupt();
     let ended = running.wait();
     ended.assert_code(0);
@@ -114,10 +127,9 @@ fn no_further_run_is_started() -> Result<(), Skipped> {
     );
     assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], true);
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn a_search_ends_although_a_run_hangs() -> Result<(), Skipped> {
+fn a_search_ends_although_a_run_hangs() {
     let dir = TestFolder::new();
     // A run is started only if 12 s are left behind its time limit.
     let arguments = [
@@ -145,5 +157,4 @@ fn a_search_ends_although_a_run_hangs() -> Result<(), Skipped> {
         ended.stdout
     );
     dir.assert_nothing_runs();
-    Ok(())
 }

@@ -1,10 +1,10 @@
 //! Each check of a run against the switches of a lying system (`liar`): it fails with its switch, and
 //! passes without it.
 
-use libtest_mimic::Trial;
+use test_runner::Requirement::{Clocks, Namespaces};
+use test_runner::Test;
 
-use crate::binary::{Skipped, TestFolder};
-use crate::common::suite::{self, Outcome};
+use crate::binary::TestFolder;
 
 const QUIET: &str = "--faults=none --time-limit=2s";
 const PAUSES: &str = "--faults=client-pause --interval=2s --time-limit=7s";
@@ -73,16 +73,17 @@ const CASES: &[Case] = &[
     ),
 ];
 
-pub(crate) fn trials() -> impl Iterator<Item = Trial> {
-    CASES.iter().map(|case| {
-        suite::trial(&format!("lies::{}", case.0), move || match run(case) {
-            Ok(()) => Outcome::Passed,
-            Err(Skipped(reason)) => Outcome::Skipped(reason),
-        })
-    })
+pub(crate) fn tests() -> Vec<Test> {
+    let test = |case: &'static Case| {
+        let &(name, _, options, ..) = case;
+        let moves_clocks = options.contains(&CLOCKS);
+        let requirements = if moves_clocks { &[Namespaces, Clocks][..] } else { &[Namespaces] };
+        Test::new(&format!("lies::{name}"), requirements, || run(case))
+    };
+    CASES.iter().map(test).collect()
 }
 
-fn run(&(_, switch, options, code, texts): &Case) -> Result<(), Skipped> {
+fn run(&(_, switch, options, code, texts): &Case) {
     let dir = TestFolder::new();
     let program = std::env::current_exe().expect("a running program has a path");
     // Only a server that replaces its shell gets the clock of the harness.
@@ -99,7 +100,7 @@ fn run(&(_, switch, options, code, texts): &Case) -> Result<(), Skipped> {
          --rate=100 --seed=1 --recovery-limit={recovery_limit} {}",
         options.join(" ")
     );
-    let ended = dir.expect_run(code, &arguments.split(' ').collect::<Vec<_>>())?;
+    let ended = dir.expect_run(code, &arguments.split(' ').collect::<Vec<_>>());
     let printed = ended.stdout + &ended.stderr;
     for text in texts {
         assert!(printed.contains(text), "{text:?} in {printed}");
@@ -111,5 +112,4 @@ fn run(&(_, switch, options, code, texts): &Case) -> Result<(), Skipped> {
             "a line without a time"
         );
     }
-    Ok(())
 }

@@ -6,8 +6,7 @@
 //!                    └─ looks at exit codes, the files of the run, and /proc
 //! ```
 //!
-//! The tests run side by side. Those that need a feature that the machine lacks are skipped (see
-//! `common::skip`).
+//! Each test declares what it needs from the machine, and gets nothing else (see `test_runner`).
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -33,6 +32,7 @@ mod interrupted;
 mod liar;
 mod lies;
 mod nights;
+mod program_name;
 mod protocols;
 mod reruns;
 mod run_folder;
@@ -44,42 +44,6 @@ mod shards;
 mod upgrades;
 mod valid_runs;
 
-use common::suite::{self, Outcome};
-
-/// A test. It returns an error if the machine lacks a feature.
-pub(crate) type TestFn = fn() -> Result<(), binary::Skipped>;
-
-/// Sealed runs and benchmarks keep the cores busy, so they do not start among the runs whose
-/// verdicts depend on real time.
-const TABLES: &[&[(&str, TestFn)]] = &[
-    again::TESTS,
-    valid_runs::TESTS,
-    upgrades::TESTS,
-    described::TESTS,
-    protocols::TESTS,
-    bugs::TESTS,
-    nights::TESTS,
-    interrupted::TESTS,
-    ended::TESTS,
-    held::TESTS,
-    answers::TESTS,
-    assertions::TESTS,
-    bad_input::TESTS,
-    scripts::TESTS,
-    examples::TESTS,
-    doctor::TESTS,
-    first_steps::TESTS,
-    bench::TESTS,
-    reruns::TESTS,
-    sealed::TESTS,
-    disk_bugs::TESTS,
-    sealed_host::TESTS,
-    debugging::TESTS,
-    events::TESTS,
-    images::TESTS,
-    shards::TESTS,
-];
-
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -90,21 +54,44 @@ fn main() {
             saver::node(bug, state, data, address, peers)
         }
         ["stack", defect] => described::client(defect),
-        _ => test(),
+        // The tests mostly wait, so several share a core.
+        _ => test_runner::main(tests(), 3),
     }
 }
 
-fn test() {
-    let trial = |&(name, test): &(&str, TestFn)| {
-        suite::trial(name, move || match test() {
-            Ok(()) => Outcome::Passed,
-            Err(binary::Skipped(reason)) => Outcome::Skipped(reason),
-        })
-    };
-    let trials = TABLES.iter().copied().flatten().map(trial);
-    let ignored = examples::FULL_TESTS.iter().chain(sealed_host::FULL_TESTS);
-    let ignored = ignored.map(|test| trial(test).with_ignored_flag(true));
-    common::run_side_by_side(
-        lies::trials().chain(trials).chain(disk_bugs::trials()).chain(ignored).collect(),
-    )
+/// Sealed runs and benchmarks keep the cores busy, so they do not start among the runs whose
+/// verdicts depend on real time.
+fn tests() -> Vec<test_runner::Test> {
+    let tests = [
+        lies::tests(),
+        again::tests(),
+        valid_runs::tests(),
+        upgrades::tests(),
+        described::tests(),
+        protocols::tests(),
+        bugs::tests(),
+        nights::tests(),
+        interrupted::tests(),
+        ended::tests(),
+        held::tests(),
+        answers::tests(),
+        assertions::tests(),
+        bad_input::tests(),
+        scripts::tests(),
+        examples::tests(),
+        doctor::tests(),
+        first_steps::tests(),
+        program_name::tests(),
+        bench::tests(),
+        reruns::tests(),
+        sealed::tests(),
+        disk_bugs::tests(),
+        sealed_host::tests(),
+        debugging::tests(),
+        events::tests(),
+        images::tests(),
+        shards::tests(),
+        disk_bugs::tests_of_cases(),
+    ];
+    tests.into_iter().flatten().collect()
 }

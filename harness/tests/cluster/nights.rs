@@ -4,15 +4,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use test_runner::Requirement::{Clocks, Fuse};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use crate::binary::TestFolder;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("nights::a_search_tries_earlier_findings_again", a_search_tries_earlier_findings_again),
-    ("nights::a_failure_outlasts_later_nights", a_failure_outlasts_later_nights),
-    ("nights::other_files_are_never_removed", other_files_are_never_removed),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "nights::a_search_tries_earlier_findings_again",
+            &[Fuse, Clocks],
+            a_search_tries_earlier_findings_again,
+        ),
+        Test::new("nights::a_failure_outlasts_later_nights", &[], a_failure_outlasts_later_nights),
+        Test::new("nights::other_files_are_never_removed", &[], other_files_are_never_removed),
+    ]
+}
 
 const SUITE: &str = r#"
 reruns = 1
@@ -78,7 +85,7 @@ fn size(path: &Path) -> u64 {
     }
 }
 
-fn a_failure_outlasts_later_nights() -> Result<(), Skipped> {
+fn a_failure_outlasts_later_nights() {
     let dir = TestFolder::new();
     fs::write(dir.path().join("small.toml"), SUITE).expect("the folder is ours");
     let (failed, page) = night(&dir, 1, "suite small.toml --jobs=1 --bug=scan-cut");
@@ -92,34 +99,33 @@ fn a_failure_outlasts_later_nights() -> Result<(), Skipped> {
     assert_eq!((&first["case"], &first["seed"]), (&runs[1]["case"], &runs[1]["seed"]));
     assert!(page.contains("and valid now (1)\n\n- set none"), "{page}");
 
-    dir.expect_run(0, &["site"])?;
+    dir.expect_run(0, &["site"]);
     let exported = histories(&dir, "site/index.html");
     assert_eq!(exported.len(), 2, "the failed run and its repetition");
-    dir.expect_run(1, &["check", &exported[0].with_file_name("").to_string_lossy()])?;
+    dir.expect_run(1, &["check", &exported[0].with_file_name("").to_string_lossy()]);
     assert!(!exported[0].with_file_name("nodes/n1/data").exists());
     let site = dir.path().join("site");
     assert!(text(&site.join("index.html")).contains("invalid: set none"));
 
     let limit = size(&site) - 1;
-    dir.expect_run(0, &["site", "--max-size", &limit.to_string()])?;
-    dir.expect_run(254, &["site", "--max-size", "1KiB"])?;
+    dir.expect_run(0, &["site", "--max-size", &limit.to_string()]);
+    dir.expect_run(254, &["site", "--max-size", "1KiB"]);
     let [kept] = &histories(&dir, "site/index.html")[..] else { panic!("one run fits") };
     assert!(size(&site) <= limit && !kept.to_string_lossy().contains("-again-"));
     assert!(text(&site.join("index.html")).contains("1 failed run left out"));
 
     let stored = || histories(&dir, "results/small/index.html").len();
     assert_eq!(stored(), 4);
-    dir.expect_run(0, &["prune", "--keep-valid=1"])?;
+    dir.expect_run(0, &["prune", "--keep-valid=1"]);
     assert_eq!(stored(), 3);
     assert!(!failed.join(runs[0]["folder"].as_str().expect("a folder")).exists());
-    dir.expect_run(0, &["prune", "--keep=1"])?;
+    dir.expect_run(0, &["prune", "--keep=1"]);
     assert_eq!((stored(), failed.exists()), (1, false));
-    Ok(())
 }
 
-fn a_search_tries_earlier_findings_again() -> Result<(), Skipped> {
+fn a_search_tries_earlier_findings_again() {
     let dir = TestFolder::new();
-    let store = dir.expect_run(0, &["describe", "store"])?.stdout;
+    let store = dir.expect_run(0, &["describe", "store"]).stdout;
     let store = store.replace("\noptions = { ", "\noptions = { workload = ['cas-register'], ");
     fs::write(dir.path().join("store.toml"), store).expect("the folder is ours");
     // Each search has time for one run.
@@ -141,18 +147,17 @@ fn a_search_tries_earlier_findings_again() -> Result<(), Skipped> {
         |state: &Value| state["corpus"]["behaviours"].as_array().expect("a list").clone();
     assert!(behaviours(&before).iter().all(|known| behaviours(&after).contains(known)));
 
-    dir.expect_run(0, &["site"])?;
+    dir.expect_run(0, &["site"]);
     assert_eq!(histories(&dir, "site/index.html").len(), 1);
-    dir.expect_run(0, &["prune", "--keep=1"])?;
+    dir.expect_run(0, &["prune", "--keep=1"]);
     assert!(!first.exists() && repaired.exists());
-    Ok(())
 }
 
-fn other_files_are_never_removed() -> Result<(), Skipped> {
+fn other_files_are_never_removed() {
     let dir = TestFolder::new();
     for command in ["site", "prune"] {
-        dir.expect_run(254, &[command])?;
-        assert!(dir.expect_run(254, &[command, "."])?.stderr.contains("has no results"));
+        dir.expect_run(254, &[command]);
+        assert!(dir.expect_run(254, &[command, "."]).stderr.contains("has no results"));
     }
     let suite = "matrix = [{ workloads = ['nope'], faults = ['none'] }]";
     fs::write(dir.path().join("wrong.toml"), suite).expect("the folder is ours");
@@ -166,11 +171,10 @@ fn other_files_are_never_removed() -> Result<(), Skipped> {
     record["runs"][0]["exit_code"] = 0.into();
     record["runs"][0]["folder"] = "runs/../../2001-01-01".into();
     fs::write(folder.join("record.json"), record.to_string()).expect("the folder is ours");
-    let pruned = dir.expect_run(0, &["prune", "--keep=1", "--keep-valid=0"])?;
+    let pruned = dir.expect_run(0, &["prune", "--keep=1", "--keep-valid=0"]);
     assert!(pruned.stderr.contains("2001-01-01/record.json is ignored"), "{}", pruned.stderr);
     for out in ["results", ".", "wrong.toml"] {
-        assert!(dir.expect_run(254, &["site", "--out", out])?.stderr.contains("holds other files"));
+        assert!(dir.expect_run(254, &["site", "--out", out]).stderr.contains("holds other files"));
     }
     assert!(damaged.join("record.json").exists() && folder.join("runs").exists());
-    Ok(())
 }

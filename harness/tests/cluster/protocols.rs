@@ -2,13 +2,25 @@
 
 use std::fs;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
+use test_runner::Requirement::{Namespaces, Redis};
+use test_runner::Test;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("a_described_redis_that_syncs_its_writes_is_valid", durable_redis),
-    ("a_described_redis_without_a_log_loses_writes", forgetful_redis),
-];
+use crate::binary::{Ended, TestFolder};
+
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "a_described_redis_that_syncs_its_writes_is_valid",
+            &[Namespaces, Redis],
+            durable_redis,
+        ),
+        Test::new(
+            "a_described_redis_without_a_log_loses_writes",
+            &[Namespaces, Redis],
+            forgetful_redis,
+        ),
+    ]
+}
 
 /// A single server. Like many compatible ones, it has no command `ROLE`.
 const REDIS: &str = r#"format = 2
@@ -29,26 +41,22 @@ options = { workload = "set", nodes = 1, keys = 1, rate = 50, time-limit = "6s",
 step = [{ at = "2s", for = "1s", fault = "kill" }]
 "#;
 
-fn run_redis(dir: &TestFolder, settings: &str, code: i32) -> Result<Ended, Skipped> {
-    let redis = systems::system("redis-sentinel").expect("a built-in system");
-    redis.check_version().map_err(|missing| Skipped(missing.to_string()))?;
+fn run_redis(dir: &TestFolder, settings: &str, code: i32) -> Ended {
     fs::write(dir.path().join("redis.toml"), REDIS).expect("the folder is ours");
     fs::write(dir.path().join("kill.toml"), KILL).expect("the folder is ours");
     let files = ["--adapter=redis.toml", "--scenario=kill.toml"];
     dir.expect_run(code, &[files[0], files[1], "--platform=namespaces", "--settings", settings])
 }
 
-fn durable_redis() -> Result<(), Skipped> {
+fn durable_redis() {
     let dir = TestFolder::new();
-    run_redis(&dir, "log=yes", 0)?;
+    run_redis(&dir, "log=yes", 0);
     assert_eq!(dir.only_run().installed("kill").len(), 1);
-    Ok(())
 }
 
-fn forgetful_redis() -> Result<(), Skipped> {
-    let ended = run_redis(&TestFolder::new(), "log=no", 1)?;
+fn forgetful_redis() {
+    let ended = run_redis(&TestFolder::new(), "log=no", 1);
     let lost =
         |line: &str| line.contains("Invalid") && line.contains("set-full") && line.contains("lost");
     assert!(ended.stdout.lines().any(lost), "{}", ended.stdout);
-    Ok(())
 }

@@ -3,19 +3,32 @@
 use std::fs;
 
 use nix::sys::signal::{Signal, kill};
+use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use crate::binary::TestFolder;
 use crate::run_folder::RunFolder;
 use crate::sealed::run_scenario;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("reruns::jobs_do_not_change_why", || jobs_do_not_change(LOSS, "why --futures 2", 0)),
-    ("reruns::jobs_do_not_change_shrink", || jobs_do_not_change(LOSS, "shrink --times 2", 0)),
-    ("reruns::jobs_do_not_change_crash_points", || jobs_do_not_change(UNSYNCED, "crash-points", 1)),
-    ("reruns::an_adapter_that_moved_is_replaced", an_adapter_that_moved_is_replaced),
-    ("reruns::no_run_outlives_its_search", no_run_outlives_its_search),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("reruns::jobs_do_not_change_why", &[SealedWorld], || {
+            jobs_do_not_change(LOSS, "why --futures 2", 0)
+        }),
+        Test::new("reruns::jobs_do_not_change_shrink", &[SealedWorld], || {
+            jobs_do_not_change(LOSS, "shrink --times 2", 0)
+        }),
+        Test::new("reruns::jobs_do_not_change_crash_points", &[SealedWorld], || {
+            jobs_do_not_change(UNSYNCED, "crash-points", 1)
+        }),
+        Test::new(
+            "reruns::an_adapter_that_moved_is_replaced",
+            &[SealedWorld, Python],
+            an_adapter_that_moved_is_replaced,
+        ),
+        Test::new("reruns::no_run_outlives_its_search", &[SealedWorld], no_run_outlives_its_search),
+    ]
+}
 
 /// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
 const LOSS: &str = r#"
@@ -50,9 +63,9 @@ fn kept(run: &RunFolder, command: &str) -> Vec<String> {
     names
 }
 
-fn jobs_do_not_change(scenario: &str, command: &str, code: i32) -> Result<(), Skipped> {
+fn jobs_do_not_change(scenario: &str, command: &str, code: i32) {
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, i32::from(scenario == LOSS))?;
+    let run = run_scenario(&dir, scenario, i32::from(scenario == LOSS));
     let words: Vec<&str> = command.split(' ').collect();
     let [one, three] = ["1", "3"].map(|jobs| {
         let ended = dir.run(&[&words[..], &[run.path(), "--jobs", jobs]].concat());
@@ -63,10 +76,9 @@ fn jobs_do_not_change(scenario: &str, command: &str, code: i32) -> Result<(), Sk
     });
     assert_eq!(one, three);
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn an_adapter_that_moved_is_replaced() -> Result<(), Skipped> {
+fn an_adapter_that_moved_is_replaced() {
     let dir = TestFolder::new();
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/adapter");
     let first = dir.path().join("first");
@@ -74,7 +86,7 @@ fn an_adapter_that_moved_is_replaced() -> Result<(), Skipped> {
     for file in ["adapter.toml", "client.py", "store.py"] {
         fs::copy(format!("{example}/{file}"), first.join(file)).expect("the example has this file");
     }
-    let run = run_scenario(&dir, STALE, 1)?;
+    let run = run_scenario(&dir, STALE, 1);
     fs::rename(first, dir.path().join("second")).expect("the folder is ours");
     dir.run(&["replay", run.path()]).assert_code(254);
 
@@ -93,12 +105,11 @@ fn an_adapter_that_moved_is_replaced() -> Result<(), Skipped> {
     let absent = dir.run(&["crash-points", run.path(), "--adapter=absent.toml"]);
     absent.assert_code(254);
     assert!(absent.stderr.contains("absent.toml"), "{}", absent.stderr);
-    Ok(())
 }
 
-fn no_run_outlives_its_search() -> Result<(), Skipped> {
+fn no_run_outlives_its_search() {
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, UNSYNCED, 0)?;
+    let run = run_scenario(&dir, UNSYNCED, 0);
     for (signal, code) in [(Signal::SIGINT, Some(1)), (Signal::SIGKILL, None)] {
         let mut search = dir.start(&["crash-points", run.path(), "--jobs=3", "--findings=1000"]);
         search.await_stderr("invalid by");
@@ -108,5 +119,4 @@ fn no_run_outlives_its_search() -> Result<(), Skipped> {
         assert!(ended.stderr.lines().count() < 40, "it went on: {}", ended.stderr);
         dir.assert_nothing_runs();
     }
-    Ok(())
 }

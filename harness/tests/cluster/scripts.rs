@@ -5,16 +5,23 @@ use std::path::Path;
 use std::process::Command;
 use std::time::SystemTime;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
+use test_runner::Test;
+
+use crate::binary::{Ended, TestFolder};
 use crate::common::install;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("scripts::a_failed_night_goes_on_and_is_packed", a_failed_night_goes_on_and_is_packed),
-    ("scripts::shards_travel_as_archives", shards_travel_as_archives),
-    ("scripts::a_budget_must_fit_into_a_job", a_budget_must_fit_into_a_job),
-    ("scripts::a_tag_must_match_the_version", a_tag_must_match_the_version),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "scripts::a_failed_night_goes_on_and_is_packed",
+            &[],
+            a_failed_night_goes_on_and_is_packed,
+        ),
+        Test::new("scripts::shards_travel_as_archives", &[], shards_travel_as_archives),
+        Test::new("scripts::a_budget_must_fit_into_a_job", &[], a_budget_must_fit_into_a_job),
+        Test::new("scripts::a_tag_must_match_the_version", &[], a_tag_must_match_the_version),
+    ]
+}
 
 /// Records its calls, leaves a result, and fails for the subcommand in `FAILS`.
 const MOCK: &str = r#"#!/bin/sh
@@ -32,7 +39,7 @@ fn script(dir: &TestFolder, line: &[&str], variables: &[(&str, &str)]) -> Ended 
     dir.start_command(command).wait()
 }
 
-fn a_failed_night_goes_on_and_is_packed() -> Result<(), Skipped> {
+fn a_failed_night_goes_on_and_is_packed() {
     let dir = TestFolder::new();
     let path = |name: &str| dir.path().join(name);
     let text = |name: &str| fs::read_to_string(path(name)).expect("the script wrote it");
@@ -58,10 +65,9 @@ fn a_failed_night_goes_on_and_is_packed() -> Result<(), Skipped> {
     for (fails, code) in [("hunt", 1), ("sealed-check", 1), ("", 0)] {
         script(&dir, &[".ci/nightly", "run"], &[("FAILS", fails)]).assert_code(code);
     }
-    Ok(())
 }
 
-fn shards_travel_as_archives() -> Result<(), Skipped> {
+fn shards_travel_as_archives() {
     let dir = TestFolder::new();
     let path = |name: &str| dir.path().join(name);
     fs::write(path("mock.sh"), MOCK).expect("the folder is ours");
@@ -76,23 +82,20 @@ fn shards_travel_as_archives() -> Result<(), Skipped> {
         calls.matches("sealed-check").count() == 1 && calls.ends_with("merge shard\n"),
         "{calls}"
     );
-    Ok(())
 }
 
-fn a_budget_must_fit_into_a_job() -> Result<(), Skipped> {
+fn a_budget_must_fit_into_a_job() {
     let dir = TestFolder::new();
     for budget in ["4h", "60", "0m", "soon", "1m 5s", "99999999999999999999h"] {
         let ended = script(&dir, &[".ci/nightly", "run"], &[("SUITE_BUDGET", budget)]);
         ended.assert_code(254);
         assert!(ended.stderr.contains("budget"), "{}", ended.stderr);
     }
-    Ok(())
 }
 
-fn a_tag_must_match_the_version() -> Result<(), Skipped> {
+fn a_tag_must_match_the_version() {
     let ended = script(&TestFolder::new(), &["deploy/package", "dist", "v0.0.0"], &[]);
     ended.assert_code(1);
     let expected = concat!("needs the tag v", env!("CARGO_PKG_VERSION"), "\n");
     assert!(ended.stderr.ends_with(expected), "{}", ended.stderr);
-    Ok(())
 }

@@ -2,32 +2,104 @@
 
 use std::fs;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use test_runner::Requirement::{Etcd, SealedWorld};
+use test_runner::Test;
+
+use crate::binary::TestFolder;
 use crate::run_folder::RunFolder;
 
 /// The longest tests come first, so that none runs alone at the end.
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("sealed::a_violation_is_explained_and_shrunk", a_violation_is_explained_and_shrunk),
-    ("sealed::a_search_is_continued", a_search_is_continued),
-    ("sealed::a_crash_point_is_found_and_repeated", a_crash_point_is_found_and_repeated),
-    ("sealed::a_run_is_repeated_byte_for_byte", a_run_is_repeated_byte_for_byte),
-    ("sealed::a_leak_is_found_and_named", a_leak_is_found_and_named),
-    ("sealed::what_does_not_work_there_is_refused", what_does_not_work_there_is_refused),
-    ("sealed::disks_fail_as_in_the_real_world", disks_fail_as_in_the_real_world),
-    ("sealed::packets_fail_as_in_the_real_world", packets_fail_as_in_the_real_world),
-    ("sealed::drawn_runs_side_by_side_repeat", drawn_runs_side_by_side_repeat),
-    ("sealed::etcd_is_compacted_and_compared", etcd_is_compacted_and_compared),
-    ("sealed::a_killed_leader_of_etcd_needs_a_snapshot", a_killed_leader_of_etcd_needs_a_snapshot),
-    ("sealed::a_blocked_repair_lets_other_faults_heal", a_blocked_repair_lets_other_faults_heal),
-    ("sealed::etcd_may_panic_on_a_full_disk", etcd_may_panic_on_a_full_disk),
-    ("sealed::etcd_shows_every_fault_of_clocks", etcd_shows_every_fault_of_clocks),
-    ("sealed::a_member_of_etcd_is_replaced", a_member_of_etcd_is_replaced),
-    ("sealed::a_node_may_give_up_on_its_disk_late", a_node_may_give_up_on_its_disk_late),
-    ("sealed::a_wiped_node_returns_to_an_added_group", a_wiped_node_returns_to_an_added_group),
-    ("sealed::clients_of_etcd_campaign", clients_of_etcd_campaign),
-    ("sealed::open_watches_and_pages_outlast_faults", open_watches_and_pages_outlast_faults),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "sealed::a_violation_is_explained_and_shrunk",
+            &[SealedWorld],
+            a_violation_is_explained_and_shrunk,
+        ),
+        Test::new("sealed::a_search_is_continued", &[SealedWorld, Etcd], a_search_is_continued),
+        Test::new(
+            "sealed::a_crash_point_is_found_and_repeated",
+            &[SealedWorld],
+            a_crash_point_is_found_and_repeated,
+        ),
+        Test::new(
+            "sealed::a_run_is_repeated_byte_for_byte",
+            &[SealedWorld],
+            a_run_is_repeated_byte_for_byte,
+        ),
+        Test::new("sealed::a_leak_is_found_and_named", &[SealedWorld], a_leak_is_found_and_named),
+        Test::new(
+            "sealed::what_does_not_work_there_is_refused",
+            &[],
+            what_does_not_work_there_is_refused,
+        ),
+        Test::new(
+            "sealed::disks_fail_as_in_the_real_world",
+            &[SealedWorld],
+            disks_fail_as_in_the_real_world,
+        ),
+        Test::new(
+            "sealed::packets_fail_as_in_the_real_world",
+            &[SealedWorld],
+            packets_fail_as_in_the_real_world,
+        ),
+        Test::new(
+            "sealed::drawn_runs_side_by_side_repeat",
+            &[SealedWorld],
+            drawn_runs_side_by_side_repeat,
+        ),
+        Test::new(
+            "sealed::etcd_is_compacted_and_compared",
+            &[SealedWorld, Etcd],
+            etcd_is_compacted_and_compared,
+        ),
+        Test::new(
+            "sealed::a_killed_leader_of_etcd_needs_a_snapshot",
+            &[SealedWorld, Etcd],
+            a_killed_leader_of_etcd_needs_a_snapshot,
+        ),
+        Test::new(
+            "sealed::a_blocked_repair_lets_other_faults_heal",
+            &[SealedWorld],
+            a_blocked_repair_lets_other_faults_heal,
+        ),
+        Test::new(
+            "sealed::etcd_may_panic_on_a_full_disk",
+            &[SealedWorld, Etcd],
+            etcd_may_panic_on_a_full_disk,
+        ),
+        Test::new(
+            "sealed::etcd_shows_every_fault_of_clocks",
+            &[SealedWorld, Etcd],
+            etcd_shows_every_fault_of_clocks,
+        ),
+        Test::new(
+            "sealed::a_member_of_etcd_is_replaced",
+            &[SealedWorld, Etcd],
+            a_member_of_etcd_is_replaced,
+        ),
+        Test::new(
+            "sealed::a_node_may_give_up_on_its_disk_late",
+            &[SealedWorld],
+            a_node_may_give_up_on_its_disk_late,
+        ),
+        Test::new(
+            "sealed::a_wiped_node_returns_to_an_added_group",
+            &[SealedWorld],
+            a_wiped_node_returns_to_an_added_group,
+        ),
+        Test::new(
+            "sealed::clients_of_etcd_campaign",
+            &[SealedWorld, Etcd],
+            clients_of_etcd_campaign,
+        ),
+        Test::new(
+            "sealed::open_watches_and_pages_outlast_faults",
+            &[SealedWorld],
+            open_watches_and_pages_outlast_faults,
+        ),
+    ]
+}
 
 /// The store syncs nothing here, so the power loss loses elements. The pause does no harm.
 const LOSS: &str = r#"
@@ -57,30 +129,17 @@ variant = \"one\"
 seed = \"7\"
 ";
 
-/// Skips a test on machines that do not allow a sealed world.
-pub(crate) fn skip_if_forbidden(stderr: &str) -> Result<(), Skipped> {
-    match stderr.contains("hint: a sealed world needs") {
-        true => Err(Skipped(stderr.lines().last().unwrap_or_default().to_owned())),
-        false => Ok(()),
-    }
-}
-
 /// Runs a scenario that must end with this code.
-pub(crate) fn run_scenario(
-    dir: &TestFolder,
-    scenario: &str,
-    code: i32,
-) -> Result<RunFolder, Skipped> {
+pub(crate) fn run_scenario(dir: &TestFolder, scenario: &str, code: i32) -> RunFolder {
     fs::write(dir.path().join("given.toml"), scenario).expect("the folder is ours");
     let ended = dir.run(&["--scenario", "given.toml"]);
-    skip_if_forbidden(&ended.stderr)?;
     ended.assert_code(code);
-    Ok(dir.only_run())
+    dir.only_run()
 }
 
-fn a_violation_is_explained_and_shrunk() -> Result<(), Skipped> {
+fn a_violation_is_explained_and_shrunk() {
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, LOSS, 1)?;
+    let run = run_scenario(&dir, LOSS, 1);
     for command in ["why", "shrink"] {
         dir.run(&[command, run.path(), "--budget", "0s"]).assert_code(2);
     }
@@ -92,10 +151,9 @@ fn a_violation_is_explained_and_shrunk() -> Result<(), Skipped> {
     shrunk.assert_code(0);
     assert!(shrunk.stdout.contains("failed 3 of 3 times"), "{}", shrunk.stdout);
     assert!(!run.text("shrunk.toml").contains("fault = \"pause\""));
-    Ok(())
 }
 
-fn packets_fail_as_in_the_real_world() -> Result<(), Skipped> {
+fn packets_fail_as_in_the_real_world() {
     let faults = ["duplicate", "reorder", "corrupt", "reset", "half-open"];
     let step = |(number, fault)| {
         format!("{{ at = '{}s', for = '2s', fault = '{fault}', variant = 'all' }},", 1 + 3 * number)
@@ -104,20 +162,18 @@ fn packets_fail_as_in_the_real_world() -> Result<(), Skipped> {
     let options = "world = 'sealed', nodes = 3, time-limit = '17s', rate = 20, seed = '7'";
     let dir = TestFolder::new();
     let run =
-        run_scenario(&dir, &format!("format = 1\noptions = {{ {options} }}\nstep = [{steps}]"), 0)?;
+        run_scenario(&dir, &format!("format = 1\noptions = {{ {options} }}\nstep = [{steps}]"), 0);
     for fault in faults {
         assert_eq!(run.installed(fault).len(), 1, "{fault}");
     }
-    Ok(())
 }
 
 /// A replay has another name than a run with `--faults all`, and knows the drawn faults only.
-fn drawn_runs_side_by_side_repeat() -> Result<(), Skipped> {
+fn drawn_runs_side_by_side_repeat() {
     let dir = TestFolder::new();
     let options = "--world sealed --faults all --nodes 3 --rate 30 --interval 2s --time-limit 7s \
                    --seed 1 --runs 3";
     let ended = dir.run(&options.split(' ').collect::<Vec<_>>());
-    skip_if_forbidden(&ended.stderr)?;
     let seeds = ended.stdout.lines().filter_map(|line| Some(line.strip_prefix("seed")?.trim()));
     assert_eq!(seeds.collect::<Vec<_>>(), ["1", "2", "3"], "{}", ended.stdout);
     let replayed = dir.run(&["replay", "results/latest"]);
@@ -125,27 +181,23 @@ fn drawn_runs_side_by_side_repeat() -> Result<(), Skipped> {
     let refused = dir.run(&["why", "results/latest"]);
     refused.assert_code(254);
     assert!(refused.stderr.contains("is not invalid"), "{}", refused.stderr);
-    Ok(())
 }
 
-fn etcd_is_compacted_and_compared() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+fn etcd_is_compacted_and_compared() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "6s", rate = 50, seed = "7" }
         step = [{ at = "1s", for = "2s", fault = "snapshot" }, { at = "3s", for = "2s", fault = "transfer" }]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     assert_eq!((run.installed("snapshot").len(), run.installed("transfer").len()), (1, 1));
     assert!(run.text("nodes/n1/log").contains("finished scheduled compaction"));
     let judged_again = dir.run(&["report", run.path()]).stdout;
     assert!(judged_again.contains("replicas: 3 nodes have the same"), "{judged_again}");
-    Ok(())
 }
 
-fn a_killed_leader_of_etcd_needs_a_snapshot() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+fn a_killed_leader_of_etcd_needs_a_snapshot() {
     // The first command finds no leader.
     let scenario = r#"
         format = 1
@@ -153,30 +205,27 @@ fn a_killed_leader_of_etcd_needs_a_snapshot() -> Result<(), Skipped> {
         step = [{ at = "1s", for = "7s", fault = "kill", variant = "leader" }, { at = "1100ms", for = "6s", fault = "snapshot" }]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     assert!(run.text("schedule.jsonl").contains("no leader was there"));
     assert_eq!(run.installed("snapshot").len(), 1);
     let facts = serde_json::from_str(&run.text("facts.json")).expect("it has facts");
     assert_eq!(report::node_log::snapshots_installed(run.path().as_ref(), &facts).len(), 1);
     assert!(run.text("nodes/n1/log").contains(r#""pre-vote":true"#));
-    Ok(())
 }
 
-fn a_blocked_repair_lets_other_faults_heal() -> Result<(), Skipped> {
+fn a_blocked_repair_lets_other_faults_heal() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", nodes = 3, time-limit = "8s", rate = 50, seed = "7" }
         step = [{ at = "1s", for = "1s", fault = "wipe", variant = "one, stays-away" }, { at = "1500ms", for = "2s", fault = "partition", variant = "shattered, both" }]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     let healed = |kind| run.installed(kind)[0]["healed_time"].as_u64().expect("it was healed");
     assert!(healed("partition") < 7_000_000_000 && healed("partition") < healed("wipe"));
-    Ok(())
 }
 
-fn etcd_may_panic_on_a_full_disk() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+fn etcd_may_panic_on_a_full_disk() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "7s", rate = 50, snapshot-entries = 20, seed = "7" }
@@ -185,16 +234,15 @@ fn etcd_may_panic_on_a_full_disk() -> Result<(), Skipped> {
     // The status depends on the write that fails first.
     for seed in 7..20 {
         let dir = TestFolder::new();
-        let run = run_scenario(&dir, &scenario.replace(r#""7""#, &format!(r#""{seed}""#)), 0)?;
+        let run = run_scenario(&dir, &scenario.replace(r#""7""#, &format!(r#""{seed}""#)), 0);
         if run.text("schedule.jsonl").contains("gave up (status 2) and was started again") {
-            return Ok(());
+            return;
         }
     }
     panic!("etcd did not panic with any seed");
 }
 
-fn etcd_shows_every_fault_of_clocks() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+fn etcd_shows_every_fault_of_clocks() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", system = "etcd", nodes = 3, time-limit = "16s", rate = 20, seed = "7" }
@@ -205,15 +253,13 @@ fn etcd_shows_every_fault_of_clocks() -> Result<(), Skipped> {
         ]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     for kind in ["clock-strobe", "clock-jump", "clock-drift"] {
         assert_eq!(run.installed(kind).len(), 1, "{}", run.text("schedule.jsonl"));
     }
-    Ok(())
 }
 
-fn a_member_of_etcd_is_replaced() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+fn a_member_of_etcd_is_replaced() {
     // etcd changes no members until they have been connected for five seconds. A removed member
     // cannot return, so this variant replaces it too.
     let scenario = r#"
@@ -222,13 +268,12 @@ fn a_member_of_etcd_is_replaced() -> Result<(), Skipped> {
         step = [{ at = "6s", for = "5s", fault = "membership", variant = "shrink, leader" }]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     assert!(run.text("schedule.jsonl").contains("removed, added, and voting again"));
     assert!(run.text("node-checks.json").contains("3 nodes have the same"));
-    Ok(())
 }
 
-fn a_node_may_give_up_on_its_disk_late() -> Result<(), Skipped> {
+fn a_node_may_give_up_on_its_disk_late() {
     // RocksDB keeps the error of a snapshot's flush for the next write, which needs a leader.
     let scenario = r#"
         format = 1
@@ -241,17 +286,16 @@ fn a_node_may_give_up_on_its_disk_late() -> Result<(), Skipped> {
         ]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     let schedule = run.text("schedule.jsonl");
     let gave_up_late = |node: &&str| {
         schedule.contains(&format!("{node} went on"))
             && run.text(&format!("nodes/{node}/log")).contains("the node ends")
     };
     assert!(["n1", "n2", "n3"].iter().any(gave_up_late), "{schedule}");
-    Ok(())
 }
 
-fn a_wiped_node_returns_to_an_added_group() -> Result<(), Skipped> {
+fn a_wiped_node_returns_to_an_added_group() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", nodes = 3, setup = "plain,added-groups=1", time-limit = "13s", rate = 30, seed = "7" }
@@ -261,50 +305,46 @@ fn a_wiped_node_returns_to_an_added_group() -> Result<(), Skipped> {
         ]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     assert!(run.text("schedule.jsonl").contains("wait for the groups that --setup adds"));
     let wipes = run.installed("wipe");
     let groups = wipes[0]["evidence"]["heal"]["members_after"].as_array().expect("a list");
     let sizes: Vec<_> = groups.iter().map(|it| it.as_object().map(|it| it.len())).collect();
     assert_eq!(sizes, [Some(3); 2]);
-    Ok(())
 }
 
-fn clients_of_etcd_campaign() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+fn clients_of_etcd_campaign() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", system = "etcd", workload = "lease", settings = "election=service,renewal=late", nodes = 3, keys = 1, time-limit = "6s", rate = 30, seed = "7" }
         step = [{ at = "2s", for = "2s", fault = "transfer" }]
     "#;
     let dir = TestFolder::new();
-    let history = run_scenario(&dir, scenario, 0)?.text("history.jsonl");
+    let history = run_scenario(&dir, scenario, 0).text("history.jsonl");
     assert!(history.matches(r#""token""#).count() > 5, "several clients were elected");
     assert!(history.contains("another client holds the key"), "a candidate withdrew");
     assert!(history.contains(r#""lease-ms":1000"#), "etcd told the rest of a lease of 2 s");
-    Ok(())
 }
 
-fn open_watches_and_pages_outlast_faults() -> Result<(), Skipped> {
+fn open_watches_and_pages_outlast_faults() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", workload = "revisions", nodes = 3, keys = 1, time-limit = "7s", rate = 100, seed = "7" }
         step = [{ at = "1s", for = "3s", fault = "kill", variant = "one" }]
     "#;
     let dir = TestFolder::new();
-    let history = run_scenario(&dir, scenario, 0)?.text("history.jsonl");
+    let history = run_scenario(&dir, scenario, 0).text("history.jsonl");
     let any = |f: &str, part: &str, times: usize| {
         history.lines().any(|line| line.contains(f) && line.matches(part).count() >= times)
     };
     assert!(any("poll", r#""value":"""#, 1), "a watch has delivered an empty value");
     assert!(any("scan", "entries", 3), "a scan had three pages");
     assert!(any("status", "revision", 1), "a node has told its revision");
-    Ok(())
 }
 
-fn a_run_is_repeated_byte_for_byte() -> Result<(), Skipped> {
+fn a_run_is_repeated_byte_for_byte() {
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, SCENARIO, 0)?;
+    let run = run_scenario(&dir, SCENARIO, 0);
     run.assert_valid();
     assert_eq!(run.installed("kill").len(), 1);
     assert_eq!(run.json("run.json")["world"], "sealed");
@@ -314,25 +354,22 @@ fn a_run_is_repeated_byte_for_byte() -> Result<(), Skipped> {
         assert!(replayed.stdout.contains(line), "{}", replayed.stdout);
     }
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn a_leak_is_found_and_named() -> Result<(), Skipped> {
+fn a_leak_is_found_and_named() {
     let dir = TestFolder::new();
     let options = ["--pairs", "1", "--time-limit", "2s", "--faults", "none", "--nodes", "1"];
     let arguments: Vec<&str> = ["sealed-check", "--leak"].into_iter().chain(options).collect();
     let checked = dir.run(&arguments);
-    skip_if_forbidden(&checked.stderr)?;
     checked.assert_code(1);
     let named = ["stat of ", "statx of ", "fstatat of "];
     let is_named = checked.stdout.lines().any(|line| {
         line.contains("has other data") && named.iter().any(|name| line.contains(name))
     });
     assert!(is_named, "{}", checked.stdout);
-    Ok(())
 }
 
-fn disks_fail_as_in_the_real_world() -> Result<(), Skipped> {
+fn disks_fail_as_in_the_real_world() {
     let kinds = ["power-loss", "disk-full", "disk-error", "slow-disk", "stuck-disk"];
     let mut scenario = "format = 1\n\n[options]\nworld = \"sealed\"\nnodes = 3\nrate = 50.0\n\
                         seed = \"7\"\ntime-limit = \"32s\"\n"
@@ -342,21 +379,19 @@ fn disks_fail_as_in_the_real_world() -> Result<(), Skipped> {
         scenario.push_str(&format!("\n[[step]]\n{step}"));
     }
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, &scenario, 0)?;
+    let run = run_scenario(&dir, &scenario, 0);
     run.assert_valid();
     for kind in kinds {
         assert_eq!(run.installed(kind).len(), 1, "{kind}");
     }
-    Ok(())
 }
 
 /// The store syncs nothing here, so every power loss loses what it acknowledged.
-fn a_crash_point_is_found_and_repeated() -> Result<(), Skipped> {
+fn a_crash_point_is_found_and_repeated() {
     let dir = TestFolder::new();
     let options = ["--faults", "none", "--time-limit", "2s", "--rate", "50", "--seed", "7"];
     let store = ["--world", "sealed", "--workload", "set", "--fsync", "off"];
     let ended = dir.run(&[&store[..], &options].concat());
-    skip_if_forbidden(&ended.stderr)?;
     ended.assert_code(0);
     let run = dir.only_run();
     let hurried = dir.run(&["crash-points", run.path(), "--budget", "1ms"]);
@@ -371,10 +406,9 @@ fn a_crash_point_is_found_and_repeated() -> Result<(), Skipped> {
     let real = dir.run(&["--scenario", scenario.trim(), "--world", "real"]);
     real.assert_code(254);
     assert!(real.stderr.contains("hint: --world sealed"), "{}", real.stderr);
-    Ok(())
 }
 
-fn what_does_not_work_there_is_refused() -> Result<(), Skipped> {
+fn what_does_not_work_there_is_refused() {
     let dir = TestFolder::new();
     let own = r#"
         format = 2
@@ -393,16 +427,13 @@ fn what_does_not_work_there_is_refused() -> Result<(), Skipped> {
         assert!(refused.stderr.contains(words), "{}", refused.stderr);
         assert!(refused.stderr.contains("hint: "), "{}", refused.stderr);
     }
-    Ok(())
 }
 
-fn a_search_is_continued() -> Result<(), Skipped> {
-    systems::etcd::version().map_err(|missing| Skipped(missing.to_string()))?;
+fn a_search_is_continued() {
     let dir = TestFolder::new();
     // A run is started only if 12 s are left behind its time limit.
     let limits = ["--world=sealed", "--side-by-side=1", "--time-limit=7s", "--budget=23s"];
     let first = dir.run(&[&["hunt", "--system=etcd", "--seed=1"][..], &limits].concat());
-    skip_if_forbidden(&first.stderr)?;
     let (_, folder) = first.stdout.rsplit_once("--continue ").expect("a command");
     let folder = std::path::Path::new(folder.trim());
     let runs = || fs::read_dir(folder.join("runs")).expect("it has runs").count();
@@ -415,5 +446,4 @@ fn a_search_is_continued() -> Result<(), Skipped> {
     assert!(second.stdout.contains(" and 0 could not be made"), "{}", second.stdout);
     assert!(fs::read_to_string(folder.join("index.html")).is_ok_and(|it| it.contains(" in etcd")));
     dir.run(&["hunt", "--continue", "results"]).assert_code(254);
-    Ok(())
 }

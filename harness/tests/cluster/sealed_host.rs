@@ -4,31 +4,48 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
-use crate::examples::{EXAMPLES, installed_tool};
-use crate::sealed::{run_scenario, skip_if_forbidden};
+use test_runner::Requirement::{Consul, MongoDb, Python, SealedWorld};
+use test_runner::Test;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("sealed_host::a_replay_names_what_has_changed", a_replay_names_what_has_changed),
-    ("sealed_host::a_failed_start_is_explained", a_failed_start_is_explained),
-    ("sealed_host::a_file_at_rest_is_damaged", a_file_at_rest_is_damaged),
-];
+use crate::binary::{Ended, TestFolder};
+use crate::examples::EXAMPLES;
+use crate::sealed::run_scenario;
 
-/// Tests that are ignored by default. `.ci/full` installs their servers and runs them.
-pub(crate) const FULL_TESTS: &[(&str, TestFn)] = &[
-    ("sealed_host::mongodb_repeats_under_faults", mongodb_repeats_under_faults),
-    ("sealed_host::consul_repeats_under_faults", consul_repeats_under_faults),
-];
-
-const PYTHON: &str = "/usr/bin/python3";
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "sealed_host::a_replay_names_what_has_changed",
+            &[SealedWorld, Python],
+            a_replay_names_what_has_changed,
+        ),
+        Test::new(
+            "sealed_host::a_failed_start_is_explained",
+            &[SealedWorld, Python],
+            a_failed_start_is_explained,
+        ),
+        Test::new(
+            "sealed_host::a_file_at_rest_is_damaged",
+            &[SealedWorld],
+            a_file_at_rest_is_damaged,
+        ),
+        Test::new(
+            "sealed_host::mongodb_repeats_under_faults",
+            &[SealedWorld, MongoDb],
+            mongodb_repeats_under_faults,
+        )
+        .full_size(),
+        Test::new(
+            "sealed_host::consul_repeats_under_faults",
+            &[SealedWorld, Consul],
+            consul_repeats_under_faults,
+        )
+        .full_size(),
+    ]
+}
 
 /// Runs the example with a program `own-python`, which only this PATH has. Its nodes first import a
 /// module with this code, which Python has not compiled yet.
-fn run_example(dir: &TestFolder, module: &str) -> Result<Ended, Skipped> {
-    if !Path::new(PYTHON).exists() {
-        return Err(Skipped(format!("there is no {PYTHON}")));
-    }
+fn run_example(dir: &TestFolder, module: &str) -> Ended {
     let write = |name: &str, text: &str| {
         let path = dir.path().join(name);
         fs::create_dir_all(path.parent().unwrap_or(&path)).expect("the folder is ours");
@@ -41,19 +58,17 @@ fn run_example(dir: &TestFolder, module: &str) -> Result<Ended, Skipped> {
     write("own/client.py", &example("client.py"));
     write("own/store.py", &format!("import first\n{}", example("store.py")));
     write("own/first.py", module);
-    write("bin/own-python", &format!("#!/bin/sh\nexec {PYTHON} \"$@\"\n"));
+    write("bin/own-python", &format!("#!/bin/sh\nexec {} \"$@\"\n", Python.path().display()));
     let options = "--world sealed --adapter own/adapter.toml --nodes 1 --keys 1 --faults none \
                    --time-limit 2s --rate 50 --seed 1";
     let mut command = dir.command(&options.split(' ').collect::<Vec<_>>());
     command.env("PATH", format!("{}/bin:/usr/bin:/bin", dir.path().display()));
-    let ended = dir.start_command(command).wait();
-    skip_if_forbidden(&ended.stderr)?;
-    Ok(ended)
+    dir.start_command(command).wait()
 }
 
-fn a_replay_names_what_has_changed() -> Result<(), Skipped> {
+fn a_replay_names_what_has_changed() {
     let dir = TestFolder::new();
-    let ended = run_example(&dir, "VERSION = 1\n")?;
+    let ended = run_example(&dir, "VERSION = 1\n");
     ended.assert_code(0);
     assert!(ended.stdout.contains("world       sealed; programs saw "), "{}", ended.stdout);
     assert!(!ended.stdout.contains("refused calls"), "{}", ended.stdout);
@@ -82,57 +97,53 @@ fn a_replay_names_what_has_changed() -> Result<(), Skipped> {
     old.assert_code(0);
     let warning = "warning: another version of the harness made this run";
     assert!(old.stderr.starts_with(warning), "{}", old.stderr);
-    Ok(())
 }
 
-fn a_failed_start_is_explained() -> Result<(), Skipped> {
+fn a_failed_start_is_explained() {
     let dir = TestFolder::new();
     let io_uring_setup = "import ctypes\nctypes.CDLL(None).syscall(425, 0, 0)\nraise SystemExit(2)";
-    let ended = run_example(&dir, io_uring_setup)?;
+    let ended = run_example(&dir, io_uring_setup);
     ended.assert_code(255);
     let stderr = &ended.stderr;
     assert!(stderr.contains("refused calls of python3: io_uring_setup (1 time)"), "{stderr}");
     assert!(!stderr.contains("/mnt/run") && !stderr.contains("rseq"), "{stderr}");
     let log = stderr.lines().find_map(|line| line.strip_prefix("hint: the whole log is "));
     assert!(log.is_some_and(|log| dir.path().join(log).is_file()), "{stderr}");
-    Ok(())
 }
 
-fn a_file_at_rest_is_damaged() -> Result<(), Skipped> {
+fn a_file_at_rest_is_damaged() {
     let scenario = r#"
         format = 1
         options = { world = "sealed", nodes = 3, time-limit = "9s", rate = 30, seed = "7" }
         step = [{ at = "4s", for = "2s", fault = "corrupt-file", variant = "one, flip" }]
     "#;
     let dir = TestFolder::new();
-    let run = run_scenario(&dir, scenario, 0)?;
+    let run = run_scenario(&dir, scenario, 0);
     assert_eq!(run.installed("corrupt-file").len(), 1, "{}", run.text("schedule.jsonl"));
-    Ok(())
 }
 
-/// Runs a system whose programs only this folder on the PATH has, and repeats it without that PATH.
-fn repeats_under_faults(system: [&str; 2], programs: &Path) -> Result<(), Skipped> {
+/// Runs a system with the folder of this program on the PATH, and repeats it without that PATH.
+fn repeats_under_faults(system: [&str; 2], program: &Path) {
+    let programs = program.parent().expect("it is in a folder");
     let dir = TestFolder::new();
     let options = "--world sealed --nodes 3 --keys 1 --faults kill,partition --interval 6s \
                    --time-limit 18s --rate 20 --seed 1";
     let mut command = dir.command(&system);
     command.args(options.split(' ')).env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
     let ended = dir.start_command(command).wait();
-    skip_if_forbidden(&ended.stderr)?;
     ended.assert_code(0);
     let run = dir.only_run();
     assert!(!run.installed("kill").is_empty() && !run.installed("partition").is_empty());
     let replayed = dir.run(&["replay", run.path()]);
     replayed.assert_code(0);
     assert!(replayed.stdout.contains("system calls   the same"), "{}", replayed.stdout);
-    Ok(())
 }
 
-fn mongodb_repeats_under_faults() -> Result<(), Skipped> {
+fn mongodb_repeats_under_faults() {
     let adapter = format!("{EXAMPLES}/mongodb/adapter.toml");
-    repeats_under_faults(["--adapter", &adapter], &installed_tool("mongodb", "mongod")?)
+    repeats_under_faults(["--adapter", &adapter], &MongoDb.path())
 }
 
-fn consul_repeats_under_faults() -> Result<(), Skipped> {
-    repeats_under_faults(["--system", "consul"], &installed_tool("consul", "consul")?)
+fn consul_repeats_under_faults() {
+    repeats_under_faults(["--system", "consul"], &Consul.path())
 }

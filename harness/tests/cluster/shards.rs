@@ -6,18 +6,28 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::{Signal, kill};
 use serde_json::Value;
+use test_runner::Requirement::SealedWorld;
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Ended, Skipped, TestFolder};
+use crate::binary::{Ended, TestFolder};
 use crate::disk_bugs::write_saver;
 use crate::nights::{json, reachable, text};
-use crate::sealed::skip_if_forbidden;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("shards::a_night_passes_only_with_every_shard", a_night_passes_only_with_every_shard),
-    ("shards::a_stopped_shard_continues", a_stopped_shard_continues),
-    ("shards::searches_share_findings_and_knowledge", searches_share_findings_and_knowledge),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "shards::a_night_passes_only_with_every_shard",
+            &[SealedWorld],
+            a_night_passes_only_with_every_shard,
+        ),
+        Test::new("shards::a_stopped_shard_continues", &[SealedWorld], a_stopped_shard_continues),
+        Test::new(
+            "shards::searches_share_findings_and_knowledge",
+            &[SealedWorld],
+            searches_share_findings_and_knowledge,
+        ),
+    ]
+}
 
 const SUITE: &str = r#"
 reruns = 0
@@ -32,11 +42,8 @@ fn with_suite() -> TestFolder {
 }
 
 #[track_caller]
-fn expect(dir: &TestFolder, code: i32, line: &str) -> Result<Ended, Skipped> {
-    let ended = dir.run(&Vec::from_iter(line.split(' ')));
-    skip_if_forbidden(&ended.stderr)?;
-    ended.assert_code(code);
-    Ok(ended)
+fn expect(dir: &TestFolder, code: i32, line: &str) -> Ended {
+    dir.expect_run(code, &line.split(' ').collect::<Vec<_>>())
 }
 
 /// The folder of the page that a command names.
@@ -55,11 +62,11 @@ fn cases(folder: &Path) -> Vec<String> {
 
 const ALL: [&str; 4] = ["counter none", "kv none", "register none", "set none"];
 
-fn a_night_passes_only_with_every_shard() -> Result<(), Skipped> {
+fn a_night_passes_only_with_every_shard() {
     let dir = with_suite();
-    expect(&dir, 0, "suite small.toml --shard 1/2 --out a")?;
-    let second = folder(&expect(&dir, 0, "suite small.toml --shard 2/2 --out b")?);
-    let night = folder(&expect(&dir, 0, "merge a b")?);
+    expect(&dir, 0, "suite small.toml --shard 1/2 --out a");
+    let second = folder(&expect(&dir, 0, "suite small.toml --shard 2/2 --out b"));
+    let night = folder(&expect(&dir, 0, "merge a b"));
     assert_eq!(cases(&night), ALL);
     let reports = reachable(&night.join("index.html"))
         .into_iter()
@@ -67,7 +74,7 @@ fn a_night_passes_only_with_every_shard() -> Result<(), Skipped> {
     assert_eq!(reports.count(), 4);
 
     let incomplete = |folders: &str, problem: &str| {
-        let ended = expect(&dir, 2, &format!("merge {folders}"))?;
+        let ended = expect(&dir, 2, &format!("merge {folders}"));
         for shown in [
             ended.stdout.clone(),
             text(&folder(&ended).join("index.html")),
@@ -75,26 +82,23 @@ fn a_night_passes_only_with_every_shard() -> Result<(), Skipped> {
         ] {
             assert!(shown.contains(problem), "{problem} in {shown}");
         }
-        Ok(())
     };
-    incomplete("a --out 1", "shard 2/2 is missing")?;
-    incomplete("a b b --out 2", "shard 2/2 is repeated")?;
-    incomplete("a b c --out 3", "c is no folder")?;
+    incomplete("a --out 1", "shard 2/2 is missing");
+    incomplete("a b b --out 2", "shard 2/2 is repeated");
+    incomplete("a b c --out 3", "c is no folder");
     let shard = text(&second.join("shard.json"));
     fs::write(second.join("shard.json"), shard.replace("\"version\": \"", "\"version\": \"0"))
         .expect("it is ours");
-    incomplete("a b --out 4", "is of another version")?;
+    incomplete("a b --out 4", "is of another version");
     fs::write(second.join("shard.json"), shard).expect("it is ours");
     fs::write(second.join("record.json"), "{").expect("it is ours");
-    incomplete("a b --out 5", "cannot be read")?;
-    expect(&dir, 254, "merge results")?;
-    expect(&dir, 254, "suite small.toml --shard 1/5")?;
-    Ok(())
+    incomplete("a b --out 5", "cannot be read");
+    expect(&dir, 254, "merge results");
+    expect(&dir, 254, "suite small.toml --shard 1/5");
 }
 
-fn a_stopped_shard_continues() -> Result<(), Skipped> {
+fn a_stopped_shard_continues() {
     let dir = with_suite();
-    expect(&dir, 0, "--world sealed --nodes 1 --time-limit 1s --faults none --out probe")?;
     let line = "suite small.toml --shard 1/1 --jobs 1";
     let mut running = dir.start(&Vec::from_iter(line.split(' ')));
     running.await_stderr("valid  ");
@@ -102,28 +106,27 @@ fn a_stopped_shard_continues() -> Result<(), Skipped> {
     let stopped = running.wait();
     stopped.assert_code(130);
     let made = json(&folder(&stopped).join("record.json"))["runs"][0].clone();
-    assert!(expect(&dir, 2, "merge results")?.stdout.contains("is unfinished"));
+    assert!(expect(&dir, 2, "merge results").stdout.contains("is unfinished"));
 
-    assert_eq!(folder(&expect(&dir, 0, line)?), folder(&stopped));
-    let night = folder(&expect(&dir, 0, "merge results")?);
+    assert_eq!(folder(&expect(&dir, 0, line)), folder(&stopped));
+    let night = folder(&expect(&dir, 0, "merge results"));
     assert_eq!(cases(&night), ALL);
     assert_eq!(json(&folder(&stopped).join("record.json"))["runs"][0], made);
-    Ok(())
 }
 
-fn searches_share_findings_and_knowledge() -> Result<(), Skipped> {
+fn searches_share_findings_and_knowledge() {
     let dir = TestFolder::new();
     let ranges =
         "hunt.options = { nodes = [1], faults = ['power-loss'], rate = [5], keys = [1] }\n";
     write_saver(&dir, ["missing-sync", "broken"], ranges);
     let hunt = "hunt --adapter saver.toml --world sealed --findings 1 --budget 5m --explain-budget 0s --jobs 1";
     let shard = |index: u8, more: &str| {
-        Ok(folder(&expect(&dir, 1, &format!("{hunt} --shard {index}/2 {more}"))?))
+        folder(&expect(&dir, 1, &format!("{hunt} --shard {index}/2 {more}")))
     };
-    let shards = [shard(1, "--seed 1")?, shard(2, "--seed 1")?]
-        .map(|folder| json(&folder.join("hunt.json")));
+    let shards =
+        [shard(1, "--seed 1"), shard(2, "--seed 1")].map(|folder| json(&folder.join("hunt.json")));
     assert_ne!(shards[0]["seed"], shards[1]["seed"]);
-    let night = folder(&expect(&dir, 1, "merge results")?);
+    let night = folder(&expect(&dir, 1, "merge results"));
     let merged = json(&night.join("hunt.json"));
 
     let names = |list: &Value, field: &str| -> BTreeSet<String> {
@@ -143,10 +146,9 @@ fn searches_share_findings_and_knowledge() -> Result<(), Skipped> {
         reachable(&night.join("index.html")).iter().any(|file| file.ends_with("history.jsonl"))
     );
     let run = night.join(merged["findings"][0]["folder"].as_str().expect("a run"));
-    expect(&dir, 1, &format!("replay {}", run.display()))?;
+    expect(&dir, 1, &format!("replay {}", run.display()));
 
-    let next = json(&shard(1, "--from-latest")?.join("hunt.json"));
+    let next = json(&shard(1, "--from-latest").join("hunt.json"));
     assert!(behaviours(&next).is_superset(&behaviours(&merged)));
     assert_eq!(next["origin"]["name"].as_str(), night.file_name().and_then(|name| name.to_str()));
-    Ok(())
 }

@@ -3,21 +3,22 @@
 use std::process::Command;
 
 use serde_json::Value;
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder};
+use crate::binary::TestFolder;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("upgrades::every_node_changes_its_program", every_node_changes_its_program),
-    ("upgrades::the_same_program_is_no_upgrade", the_same_program_is_no_upgrade),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("upgrades::every_node_changes_its_program", &[], every_node_changes_its_program),
+        Test::new("upgrades::the_same_program_is_no_upgrade", &[], the_same_program_is_no_upgrade),
+    ]
+}
 
 const HARNESS: &str = env!("CARGO_BIN_EXE_harness");
 const ROLLING: [&str; 8] =
     ["--nodes", "3", "--time-limit", "14s", "--interval", "9s", "--faults", "rolling-restart"];
 
-/// Runs a script in the folder, with the harness as `$0`. Programs are written by a child, because
-/// a file that is open here while another test forks could not be executed.
+/// Runs a script in the folder, with the harness as `$0`.
 fn shell(dir: &TestFolder, script: &str) -> String {
     let output = Command::new("sh").args(["-ec", script, HARNESS]).current_dir(dir.path()).output();
     let output = output.expect("there is a shell");
@@ -31,7 +32,7 @@ fn upgrade_check(dir: &TestFolder) -> Value {
     checks.iter().find(|check| check["name"] == "upgrade").expect("it is among them").clone()
 }
 
-fn every_node_changes_its_program() -> Result<(), Skipped> {
+fn every_node_changes_its_program() {
     let dir = TestFolder::new();
     // An archive with a server, which runs a harness that differs from this one by a last byte.
     let checksums = shell(
@@ -45,7 +46,7 @@ fn every_node_changes_its_program() -> Result<(), Skipped> {
     );
     let (old, new) = checksums.trim().split_once('\n').expect("there are two");
     let programs = ["--programs", "old", "--upgrade-to", "built-in"];
-    dir.expect_run(0, &[&ROLLING[..], &programs].concat())?;
+    dir.expect_run(0, &[&ROLLING[..], &programs].concat());
     dir.only_run().assert_valid();
     let went = |node| format!("{node} went from sha256:{old} to sha256:{new}");
     assert_eq!(upgrade_check(&dir)["summary"], ["n1", "n2", "n3"].map(went).join(", "));
@@ -54,17 +55,15 @@ fn every_node_changes_its_program() -> Result<(), Skipped> {
     assert!(first.starts_with('/') && first.ends_with("/old/bin/breakwater-server"), "{first}");
     assert_eq!(options["upgrade_to"], "built-in");
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn the_same_program_is_no_upgrade() -> Result<(), Skipped> {
+fn the_same_program_is_no_upgrade() {
     let dir = TestFolder::new();
     shell(&dir, r#"cp "$0" copy"#);
-    dir.expect_run(2, &[&ROLLING[..], &["--upgrade-to", "copy"]].concat())?;
+    dir.expect_run(2, &[&ROLLING[..], &["--upgrade-to", "copy"]].concat());
     let check = upgrade_check(&dir);
     assert_eq!(check["verdict"], "unknown", "{check:#}");
     let reason = check["reason"].as_str().expect("there is a reason");
     assert!(reason.ends_with("names the one that they started with"), "{check:#}");
     dir.assert_nothing_runs();
-    Ok(())
 }

@@ -3,18 +3,33 @@
 use std::fs;
 
 use serde_json::Value;
+use test_runner::Requirement::{Iptables, Namespaces, OrdinaryUser};
+use test_runner::Test;
 
-use crate::TestFn;
-use crate::binary::{Skipped, TestFolder, User};
+use crate::binary::TestFolder;
 
-pub(crate) const TESTS: &[(&str, TestFn)] = &[
-    ("valid_runs::a_partition_leaves_all_files", a_partition_leaves_all_files),
-    ("valid_runs::kill_pause_and_partition_have_evidence", kill_pause_and_partition_have_evidence),
-    ("valid_runs::iptables_and_json", iptables_and_json),
-    ("valid_runs::loopback_and_quiet", loopback_and_quiet),
-    ("valid_runs::an_ordinary_user_is_enough", an_ordinary_user_is_enough),
-    ("valid_runs::two_runs_at_once", two_runs_at_once),
-];
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "valid_runs::a_partition_leaves_all_files",
+            &[Namespaces],
+            a_partition_leaves_all_files,
+        ),
+        Test::new(
+            "valid_runs::kill_pause_and_partition_have_evidence",
+            &[Namespaces],
+            kill_pause_and_partition_have_evidence,
+        ),
+        Test::new("valid_runs::iptables_and_json", &[Iptables], iptables_and_json),
+        Test::new("valid_runs::loopback_and_quiet", &[], loopback_and_quiet),
+        Test::new(
+            "valid_runs::an_ordinary_user_is_enough",
+            &[OrdinaryUser, Namespaces],
+            an_ordinary_user_is_enough,
+        ),
+        Test::new("valid_runs::two_runs_at_once", &[Namespaces], two_runs_at_once),
+    ]
+}
 
 /// A run with one fault. The fault is long enough for an election, and leaves nodes that answer,
 /// because a run in which nothing succeeds under a fault is unknown.
@@ -25,11 +40,11 @@ fn short<'a>(rest: &[&'a str]) -> Vec<&'a str> {
     SHORT.iter().chain(rest).copied().collect()
 }
 
-fn a_partition_leaves_all_files() -> Result<(), Skipped> {
+fn a_partition_leaves_all_files() {
     let dir = TestFolder::new();
     let seed = ["--seed", "11", "--platform", "namespaces"];
     let arguments = ["--nodes", "3", "--time-limit", "13s", "--interval", "5s"];
-    let ended = dir.expect_run(0, &[&arguments[..], &seed[..]].concat())?;
+    let ended = dir.expect_run(0, &[&arguments[..], &seed[..]].concat());
     let run = dir.only_run();
     for line in ["verdict     Valid (exit code 0)", "seed        11", "/report.html"] {
         assert!(ended.stdout.contains(line), "{line:?} in {}", ended.stdout);
@@ -62,18 +77,17 @@ fn a_partition_leaves_all_files() -> Result<(), Skipped> {
     }
     let latest = fs::canonicalize(dir.path().join("results/latest")).expect("a link");
     assert_eq!(latest, fs::canonicalize(&run.0).expect("a folder"));
-    let again = dir.expect_run(0, &["check", run.path()])?;
+    let again = dir.expect_run(0, &["check", run.path()]);
     assert!(again.stdout.contains("Valid    linearizable: "), "{}", again.stdout);
-    let again = dir.expect_run(0, &["report", "results/latest"])?;
+    let again = dir.expect_run(0, &["report", "results/latest"]);
     assert!(again.stdout.contains("verdict     Valid (exit code 0)"), "{}", again.stdout);
-    Ok(())
 }
 
-fn kill_pause_and_partition_have_evidence() -> Result<(), Skipped> {
+fn kill_pause_and_partition_have_evidence() {
     let dir = TestFolder::new();
     let faults = ["--faults", "kill,pause,partition", "--seed", "5", "--platform", "namespaces"];
     let time = ["--nodes", "3", "--time-limit", "15s", "--interval", "3500ms"];
-    dir.expect_run(0, &[&faults[..], &time[..]].concat())?;
+    dir.expect_run(0, &[&faults[..], &time[..]].concat());
     let run = dir.only_run();
     run.assert_valid();
     run.installed("partition");
@@ -99,44 +113,40 @@ fn kill_pause_and_partition_have_evidence() -> Result<(), Skipped> {
         }
     }
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn iptables_and_json() -> Result<(), Skipped> {
+fn iptables_and_json() {
     let dir = TestFolder::new();
     let arguments = ["--platform", "namespaces", "--fabric", "iptables", "--json"];
-    let ended = dir.expect_run(0, &short(&arguments))?;
+    let ended = dir.expect_run(0, &short(&arguments));
     let run = dir.only_run();
     run.assert_valid();
     run.installed("partition");
     assert!(run.text("run.json").contains("namespaces with iptables"));
     let printed: Value = serde_json::from_str(&ended.stdout).expect("one JSON value, nothing else");
     assert_eq!(printed, run.json("results.json"));
-    Ok(())
 }
 
-fn loopback_and_quiet() -> Result<(), Skipped> {
+fn loopback_and_quiet() {
     let dir = TestFolder::new();
-    let ended = dir.expect_run(0, &short(&["--platform", "loopback", "--quiet"]))?;
+    let ended = dir.expect_run(0, &short(&["--platform", "loopback", "--quiet"]));
     let run = dir.only_run();
     run.assert_valid();
     run.installed("partition");
     assert!(run.text("run.json").contains("platform loopback, as requested"));
     assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("", ""));
     dir.assert_nothing_runs();
-    Ok(())
 }
 
-fn an_ordinary_user_is_enough() -> Result<(), Skipped> {
-    let dir = TestFolder::of(User::Ordinary);
-    dir.expect_run(0, &short(&["--platform", "namespaces", "--faults", "partition"]))?;
+fn an_ordinary_user_is_enough() {
+    let dir = TestFolder::new();
+    dir.expect_run(0, &short(&["--platform", "namespaces", "--faults", "partition"]));
     let run = dir.only_run();
     run.assert_valid();
     run.installed("partition");
-    Ok(())
 }
 
-fn two_runs_at_once() -> Result<(), Skipped> {
+fn two_runs_at_once() {
     let places = [TestFolder::new(), TestFolder::new()];
     let [first, second] = &places;
     // The same seed must give the same names, addresses and ports.
@@ -144,8 +154,7 @@ fn two_runs_at_once() -> Result<(), Skipped> {
     let running = [first.start(&arguments), second.start(&arguments)];
     let ended = running.map(|running| running.wait());
     for (ended, dir) in ended.into_iter().zip(&places) {
-        ended.unless_skipped()?.assert_code(0);
+        ended.assert_code(0);
         dir.only_run().assert_valid();
     }
-    Ok(())
 }

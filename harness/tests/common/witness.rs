@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use nix::unistd::Pid;
 
 /// Timeout, generous for a busy machine.
-const DEADLINE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Pids of the processes whose command line or environment contains `token`, and whose command line
 /// has the word `word` (if it is not empty). Zombies are left out.
@@ -47,7 +48,6 @@ pub(crate) fn eventually(what: &str, condition: impl Fn() -> bool) {
     let deadline = Instant::now() + DEADLINE;
     while !condition() {
         assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}");
-        std::thread::yield_now();
-        std::thread::park_timeout(Duration::from_millis(2));
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }

@@ -2,14 +2,16 @@
 
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
+use test_runner::Requirement::{self, Clocks, Fuse, Iptables, Namespaces};
 
 use crate::common::witness::{children, eventually, processes};
-use crate::runner::{Running, SKIPPED};
+use crate::runner::Running;
 
 /// A test.
 pub(crate) struct Case {
     /// Name of the case and of its scenario. It starts with the platform under test.
     pub(crate) name: &'static str,
+    pub(crate) requirements: &'static [Requirement],
     /// The check that decides the result.
     pub(crate) check: Check,
 }
@@ -22,68 +24,62 @@ pub(crate) enum Check {
     Outside(fn(&mut Running)),
 }
 
-const fn inside(name: &'static str) -> Case {
-    Case { name, check: Check::Inside }
+const fn inside(name: &'static str, requirements: &'static [Requirement]) -> Case {
+    Case { name, requirements, check: Check::Inside }
 }
 
-const fn outside(name: &'static str, check: fn(&mut Running)) -> Case {
-    Case { name, check: Check::Outside(check) }
+const fn outside(
+    name: &'static str,
+    requirements: &'static [Requirement],
+    check: fn(&mut Running),
+) -> Case {
+    Case { name, requirements, check: Check::Outside(check) }
 }
 
 pub(crate) const CASES: &[Case] = &[
-    inside("machine_doctor_agrees_with_auto"),
-    inside("namespaces_nftables_cut_and_heal"),
-    inside("namespaces_iptables_cut_and_heal"),
-    inside("loopback_cut_and_heal"),
-    inside("loopback_bytes_wait_and_arrive_in_order"),
-    inside("namespaces_packets_meet_conditions"),
-    inside("namespaces_connections_meet_conditions"),
-    inside("namespaces_a_cut_wins_over_a_shape"),
-    inside("namespaces_cuts_are_seen"),
-    inside("loopback_cuts_are_seen"),
-    inside("namespaces_conditions_are_seen"),
-    inside("loopback_conditions_are_skipped"),
-    inside("namespaces_iptables_shapes_are_refused"),
-    inside("loopback_shapes_are_refused"),
-    inside("namespaces_clients_are_never_cut_off"),
-    inside("namespaces_whole_trees_pause_and_resume"),
-    inside("loopback_whole_trees_pause_and_resume"),
-    inside("namespaces_whole_trees_are_killed"),
-    inside("loopback_whole_trees_are_killed"),
-    inside("namespaces_terminate_is_patient_then_not"),
-    inside("loopback_terminate_is_patient_then_not"),
-    inside("namespaces_a_death_of_its_own_is_noticed"),
-    inside("loopback_a_death_of_its_own_is_noticed"),
-    inside("namespaces_nodes_inherit_nothing"),
-    inside("loopback_nodes_inherit_nothing"),
-    inside("loopback_two_runs_do_not_collide"),
-    inside("namespaces_disk_power_is_lost"),
-    inside("namespaces_disk_special_files_come_and_go"),
-    inside("namespaces_disk_conditions_come_and_go"),
-    inside("namespaces_disk_nobody_waits_for_ever"),
-    inside("namespaces_clocks_move_alone"),
-    inside("loopback_clocks_move_alone"),
-    outside("namespaces_hold_outer_killed", outer_killed),
-    outside("namespaces_hold_inner_killed", inner_killed),
-    outside("namespaces_hold_terminated", terminated),
-    outside("namespaces_count_interrupts", interrupts_are_counted_once),
-    outside("loopback_hold_killed", outer_killed),
+    inside("machine_doctor_agrees_with_auto", &[Iptables, Fuse, Clocks]),
+    inside("machine_without_privileges_doctor_agrees_with_auto", &[]),
+    inside("namespaces_nftables_cut_and_heal", &[Namespaces]),
+    inside("namespaces_iptables_cut_and_heal", &[Iptables]),
+    inside("loopback_cut_and_heal", &[]),
+    inside("loopback_bytes_wait_and_arrive_in_order", &[]),
+    inside("namespaces_packets_meet_conditions", &[Namespaces]),
+    inside("namespaces_connections_meet_conditions", &[Namespaces]),
+    inside("namespaces_a_cut_wins_over_a_shape", &[Namespaces]),
+    inside("namespaces_cuts_are_seen", &[Namespaces]),
+    inside("loopback_cuts_are_seen", &[]),
+    inside("namespaces_conditions_are_seen", &[Namespaces]),
+    inside("loopback_conditions_are_skipped", &[]),
+    inside("namespaces_iptables_shapes_are_refused", &[Iptables]),
+    inside("loopback_shapes_are_refused", &[]),
+    inside("namespaces_clients_are_never_cut_off", &[Namespaces]),
+    inside("namespaces_whole_trees_pause_and_resume", &[Namespaces]),
+    inside("loopback_whole_trees_pause_and_resume", &[]),
+    inside("namespaces_whole_trees_are_killed", &[Namespaces]),
+    inside("loopback_whole_trees_are_killed", &[]),
+    inside("namespaces_terminate_is_patient_then_not", &[Namespaces]),
+    inside("loopback_terminate_is_patient_then_not", &[]),
+    inside("namespaces_a_death_of_its_own_is_noticed", &[Namespaces]),
+    inside("loopback_a_death_of_its_own_is_noticed", &[]),
+    inside("namespaces_nodes_inherit_nothing", &[Namespaces]),
+    inside("loopback_nodes_inherit_nothing", &[]),
+    inside("loopback_two_runs_do_not_collide", &[]),
+    inside("namespaces_disk_power_is_lost", &[Fuse]),
+    inside("namespaces_disk_special_files_come_and_go", &[Fuse]),
+    inside("namespaces_disk_conditions_come_and_go", &[Fuse]),
+    inside("namespaces_disk_nobody_waits_for_ever", &[Fuse]),
+    inside("namespaces_clocks_move_alone", &[Namespaces, Clocks]),
+    inside("loopback_clocks_move_alone", &[Clocks]),
+    outside("namespaces_hold_outer_killed", &[Namespaces], outer_killed),
+    outside("namespaces_hold_inner_killed", &[Namespaces], inner_killed),
+    outside("namespaces_hold_terminated", &[Namespaces], terminated),
+    outside("namespaces_count_interrupts", &[Namespaces], interrupts_are_counted_once),
+    outside("loopback_hold_killed", &[], outer_killed),
 ];
 
-/// Waits for a line. Returns false if the scenario has skipped itself.
-fn ready(running: &mut Running, line: &str) -> bool {
-    let mut skipped = false;
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
-    while !running.printed().lines().any(|printed| printed == line) {
-        if let Some(status) = running.child.try_wait().expect("it is our child") {
-            assert_eq!(status.code(), Some(SKIPPED), "ended: {}", running.printed());
-            skipped = true;
-            break;
-        }
-        assert!(std::time::Instant::now() < deadline, "never {line}: {}", running.printed());
-        std::thread::park_timeout(std::time::Duration::from_millis(2));
-    }
-    !skipped
+#[track_caller]
+fn await_line(running: &Running, line: &str) {
+    eventually(line, || running.printed().lines().any(|printed| printed == line));
 }
 
 fn pid(running: &Running) -> Pid {
@@ -91,9 +87,7 @@ fn pid(running: &Running) -> Pid {
 }
 
 fn outer_killed(running: &mut Running) {
-    if !ready(running, "ready") {
-        return;
-    }
+    await_line(running, "ready");
     assert_eq!(processes(&running.token, "node").len(), 9, "three nodes of three");
     kill(pid(running), Signal::SIGKILL).expect("it runs");
     running.child.wait().expect("it is our child");
@@ -101,9 +95,7 @@ fn outer_killed(running: &mut Running) {
 }
 
 fn inner_killed(running: &mut Running) {
-    if !ready(running, "ready") {
-        return;
-    }
+    await_line(running, "ready");
     let [inner] = children(pid(running))[..] else { panic!("the outer process has one child") };
     kill(inner, Signal::SIGKILL).expect("it runs");
     assert_eq!(running.wait().code(), Some(137));
@@ -111,23 +103,17 @@ fn inner_killed(running: &mut Running) {
 }
 
 fn terminated(running: &mut Running) {
-    if !ready(running, "ready") {
-        return;
-    }
+    await_line(running, "ready");
     kill(pid(running), Signal::SIGTERM).expect("it runs");
     assert_eq!(running.wait().code(), Some(143));
 }
 
 /// A signal to the whole group, as a terminal sends it, arrives once.
 fn interrupts_are_counted_once(running: &mut Running) {
-    if !ready(running, "ready") {
-        return;
-    }
+    await_line(running, "ready");
     for expected in ["interrupts: 1", "interrupts: 2"] {
         killpg(pid(running), Signal::SIGINT).expect("it runs");
-        if !ready(running, expected) {
-            panic!("skipped half-way");
-        }
+        await_line(running, expected);
         // Longer than the period in which a repeated signal counts as an echo of the first.
         std::thread::park_timeout(std::time::Duration::from_millis(150));
     }

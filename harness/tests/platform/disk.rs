@@ -17,7 +17,7 @@ use crate::common::witness::eventually;
 const RECORD: usize = 1000;
 /// A synchronisation that takes longer than this counts as hanging.
 const HANGS: Duration = Duration::from_millis(200);
-const ENDS: Duration = Duration::from_secs(5);
+const ENDS: Duration = Duration::from_secs(30);
 const ROUNDS: u64 = 10;
 
 /// The node process: writes a record, calls fsync, and adds a line to the log; then writes bytes

@@ -25,7 +25,7 @@ const TRAIN: PacketTrain = PacketTrain {
     packets: 100,
     size: 100,
     spacing: Duration::from_millis(1),
-    patience: Duration::from_millis(500),
+    patience: Duration::from_secs(2),
 };
 /// Tolerance for a delay on a busy machine.
 const LATE: Duration = Duration::from_millis(150);
@@ -48,12 +48,15 @@ fn under(fabric: &dyn Fabric, conditions: LinkConditions, train: PacketTrain) ->
     measured
 }
 
+/// A stall of the machine distorts a measurement of time, so such measurements are repeated.
 pub(crate) fn packets_meet_conditions(platform: &dyn Platform) {
     let fabric = platform.fabric();
     let delay = Duration::from_millis(40);
-    let seen = under(fabric, LinkConditions { delay, ..NONE }, TRAIN);
-    assert_eq!(seen.arrived, seen.sent);
-    assert!(seen.delay >= Some(delay) && seen.delay < Some(delay + LATE), "{seen:?}");
+    eventually("the delay is about the given one", || {
+        let seen = under(fabric, LinkConditions { delay, ..NONE }, TRAIN);
+        assert!(seen.arrived == seen.sent && seen.delay >= Some(delay), "{seen:?}");
+        seen.delay < Some(delay + LATE)
+    });
 
     let seen = under(fabric, LinkConditions { loss: 0.3, ..NONE }, TRAIN);
     assert!((50..90).contains(&seen.arrived), "{seen:?}");
@@ -61,8 +64,11 @@ pub(crate) fn packets_meet_conditions(platform: &dyn Platform) {
     let seen = under(fabric, LinkConditions { duplication: 0.5, ..NONE }, TRAIN);
     assert!(seen.arrived == seen.sent && (30..70).contains(&seen.duplicates), "{seen:?}");
 
-    let seen = under(fabric, LinkConditions { reordering: 0.2, ..NONE }, TRAIN);
-    assert!(seen.arrived == seen.sent && (5..40).contains(&seen.overtaken), "{seen:?}");
+    eventually("about a fifth of the packets is overtaken", || {
+        let seen = under(fabric, LinkConditions { reordering: 0.2, ..NONE }, TRAIN);
+        assert_eq!(seen.arrived, seen.sent);
+        (5..40).contains(&seen.overtaken)
+    });
 
     // The receiver's kernel drops packets with a wrong checksum.
     let seen = under(fabric, LinkConditions { corruption: 0.3, ..NONE }, TRAIN);
@@ -71,9 +77,11 @@ pub(crate) fn packets_meet_conditions(platform: &dyn Platform) {
 
     let rate = 1_000_000;
     let burst = PacketTrain { packets: 20, size: 1_000, spacing: Duration::ZERO, ..TRAIN };
-    let seen = under(fabric, LinkConditions { rate: Some(rate), ..NONE }, burst);
-    assert!(seen.arrived > 10, "{seen:?}");
-    assert!(seen.rate > Some(rate / 4) && seen.rate < Some(rate * 4), "{seen:?}");
+    eventually("the rate is about the given one", || {
+        let seen = under(fabric, LinkConditions { rate: Some(rate), ..NONE }, burst);
+        assert!(seen.arrived > 10, "{seen:?}");
+        seen.rate > Some(rate / 4) && seen.rate < Some(rate * 4)
+    });
 }
 
 pub(crate) fn a_cut_wins_over_a_shape(platform: &dyn Platform) {

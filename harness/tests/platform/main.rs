@@ -6,7 +6,7 @@
 //! ```
 //!
 //! This test program has its own `main`, because only a process with one thread can enter
-//! namespaces. Tests that need a feature that the machine lacks are skipped (see `common::skip`).
+//! namespaces. Each case declares what it needs from the machine (see `test_runner`).
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -25,6 +25,7 @@ fn main() {
     match words.as_slice() {
         ["scenario", name, folder] => scenario::run(name, folder.as_ref()),
         ["node", role, token] => node::run(role, token),
-        _ => runner::run(),
+        // The tests mostly wait, so several share a core.
+        _ => test_runner::main(runner::tests(), 3),
     }
 }

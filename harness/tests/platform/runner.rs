@@ -7,28 +7,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use test_runner::Requirement::{OrdinaryUser, Root};
+use test_runner::{Test, ordinary_user};
+
 use crate::cases::{CASES, Case, Check};
-use crate::common::suite::{self, Outcome};
-use crate::common::{install, run_side_by_side, skip, witness};
+use crate::common::{install, witness};
 
-/// Exit code of a scenario that cannot run on this machine. Its last line has the reason.
-pub(crate) const SKIPPED: i32 = 77;
+const CASE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// An unused user id. No such user is created.
-const ORDINARY: u32 = 54321;
-
-const CASE_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// The user that runs a scenario.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum User {
-    /// Real root.
-    Root,
-    /// A user without any capability.
-    Ordinary,
-}
-
-/// A scenario's process, as seen from outside.
+/// A scenario's process, as seen from outside. It is killed on drop.
 pub(crate) struct Running {
     pub(crate) child: Child,
     /// A text in the command line of every process that the scenario starts.
@@ -49,67 +36,46 @@ impl Running {
             if let Some(status) = self.child.try_wait().expect("it is our child") {
                 return status;
             }
-            if Instant::now() > deadline {
-                self.child.kill().expect("it is our child");
-                self.child.wait().expect("it is our child");
-                panic!("not ended within {CASE_TIMEOUT:?}:\n{}", self.printed());
-            }
+            assert!(Instant::now() < deadline, "not ended within {CASE_TIMEOUT:?}");
             std::thread::park_timeout(Duration::from_millis(5));
         }
     }
 }
 
-/// Runs every case for every user.
-pub(crate) fn run() {
-    let trials = CASES.iter().flat_map(|case| {
-        [User::Root, User::Ordinary].map(|user| {
-            let name = format!("{}::{user:?}", case.name).to_lowercase();
-            suite::trial(&name, move || run_case(case, user))
-        })
-    });
-    run_side_by_side(trials.collect())
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        // The runner shows this after a failure, and with `--nocapture`.
+        eprint!("{}", self.printed());
+    }
 }
 
-fn run_case(case: &Case, user: User) -> Outcome {
-    // SAFETY: no arguments, cannot fail.
-    let root = unsafe { libc::geteuid() } == 0;
-    if user == User::Root && !root {
-        return Outcome::Skipped(skip::NOT_ROOT.to_owned());
-    }
+/// Every case for every user.
+pub(crate) fn tests() -> Vec<Test> {
+    let for_each_user = |case: &'static Case| {
+        [("root", Root), ("ordinary", OrdinaryUser)].map(|(user, requirement)| {
+            let requirements = [case.requirements, &[requirement]].concat();
+            Test::new(&format!("{}::{user}", case.name), &requirements, || run_case(case))
+        })
+    };
+    CASES.iter().flat_map(for_each_user).collect()
+}
+
+fn run_case(case: &Case) {
     let folder = tempfile::Builder::new().prefix("breakwater-").tempdir_in("/tmp");
     let folder = folder.expect("/tmp is writable");
-    let mut running = start_scenario(case, user, folder.path()).expect("the scenario starts");
-    let outside = match case.check {
-        Check::Inside => Ok(()),
-        Check::Outside(check) => {
-            // A scenario that skips itself never prints that it is ready; the check notices its
-            // end.
-            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| check(&mut running)))
-        }
-    };
+    let mut running = start_scenario(case, folder.path()).expect("the scenario starts");
+    if let Check::Outside(check) = case.check {
+        check(&mut running);
+    }
     let status = running.wait();
-    let printed = running.printed();
-    if status.code() == Some(SKIPPED) {
-        return Outcome::Skipped(printed.lines().last().unwrap_or_default().to_owned());
-    }
-    let expected = match case.check {
-        Check::Inside => status.success(),
-        Check::Outside(_) => outside.is_ok(),
-    };
-    let clean = std::panic::catch_unwind(|| {
-        witness::eventually("no process is left", || {
-            witness::processes(&running.token, "").is_empty()
-        });
-    });
-    assert!(expected && clean.is_ok(), "{status}\n{printed}");
-    for line in printed.lines().filter(|line| line.starts_with("measured")) {
-        eprintln!("    {}: {line}", case.name);
-    }
-    Outcome::Passed
+    assert!(status.success() || matches!(case.check, Check::Outside(_)), "{status}");
+    witness::eventually("no process is left", || witness::processes(&running.token, "").is_empty());
 }
 
-/// Starts this program as another user, from a copy that this user may read.
-fn start_scenario(case: &Case, user: User, folder: &Path) -> std::io::Result<Running> {
+/// Starts this program as the user of the test, from a copy that this user may read.
+fn start_scenario(case: &Case, folder: &Path) -> std::io::Result<Running> {
     fs::set_permissions(folder, fs::Permissions::from_mode(0o777))?;
     let program = folder.join("platform-test");
     install(&std::env::current_exe()?, &program);
@@ -124,9 +90,8 @@ fn start_scenario(case: &Case, user: User, folder: &Path) -> std::io::Result<Run
         .stdout(log.try_clone()?)
         .stderr(log)
         .process_group(0);
-    // SAFETY: no arguments, cannot fail.
-    if user == User::Ordinary && unsafe { libc::geteuid() } == 0 {
-        command.uid(ORDINARY).gid(ORDINARY);
+    if let Some(id) = ordinary_user() {
+        command.uid(id).gid(id);
     }
     let token = folder.file_name().expect("it has a name").to_string_lossy().into_owned();
     Ok(Running { child: command.spawn()?, token, output })

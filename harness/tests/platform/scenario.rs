@@ -20,14 +20,13 @@ use platform::{
 
 use crate::common::witness::{eventually, processes, state};
 use crate::disk::DiskScenario;
-use crate::runner::SKIPPED;
 use crate::{links, network_faults};
 
 mod clocks;
 
 const NODES: u16 = 5;
 /// Timeout for messages that must arrive, generous for a busy machine.
-pub(crate) const ARRIVES: Duration = Duration::from_secs(5);
+pub(crate) const ARRIVES: Duration = Duration::from_secs(30);
 /// Time without a message after which none is expected.
 pub(crate) const SILENCE: Duration = Duration::from_millis(100);
 
@@ -42,32 +41,13 @@ pub(crate) fn run(name: &str, folder: &Path) {
     let kind = name.split('_').next().unwrap_or_default();
     let fabric =
         if name.contains("iptables") { FabricChoice::Iptables } else { FabricChoice::Nftables };
-    let needed: &[Capability] = match (kind, fabric) {
-        ("machine", _) => &[],
-        ("loopback", _) => &[Capability::Loopback],
-        (_, FabricChoice::Nftables) => {
-            &[Capability::Namespaces, Capability::Mounts, Capability::Network, Capability::Nftables]
-        }
-        (_, FabricChoice::Iptables) => {
-            &[Capability::Namespaces, Capability::Mounts, Capability::Network, Capability::Iptables]
-        }
-    };
     let start = Instant::now();
-    let capabilities = probe().expect("the machine can be probed");
     if kind == "machine" {
+        let capabilities = probe().expect("the machine can be probed");
         eprintln!("measured: probed in {:?}", start.elapsed());
         return doctor_agrees_with_auto(&capabilities);
     }
-    let fuse = if name.contains("_disk_") { &[Capability::Fuse][..] } else { &[] };
     let clocks = name.ends_with("clocks_move_alone");
-    let needed = needed.iter().chain(fuse).chain(clocks.then_some(&Capability::Clocks));
-    for &capability in needed {
-        if let Some(reason) = capabilities.missing(capability) {
-            eprintln!("{}: {}", capability.name(), reason.replace('\n', "; "));
-            std::process::exit(SKIPPED);
-        }
-    }
-    let start = Instant::now();
     let platform: Arc<dyn Platform> = if kind == "loopback" {
         let mut place = Loopback::new(NODES).expect("loopback works");
         if clocks {

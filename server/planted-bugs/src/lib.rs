@@ -17,38 +17,37 @@
 //!
 //! [`Planted`] makes the layers of one node. Real nodes start with [`run`]; the simulated and the
 //! model-checked nodes use the same layers.
-
-#[cfg(all(feature = "plant", not(debug_assertions)))]
-compile_error!("planted bugs never belong in a build without debug assertions");
+//!
+//! A build without debug assertions, such as that of the packages, has only the names of the bugs.
 
 mod bug;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod commands;
-#[cfg(all(feature = "plant", feature = "store"))]
+#[cfg(all(debug_assertions, feature = "plant", feature = "store"))]
 mod datagrams;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod log;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod old_state;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod planted;
-#[cfg(all(feature = "plant", feature = "store"))]
+#[cfg(all(debug_assertions, feature = "plant", feature = "store"))]
 mod process;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod raft_state;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod rare;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod replica;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod requests;
-#[cfg(all(feature = "plant", feature = "store"))]
+#[cfg(all(debug_assertions, feature = "plant", feature = "store"))]
 mod saved_position;
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod transfers;
 
 pub use bug::{BUGS, Bug, RARE_BUGS};
-#[cfg(feature = "plant")]
+#[cfg(all(debug_assertions, feature = "plant"))]
 pub use planted::Planted;
-#[cfg(all(feature = "plant", feature = "store"))]
+#[cfg(all(debug_assertions, feature = "plant", feature = "store"))]
 pub use process::run;

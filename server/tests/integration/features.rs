@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 fn source(repository: &Path, module: &str) -> PathBuf {
     let roots = [
         ("integration/", "server/tests/integration/"),
+        ("small_disks/", "server/tests/small_disks/"),
         ("simulation", "harness/simulation/tests/simulation"),
         ("model_check", "harness/simulation/tests/model_check"),
         ("cluster/", "harness/tests/cluster/"),
@@ -33,6 +34,7 @@ fn every_test_that_is_named_exists() {
         .filter(|code| *code != "server::Server::start")
         .collect();
     assert!(named.len() > 80, "{}", named.len());
+    let is_attribute = |line: &str| line.contains("test") || line == "#[tokio::main]";
     let missing: Vec<&str> = named
         .into_iter()
         .filter(|name| {
@@ -40,7 +42,7 @@ fn every_test_that_is_named_exists() {
             let source = fs::read_to_string(source(repository, module)).unwrap_or_default();
             let test = source.find(&format!("fn {test}("));
             // An attribute stands before it: it is no helper.
-            !test.is_some_and(|at| source[..at].lines().rev().take(4).any(|it| it.contains("test")))
+            !test.is_some_and(|at| source[..at].lines().rev().take(4).any(is_attribute))
         })
         .collect();
     assert!(missing.is_empty(), "no such tests: {missing:#?}");

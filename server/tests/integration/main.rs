@@ -18,12 +18,12 @@ mod counting_load;
 mod ctl;
 #[cfg(feature = "rocksdb")]
 mod damage;
-#[cfg(feature = "rocksdb")]
-mod disk_full;
 mod eventually;
 mod example;
 mod failures;
 mod features;
+#[cfg(feature = "rocksdb")]
+mod filling;
 mod groups;
 mod hostile;
 mod http;
@@ -49,8 +49,6 @@ mod security;
 mod sessions;
 mod several_keys;
 mod shards;
-#[cfg(feature = "rocksdb")]
-mod skip;
 #[cfg(feature = "rocksdb")]
 mod space;
 mod start;

@@ -3,23 +3,17 @@
 //! Each file `probes_*.py` is one test. It runs as a node, with several seeds, with and without a disk
 //! that can fail. `PROBE=NAME` chooses the probes whose names contain that.
 
-#[path = "../../../tests/common/skip.rs"]
-mod skip;
-#[path = "../../../tests/common/suite.rs"]
-mod suite;
-
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use libtest_mimic::Arguments;
+use sealed::WorldOptions;
 use sealed::orders::{self, DiskOrder, NodeState, Order};
-use sealed::{WorldError, WorldOptions};
-use suite::Outcome;
+use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Test;
 
-const PYTHON: &str = "/usr/bin/python3";
 const PROBES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance");
 /// The worlds: their folders, seeds, and whether the probes run on a disk.
 const WORLDS: [(&str, u64, bool); 3] =
@@ -37,11 +31,9 @@ fn main() {
         let name = file.ok()?.file_name().into_string().ok()?;
         Some(name.strip_prefix("probes_")?.strip_suffix(".py")?.to_owned())
     });
-    let trials = BTreeSet::from_iter(names).into_iter();
-    let trials = trials.map(|name| suite::trial(&name.clone(), move || compare(&name)));
-    // With one thread the tests run on the main thread, from which a world can be forked.
-    let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
-    libtest_mimic::run(&arguments, trials.collect()).exit();
+    let test =
+        |name: String| Test::new(&name.clone(), &[SealedWorld, Python], move || compare(&name));
+    test_runner::main(BTreeSet::from_iter(names).into_iter().map(test).collect(), 1)
 }
 
 /// The first program of a world: runs the command as a node, in the folder that it gets last.
@@ -64,16 +56,16 @@ fn run_node(has_disk: bool, command: &[String]) {
     }
 }
 
-fn compare(name: &str) -> Outcome {
-    if !Path::new(PYTHON).exists() {
-        return Outcome::Skipped(format!("there is no {PYTHON}"));
-    }
+fn compare(name: &str) {
+    let python = Python.path();
+    let python = python.to_string_lossy();
     let wanted = std::env::var("PROBE").unwrap_or_default();
     let command =
-        [PYTHON, "-B", "-S", &format!("{PROBES}/run.py"), name, &wanted].map(str::to_owned);
+        [&*python, "-B", "-S", &format!("{PROBES}/run.py"), name, &wanted].map(str::to_owned);
     // The temporary folder may be in memory, where files behave differently.
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary folder");
-    let kernel = Command::new(PYTHON).args(&command[1..]).arg(folder.path()).env_clear().output();
+    let kernel =
+        Command::new(&command[0]).args(&command[1..]).arg(folder.path()).env_clear().output();
     let kernel = kernel.expect("Python starts");
     let expected = String::from_utf8_lossy(&kernel.stdout);
     assert!(kernel.status.success(), "{expected}{}", String::from_utf8_lossy(&kernel.stderr));
@@ -81,9 +73,6 @@ fn compare(name: &str) -> Outcome {
         let folder = folder.path().join(world);
         fs::create_dir(&folder).expect("a new folder");
         let ended = sealed::run(options(folder.clone(), seed, has_disk, &command));
-        if let Err(WorldError::Forbidden(reason)) = ended {
-            return Outcome::Skipped(reason);
-        }
         let seen = fs::read_to_string(folder.join("seen")).unwrap_or_default();
         let only = |text: &str, other: &str| -> String {
             let own = text.lines().filter(|line| !other.lines().any(|known| known == *line));
@@ -99,7 +88,6 @@ fn compare(name: &str) -> Outcome {
     }
     let log = |world: &str| folder.path().join(world).join(sealed::CALLS);
     assert_eq!(sealed::compare(&log("first"), &log("again")).expect("two logs"), None);
-    Outcome::Passed
 }
 
 fn options(folder: PathBuf, seed: u64, has_disks: bool, command: &[String]) -> WorldOptions {

@@ -8,21 +8,26 @@ use std::process::Command;
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use sealed::{Outcome, Setup, WorldError, WorldOptions};
+use sealed::{Outcome, Setup, WorldOptions};
+use test_runner::Requirement::{OrdinaryUser, SealedWorld};
+use test_runner::Test;
 
-/// A test: its name, and what it does in a new folder.
-type Test = (&'static str, fn(&Path) -> Result<(), WorldError>);
-
-pub(crate) const TESTS: &[Test] = &[
-    ("writes-stay-in-the-world", writes_stay_in_the_world),
-    ("writes-of-a-user-stay-in-the-world", writes_of_a_user_stay_in_the_world),
-    ("leftovers-change-nothing", leftovers_change_nothing),
-    ("a-changed-file-is-named", a_changed_file_is_named),
-    ("a-failed-world-keeps-its-logs", a_failed_world_keeps_its_logs),
-];
-
-/// The exit code of [`as_user`] on a machine without user namespaces.
-const FORBIDDEN: i32 = 3;
+pub(crate) fn tests() -> Vec<Test> {
+    let in_new_folder = |body: fn(&Path)| move || body(tempfile::tempdir().unwrap().path());
+    let test = |name, body| Test::new(name, &[SealedWorld], in_new_folder(body));
+    vec![
+        test("writes-stay-in-the-world", writes_stay_in_the_world),
+        // It needs a user namespace, as an ordinary user does.
+        Test::new(
+            "writes-of-a-user-stay-in-the-world",
+            &[SealedWorld, OrdinaryUser],
+            in_new_folder(writes_of_a_user_stay_in_the_world),
+        ),
+        test("leftovers-change-nothing", leftovers_change_nothing),
+        test("a-changed-file-is-named", a_changed_file_is_named),
+        test("a-failed-world-keeps-its-logs", a_failed_world_keeps_its_logs),
+    ]
+}
 
 /// The options for a script, whose first argument is `folder/host`. The run is in `folder/name`.
 fn options(folder: &Path, name: &str, script: &str) -> WorldOptions {
@@ -33,11 +38,11 @@ fn options(folder: &Path, name: &str, script: &str) -> WorldOptions {
 }
 
 /// Runs a script that must succeed. Returns its output too.
-fn shell(folder: &Path, name: &str, script: &str) -> Result<(Outcome, String), WorldError> {
-    let outcome = sealed::run_with(options(folder, name, script), Setup::default())?;
+fn shell(folder: &Path, name: &str, script: &str) -> (Outcome, String) {
+    let outcome = sealed::run_with(options(folder, name, script), Setup::default()).unwrap();
     let output = fs::read_to_string(folder.join(name).join(sealed::OUTPUT)).unwrap();
     assert_eq!(outcome.ended.status, 0, "{output}");
-    Ok((outcome, output))
+    (outcome, output)
 }
 
 fn write(folder: &Path, file: &str, text: &str) {
@@ -51,7 +56,7 @@ fn difference(folder: &Path, before: &str, now: &str) -> Option<String> {
     sealed::compare(&log(before), &log(now)).unwrap().map(|difference| difference.sentence)
 }
 
-fn writes_stay_in_the_world(folder: &Path) -> Result<(), WorldError> {
+fn writes_stay_in_the_world(folder: &Path) {
     for file in ["a/changed", "a/folder/removed", "b/changed"] {
         write(folder, file, "old\n");
     }
@@ -61,92 +66,78 @@ fn writes_stay_in_the_world(folder: &Path) -> Result<(), WorldError> {
          echo new > {temporary}; cat a/changed b/changed {temporary}; ls a/folder
          test ! -w /proc/sys/vm/swappiness; test ! -w /sys"
     );
-    let (_, output) = shell(folder, "run", &script)?;
+    let (_, output) = shell(folder, "run", &script);
     assert_eq!(output, "old\nnew\nold\nnew\nnew\n");
     for file in ["a/changed", "a/folder/removed", "b/changed"] {
         assert_eq!(fs::read_to_string(folder.join("host").join(file)).unwrap(), "old\n");
     }
     assert!(!Path::new(&temporary).exists());
-    Ok(())
 }
 
-fn writes_of_a_user_stay_in_the_world(folder: &Path) -> Result<(), WorldError> {
+fn writes_of_a_user_stay_in_the_world(folder: &Path) {
     let own = std::env::current_exe().unwrap();
     let ended = Command::new(own).arg("as-user").arg(folder).output().unwrap();
-    let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
-    if ended.status.code() == Some(FORBIDDEN) {
-        return Err(WorldError::Forbidden(stderr));
-    }
-    assert!(ended.status.success(), "{stderr}");
-    Ok(())
+    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
 }
 
 /// Becomes an ordinary user on a machine with a further mount, over which no overlay can reach.
 pub(crate) fn as_user(folder: &Path) {
     let (uid, gid) = (nix::unistd::getuid(), nix::unistd::getgid());
-    if let Err(error) = unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS) {
-        eprintln!("create a user namespace: {error}");
-        std::process::exit(FORBIDDEN);
-    }
+    unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS).unwrap();
     fs::write("/proc/self/setgroups", "deny").unwrap();
     fs::write("/proc/self/uid_map", format!("1000 {uid} 1")).unwrap();
     fs::write("/proc/self/gid_map", format!("1000 {gid} 1")).unwrap();
     let mounted = folder.join("host/b");
     fs::create_dir_all(&mounted).unwrap();
     mount(Some("tmpfs"), &mounted, Some("tmpfs"), MsFlags::empty(), None::<&str>).unwrap();
-    writes_stay_in_the_world(folder).unwrap();
+    writes_stay_in_the_world(folder);
 
     write(folder, "beside", "old\n");
     let script = "echo new > $1/beside || true; cat $1/beside";
-    let (outcome, output) = shell(folder, "read-only", script).unwrap();
+    let (outcome, output) = shell(folder, "read-only", script);
     assert!(output.ends_with("Read-only file system\nold\n"), "{output}");
     let beside = folder.join("host/beside").display().to_string();
     assert!(outcome.read_only.contains(&beside), "{:?}", outcome.read_only);
 }
 
-fn leftovers_change_nothing(folder: &Path) -> Result<(), WorldError> {
+fn leftovers_change_nothing(folder: &Path) {
     write(folder, "file", "text\n");
     let script = "touch /tmp/own; ls /tmp; stat /tmp $1 $1/file > /dev/null; cat $1/file";
-    let (first, output) = shell(folder, "first", script)?;
+    let (first, output) = shell(folder, "first", script);
     assert_eq!(output, "own\ntext\n");
     let _leftover = tempfile::tempdir_in("/tmp").unwrap();
     fs::remove_file(folder.join("host/file")).unwrap();
     write(folder, "folder/other", "other\n");
     write(folder, "file", "text\n");
     fs::hard_link(folder.join("host/file"), folder.join("host/link")).unwrap();
-    shell(folder, "again", script)?;
+    shell(folder, "again", script);
     assert_eq!(difference(folder, "first", "again"), None);
     assert_eq!(first.files.changes(), [""; 0]);
-    Ok(())
 }
 
-fn a_changed_file_is_named(folder: &Path) -> Result<(), WorldError> {
+fn a_changed_file_is_named(folder: &Path) {
     write(folder, "settings", "1\n");
     let script = "cd $1; test -e optional || true; read value < settings";
-    let (first, _) = shell(folder, "first", script)?;
+    let (first, _) = shell(folder, "first", script);
     for (file, change, cause) in
         [("settings", "has changed", "the content of the file"), ("optional", "is new", "added")]
     {
         write(folder, file, "2\n");
         let path = folder.join("host").join(file).display().to_string();
         assert_eq!(first.files.changes()[0], format!("{path} {change}"));
-        shell(folder, file, script)?;
+        shell(folder, file, script);
         let sentence = difference(folder, "first", file).unwrap();
         assert!(
             sentence.contains(&format!(" on {path} ")) && sentence.contains(cause),
             "{sentence}"
         );
     }
-    Ok(())
 }
 
-fn a_failed_world_keeps_its_logs(folder: &Path) -> Result<(), WorldError> {
+fn a_failed_world_keeps_its_logs(folder: &Path) {
     let script = "mkdir nodes/n1; echo last words > nodes/n1/log; sleep 1000000";
-    match sealed::run(options(folder, "run", script)).unwrap_err() {
-        forbidden @ WorldError::Forbidden(_) => return Err(forbidden),
-        error => assert!(error.to_string().contains("did not end within"), "{error}"),
-    }
+    let error = sealed::run(options(folder, "run", script)).unwrap_err();
+    assert!(error.to_string().contains("did not end within"), "{error}");
     assert_eq!(fs::read_to_string(folder.join("run/nodes/n1/log")).unwrap(), "last words\n");
     assert!(fs::metadata(folder.join("run").join(sealed::CALLS)).unwrap().len() > 1_000);
-    Ok(())
 }

@@ -4,8 +4,7 @@
 //! cargo test ── for each program ── world ── this program: program NAME ── its nodes
 //! ```
 //!
-//! This test program has its own `main`, because a world is forked from a process with one thread,
-//! and because it is itself the program that runs inside: `program NAME`.
+//! This test program is itself the program that runs inside: `program NAME`, or `server NAME PATH`.
 //!
 //! `run SEED FOLDER PROGRAM ARGUMENTS...` runs any program, to find out what it needs.
 
@@ -19,23 +18,20 @@ mod networks;
 mod programs;
 mod schedules;
 mod servers;
-#[path = "../../../tests/common/skip.rs"]
-mod skip;
-#[path = "../../../tests/common/suite.rs"]
-mod suite;
 
 use std::path::Path;
 use std::time::Duration;
 
-use libtest_mimic::Arguments;
 use sealed::{Ended, WorldError, WorldOptions};
-use suite::Outcome;
+use test_runner::Requirement::SealedWorld;
+use test_runner::Test;
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words.as_slice() {
         ["program", name] => programs::run(name),
+        ["server", name, path] => servers::run(name, path),
         ["run", seed, folder, program @ ..] => {
             let folder = Path::new(folder);
             std::fs::create_dir_all(folder).expect("a new folder");
@@ -46,48 +42,25 @@ fn main() {
         ["compare", before, now] => {
             println!("{:#?}", sealed::compare(before.as_ref(), now.as_ref()));
         }
-        _ => test(),
+        _ => test_runner::main(tests(), 1),
     }
 }
 
-fn test() {
-    let trials = programs::PROGRAMS.iter().map(|&(name, _)| {
-        suite::trial(name, move || match compare_worlds(name) {
-            Ok(()) => Outcome::Passed,
-            Err(Failure::Skipped(reason)) => Outcome::Skipped(reason),
-            Err(Failure::Failed(reason)) => panic!("{reason}"),
+fn tests() -> Vec<Test> {
+    let of_programs = programs::PROGRAMS.iter().map(|&(name, _)| {
+        Test::new(name, &[SealedWorld], move || compare_worlds(&["program", name]))
+    });
+    let of_servers = servers::CASES.iter().map(|case| {
+        Test::new(case.name, &[SealedWorld, case.server], || {
+            compare_worlds(&["server", case.name, &case.server.path().to_string_lossy()]);
         })
     });
-    let of_host = host::TESTS.iter().map(|&(name, test)| {
-        suite::trial(name, move || {
-            match test(tempfile::tempdir().expect("a temporary folder").path()) {
-                Ok(()) => Outcome::Passed,
-                Err(WorldError::Forbidden(reason)) => Outcome::Skipped(reason),
-                Err(error) => panic!("{error}"),
-            }
-        })
-    });
-    // With one thread the tests run on the main thread, from which a world can be forked.
-    let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
-    libtest_mimic::run(&arguments, trials.chain(of_host).collect()).exit();
+    of_servers.chain(of_programs).chain(host::tests()).collect()
 }
 
-enum Failure {
-    Skipped(String),
-    Failed(String),
-}
-
-/// Runs a program twice with one seed and once with another. The first two must be the same, call
-/// by call.
-fn compare_worlds(name: &str) -> Result<(), Failure> {
-    let servers = [servers::REDIS, servers::NATS, servers::ETCD];
-    let needed = servers.into_iter().find(|server| {
-        let kind = name.strip_suffix("-power-loss");
-        kind.is_some_and(|kind| server.contains(kind)) && !Path::new(server).exists()
-    });
-    if let Some(server) = needed {
-        return Err(Failure::Skipped(format!("there is no {server}")));
-    }
+/// Runs this program with these arguments twice with one seed and once with another. The first two
+/// must be the same, call by call.
+fn compare_worlds(arguments: &[&str]) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let own = std::env::current_exe().expect("a running program has a path");
     let own = own.to_string_lossy();
@@ -95,26 +68,16 @@ fn compare_worlds(name: &str) -> Result<(), Failure> {
     for (run, seed) in [("first", 1), ("again", 1), ("other", 2)] {
         let folder = folder.path().join(run);
         std::fs::create_dir(&folder).expect("a new folder");
-        let ended = world(seed, &folder, &[&own, "program", name], false);
+        let ended = world(seed, &folder, &[&[&*own], arguments].concat(), false);
         let output = std::fs::read_to_string(folder.join("output.txt")).unwrap_or_default();
-        match ended {
-            Ok(ended) if ended.status == 0 => outputs.push(output),
-            Ok(ended) => return Err(Failure::Failed(format!("{ended:?}\n{output}"))),
-            Err(WorldError::Forbidden(reason)) => return Err(Failure::Skipped(reason)),
-            Err(error) => return Err(Failure::Failed(format!("{error}\n{output}"))),
-        }
+        assert!(ended.as_ref().is_ok_and(|ended| ended.status == 0), "{ended:?}\n{output}");
+        outputs.push(output);
     }
     let log = |run: &str| folder.path().join(run).join(sealed::CALLS);
-    if let Some(difference) = sealed::compare(&log("first"), &log("again")).expect("two logs") {
-        return Err(Failure::Failed(format!("the same seed: {difference:?}")));
-    }
-    if outputs[0] != outputs[1] {
-        return Err(Failure::Failed("the same seed, but another output".to_owned()));
-    }
-    if sealed::compare(&log("first"), &log("other")).expect("two logs").is_none() {
-        return Err(Failure::Failed("another seed changes nothing".to_owned()));
-    }
-    Ok(())
+    let difference = |run: &str| sealed::compare(&log("first"), &log(run)).expect("two logs");
+    assert_eq!(difference("again"), None, "the same seed");
+    assert_eq!(outputs[0], outputs[1], "the same seed, but another output");
+    assert!(difference("other").is_some(), "another seed changes nothing");
 }
 
 fn world(

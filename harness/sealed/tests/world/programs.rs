@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use sealed::orders::{self, NodeState, Order};
 
-use crate::{crashes, disks, durability, networks, schedules, servers};
+use crate::{crashes, disks, durability, networks, schedules};
 
 /// A program: its name, and what it does.
 type Program = (&'static str, fn());
@@ -56,9 +56,6 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("syncs-take-time", durability::syncs_take_time),
     ("crash-points", crashes::crash_points),
     ("crash-by-a-cut", crashes::crash_by_a_cut),
-    ("redis-power-loss", servers::redis_power_loss),
-    ("nats-power-loss", servers::nats_power_loss),
-    ("etcd-power-loss", servers::etcd_power_loss),
 ];
 
 pub(crate) fn run(name: &str) {

@@ -10,9 +10,29 @@ use std::thread;
 use std::time::Duration;
 
 use sealed::orders::{self, Crash, CrashPoint, Crashed, DiskOrder, Milestone, NodeState, Order};
+use test_runner::Requirement;
 
 use crate::crashes::{create_disk, data};
 use crate::programs::PORT;
+
+/// A test of a server.
+pub(crate) struct Case {
+    pub(crate) name: &'static str,
+    pub(crate) server: Requirement,
+    /// Runs inside the world, with the path of the server.
+    run: fn(&str),
+}
+
+pub(crate) const CASES: &[Case] = &[
+    Case { name: "redis-power-loss", server: Requirement::Redis, run: redis_power_loss },
+    Case { name: "nats-power-loss", server: Requirement::Nats, run: nats_power_loss },
+    Case { name: "etcd-power-loss", server: Requirement::Etcd, run: etcd_power_loss },
+];
+
+pub(crate) fn run(name: &str, path: &str) {
+    let case = CASES.iter().find(|case| case.name == name).expect("a case");
+    (case.run)(path);
+}
 
 /// Number of the answer after which the power fails.
 const LAST: u64 = 60;
@@ -97,25 +117,21 @@ fn count(server: &Server) -> (u64, u64) {
     (acknowledged, left)
 }
 
-pub(crate) const REDIS: &str = "/usr/bin/redis-server";
-
-fn redis(sync: &str) -> Server {
+fn redis(path: &str, sync: &str) -> Server {
     let folder = data();
     let line = format!(
-        "{REDIS} --port {PORT} --protected-mode no --dir {folder} --appendonly yes --appendfsync {sync}"
+        "{path} --port {PORT} --protected-mode no --dir {folder} --appendonly yes --appendfsync {sync}"
     );
     let add = |_| ("INCR counter\r\n".to_owned(), ":");
     let count = ("INCRBY counter 0\r\n".to_owned(), ":");
     Server { line, prepare: count.clone(), add, count }
 }
 
-pub(crate) fn redis_power_loss() {
-    assert_eq!(count(&redis("always")), (LAST, LAST));
-    let (acknowledged, left) = count(&redis("everysec"));
+fn redis_power_loss(path: &str) {
+    assert_eq!(count(&redis(path, "always")), (LAST, LAST));
+    let (acknowledged, left) = count(&redis(path, "everysec"));
     assert!(acknowledged == LAST && (1..LAST).contains(&left), "{left} of {acknowledged} are left");
 }
-
-pub(crate) const NATS: &str = "/usr/sbin/nats-server";
 
 /// A message to the server, which answers to the subject `a`.
 fn publish(subject: &str, message: &str) -> String {
@@ -123,12 +139,12 @@ fn publish(subject: &str, message: &str) -> String {
     format!("CONNECT {{}}\r\nSUB a 1\r\nPUB {subject} a {length}\r\n{message}\r\n")
 }
 
-pub(crate) fn nats_power_loss() {
+fn nats_power_loss(path: &str) {
     let stream = r#"{"name":"s","subjects":["s"],"storage":"file","num_replicas":1}"#;
     // Answered with the number of messages, also if there is such a stream already.
     let create = (publish("$JS.API.STREAM.CREATE.s", stream), r#""messages":"#);
     let (acknowledged, left) = count(&Server {
-        line: format!("{NATS} -js -sd {} -p {PORT}", data()),
+        line: format!("{path} -js -sd {} -p {PORT}", data()),
         prepare: create.clone(),
         add: |_| (publish("s", "text"), r#""seq":"#),
         count: create,
@@ -136,19 +152,17 @@ pub(crate) fn nats_power_loss() {
     assert!(acknowledged > 10 && left < acknowledged, "{left} of {acknowledged} are left");
 }
 
-pub(crate) const ETCD: &str = "/usr/bin/etcd";
-
 fn post(path: &str, body: &str) -> String {
     let length = body.len();
     format!("POST /v3/kv/{path} HTTP/1.1\r\nHost: n1\r\nContent-Length: {length}\r\n\r\n{body}")
 }
 
-pub(crate) fn etcd_power_loss() {
+fn etcd_power_loss(path: &str) {
     let own = format!("http://{}:{PORT}", sealed::address(1));
     let all = post("range", r#"{"key":"AA==","range_end":"AA==","count_only":true}"#);
     let (acknowledged, left) = count(&Server {
         line: format!(
-            "{ETCD} --data-dir {} --listen-client-urls {own} --advertise-client-urls {own}",
+            "{path} --data-dir {} --listen-client-urls {own} --advertise-client-urls {own}",
             data()
         ),
         prepare: (post("put", r#"{"key":"AAAA"}"#), r#""revision":""#),

@@ -90,6 +90,5 @@ impl Found {
 /// The command line with these arguments, and with the option that plants the bug.
 pub(super) fn command_with_bug(arguments: &str, bug: Option<Bug>) -> String {
     let bug = bug.map_or_else(String::new, |bug| format!(" --bug {}", bug.name()));
-    let features: &[&str] = if cfg!(feature = "planted-bugs") { &["planted-bugs"] } else { &[] };
-    format!("{} {arguments}{bug}", shell::program(features))
+    format!("{} {arguments}{bug}", record::program::command())
 }

@@ -137,6 +137,7 @@ pub async fn run(args: BenchArgs) -> Result<i32, BenchError> {
         bench: store.name().to_owned(),
         started: started.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
         version: crate::host::version(),
+        optimised: crate::host::is_optimised(),
         command: crate::run::command_line::command(args.seed),
         options: args.clone(),
         host,

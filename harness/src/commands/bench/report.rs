@@ -22,6 +22,8 @@ pub(super) struct Report {
     pub(super) bench: String,
     pub(super) started: String,
     pub(super) version: String,
+    /// Whether this program, which has the clients and the store, was built for speed.
+    pub(super) optimised: bool,
     pub(super) command: String,
     pub(super) options: BenchArgs,
     pub(super) host: Value,

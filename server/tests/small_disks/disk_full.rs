@@ -1,17 +1,14 @@
 //! A node whose disk fills up, and what becomes of it when there is space again. It keeps no
-//! reserve here, so its log meets the full disk; `space` tests the reserve.
-//!
-//! The disk is a tmpfs in a mount namespace of the node's own, which goes with it.
+//! reserve here, so its log meets the full disk; `reserve` tests the reserve.
 
 use std::fs::{self, File};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 
 use proto::client::Client;
 
 use crate::eventually::eventually;
 use crate::loopback::own_address;
-use crate::skip;
+use crate::shell_in_namespaces;
 use crate::timeouts::client_options;
 
 /// Starts the node on a disk with a file in the way, says how it ended, takes the file away, and
@@ -43,39 +40,19 @@ impl Drop for Machine {
     }
 }
 
-/// Runs a shell script in namespaces of its own, with the rights to mount there; none if this
-/// machine does not let us.
-pub(crate) fn namespaces(directory: &Path) -> Option<Command> {
-    let as_root: &[&str] = &["--mount", "--pid", "--fork", "--kill-child"];
-    let as_user = [as_root, &["--user", "--map-root-user"]].concat();
-    [as_root, &as_user].into_iter().find_map(|arguments| {
-        let command = || {
-            let mut command = Command::new("unshare");
-            command.args(arguments).args(["sh", "-c"]);
-            command
-        };
-        let mut probe = command();
-        probe.arg(r#"mount -t tmpfs tmpfs "$1""#).arg("sh").arg(directory).stderr(Stdio::null());
-        probe.status().ok()?.success().then(command)
-    })
-}
-
 fn client(address: &str) -> Client {
     Client::new(vec![address.to_owned()], client_options())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_ends_the_node_and_space_brings_it_back() {
+#[tokio::main]
+pub(crate) async fn a_full_disk_ends_the_node_and_space_brings_it_back() {
     let directory = tempfile::tempdir().unwrap();
     let (disk, output) = (directory.path().join("disk"), directory.path().join("output"));
     fs::create_dir(&disk).unwrap();
-    let Some(mut command) = namespaces(&disk) else {
-        return skip::without_mounts("a_full_disk_ends_the_node_and_space_brings_it_back");
-    };
     let address = own_address().to_string();
     let words = File::create(&output).unwrap();
     let _machine = Machine(
-        command
+        shell_in_namespaces()
             .args([SCRIPT, "sh"])
             .arg(&disk)
             .arg(env!("CARGO_BIN_EXE_server"))

@@ -1,0 +1,127 @@
+//! Runs the tests that need more from the machine than a build does.
+//!
+//! ```text
+//! cargo test ── test program ─┬─ the same program: probes the machine, once for each user
+//!                             ├─ a requirement is missing: skipped, with the command that enables it
+//!                             └─ the same program: hides what the test did not declare, and runs it
+//! ```
+//!
+//! A test that forgets a [`Requirement`] therefore fails on the machine of its author too. Each test
+//! has a process of its own with one thread, so it may fork, and no file that it has open for
+//! writing leaks into the children of another test.
+
+mod hiding;
+mod probe;
+mod program;
+mod requirement;
+mod skip;
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+
+pub use requirement::{Requirement, ordinary_user};
+
+/// The first argument of the process of one test. Its name and a temporary folder follow.
+const ONE_TEST: &str = "--one-test";
+/// Most tests at a time; their nodes share one disk.
+const THREADS_MAX: usize = 8;
+/// Time after which a test counts as hanging.
+const TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A test, which fails by a panic.
+pub struct Test {
+    name: String,
+    requirements: BTreeSet<Requirement>,
+    is_full_size: bool,
+    body: Box<dyn FnOnce()>,
+}
+
+impl Test {
+    /// A test that gets these things from the machine, and no others.
+    pub fn new(name: &str, requirements: &[Requirement], body: impl FnOnce() + 'static) -> Test {
+        Test {
+            name: name.to_owned(),
+            requirements: requirement::with_implied(requirements),
+            is_full_size: false,
+            body: Box::new(body),
+        }
+    }
+
+    /// Makes it a test that runs only with `--ignored`, as in `.ci/full`.
+    pub fn full_size(self) -> Test {
+        Test { is_full_size: true, ..self }
+    }
+}
+
+/// The `main` of a test program. Runs `per_core` tests at a time on each core, unless
+/// `--test-threads` is given. Must be called while the process has one thread.
+pub fn main(tests: Vec<Test>, per_core: usize) -> ! {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        [probe::ARGUMENT] => probe::answer(),
+        [ONE_TEST, name, folder] => {
+            let test = tests.into_iter().find(|test| test.name == name).expect("a known test");
+            hiding::hide_all_but(&test.requirements, Path::new(folder));
+            requirement::grant(test.requirements);
+            (test.body)();
+        }
+        _ => run_all(tests, per_core),
+    }
+    std::process::exit(0)
+}
+
+fn run_all(tests: Vec<Test>, per_core: usize) -> ! {
+    let mut names = BTreeSet::new();
+    for test in &tests {
+        assert!(names.insert(&test.name), "two tests are called {}", test.name);
+    }
+    let mut arguments = Arguments::from_args();
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    arguments.test_threads.get_or_insert((per_core * cores).min(THREADS_MAX));
+    let shows_output = arguments.nocapture;
+    let trial = |Test { name, requirements, is_full_size, .. }| {
+        let run = {
+            let name = name.clone();
+            move || match requirement::first_missing(&requirements) {
+                Some(missing) => skip::record(&name, &missing).map(|()| Completion::ignored()),
+                None => run_in_child(&name, shows_output).map(|()| Completion::Completed),
+            }
+        };
+        Trial::ignorable_test(name, run).with_ignored_flag(is_full_size)
+    };
+    libtest_mimic::run(&arguments, tests.into_iter().map(trial).collect()).exit()
+}
+
+/// Runs a test in a process of its own. A failure has its output.
+fn run_in_child(name: &str, shows_output: bool) -> Result<(), Failed> {
+    let folder = tempfile::Builder::new().prefix("breakwater-test-").tempdir_in("/tmp")?;
+    let output = folder.path().join("output");
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args([ONE_TEST, name]).arg(folder.path()).stdin(Stdio::null());
+    if !shows_output {
+        let file = File::create(&output)?;
+        command.stdout(file.try_clone()?).stderr(file);
+    }
+    let mut child = command.spawn()?;
+    let deadline = Instant::now() + TIMEOUT;
+    let failure = loop {
+        match child.try_wait()? {
+            Some(status) if status.success() => return Ok(()),
+            Some(status) => break status.to_string(),
+            None if Instant::now() < deadline => std::thread::park_timeout(POLL_INTERVAL),
+            None => {
+                child.kill()?;
+                child.wait()?;
+                break format!("not ended within {TIMEOUT:?}");
+            }
+        }
+    };
+    let printed = fs::read(&output).unwrap_or_default();
+    Err(format!("{}{failure}", String::from_utf8_lossy(&printed)).into())
+}

@@ -1,0 +1,94 @@
+//! Tests of the runner. With the variable `SAMPLES` this program has other tests, which it watches.
+
+use std::process::{Command, Output};
+
+use platform::capability::Capability;
+use test_runner::Requirement::{self, Clocks, Consul, Fuse, Namespaces, Python, Root};
+use test_runner::Test;
+
+fn main() {
+    let tests = if std::env::var_os("SAMPLES").is_some() { samples() } else { tests() };
+    test_runner::main(tests, 1)
+}
+
+fn samples() -> Vec<Test> {
+    vec![
+        Test::new("panics", &[], || panic!("on purpose")),
+        Test::new("aborts", &[], || std::process::abort()),
+        Test::new("forgets_its_requirement", &[], || drop(Python.path())),
+        Test::new("needs_consul", &[Consul], || panic!("it was not skipped")),
+    ]
+}
+
+fn tests() -> Vec<Test> {
+    vec![
+        Test::new("a_failure_is_reported_with_its_cause", &[], a_failure_is_reported),
+        Test::new("a_skip_names_its_remedy", &[], a_skip_names_its_remedy),
+        Test::new("an_undeclared_program_is_hidden", &[], an_undeclared_program_is_hidden),
+        Test::new("a_declared_program_is_found", &[Python], a_declared_program_is_found),
+        Test::new("undeclared_capabilities_are_hidden", &[], || has(&[])),
+        Test::new("undeclared_fuse_is_hidden::root", &[Root, Namespaces], || has(&[Namespaces])),
+        Test::new("declared_capabilities_work", &[Fuse, Clocks], || {
+            has(&[Namespaces, Fuse, Clocks]);
+        }),
+    ]
+}
+
+fn run_sample(name: &str, no_skip: &str) -> Output {
+    Command::new(std::env::current_exe().expect("a running program has a path"))
+        .args(["--exact", name])
+        .envs([("SAMPLES", "1"), ("BREAKWATER_TOOLS", "/absent"), ("BREAKWATER_NO_SKIP", no_skip)])
+        .env_remove("BREAKWATER_SKIP_FILE")
+        .output()
+        .expect("it starts")
+}
+
+fn a_failure_is_reported() {
+    for (name, cause) in [
+        ("panics", "on purpose"),
+        ("aborts", "SIGABRT"),
+        ("forgets_its_requirement", "does not declare the requirement Python"),
+        ("needs_consul", "BREAKWATER_NO_SKIP forbids this skip"),
+    ] {
+        let output = run_sample(name, "1");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(!output.status.success() && printed.contains(cause), "{name}: {output:?}");
+    }
+}
+
+fn a_skip_names_its_remedy() {
+    let output = run_sample("needs_consul", "0");
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(
+        String::from_utf8_lossy(&output.stderr),
+        "skipped: needs_consul: there is no /absent/consul/bin/consul; enable: .ci/setup --full\n"
+    );
+}
+
+fn an_undeclared_program_is_hidden() {
+    let output = Command::new("python3").arg("--version").output().expect("the script starts");
+    assert_eq!(output.status.code(), Some(127));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("does not declare Python"));
+}
+
+fn a_declared_program_is_found() {
+    assert_eq!(platform::find_program("python3".as_ref()).ok(), Some(Python.path()));
+}
+
+/// Checks that the harness would find exactly these capabilities.
+fn has(expected: &[Requirement]) {
+    let capabilities = platform::probe().expect("the machine can be probed");
+    for (capability, requirement) in [
+        (Capability::Namespaces, Namespaces),
+        (Capability::Iptables, Requirement::Iptables),
+        (Capability::Fuse, Fuse),
+        (Capability::Clocks, Clocks),
+    ] {
+        let missing = capabilities.missing(capability);
+        assert_eq!(
+            missing.is_none(),
+            expected.contains(&requirement),
+            "{capability:?}: {missing:?}"
+        );
+    }
+}
