@@ -8,6 +8,7 @@ use super::script::{judged, kinds, options, words};
 use super::{
     CHECKERS, Check, CheckOptions, Verdict, check_filtered, checker, doubt_vacuous, final_anomalies,
 };
+use crate::test_sizes::in_two_sizes;
 
 /// The result of the checker for this model and property, if the table has one.
 fn judge(model: &SyntheticModel, property: &str, operations: &[Operation]) -> Option<Check> {
@@ -118,13 +119,12 @@ fn beginning(operations: &[Operation], last: u64) -> Vec<Operation> {
         .collect()
 }
 
-#[test]
-fn the_beginning_of_a_valid_history_is_valid() {
+fn the_beginning_of_a_valid_history_is_valid(seeds: u64) {
     let mut wrong = std::collections::BTreeSet::new();
     for model in SYNTHETIC {
         let checkers = CHECKERS.iter().filter(|it| it.models.contains(&model.model));
         for (info, filter) in checkers.filter_map(|it| Some((it, final_anomalies(it)?))) {
-            for seed in 0..12 {
+            for seed in 0..seeds {
                 let options_of = SyntheticOptions::varied(seed);
                 let (history, _) = generate(model, None, &options_of).unwrap();
                 let end = 2 * history.len() as u64;
@@ -141,6 +141,8 @@ fn the_beginning_of_a_valid_history_is_valid() {
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
+
+in_two_sizes!(the_beginning_of_a_valid_history_is_valid, small: 3, full: 12);
 
 /// A history of unknown functions must not pass as one that was judged.
 #[test]

@@ -6,6 +6,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{Claim, Cycle, CycleEdge, EVIDENCE_FORMAT, Evidence, ImpossibleSet, Outcome, verify};
 use crate::linearizable::Unlimited;
+use crate::test_sizes::in_two_sizes;
 use crate::{CheckOptions, Method, Verdict, Witness, checker};
 
 fn parse(text: &str) -> Vec<Operation> {
@@ -303,12 +304,11 @@ fn told(operations: &[Operation]) -> String {
 }
 
 /// The checker and the verifier share no code, so each checks the other.
-#[test]
-fn what_the_checker_says_is_confirmed() {
+fn what_the_checker_says_is_confirmed(seeds: u64) {
     let register = checker("register", Some("linearizable")).unwrap();
     let mut verdicts = [0; 2];
     let mut unproved = 0;
-    for seed in 0..4_000 {
+    for seed in 0..seeds {
         let operations = random_history(seed);
         for method in [Method::Fastest, Method::Search] {
             let options = CheckOptions {
@@ -323,7 +323,7 @@ fn what_the_checker_says_is_confirmed() {
             let text = serde_json::to_string(&claim).unwrap();
             let verification = verify(&serde_json::from_str(&text).unwrap(), &operations);
             // The verifier may not know the reason why a small set of operations is impossible.
-            unproved += u32::from(matches!(verification.outcome, Outcome::Unproved(_)));
+            unproved += u64::from(matches!(verification.outcome, Outcome::Unproved(_)));
             assert!(
                 !matches!(verification.outcome, Outcome::Refuted(_)),
                 "seed {seed}: {text}\n{}",
@@ -332,9 +332,11 @@ fn what_the_checker_says_is_confirmed() {
             verdicts[usize::from(check.verdict == Verdict::Valid)] += 1;
         }
     }
-    assert!(verdicts.iter().all(|&number| number > 500), "{verdicts:?}");
-    assert!(unproved < 80, "{unproved} of {verdicts:?} are not proved");
+    assert!(verdicts.iter().all(|&number| number > seeds / 8), "{verdicts:?}");
+    assert!(unproved < seeds / 50, "{unproved} of {verdicts:?} are not proved");
 }
+
+in_two_sizes!(what_the_checker_says_is_confirmed, small: 1_000, full: 4_000);
 
 #[test]
 fn two_halves_of_an_order_prove_nothing() {

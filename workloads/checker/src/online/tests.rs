@@ -8,6 +8,7 @@ use synthetic::{BANK_TOTAL, SYNTHETIC, SyntheticOptions, generate, script, synth
 use super::{Online, Watcher};
 use crate::linearizable::{LinearizableOptions, Unlimited, check};
 use crate::model::{Initial, model};
+use crate::test_sizes::in_two_sizes;
 use crate::{CheckOptions, Verdict};
 
 /// The event that proves a violation, found by judging each prefix from scratch.
@@ -213,11 +214,10 @@ fn a_key_is_judged_again_after_a_violation() {
 }
 
 /// Valid histories of all models that can be watched, with a planted violation in some.
-#[test]
-fn streams_have_the_violations_of_the_whole_history() {
+fn streams_have_the_violations_of_the_whole_history(seeds: u64) {
     let mut judged = std::collections::BTreeSet::new();
     for model in SYNTHETIC {
-        for seed in 0..20 {
+        for seed in 0..seeds {
             let shape = SyntheticOptions { crash_rate: 0.0, ..SyntheticOptions::varied(seed) };
             let options = CheckOptions { total: Some(BANK_TOTAL), ..CheckOptions::default() };
             let watch = |history: &[history::Operation]| {
@@ -251,6 +251,8 @@ fn streams_have_the_violations_of_the_whole_history() {
         assert!(judged.contains(model), "{model} is not in {judged:?}");
     }
 }
+
+in_two_sizes!(streams_have_the_violations_of_the_whole_history, small: 5, full: 20);
 
 /// Elements that are gone are forgotten, and those that remain are not.
 #[test]
@@ -334,8 +336,7 @@ fn watch_long(model: &str, history: &[history::Operation]) -> (usize, Verdict, V
     (held, ending.verdict, ending.obstacles)
 }
 
-#[test]
-fn a_long_stream_of_few_values_is_decided_in_bounded_memory() {
+fn a_long_stream_of_few_values_is_decided_in_bounded_memory(operations: usize) {
     fn fold(value: &mut Value) {
         match value {
             Value::Int(number) => *number %= 5,
@@ -348,14 +349,8 @@ fn a_long_stream_of_few_values_is_decided_in_bounded_memory() {
         }
     }
     for (crash_rate, keys) in [(0.0, 1), (0.01, 1), (0.01, 3), (0.0, 2_000)] {
-        let shape = SyntheticOptions {
-            operations: 20_000,
-            concurrency: 5,
-            crash_rate,
-            keys,
-            at: 0.0,
-            seed: 1,
-        };
+        let shape =
+            SyntheticOptions { operations, concurrency: 5, crash_rate, keys, at: 0.0, seed: 1 };
         let (mut history, _) = generate(synthetic("cas-register").unwrap(), None, &shape).unwrap();
         for operation in &mut history {
             fold(&mut operation.invoked);
@@ -369,6 +364,8 @@ fn a_long_stream_of_few_values_is_decided_in_bounded_memory() {
         assert_eq!(watch_long("cas-register", &history).1, Verdict::Invalid, "{crash_rate} {keys}");
     }
 }
+
+in_two_sizes!(a_long_stream_of_few_values_is_decided_in_bounded_memory, small: 4_000, full: 20_000);
 
 #[test]
 fn an_operation_that_never_ends_does_not_make_memory_grow() {

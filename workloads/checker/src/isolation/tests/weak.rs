@@ -5,9 +5,9 @@ use synthetic::levels::{Axiom, keeps};
 
 use super::{Level, registers};
 use crate::Verdict;
+use crate::test_sizes::in_two_sizes;
 
-#[test]
-fn weak_levels_of_registers_agree_with_the_axioms() {
+fn weak_levels_of_registers_agree_with_the_axioms(seeds: u64) {
     let levels = [
         (Level::ReadCommitted, Axiom::ReadCommitted),
         (Level::ReadAtomic, Axiom::ReadAtomic),
@@ -15,7 +15,7 @@ fn weak_levels_of_registers_agree_with_the_axioms() {
     ];
     for (level, axiom) in levels {
         let (mut valid, mut invalid) = (0, 0);
-        for seed in 0..6_000u64 {
+        for seed in 0..seeds {
             let history = simulate(&Simulation {
                 seed,
                 database: [
@@ -49,9 +49,11 @@ fn weak_levels_of_registers_agree_with_the_axioms() {
             }
         }
         eprintln!("{}: {valid} hold, {invalid} do not", level.name());
-        assert!(valid > 500 && invalid > 500, "{valid} {invalid}");
+        assert!(valid > seeds / 12 && invalid > seeds / 12, "{valid} {invalid}");
     }
 }
+
+in_two_sizes!(weak_levels_of_registers_agree_with_the_axioms, small: 1_500, full: 6_000);
 
 #[test]
 fn what_nobody_else_did_is_not_missed() {

@@ -137,6 +137,7 @@ fn all_histories_that_write_the_initial_value_agree() {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn all_histories_of_four_operations_on_two_values_agree() {
     let ops = [
         RegisterOp::Read(1),

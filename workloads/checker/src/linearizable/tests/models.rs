@@ -12,6 +12,7 @@ use crate::model::{
     Counter, Decision, Entry, FencingLock, KvAppend, Model, MultiRegister, Mutex, ObjectModel,
     Register, VersionedRegister,
 };
+use crate::test_sizes::in_two_sizes;
 use crate::{CheckOptions, Verdict};
 
 /// Function, argument and result, as JSON.
@@ -136,11 +137,15 @@ const MUTEX: &[Template] = &[("acquire", "null", "null"), ("release", "null", "n
 #[test]
 fn all_small_histories_of_a_lock_agree() {
     assert_eq!(compare_all::<Mutex>(MUTEX, 4).iter().sum::<usize>(), 4_256);
-    assert_eq!(compare_all::<Mutex>(MUTEX, 5).iter().sum::<usize>(), 77_792);
 }
 
 #[test]
-fn all_small_histories_of_a_lock_with_tokens_agree() {
+#[ignore = "full size: .ci/full"]
+fn all_histories_of_five_operations_on_a_lock_agree() {
+    assert_eq!(compare_all::<Mutex>(MUTEX, 5).iter().sum::<usize>(), 77_792);
+}
+
+fn all_small_histories_of_a_lock_with_tokens_agree(count: usize) {
     let templates = [
         ("acquire", "null", "1"),
         ("acquire", "null", "2"),
@@ -149,12 +154,12 @@ fn all_small_histories_of_a_lock_with_tokens_agree() {
         ("release", "2", "null"),
     ];
     compare_all::<FencingLock>(&templates, 2);
-    compare_all::<FencingLock>(&templates, 3);
-    compare_all::<FencingLock>(&templates, 4);
+    compare_all::<FencingLock>(&templates, count);
 }
 
-#[test]
-fn all_small_histories_of_a_counter_agree() {
+in_two_sizes!(all_small_histories_of_a_lock_with_tokens_agree, small: 3, full: 4);
+
+fn all_small_histories_of_a_counter_agree(count: usize) {
     let templates = [
         ("add", "1", "null"),
         ("add", "2", "null"),
@@ -163,12 +168,12 @@ fn all_small_histories_of_a_counter_agree() {
         ("read", "null", "1"),
         ("read", "null", "3"),
     ];
-    compare_all::<Counter>(&templates, 3);
-    compare_all::<Counter>(&templates, 4);
+    compare_all::<Counter>(&templates, count);
 }
 
-#[test]
-fn all_small_histories_of_several_registers_agree() {
+in_two_sizes!(all_small_histories_of_a_counter_agree, small: 3, full: 4);
+
+fn all_small_histories_of_several_registers_agree(count: usize) {
     let templates = [
         ("txn", r#"[["write","x",1]]"#, r#"[["write","x",1]]"#),
         ("txn", r#"[["write","x",2],["write","y",2]]"#, r#"[["write","x",2],["write","y",2]]"#),
@@ -176,12 +181,12 @@ fn all_small_histories_of_several_registers_agree() {
         ("txn", r#"[["read","x",null],["read","y",null]]"#, r#"[["read","x",1],["read","y",2]]"#),
         ("txn", r#"[["read","y",null],["write","x",1]]"#, r#"[["read","y",2],["write","x",1]]"#),
     ];
-    compare_all::<MultiRegister>(&templates, 3);
-    compare_all::<MultiRegister>(&templates, 4);
+    compare_all::<MultiRegister>(&templates, count);
 }
 
-#[test]
-fn all_small_histories_of_revisions_agree() {
+in_two_sizes!(all_small_histories_of_several_registers_agree, small: 3, full: 4);
+
+fn all_small_histories_of_revisions_agree(count: usize) {
     let templates = [
         ("write", "[null,1]", "[1,1]"),
         ("write", "[null,1]", "[3,1]"),
@@ -191,12 +196,12 @@ fn all_small_histories_of_revisions_agree() {
         ("read", "null", "null"),
         ("cas", "[null,[1,2]]", "[2,[1,2]]"),
     ];
-    compare_all::<VersionedRegister>(&templates, 3);
-    compare_all::<VersionedRegister>(&templates, 4);
+    compare_all::<VersionedRegister>(&templates, count);
 }
 
-#[test]
-fn all_small_histories_of_appends_agree() {
+in_two_sizes!(all_small_histories_of_revisions_agree, small: 3, full: 4);
+
+fn all_small_histories_of_appends_agree(count: usize) {
     let templates = [
         ("append", r#""a""#, "null"),
         ("append", r#""b""#, "null"),
@@ -205,13 +210,13 @@ fn all_small_histories_of_appends_agree() {
         ("read", "null", r#""wa""#),
         ("read", "null", r#""""#),
     ];
-    compare_all::<KvAppend>(&templates, 3);
-    compare_all::<KvAppend>(&templates, 4);
+    compare_all::<KvAppend>(&templates, count);
 }
 
+in_two_sizes!(all_small_histories_of_appends_agree, small: 3, full: 4);
+
 /// Placed appends are another encoding of texts, which must not affect the verdict.
-#[test]
-fn placed_and_loose_appends_agree() {
+fn placed_and_loose_appends_agree(count: usize) {
     let templates = [
         ("append", r#""a""#, "null"),
         ("append", r#""b""#, "null"),
@@ -222,7 +227,7 @@ fn placed_and_loose_appends_agree() {
         ("read", "null", r#""x""#),
     ];
     let mut seen = [0; 2];
-    histories(&templates, 4, &mut |operations| {
+    histories(&templates, count, &mut |operations| {
         let by_reference: Vec<&Operation> = operations.iter().collect();
         let (placed, entries) =
             KvAppend::encode(&by_reference, &KvAppend::usual_initial()).unwrap();
@@ -235,6 +240,8 @@ fn placed_and_loose_appends_agree() {
     });
     assert!(seen.iter().all(|&count| count > 1_000), "{seen:?}");
 }
+
+in_two_sizes!(placed_and_loose_appends_agree, small: 3, full: 4);
 
 #[track_caller]
 fn verdict<M: ObjectModel>(

@@ -4,6 +4,7 @@ use history::{Operation, Outcome, Value};
 
 use super::simulate::{Simulation, simulate};
 use super::{LinearizableOptions, StepBudget, Verdict, check, check_with, model};
+use crate::test_sizes::in_two_sizes;
 
 fn simulations(values: Option<u64>) -> impl Iterator<Item = Simulation> {
     (0..60).map(move |seed| Simulation {
@@ -66,10 +67,9 @@ fn simulated_histories_are_linearizable() {
     }
 }
 
-#[test]
-fn a_planted_stale_read_is_found_and_explained_by_few_operations() {
+fn a_planted_stale_read_is_found_and_explained_by_few_operations(count: usize) {
     let mut planted = 0;
-    for simulation in simulations(None) {
+    for simulation in simulations(None).take(count) {
         let mut operations = simulate(&simulation);
         let Some((read, value)) = stale(&operations) else { continue };
         operations[read].result = value;
@@ -78,8 +78,10 @@ fn a_planted_stale_read_is_found_and_explained_by_few_operations() {
         assert_eq!(check.verdict, Verdict::Invalid, "seed {}", simulation.seed);
         assert!(check.counterexamples[0].operations.len() <= 6, "seed {}", simulation.seed);
     }
-    assert!(planted > 50, "{planted} planted");
+    assert!(planted > count * 5 / 6, "{planted} planted");
 }
+
+in_two_sizes!(a_planted_stale_read_is_found_and_explained_by_few_operations, small: 6, full: 60);
 
 #[test]
 fn a_lost_write_is_found() {
@@ -106,14 +108,13 @@ fn a_lost_write_is_found() {
     assert!(planted > 10, "{planted} planted");
 }
 
-#[test]
-fn swapped_reads_are_found() {
+fn swapped_reads_are_found(count: usize) {
     let mut planted = 0;
-    for simulation in simulations(None) {
+    for simulation in simulations(None).take(count) {
         let mut operations = simulate(&simulation);
-        let written = |value: &Value| {
-            writes(&operations).into_iter().find(|(_, other)| *other == value).map(|(at, _)| at)
-        };
+        let writes = writes(&operations);
+        let written =
+            |value: &Value| writes.iter().find(|(_, other)| *other == value).map(|&(at, _)| at);
         let reads: Vec<usize> = (0..operations.len())
             .filter(|&at| operations[at].f == "read" && operations[at].outcome == Outcome::Ok)
             .collect();
@@ -129,8 +130,10 @@ fn swapped_reads_are_found() {
         operations[second].result = value;
         assert_eq!(check_with(&operations, "null").verdict, Verdict::Invalid);
     }
-    assert!(planted > 10, "{planted} planted");
+    assert!(planted > count / 6, "{planted} planted");
 }
+
+in_two_sizes!(swapped_reads_are_found, small: 6, full: 60);
 
 #[test]
 fn a_long_fault_run_on_one_key_needs_no_search() {

@@ -10,6 +10,7 @@ use super::super::minimise::minimise;
 use super::brute;
 use super::exhaustive::{compare, register};
 use crate::model::{Entry, Model, OPEN, RegisterOp};
+use crate::test_sizes::in_two_sizes;
 
 /// A history of `count` operations on `values` values. With many values it is seldom linearizable.
 fn history(rng: &mut ChaCha8Rng, count: usize, values: u32) -> Vec<Entry<RegisterOp>> {
@@ -52,21 +53,25 @@ fn history(rng: &mut ChaCha8Rng, count: usize, values: u32) -> Vec<Entry<Registe
     entries
 }
 
-#[test]
-fn random_histories_of_up_to_eight_operations_agree() {
+fn random_histories_of_up_to_eight_operations_agree(count: usize) {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let model = register("null", 8);
     let unknown = register("any", 8);
     let mut linearizable = 0;
-    for _ in 0..40_000 {
+    for _ in 0..count {
         let count = rng.random_range(4..=8);
         let values = rng.random_range(2..=8);
         let entries = history(&mut rng, count, values.max(if values > 4 { 8 } else { 2 }));
         linearizable += usize::from(compare(&model, Some(0), &entries));
         compare(&unknown, None, &entries);
     }
-    assert!((4_000..36_000).contains(&linearizable), "{linearizable} are linearizable");
+    assert!(
+        (count / 10..count * 9 / 10).contains(&linearizable),
+        "{linearizable} are linearizable"
+    );
 }
+
+in_two_sizes!(random_histories_of_up_to_eight_operations_agree, small: 8_000, full: 40_000);
 
 #[test]
 fn counterexamples_are_impossible_closed_and_minimal() {

@@ -110,6 +110,7 @@ fn two_elements_and_emptiness_agree() {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn two_elements_and_a_crashed_removal_agree() {
     let ops = [insert(1), remove(1), insert(2), CollectionOp::Empty, CollectionOp::RemoveUnknown];
     compare_each(
@@ -120,6 +121,7 @@ fn two_elements_and_a_crashed_removal_agree() {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn two_crashed_removals_and_two_observations_agree() {
     let ops = [
         insert(1),
@@ -181,6 +183,7 @@ fn compare_sets(ops: &[SetOp], count: usize, expected: [usize; 3]) {
 }
 
 #[test]
+#[ignore = "full size: .ci/full"]
 fn one_member_agrees() {
     let ops = [
         SetOp::Add(1, Some(true)),

@@ -6,6 +6,7 @@ use synthetic::collection::{CollectionHistory, CollectionKind, Violation, plant}
 
 use super::brute::{self, Kind};
 use super::*;
+use crate::test_sizes::in_two_sizes;
 use crate::{CheckOptions, Verdict, checker};
 
 const KINDS: [(Kind, CollectionKind, &str); 4] = [
@@ -89,10 +90,11 @@ fn compare_many(count: u64, operations: std::ops::Range<usize>, small_enough: bo
     }
 }
 
-#[test]
-fn small_random_histories_agree_with_brute_force() {
-    compare_many(20_000, 4..9, true);
+fn small_random_histories_agree_with_brute_force(count: u64) {
+    compare_many(count, 4..9, true);
 }
+
+in_two_sizes!(small_random_histories_agree_with_brute_force, small: 2_000, full: 20_000);
 
 #[test]
 #[ignore = "full size: .ci/full"]
@@ -108,8 +110,7 @@ fn verdict(model: &str, operations: &[Operation]) -> (Verdict, usize) {
     (check.verdict, size)
 }
 
-#[test]
-fn planted_violations_are_found_and_shown_by_few_operations() {
+fn planted_violations_are_found_and_shown_by_few_operations(seeds: u64) {
     let kinds = [
         (CollectionKind::Queue, "queue"),
         (CollectionKind::Bag, "unordered-queue"),
@@ -120,7 +121,7 @@ fn planted_violations_are_found_and_shown_by_few_operations() {
         (CollectionKind::Log, "log"),
     ];
     for (kind, model) in kinds {
-        for seed in 0..40 {
+        for seed in 0..seeds {
             let history = CollectionHistory {
                 kind,
                 seed,
@@ -144,6 +145,8 @@ fn planted_violations_are_found_and_shown_by_few_operations() {
         }
     }
 }
+
+in_two_sizes!(planted_violations_are_found_and_shown_by_few_operations, small: 12, full: 40);
 
 fn explanation(model: &str, operations: &[Operation]) -> String {
     let info = checker(model, Some("linearizable")).unwrap();
