@@ -163,6 +163,8 @@ pub(super) enum Prepared {
         share: f64,
         /// Latency, run, block.
         sorted: Vec<(u64, u32, u32)>,
+        /// The number of latencies in each block of each run.
+        counts: Vec<Vec<u64>>,
     },
 }
 
@@ -197,7 +199,10 @@ impl Prepared {
             }
             Measure::Latency(scope, thousandths) => {
                 let share = f64::from(*thousandths) / 1000.0;
-                Prepared::Quantile { share, sorted: sorted(group, scope) }
+                let count = |block: &Block| block.latencies.get(scope).map_or(0, Vec::len) as u64;
+                let of_run = |run: &Sample| run.blocks.iter().map(count).collect();
+                let counts = group.runs.iter().map(of_run).collect();
+                Prepared::Quantile { share, sorted: sorted(group, scope), counts }
             }
         }
     }
@@ -223,19 +228,23 @@ impl Prepared {
                 }
                 (below > 0.0).then(|| above / below)
             }
-            Prepared::Quantile { share, sorted } => {
+            Prepared::Quantile { share, sorted, counts } => {
                 let times = |&(_, run, block): &(u64, u32, u32)| {
                     u64::from(weights[run as usize][block as usize])
                 };
-                let total: u64 = sorted.iter().map(times).sum();
+                let of_run = |(counts, weights): (&Vec<u64>, &Vec<u32>)| -> u64 {
+                    counts.iter().zip(weights).map(|(count, &times)| count * u64::from(times)).sum()
+                };
+                let total: u64 = counts.iter().zip(weights).map(of_run).sum();
                 if (total as f64) * (1.0 - share) < BEYOND_MIN {
                     return None;
                 }
                 let wanted = (total as f64 * share).ceil() as u64;
                 let mut passed = 0;
-                sorted.iter().find_map(|sample| {
+                // From the top, which is near for the quantiles of the tail.
+                sorted.iter().rev().find_map(|sample| {
                     passed += times(sample);
-                    (passed >= wanted).then_some(sample.0 as f64)
+                    (passed > total - wanted).then_some(sample.0 as f64)
                 })
             }
         }
