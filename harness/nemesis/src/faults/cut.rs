@@ -2,6 +2,7 @@
 //! they flow again after the heal.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use platform::{Link, NodeId, ProbeResult};
 use rand_chacha::ChaCha8Rng;
@@ -12,6 +13,9 @@ use crate::context::{FaultContext, Installed, Observation, PROBE_PATIENCE, Skipp
 use crate::fault::ActiveFault;
 use crate::network::NetworkClaim;
 use crate::record::FaultRecord;
+
+/// Timeout for healed links that seemed silent. A busy machine can stall the first probe.
+const SECOND_PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Cuts links until the fault heals.
 pub(super) fn install_cut(
@@ -100,7 +104,12 @@ pub(super) fn heal_cut(
         return Observation::Unconfirmed { reason, evidence: json!({}) };
     }
     let links = claim.alone_on(links.iter().copied());
-    let probes = match fabric.probe(&links, PROBE_PATIENCE) {
+    let has_silent = |probes: &Vec<ProbeResult>| probes.iter().any(|probe| probe.arrived == 0);
+    let mut probed = fabric.probe(&links, PROBE_PATIENCE);
+    if probed.as_ref().is_ok_and(has_silent) {
+        probed = fabric.probe(&links, SECOND_PROBE_TIMEOUT);
+    }
+    let probes = match probed {
         Ok(probes) => probes,
         Err(error) => {
             let reason = format!("probe the healed links: {error}");
