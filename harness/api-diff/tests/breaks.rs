@@ -17,6 +17,10 @@ const RELEASED: &str = "
         pub fn run(options: Options) -> i32 { 0 }
     }";
 
+fn api_diff() -> Command {
+    Command::new(std::env::var_os("CARGO_BIN_EXE_api-diff").expect("Cargo sets it"))
+}
+
 /// Documents a crate `outer` and its dependency `inner`.
 fn documented(inner: &str, outer: &str) -> TempDir {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -41,7 +45,7 @@ fn breaks_after_move(replacements: &[(&str, &str)]) -> Vec<String> {
         "mod old { #[doc(hidden)] pub mod run { pub use inner::run::{*, Settings as Options}; } }
         pub use old::*;";
     let folders = [documented("", RELEASED), documented(&moved, outer)];
-    let mut command = Command::new(env!("CARGO_BIN_EXE_api-diff"));
+    let mut command = api_diff();
     let output = command.args(folders.iter().map(TempDir::path)).output().expect("it starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect()
@@ -82,6 +86,6 @@ fn changes_behind_a_re_export_are_found() {
 #[test]
 fn a_folder_without_documentation_is_an_error() {
     let empty = tempfile::tempdir().unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_api-diff")).args([empty.path(); 2]).output();
+    let output = api_diff().args([empty.path(); 2]).output();
     assert!(!output.unwrap().status.success());
 }

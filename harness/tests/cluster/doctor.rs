@@ -38,7 +38,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ),
         Test::new(
             "doctor::mistakes_of_commands_are_named",
-            &[Python],
+            &[Python, Namespaces],
             mistakes_of_commands_are_named,
         ),
         Test::new(

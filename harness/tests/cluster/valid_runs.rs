@@ -117,7 +117,7 @@ fn kill_pause_and_partition_have_evidence() {
 
 fn iptables_and_json() {
     let dir = TestFolder::new();
-    let arguments = ["--platform", "namespaces", "--fabric", "iptables", "--json"];
+    let arguments = ["--platform", "namespaces", "--fabric", "iptables", "--json", "--seed", "3"];
     let ended = dir.expect_run(0, &short(&arguments));
     let run = dir.only_run();
     run.assert_valid();
@@ -129,9 +129,10 @@ fn iptables_and_json() {
 
 fn loopback_and_quiet() {
     let dir = TestFolder::new();
-    let ended = dir.expect_run(0, &short(&["--platform", "loopback", "--quiet"]));
+    let ended = dir.run(&short(&["--platform", "loopback", "--quiet", "--seed", "2"]));
     let run = dir.only_run();
     run.assert_valid();
+    ended.assert_code(0);
     run.installed("partition");
     assert!(run.text("run.json").contains("platform loopback, as requested"));
     assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("", ""));
@@ -140,7 +141,10 @@ fn loopback_and_quiet() {
 
 fn an_ordinary_user_is_enough() {
     let dir = TestFolder::new();
-    dir.expect_run(0, &short(&["--platform", "namespaces", "--faults", "partition"]));
+    dir.expect_run(
+        0,
+        &short(&["--platform", "namespaces", "--faults", "partition", "--seed", "4"]),
+    );
     let run = dir.only_run();
     run.assert_valid();
     run.installed("partition");

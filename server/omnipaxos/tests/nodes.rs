@@ -36,7 +36,8 @@ impl Cluster {
 
     fn start_node(&mut self, node: usize) {
         let peers = (1..).zip(&self.addresses).map(|(node, address)| format!("{node}={address}"));
-        let child = Command::new(env!("CARGO_BIN_EXE_omnipaxos-store"))
+        let program = std::env::var_os("CARGO_BIN_EXE_omnipaxos-store").expect("Cargo sets it");
+        let child = Command::new(program)
             .args(["--node", &(node + 1).to_string()])
             .args(["--peers", &peers.collect::<Vec<_>>().join(",")])
             .args(["--snapshot-entries", "10", "--data"])

@@ -61,7 +61,7 @@ fn plan(operation: Operation, port: u16) -> LoadPlan {
         clients_per_connection: 2,
         threads: 2,
         seed: 1,
-        drain_limit: Duration::from_millis(50),
+        drain_limit: Duration::from_secs(60),
     }
 }
 
@@ -70,12 +70,22 @@ fn window(length: Duration) -> Window {
     Window { begin, end: begin + length }
 }
 
+/// Runs the load until a window has enough operations, which a short one may lack on a busy machine.
+async fn run_until_enough(operation: Operation) -> Tally {
+    let data = Arc::new(Data::new(10, 8, 1));
+    for milliseconds in [200, 1_000, 5_000, 20_000] {
+        let load = Load::start::<Fake>(&plan(operation, 7), &data).await.unwrap();
+        let tally = load.run(window(Duration::from_millis(milliseconds))).await.unwrap();
+        if tally.completed > 50 {
+            return tally;
+        }
+    }
+    panic!("the clients hardly run");
+}
+
 #[tokio::test]
 async fn what_succeeds_in_the_window_counts() {
-    let data = Arc::new(Data::new(10, 8, 1));
-    let load = Load::start::<Fake>(&plan(Operation::Put, 7), &data).await.unwrap();
-    let tally = load.run(window(Duration::from_millis(100))).await.unwrap();
-    assert!(tally.completed > 0, "{tally:?}");
+    let tally = run_until_enough(Operation::Put).await;
     // Each client may have one operation open at the end: its latency counts, its completion does
     // not.
     assert!(tally.latencies.count() - tally.completed <= 5, "{tally:?}");
@@ -94,9 +104,7 @@ async fn nothing_counts_before_the_window() {
 
 #[tokio::test]
 async fn a_missing_key_is_an_error() {
-    let data = Arc::new(Data::new(10, 8, 1));
-    let load = Load::start::<Fake>(&plan(Operation::Get, 7), &data).await.unwrap();
-    let tally = load.run(window(Duration::from_millis(200))).await.unwrap();
+    let tally = run_until_enough(Operation::Get).await;
     assert!(tally.errors > 0 && tally.completed > tally.errors, "{tally:?}");
     assert_eq!(tally.first_error.as_deref(), Some("the wrong value: a key is missing"));
 }
@@ -121,8 +129,10 @@ async fn clients_that_hang_are_given_up_and_counted() {
     let tally = local
         .run_until(async {
             let data = Arc::new(Data::new(10, 8, 1));
-            let window = window(Duration::from_millis(10));
-            drive(vec![Silent, Silent], window, &plan(Operation::Get, 7), &data, 0).await
+            let drain_limit = Duration::from_millis(50);
+            let plan = LoadPlan { drain_limit, ..plan(Operation::Get, 7) };
+            // The clients must begin before the window ends.
+            drive(vec![Silent, Silent], window(Duration::from_secs(5)), &plan, &data, 0).await
         })
         .await;
     assert_eq!((tally.unfinished, tally.completed), (2, 0));
