@@ -25,6 +25,13 @@ fn described(text: &str, fixed: &str) -> Result<Space, String> {
     subject.and_then(|subject| Space::new(&subject, fixed)).map_err(|error| error.0)
 }
 
+/// The choices for etcd, also on a machine without it.
+fn etcd() -> Space {
+    let text = systems::description_text("etcd").unwrap();
+    let text = text.replace("{{ program('etcd') }}", "echo");
+    described(&text.replace("--version", "etcd Version: 3.5.0"), "").unwrap()
+}
+
 /// A description with two workloads, followed by these tables.
 fn mine(more: &str) -> String {
     let start = "format = 2\nworkloads = ['register', 'set']\n[node]\nstart = ['true']\n";
@@ -32,7 +39,7 @@ fn mine(more: &str) -> String {
 }
 
 fn search(world: Option<World>, side_by_side: usize) -> Search {
-    let space = built_in("etcd");
+    let space = etcd();
     Search::new(Plan {
         seed: 1,
         space,
@@ -165,8 +172,7 @@ fn the_first_runs_have_the_staged_variants() {
 
 #[test]
 fn only_the_store_is_searched_with_local_reads() {
-    for (name, expected) in [("store", 3), ("etcd", 0)] {
-        let space = built_in(name);
+    for (space, expected) in [(built_in("store"), 3), (etcd(), 0)] {
         let mut search = Search::new(Plan { space, ..search(None, 1).plan });
         let mut corpus = Corpus::default();
         let first = (0..search.workloads.len()).map(|_| search.next(&mut corpus, &NONE));
@@ -325,9 +331,9 @@ fn a_sealed_world_that_has_worked_is_given_up_after_three_failures_in_a_row() {
 
 #[test]
 fn a_copy_of_a_built_in_description_gives_the_same_runs() {
-    let copy = described(systems::description_text("etcd").unwrap(), "").unwrap();
+    let copy = described(systems::description_text("store").unwrap(), "").unwrap();
     let runs = |space| jobs(space).into_iter().map(|job| (job.seed, job.case)).collect::<Vec<_>>();
-    assert_eq!(runs(copy), runs(built_in("etcd")));
+    assert_eq!(runs(copy), runs(built_in("store")));
 }
 
 #[test]
