@@ -18,8 +18,8 @@ use super::syncs::Syncing;
 use super::time::duration;
 use super::{answer, refuse};
 use crate::WorldError;
-use crate::tables::{Id, Next, State, Wait};
-use crate::world::{Action, Trouble, World};
+use crate::tracer::tables::{Id, Next, State, Wait};
+use crate::tracer::world::{Action, Trouble, World};
 
 pub(super) const SYS_io_pgetevents: i64 = 333;
 
@@ -245,7 +245,7 @@ impl World {
         let mut all = std::mem::take(&mut self.file_calls.contexts.all);
         all.retain(|(process, _), _| self.processes.contains_key(process));
         let mut next = None;
-        let mut strikes = Vec::new();
+        let mut faults = Vec::new();
         for context in all.values_mut() {
             for request in std::mem::take(&mut context.running) {
                 if let Some(due) = request.syncing.and_then(|syncing| self.sync_due(syncing)) {
@@ -253,7 +253,7 @@ impl World {
                     context.running.push(request);
                     continue;
                 }
-                strikes.extend(request.syncing.and_then(|syncing| syncing.strike));
+                faults.extend(request.syncing.and_then(|syncing| syncing.fault));
                 context.events.push_back(request.event);
                 if let Some(mut eventfd) = request.eventfd {
                     // Only a counter that is about to overflow refuses it, and that one is readable.
@@ -266,7 +266,7 @@ impl World {
         }
         self.file_calls.contexts = Contexts { all, due: next.filter(|&due| due != u64::MAX) };
         self.threads.wake_polled();
-        strikes.into_iter().try_for_each(|strike| self.strike(strike))
+        faults.into_iter().try_for_each(|fault| self.trigger_fault(fault))
     }
 
     /// Lets a thread look at its call again, unless a signal has ended that.

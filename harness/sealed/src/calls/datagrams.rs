@@ -9,8 +9,8 @@ use super::memory::{Message, read_address, read_bytes, total_length, write_addre
 use super::transfers::{is_ready, is_write};
 use super::{answer, perform, refuse};
 use crate::network::{Datagram, Protocol, addresses, control};
-use crate::tables::{Id, Kind};
-use crate::world::{Action, READABLE, Trouble, World};
+use crate::tracer::tables::{Id, Kind};
+use crate::tracer::world::{Action, READABLE, Trouble, World};
 
 /// Larger datagrams are refused without reading them.
 const SIZE_MAX: u64 = 1 << 16;

@@ -8,11 +8,11 @@ use nix::sys::socket::{SockType, getsockopt, sockopt};
 use nix::sys::stat::fstat;
 
 use super::perform;
-use crate::files::Opened;
 use crate::network::Protocol;
-use crate::tables::{Descriptor, Id, Kind};
-use crate::timers::Name;
-use crate::world::{Action, Trouble, World};
+use crate::scheduler::timers::Name;
+use crate::tracer::files::Opened;
+use crate::tracer::tables::{Descriptor, Id, Kind};
+use crate::tracer::world::{Action, Trouble, World};
 
 /// The ioctls about network interfaces.
 const ABOUT_INTERFACES: std::ops::RangeInclusive<u64> = SIOCGIFNAME..=0x89ff;

@@ -8,15 +8,15 @@ use nix::fcntl::readlinkat;
 
 use super::memory::{Message, read_address, read_bytes};
 use crate::WorldError;
+use crate::api::places::{NODES, REMOVED_FILES};
 use crate::disks::OpenFile;
+use crate::enclosure::roots;
 use crate::events::Kind;
-use crate::files::Opened;
+use crate::faults::triggered_faults::Occurrence;
 use crate::network::addresses;
-use crate::places::{NODES, REMOVED_FILES};
-use crate::roots;
-use crate::striking::Occurrence;
-use crate::tables::{self, Id};
-use crate::world::{Trouble, World};
+use crate::tracer::files::Opened;
+use crate::tracer::tables::{self, Id};
+use crate::tracer::world::{Trouble, World};
 
 /// Most bytes of one part of a write to a log that are looked at.
 const LOGGED_MAX: u64 = 64 << 10;
@@ -39,7 +39,7 @@ fn shown(path: &Path) -> String {
 
 impl World {
     /// Notes the events of a thread's current call. Returns whether the call must wait, or its thread
-    /// is gone, because a strike came first.
+    /// is gone, because a triggered fault came first.
     pub(crate) fn observe_call(&mut self, id: Id) -> Result<bool, WorldError> {
         if !self.heeds(|_| true) {
             return Ok(false);
@@ -51,18 +51,18 @@ impl World {
         }
         let node = thread.node;
         if self.process_of(id).is_ok_and(|process| process.is_launcher) {
-            return Ok(self.striking.holds(node, id));
+            return Ok(self.triggered_faults.holds(node, id));
         }
         // The kernel reports bad arguments.
         for (kind, name) in self.events_of_call(id).unwrap_or_default() {
-            if let Some(strike) = self.observe(Occurrence { node, thread: Some(id), kind, name })? {
-                self.striking.follow(strike, id);
+            if let Some(fault) = self.observe(Occurrence { node, thread: Some(id), kind, name })? {
+                self.triggered_faults.follow(fault, id);
             }
             if !self.threads.contains_key(&id) {
                 return Ok(true);
             }
         }
-        Ok(self.striking.holds(node, id))
+        Ok(self.triggered_faults.holds(node, id))
     }
 
     fn events_of_call(&mut self, id: Id) -> Result<Vec<(Kind, String)>, Trouble> {
@@ -109,7 +109,7 @@ impl World {
         })))
     }
 
-    /// Notes a sync that is about to begin. Returns the strike that must follow its end.
+    /// Notes a sync that is about to begin. Returns the triggered fault that must follow its end.
     pub(super) fn observe_sync(
         &mut self,
         id: Id,
@@ -141,7 +141,7 @@ mod tests {
         let names = ["n1/disk/data/wal/a", "n2/data/wal/a", "n1/data", "n1/config"];
         let names = names.map(|name| shown(&Path::new(NODES).join(name)));
         assert_eq!(names, ["wal/a", "wal/a", ".", "config"]);
-        assert_eq!(shown(&crate::places::removed_files(2).join("7")), "a removed file");
+        assert_eq!(shown(&crate::api::places::removed_files(2).join("7")), "a removed file");
         assert_eq!(shown("/tmp/a".as_ref()), "/tmp/a");
     }
 }

@@ -11,9 +11,9 @@ use libc::*;
 use super::syncs::Syncing;
 use super::{answer, refuse};
 use crate::disks::{OpenFile, SyncTarget};
-use crate::tables::Id;
-use crate::tracee::Tracee;
-use crate::world::{Action, Trouble, World};
+use crate::ptrace::tracee::Tracee;
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
 
 /// Most parts of a read or write (IOV_MAX).
 const PARTS_MAX: u64 = 1024;

@@ -10,14 +10,14 @@ use std::path::Path;
 use libc::*;
 
 use super::{answer, perform, refuse};
+use crate::api::places::{SHARED_TEMPORARY, is_of_host, removed_files};
 use crate::clock::SECOND;
-use crate::files::{Key, Time, Times, key};
-use crate::host_files::Use;
-use crate::log::hash;
-use crate::places::{SHARED_TEMPORARY, is_of_host, removed_files};
-use crate::roots::{is_of_proc, is_of_root};
-use crate::tables::Id;
-use crate::world::{Action, Trouble, World};
+use crate::enclosure::roots::{is_of_proc, is_of_root};
+use crate::record::host_files::Use;
+use crate::record::log::hash;
+use crate::tracer::files::{Key, Time, Times, key};
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
 
 /// Size of a block, and of every folder.
 const BLOCK: u64 = 4096;

@@ -10,16 +10,16 @@ use libc::*;
 
 use super::files::stand_in_file;
 use super::{answer, refuse};
-use crate::cache::LARGE;
+use crate::api::places::{SHARED_TEMPORARY, is_of_host};
 use crate::clock::SECOND;
+use crate::enclosure::roots::is_of_proc;
 use crate::events::Kind;
-use crate::files::{FileCall, Key, Opened, Time, key};
-use crate::host_files::Use;
-use crate::log::hash_file;
-use crate::places::{SHARED_TEMPORARY, is_of_host};
-use crate::roots::is_of_proc;
-use crate::tables::{Id, Process};
-use crate::world::{Action, Trouble, World};
+use crate::record::cache::LARGE;
+use crate::record::host_files::Use;
+use crate::record::log::hash_file;
+use crate::tracer::files::{FileCall, Key, Opened, Time, key};
+use crate::tracer::tables::{Id, Process};
+use crate::tracer::world::{Action, Trouble, World};
 
 /// The descriptor of the current folder, as an argument of a call.
 const HERE: u64 = AT_FDCWD as u64;

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use libc::*;
 
 use super::{answer, perform};
-use crate::places::{ROOT, host_name};
-use crate::roots::is_of_proc;
-use crate::tables::Id;
-use crate::world::{Action, Trouble, World};
+use crate::api::places::{ROOT, host_name};
+use crate::enclosure::roots::is_of_proc;
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
 
 /// The area below the stack pointer that a function may use (System V ABI).
 const RED_ZONE: u64 = 128;

@@ -4,9 +4,9 @@ use libc::*;
 
 use super::time::duration;
 use super::{answer, refuse};
-use crate::tables::{Id, Next, State, Wait};
-use crate::threads::FutexKey as Key;
-use crate::world::{Action, Trouble, World};
+use crate::scheduler::threads::FutexKey as Key;
+use crate::tracer::tables::{Id, Next, State, Wait};
+use crate::tracer::world::{Action, Trouble, World};
 
 /// Added to the inode of a file that processes share, to distinguish it from the id of a process.
 const SHARED: u64 = 1 << 63;

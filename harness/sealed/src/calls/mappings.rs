@@ -6,8 +6,8 @@ use disk::PAGE;
 use libc::*;
 
 use crate::disks::SyncTarget;
-use crate::tables::Id;
-use crate::world::{Action, Trouble, World};
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
 
 /// A part of a shared mapping.
 #[derive(Debug, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use libc::{EINVAL, EMSGSIZE};
 
 use super::refuse;
-use crate::tracee::Tracee;
-use crate::world::Trouble;
+use crate::ptrace::tracee::Tracee;
+use crate::tracer::world::Trouble;
 
 /// Most buffers of one call (IOV_MAX).
 const BUFFERS_MAX: u64 = 1024;

@@ -19,6 +19,7 @@ mod memory;
 mod names;
 mod on_disks;
 mod processes;
+pub(crate) mod refusals;
 mod signal_files;
 mod sockets;
 mod stand_ins;
@@ -32,11 +33,11 @@ use libc::*;
 
 pub(crate) use self::on_disks::FileCalls;
 pub(crate) use self::processes::Mapping;
-use crate::call_names;
 use crate::orders::CALL as ORDER;
-use crate::tables::{Id, Next, Process, Thread};
-use crate::tracee::{Tracee, arguments, set_arguments};
-use crate::world::{Action, Trouble, World};
+use crate::ptrace::tracee::{Tracee, arguments, set_arguments};
+use crate::record::call_names;
+use crate::tracer::tables::{Id, Next, Process, Thread};
+use crate::tracer::world::{Action, Trouble, World};
 
 const SENDS_SIGNAL: [i64; 6] = [
     SYS_kill,

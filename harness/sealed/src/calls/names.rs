@@ -13,8 +13,8 @@ use nix::fcntl::{OFlag, openat, readlinkat};
 use nix::sys::stat::Mode;
 
 use super::{answer, refuse};
-use crate::tables::Id;
-use crate::world::{Action, Trouble, World};
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
 
 /// Longest path of the kernel.
 const PATH_BYTES_MAX: usize = 4096;

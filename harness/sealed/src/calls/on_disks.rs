@@ -2,7 +2,7 @@
 //! are also recorded before they are performed, or refused.
 //!
 //! ```text
-//! call_on_disk ─┬─ file_io    reads and writes       ─┬─ syncs   their time, errors and strikes
+//! call_on_disk ─┬─ file_io    reads and writes       ─┬─ syncs   their time, errors and faults
 //!               ├─ aio        the same in the background ─┤
 //!               ├─ mappings   mmap, mprotect, msync  ─────┘
 //!               └─ names      create, move, remove
@@ -18,8 +18,8 @@ use super::aio::Contexts;
 use super::syncs::Syncing;
 use crate::WorldError;
 use crate::disks::OpenFile;
-use crate::tables::Id;
-use crate::world::{Action, Trouble, World};
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
 
 /// The calls about files that have not ended.
 #[derive(Default)]

@@ -7,13 +7,15 @@ use libc::*;
 use rand::Rng;
 
 use super::{answer, perform, refuse};
-use crate::breakpoints::Armed;
+use crate::api::places;
+use crate::debugging::breakpoints::Armed;
 use crate::direct::Direct;
-use crate::roots::Root;
-use crate::tables::Id;
-use crate::timers::Name;
-use crate::world::{Action, Trouble, World};
-use crate::{WorldError, clock, places, replace_random, throws};
+use crate::enclosure::roots::Root;
+use crate::ptrace::{replace_random, throws};
+use crate::scheduler::timers::Name;
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
+use crate::{WorldError, clock};
 
 /// Keys of the auxiliary vector (getauxval(3)).
 const AUX_RANDOM: u64 = 25;

@@ -10,9 +10,9 @@ use libc::*;
 use nix::sys::socket::{self, MsgFlags, UnixAddr};
 
 use super::{answer, perform};
-use crate::tables::Id;
-use crate::tracee::Tracee;
-use crate::world::{Action, Trouble, World};
+use crate::ptrace::tracee::Tracee;
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
 
 impl World {
     pub(super) fn signal_file(&mut self, id: Id) -> Result<Action, Trouble> {
@@ -51,7 +51,7 @@ impl World {
         let (Some(process), 1..=64) = (self.processes.get(&process), signal) else {
             return Ok(false);
         };
-        let bit = crate::delivery::bit(signal);
+        let bit = crate::scheduler::delivery::bit(signal);
         let file = process.signal_files.iter().find(|(_, mask)| *mask & bit != 0);
         let Some((&descriptor, _)) = file else { return Ok(false) };
         if Tracee(process.outside).blocked_signals()? & bit == 0 {

@@ -11,8 +11,8 @@ use super::memory::{read_address, read_bytes, write_address};
 use super::transfers::is_ready;
 use super::{answer, perform, refuse};
 use crate::network::{Protocol, Socket, addresses, interfaces, key_of};
-use crate::tables::{Id, Kind, Wait};
-use crate::world::{Action, READABLE, Trouble, World};
+use crate::tracer::tables::{Id, Kind, Wait};
+use crate::tracer::world::{Action, READABLE, Trouble, World};
 
 /// The flags in the type of a socket.
 const TYPE_FLAGS: i32 = SOCK_NONBLOCK | SOCK_CLOEXEC;

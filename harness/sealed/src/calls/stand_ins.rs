@@ -4,12 +4,12 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
+use crate::api::places::host_name;
 use crate::clock::{SECOND, WALL_START};
 use crate::enclosure::{processor_list, processor_mask};
 use crate::network::interfaces::if_inet6;
-use crate::places::host_name;
-use crate::tables::Id;
-use crate::world::{Trouble, World};
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Trouble, World};
 
 const MOUNTS: &str = "none / tmpfs rw 0 0\n";
 

@@ -9,8 +9,8 @@ use nix::sys::stat::Mode;
 
 use super::{answer, refuse};
 use crate::disks::{OpenFile, SyncTarget};
-use crate::tables::{Id, Wait};
-use crate::world::{Action, Trouble, World};
+use crate::tracer::tables::{Id, Wait};
+use crate::tracer::world::{Action, Trouble, World};
 
 /// A sync that has begun.
 #[derive(Clone, Copy)]
@@ -18,8 +18,8 @@ pub(super) struct Syncing {
     /// The node of the disk, or else of the caller.
     node: u16,
     end: SyncEnd,
-    /// The strike that follows it.
-    pub(super) strike: Option<usize>,
+    /// The triggered fault that follows it.
+    pub(super) fault: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -67,22 +67,22 @@ impl World {
         open: Option<&OpenFile>,
     ) -> Result<Syncing, Trouble> {
         let caller = self.node_of(id);
-        let strike = self.observe_sync(id, open)?;
-        // A strike may have killed the caller.
+        let fault = self.observe_sync(id, open)?;
+        // A triggered fault may have killed the caller.
         self.caller(id)?;
         let node = target.as_ref().map_or(caller, |(node, _)| *node);
         let (now, usual) = (self.clock.now, self.schedule.sync_time(node));
         let Some((_, targets)) = target else {
-            return Ok(Syncing { node, end: SyncEnd::At(now + usual), strike });
+            return Ok(Syncing { node, end: SyncEnd::At(now + usual), fault });
         };
         if !open.is_some_and(OpenFile::take_error) {
             if let Some(number) = self.disks.get(node)?.begin_sync(&targets, now, usual)? {
-                return Ok(Syncing { node, end: SyncEnd::OnDisk(number), strike });
+                return Ok(Syncing { node, end: SyncEnd::OnDisk(number), fault });
             }
             self.spread_error([caller, node], &targets, open)?;
         }
-        if let Some(strike) = strike {
-            self.striking.follow(strike, id);
+        if let Some(fault) = fault {
+            self.triggered_faults.follow(fault, id);
         }
         refuse(EIO)
     }
@@ -134,8 +134,8 @@ impl World {
         result: i64,
     ) -> Result<Action, Trouble> {
         let Some(due) = self.sync_due(syncing) else {
-            if let Some(strike) = syncing.strike {
-                self.striking.follow(strike, id);
+            if let Some(fault) = syncing.fault {
+                self.triggered_faults.follow(fault, id);
             }
             return answer(result);
         };

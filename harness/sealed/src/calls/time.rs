@@ -4,9 +4,9 @@ use libc::*;
 
 use super::{answer, refuse};
 use crate::clock::SECOND;
-use crate::tables::{Id, Wait};
-use crate::tracee::Tracee;
-use crate::world::{Action, Trouble, World};
+use crate::ptrace::tracee::Tracee;
+use crate::tracer::tables::{Id, Wait};
+use crate::tracer::world::{Action, Trouble, World};
 
 /// The monitor thread of a Go program sleeps between these times, which is a third of the program's
 /// system calls. Here it always sleeps for the longest.

@@ -5,10 +5,10 @@ use libc::*;
 use super::time::{microseconds, nanoseconds, to_timespec, to_timeval};
 use super::{answer, perform, refuse};
 use crate::clock::SECOND;
-use crate::tables::Id;
-use crate::timers::{Effect, Name, Timer};
-use crate::tracee::Tracee;
-use crate::world::{Action, Trouble, World};
+use crate::ptrace::tracee::Tracee;
+use crate::scheduler::timers::{Effect, Name, Timer};
+use crate::tracer::tables::Id;
+use crate::tracer::world::{Action, Trouble, World};
 
 /// Most POSIX timers of a process.
 const POSIX_TIMERS_MAX: i32 = 1 << 12;

@@ -19,10 +19,10 @@ use super::memory::{
 use super::{answer, perform, refuse};
 use crate::clock::SECOND;
 use crate::direct::Allowed;
-use crate::files::Opened;
-use crate::tables::{Id, Kind, Next, State, Wait, Watched};
-use crate::threads::poll_now;
-use crate::world::{Action, READABLE, Trouble, World};
+use crate::scheduler::threads::poll_now;
+use crate::tracer::files::Opened;
+use crate::tracer::tables::{Id, Kind, Next, State, Wait, Watched};
+use crate::tracer::world::{Action, READABLE, Trouble, World};
 
 /// Bytes that a descriptor which is ready takes at once (PIPE_BUF).
 const WRITE_MAX: u64 = 4096;

@@ -15,8 +15,8 @@ use super::time::{duration, microseconds};
 use super::transfers::TRY_AGAIN;
 use super::{answer, perform, refuse};
 use crate::clock::SECOND;
-use crate::tables::{Id, Wait, Watched};
-use crate::world::{Action, READABLE, Trouble, World};
+use crate::tracer::tables::{Id, Wait, Watched};
+use crate::tracer::world::{Action, READABLE, Trouble, World};
 
 /// Most descriptors of one call.
 const DESCRIPTORS_MAX: usize = 1 << 16;
@@ -26,7 +26,7 @@ const EVENTS_MAX: usize = 128;
 /// Polls without waiting. Returns what happened at each.
 fn poll_now(watched: &[Watched]) -> Vec<i16> {
     let mut polls: Vec<pollfd> = watched.iter().map(Watched::to_poll).collect();
-    crate::threads::poll_now(&mut polls);
+    crate::scheduler::threads::poll_now(&mut polls);
     polls.iter().map(|poll| poll.revents).collect()
 }
 

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use super::{ADDRESS, PAGE, functions};
-use crate::tracee::{Registers, Stop, Tracee, Until, set_arguments};
+use crate::ptrace::tracee::{Registers, Stop, Tracee, Until, set_arguments};
 
 /// Most pages of a vDSO.
 const PAGES_MAX: usize = 8;

@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 use std::mem::offset_of;
 
 use crate::clock;
-use crate::tables::{Id, Next, State};
-use crate::tracee::{Tracee, set_arguments};
-use crate::world::{Trouble, World};
+use crate::ptrace::tracee::{Tracee, set_arguments};
+use crate::tracer::tables::{Id, Next, State};
+use crate::tracer::world::{Trouble, World};
 
 /// Descriptors below this number can be allowed.
 pub(crate) const DESCRIPTORS: usize = 1024;
@@ -101,7 +101,7 @@ std::arch::global_asm!(
     page = const clock::ADDRESS,
     allowed = const clock::SHARED + offset_of!(Shared, allowed),
     left = const clock::SHARED + offset_of!(Shared, calls_left),
-    cost = const crate::turns::CALL_COST,
+    cost = const crate::scheduler::turns::CALL_COST,
     mark = const MARK,
 );
 

@@ -25,7 +25,7 @@ pub(crate) use self::open_file::{DiskFile, OpenFile};
 use crate::clock::SECOND;
 use crate::orders::DiskOrder;
 use crate::requests::DiskRequest;
-use crate::world::Trouble;
+use crate::tracer::world::Trouble;
 
 /// Time between two updates of the age of changes.
 const TICK: u64 = SECOND / 10;

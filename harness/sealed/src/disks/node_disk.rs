@@ -19,10 +19,10 @@ use rand_chacha::ChaCha8Rng;
 
 use super::DiskFile;
 use super::mapped::{Mapped, WHOLE};
+use crate::api::places::{NODES, removed_files};
 use crate::clock::SECOND;
 use crate::enclosure::memory;
-use crate::places::{NODES, removed_files};
-use crate::world::Trouble;
+use crate::tracer::world::Trouble;
 
 /// Time between two searches for changes of mapped files, from which these get their age.
 const MAPPED_INTERVAL: u64 = 5 * SECOND;

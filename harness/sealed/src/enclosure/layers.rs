@@ -23,7 +23,7 @@ use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{AccessFlags, access, getuid};
 
 use super::{bind, memory, remount_read_only};
-use crate::places::{JAVA_COUNTERS, OF_THE_WORLD, SHARED_TEMPORARY, is_of_host};
+use crate::api::places::{JAVA_COUNTERS, OF_THE_WORLD, SHARED_TEMPORARY, is_of_host};
 
 /// File systems with the state of the kernel instead of files. Their folders stay empty.
 const WITHOUT_FILES: [&str; 12] = [

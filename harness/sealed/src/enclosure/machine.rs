@@ -9,7 +9,7 @@ use std::path::Path;
 use nix::mount::{MsFlags, mount};
 
 use super::{bind, memory, remount_read_only};
-use crate::places::{FIRST_PROGRAM, NAME_FILES, ROOT, address, host_name};
+use crate::api::places::{FIRST_PROGRAM, NAME_FILES, ROOT, address, host_name};
 
 /// The devices of the machine that a world has too. The tracer answers reads of the random ones.
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];

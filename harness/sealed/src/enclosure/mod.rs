@@ -13,6 +13,7 @@
 
 mod layers;
 mod machine;
+pub(crate) mod roots;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -31,7 +32,7 @@ pub(crate) use self::layers::unescape;
 use self::layers::{Layers, Mounts};
 pub(crate) use self::machine::{processor_list, processor_mask};
 use crate::WorldError;
-use crate::places::{IMAGES, NODES, OF_THE_WORLD, ROOT, RUN, TEMPORARY};
+use crate::api::places::{IMAGES, NODES, OF_THE_WORLD, ROOT, RUN, TEMPORARY};
 
 /// The parts of /proc through which root could change the machine.
 const SETTINGS: [&str; 5] =

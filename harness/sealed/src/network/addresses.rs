@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use libc::{AF_INET, AF_INET6};
 
-use crate::places::{FIRST_PROGRAM, PREFIX, address};
+use crate::api::places::{FIRST_PROGRAM, PREFIX, address};
 
 /// IPv6 addresses of nodes begin with these numbers, and end like their IPv4 addresses.
 const PREFIX_V6: [u16; 7] = [0xfd77, 0, 0, 0, 0, 0, 0];

@@ -11,11 +11,11 @@ use std::path::Path;
 use etherparse::PacketBuilder;
 
 use super::connection::{Part, Side};
+use crate::api::places::address;
 use crate::clock::{SECOND, WALL_START};
 use crate::events::Message;
 use crate::orders::Link;
-use crate::places::address;
-use crate::tables::Id;
+use crate::tracer::tables::Id;
 
 /// The header of a pcap file: times in nanoseconds, version 2.4, and packets that begin with IP.
 const HEADER: [u32; 6] = [0xa1b2_3c4d, 0x0004_0002, 0, 0, 1 << 16, 101];

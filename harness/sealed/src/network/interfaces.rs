@@ -7,7 +7,7 @@ use std::os::fd::BorrowedFd;
 use libc::*;
 
 use super::{Datagram, Network, addresses, error};
-use crate::places::address;
+use crate::api::places::address;
 
 /// Sizes of `struct nlmsghdr` and `struct ifreq`, and of the name at the beginning of the second.
 const HEADER: usize = 16;

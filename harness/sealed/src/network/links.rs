@@ -50,8 +50,8 @@ enum Fate {
 pub(crate) struct Links {
     pub(crate) random: ChaCha8Rng,
     cuts: BTreeSet<Link>,
-    /// The cuts of each strike. Probes do not see them, because they check other faults.
-    pub(crate) struck: BTreeMap<usize, BTreeSet<Link>>,
+    /// The cuts of each triggered fault. Probes do not see them, because they check other faults.
+    pub(crate) triggered_cuts: BTreeMap<usize, BTreeSet<Link>>,
     /// Nodes without power.
     pub(super) off: BTreeSet<u16>,
     shaped: BTreeMap<u32, Shaped>,
@@ -64,7 +64,7 @@ impl Links {
         Links {
             random,
             cuts: BTreeSet::new(),
-            struck: BTreeMap::new(),
+            triggered_cuts: BTreeMap::new(),
             off: BTreeSet::new(),
             shaped: BTreeMap::new(),
             counters: Counters::default(),
@@ -101,8 +101,8 @@ impl Links {
             self.counters.shaped += 1;
             self.packets.forgotten += 1;
         }
-        let is_struck = self.struck.values().any(|cuts| cuts.contains(&link));
-        !is_cut && !is_struck && !is_forgotten && !self.off.contains(&link.1)
+        let has_triggered_cut = self.triggered_cuts.values().any(|cuts| cuts.contains(&link));
+        !is_cut && !has_triggered_cut && !is_forgotten && !self.off.contains(&link.1)
     }
 
     pub(super) fn latency(&mut self, link: Link) -> u64 {

@@ -27,7 +27,7 @@ use std::os::fd::OwnedFd;
 use nix::sys::epoll::{Epoll, EpollCreateFlags};
 use rand_chacha::ChaCha8Rng;
 
-use crate::tables::Id;
+use crate::tracer::tables::Id;
 pub(crate) use capture::Capture;
 use connection::{Connection, Side};
 pub(crate) use datagrams::Datagram;

@@ -12,7 +12,7 @@ use super::connection::{Connection, End, Opening, Side};
 use super::segments::interest;
 use super::{Event, Network, Protocol, Socket, addresses, error, key_of, unix};
 use crate::clock::SECOND;
-use crate::tables::Id;
+use crate::tracer::tables::Id;
 
 /// Repetitions of the attempt to open a connection, at intervals that double.
 const REPETITIONS: u32 = 6;

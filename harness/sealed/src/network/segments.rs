@@ -16,7 +16,7 @@ use super::{Event, Network, unix};
 use crate::clock::SECOND;
 use crate::orders::LinkConditions;
 use crate::requests::PacketFaults;
-use crate::tables::Id;
+use crate::tracer::tables::Id;
 
 /// Time after which Linux gives up a segment by default (`tcp_retries2`).
 const GIVE_UP: u64 = 924 * SECOND;

@@ -14,8 +14,8 @@ use nix::sys::stat::fstat;
 use super::connection::Side;
 use super::options::Options;
 use super::{Datagram, Network, addresses, error, unix};
-use crate::log::hash;
-use crate::tables::Id;
+use crate::record::log::hash;
+use crate::tracer::tables::Id;
 
 /// The ports that are chosen for programs, as in Linux.
 const CHOSEN_PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;

@@ -7,7 +7,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use nix::errno::Errno;
 use nix::sys::socket::{self, AddressFamily, Backlog, MsgFlags, SockFlag, SockType, UnixAddr};
 
-use crate::threads::poll_now;
+use crate::scheduler::threads::poll_now;
 
 const GATE: &str = "gate";
 const PREFIX: &str = "breakwater ";

@@ -39,7 +39,7 @@ fn options(folder: &Path, name: &str, script: &str) -> WorldOptions {
 
 /// Runs a script that must succeed. Returns its output too.
 fn shell(folder: &Path, name: &str, script: &str) -> (Outcome, String) {
-    let outcome = sealed::run_with(options(folder, name, script), Setup::default()).unwrap();
+    let outcome = sealed::run_world(options(folder, name, script), Setup::default()).unwrap();
     let output = fs::read_to_string(folder.join(name).join(sealed::OUTPUT)).unwrap();
     assert_eq!(outcome.ended.status, 0, "{output}");
     (outcome, output)

@@ -18,6 +18,7 @@ mod networks;
 mod programs;
 mod schedules;
 mod servers;
+mod spins;
 
 use std::path::Path;
 use std::time::Duration;
@@ -38,6 +39,10 @@ fn main() {
             let ended = world(seed.parse().expect("a number"), folder, program, true);
             println!("{ended:?}");
         }
+        ["spin", role] => spins::first_program(role),
+        ["spin-world", role, reports_spins, folder] => {
+            spins::run_world(role, *reports_spins == "true", folder.as_ref());
+        }
         ["as-user", folder] => host::as_user(folder.as_ref()),
         ["compare", before, now] => {
             println!("{:#?}", sealed::compare(before.as_ref(), now.as_ref()));
@@ -55,7 +60,7 @@ fn tests() -> Vec<Test> {
             compare_worlds(&["server", case.name, &case.server.path().to_string_lossy()]);
         })
     });
-    of_servers.chain(of_programs).chain(host::tests()).collect()
+    of_servers.chain(of_programs).chain(host::tests()).chain(spins::tests()).collect()
 }
 
 /// Runs this program with these arguments twice with one seed and once with another. The first two

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use sealed::orders::{self, NodeState, Order};
 
-use crate::{crashes, disks, durability, networks, schedules};
+use crate::{crashes, disks, durability, networks, schedules, spins};
 
 /// A program: its name, and what it does.
 type Program = (&'static str, fn());
@@ -377,6 +377,8 @@ fn node(role: &str) {
         "counter" => counter(),
         "echo" => networks::echo(),
         "racing" => schedules::racing(),
+        "counting" => spins::counting(),
+        "yielding" => spins::yielding(),
         "syncs" => nix::unistd::sync(),
         "careful" => crashes::node(false),
         "hasty" => crashes::node(true),

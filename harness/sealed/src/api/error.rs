@@ -1,0 +1,61 @@
+//! The reasons why a world has no outcome.
+
+use std::io;
+use std::time::Duration;
+
+/// A world that could not be made, or could not go on.
+#[derive(Debug, thiserror::Error)]
+pub enum WorldError {
+    /// The machine does not allow the enclosure.
+    #[error(
+        "{what}: {source}\nhint: a sealed world needs namespaces; the command `doctor` says how to enable them"
+    )]
+    Enclosure {
+        /// The attempted action.
+        what: &'static str,
+        /// The error of the kernel.
+        source: io::Error,
+    },
+    /// A program could not be started.
+    #[error("{what}: {source}")]
+    Start {
+        /// The attempted action.
+        what: &'static str,
+        /// The error of the kernel.
+        source: io::Error,
+    },
+    /// A thread could not be traced.
+    #[error("trace a thread of the world: {0}")]
+    Trace(#[source] io::Error),
+    /// A thread disappeared.
+    #[error("a thread of the world ended, and its tracer was not told")]
+    Lost,
+    /// The log could not be written.
+    #[error("write the files of the world: {0}")]
+    Log(#[source] io::Error),
+    /// Every thread waits for another.
+    #[error("every thread of the world waits, and nothing is left that could wake one")]
+    Deadlock,
+    /// The first program did not end.
+    #[error("the world did not end within {0:?} of its own time")]
+    TimeLimit(Duration),
+    /// The machine does not allow the enclosure.
+    #[error("{0}")]
+    Forbidden(String),
+    /// A thread runs, but does nothing that the tracer could see.
+    #[error(
+        "{program} (thread {thread}) has made no system call for {seconds} s\n\
+         hint: it may wait for another thread in a loop that counts, which never ends here"
+    )]
+    Spins {
+        /// The name of the program.
+        program: String,
+        /// The number of the thread.
+        thread: u32,
+        /// Real time without a system call.
+        seconds: u64,
+    },
+    /// The process of the tracer failed.
+    #[error("{0}")]
+    Tracer(String),
+}

@@ -1,0 +1,48 @@
+//! Halts a world at a time or at a function, and hands one process over to a debugger.
+//!
+//! ```text
+//! run_world(.., halt) ── the world runs as without it ── HALTED in the folder ── waits to be ended
+//! ```
+//!
+//! The process cannot go on, because its system calls need the tracer.
+
+use serde::{Deserialize, Serialize};
+
+/// Name of the file with the [`Halted`], in the folder of the run.
+pub const HALTED: &str = "halted.json";
+
+/// The place at which a world halts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Halt {
+    /// The node.
+    pub node: u16,
+    /// The earliest moment, on the wall clock of the first program, in nanoseconds since 1970.
+    pub from: u64,
+    /// The function at whose first call after that moment it halts. Without one it halts at once,
+    /// with the main process of the node.
+    pub function: Option<String>,
+}
+
+/// The result of a [`Halt`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Halted {
+    /// A process is stopped, and not traced any more. The world ends with the next request to stop.
+    At {
+        /// The moment, like [`Halt::from`].
+        time: u64,
+        /// The id of the process outside of the world.
+        process: i32,
+        /// The id of the thread that is at the function, or else of the first one.
+        thread: i32,
+        /// The whole name of the function.
+        function: Option<String>,
+    },
+    /// The node did not run at the moment, or the world has ended before.
+    NotRunning,
+    /// The world has ended without a call of these functions.
+    NotCalled(Vec<String>),
+    /// No program of the node has the function. These have similar names.
+    NoFunction(Vec<String>),
+}

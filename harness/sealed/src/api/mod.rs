@@ -1,0 +1,15 @@
+//! The interface that users of the crate see: the options and the outcome of a world, and the orders,
+//! events and triggers that cross its border. The root of the crate re-exports all of it.
+//!
+//! It compiles on every processor, so it uses no other folder than `record`.
+
+pub(crate) mod error;
+pub mod events;
+pub mod functions;
+pub mod halt;
+pub(crate) mod options;
+pub mod orders;
+pub(crate) mod outcome;
+pub(crate) mod places;
+pub mod requests;
+pub mod triggers;

@@ -1,0 +1,70 @@
+//! What a caller says about a world before it runs.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::events::Observe;
+use crate::halt::Halt;
+use crate::triggers::Strike;
+
+/// The options of a world.
+#[derive(Debug, Clone)]
+pub struct WorldOptions {
+    /// The folder of the run. Inside of the world it is [`RUN`](crate::RUN).
+    pub folder: PathBuf,
+    /// The first program.
+    pub program: PathBuf,
+    /// Its arguments, with its name.
+    pub arguments: Vec<OsString>,
+    /// The environment of all programs.
+    pub environment: Vec<(OsString, OsString)>,
+    /// Every choice of the world follows from it.
+    pub seed: u64,
+    /// Virtual time after which the world ends without a result.
+    pub limit: Duration,
+    /// Whether all calls are traced, with the data that they read and write. Slower.
+    pub full_log: bool,
+    /// Whether nodes may have disks that can fail. Slower.
+    pub has_disks: bool,
+    /// Whether the files of the nodes are kept, and not only their logs.
+    pub keeps_data: bool,
+    /// Whether the output of the first program is shown on stderr.
+    pub shows_output: bool,
+    /// Shows the real modification times of files: a leak on purpose, for tests.
+    pub leaks_clock: bool,
+}
+
+/// Another future of a world. Up to a moment the world is the same as without the branch. Then its
+/// choices follow from another seed, and its first program gets SIGUSR1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Branch {
+    /// The moment on the wall clock of the first program, in nanoseconds since 1970.
+    pub at: u64,
+    /// The seed from then on.
+    pub seed: u64,
+}
+
+/// Further options of a world, which have defaults.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Setup {
+    /// Another future.
+    pub branch: Option<Branch>,
+    /// The place at which the world stops for a debugger.
+    pub halt: Option<Halt>,
+    /// The number of processors that programs see, up to 64. By default it follows from the seed.
+    pub processors: Option<u32>,
+    /// The faults that begin at events.
+    pub strikes: Vec<Strike>,
+    /// Asks for records of events.
+    pub observe: Option<Observe>,
+    /// Folders that never change. Each is read-only in [`IMAGES`](crate::IMAGES) under its last
+    /// name, wherever the machine has it.
+    pub images: Vec<PathBuf>,
+    /// The first argument of programs that only prepare the start of a node. They have no events.
+    pub launcher_argument: Option<String>,
+    /// Whether a node that spins ends the world with [`Outcome::spin`](crate::Outcome::spin), in
+    /// place of an error.
+    pub reports_spins: bool,
+}

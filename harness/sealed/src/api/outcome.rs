@@ -1,0 +1,73 @@
+//! What a caller learns about a world that has ended.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::events::Observed;
+use crate::{Fingerprint, HostFiles};
+
+/// The end of a world, and what it noticed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The end.
+    pub ended: Ended,
+    /// The number of processors that programs saw.
+    pub processors: u32,
+    /// The calls that Linux would have performed.
+    pub refused: Vec<Refused>,
+    /// The files of the machine that programs used.
+    pub files: HostFiles,
+    /// The places of the machine that were read-only, because they could get no overlay.
+    pub read_only: Vec<String>,
+    /// The records that [`Setup::observe`](crate::Setup::observe) asked for.
+    pub observed: Option<Observed>,
+    /// The node that kept the world from going on, if
+    /// [`Setup::reports_spins`](crate::Setup::reports_spins) is set. The status is then 137.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spin: Option<Spin>,
+}
+
+/// A node that computed without end. The first program never counts as one, and neither does a node
+/// that is blocked in the kernel.
+///
+/// Either a thread of the node made no system call up to the tracer's limit, or the node had taken
+/// at least 90 % of the last 4 real seconds when a second stop signal aborted the world.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Spin {
+    /// The node, from 1.
+    pub node: u16,
+    /// The name of the program.
+    pub program: String,
+}
+
+/// A call that a program made, and that the world refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Refused {
+    /// The name of the program.
+    pub program: String,
+    /// The system call, with its arguments if only some are refused.
+    pub call: String,
+    /// Number of such calls.
+    pub count: u64,
+}
+
+/// The end of a world.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ended {
+    /// Exit code of the first program, or 128 + signal.
+    pub status: i32,
+    /// Time that passed inside.
+    pub virtual_time: Duration,
+    /// Time that passed outside.
+    pub real_time: Duration,
+    /// Number of records in the log.
+    pub calls: u64,
+    /// Hash of the log.
+    pub hash: u64,
+    /// The inputs of the world besides its seed.
+    pub fingerprint: Fingerprint,
+}

@@ -1,0 +1,7 @@
+//! Observes the events of nodes, and performs the faults that they trigger.
+//!
+//! The faults that the first program orders directly are in `network`, `disks` and `clock`.
+
+mod crash_points;
+pub(crate) mod observing;
+pub(crate) mod triggered_faults;

@@ -1,0 +1,334 @@
+//! Performs triggered faults ([`Strike`]): counts the events that fit, and acts in the middle of a
+//! thread's turn.
+//!
+//! To the first program a node that a triggered fault took down still seems to run, so its other
+//! faults need not know of it. One that kills the node takes it over, and has to start it again.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use disk::Unsynced;
+
+use crate::WorldError;
+use crate::events::Kind;
+use crate::orders::{CrashPoint, Link};
+use crate::tracer::tables::{Id, Next, Wait};
+use crate::tracer::world::{Action, World};
+use crate::triggers::{Effect, Hit, Scope, Strike, Struck};
+
+/// An event that is about to happen.
+#[derive(Debug, Clone)]
+pub(crate) struct Occurrence {
+    pub(crate) node: u16,
+    pub(crate) thread: Option<Id>,
+    pub(crate) kind: Kind,
+    pub(crate) name: String,
+}
+
+enum Stage {
+    Waiting,
+    /// Its event has begun. With a thread, it follows the current call of that thread.
+    Due(Occurrence, Option<Id>),
+    Over,
+}
+
+struct Pending {
+    fault: Strike,
+    /// The time of the world from which events count.
+    from: u64,
+    seen: u64,
+    stage: Stage,
+    /// The crash of [`Order::AwaitCrash`](crate::orders::Order::AwaitCrash), in place of the effect.
+    ordered: Option<CrashPoint>,
+}
+
+impl Pending {
+    fn is_waiting(&self, now: u64) -> bool {
+        matches!(self.stage, Stage::Waiting) && self.from <= now
+    }
+}
+
+/// The triggered faults of a world, by their index.
+#[derive(Default)]
+pub(crate) struct TriggeredFaults {
+    pending: Vec<Pending>,
+    /// The time of the world at which the run began.
+    pub(crate) began: Option<u64>,
+    has_ended: bool,
+    /// The reports that the first program has not fetched.
+    pub(crate) reports: VecDeque<Struck>,
+    /// For each node that is down, its triggered fault and the id that its main process had.
+    pub(crate) down: BTreeMap<u16, (usize, i32)>,
+    paused: BTreeMap<usize, Vec<u16>>,
+    stalled: BTreeMap<usize, Id>,
+}
+
+impl TriggeredFaults {
+    pub(crate) fn new(faults: &[Strike]) -> TriggeredFaults {
+        let pending = |fault: &Strike| Pending {
+            fault: fault.clone(),
+            from: u64::MAX,
+            seen: 0,
+            stage: Stage::Waiting,
+            ordered: None,
+        };
+        TriggeredFaults {
+            pending: faults.iter().map(pending).collect(),
+            ..TriggeredFaults::default()
+        }
+    }
+
+    pub(crate) fn begin(&mut self, now: u64) {
+        self.began = Some(now);
+        for pending in self.pending.iter_mut().filter(|pending| pending.ordered.is_none()) {
+            let from = u64::try_from(pending.fault.from.as_nanos()).unwrap_or(u64::MAX);
+            pending.from = now.saturating_add(from);
+        }
+    }
+
+    /// Lets no further event count.
+    pub(crate) fn disarm(&mut self) {
+        self.pending.iter_mut().for_each(|pending| pending.from = u64::MAX);
+    }
+
+    /// Replaces the triggered fault of an order.
+    pub(crate) fn set_ordered(&mut self, now: u64, ordered: Option<(Strike, CrashPoint)>) {
+        for pending in self.pending.iter_mut().filter(|pending| pending.ordered.is_some()) {
+            pending.stage = Stage::Over;
+        }
+        self.pending.extend(ordered.map(|(fault, point)| Pending {
+            fault,
+            from: now,
+            seen: 0,
+            stage: Stage::Waiting,
+            ordered: Some(point),
+        }));
+    }
+
+    /// Whether a triggered fault waits for an event of such a kind.
+    pub(crate) fn awaits(&self, now: u64, is_wanted: impl Fn(Kind) -> bool) -> bool {
+        let mut waiting = self.pending.iter().filter(|pending| pending.is_waiting(now));
+        waiting.any(|pending| is_wanted(pending.fault.trigger.kind))
+    }
+
+    /// The functions that triggered faults wait for on a node, each with the index of its fault.
+    pub(crate) fn awaited_functions(
+        &self,
+        now: u64,
+        node: u16,
+    ) -> impl Iterator<Item = (usize, &str)> {
+        self.pending.iter().enumerate().filter_map(move |(index, pending)| {
+            let trigger = &pending.fault.trigger;
+            let fits = trigger.kind == Kind::Call && trigger.node.is_none_or(|own| own == node);
+            (fits && pending.is_waiting(now)).then_some((index, trigger.name.as_str()))
+        })
+    }
+
+    /// Counts an event for the first triggered fault that it fits. Returns that fault if its number
+    /// is reached.
+    pub(crate) fn count(&mut self, now: u64, event: &Occurrence) -> Option<usize> {
+        let index = self.pending.iter().position(|pending| {
+            let trigger = &pending.fault.trigger;
+            pending.is_waiting(now)
+                && trigger.kind == event.kind
+                && trigger.node.is_none_or(|node| node == event.node)
+                && trigger.fits(&event.name)
+        })?;
+        let pending = &mut self.pending[index];
+        pending.seen += 1;
+        if pending.seen < pending.fault.trigger.number {
+            return None;
+        }
+        pending.stage = Stage::Due(event.clone(), None);
+        Some(index)
+    }
+
+    /// Whether this triggered fault comes after its event.
+    pub(crate) fn is_after(&self, index: usize) -> bool {
+        self.pending[index].fault.trigger.is_after
+    }
+
+    /// Lets a triggered fault follow the current call of a thread.
+    pub(crate) fn follow(&mut self, index: usize, id: Id) {
+        if let Stage::Due(_, thread) = &mut self.pending[index].stage {
+            *thread = Some(id);
+        }
+    }
+
+    fn following(&self, id: Id) -> Option<usize> {
+        let follows =
+            |pending: &Pending| matches!(pending.stage, Stage::Due(_, Some(own)) if own == id);
+        self.pending.iter().position(follows)
+    }
+
+    /// Whether a triggered fault keeps this thread of a node from running.
+    pub(crate) fn holds(&self, node: u16, id: Id) -> bool {
+        self.stalled.values().any(|stalled| *stalled == id)
+            || self.paused.values().any(|nodes| nodes.contains(&node))
+    }
+
+    /// Whether a request for the next triggered fault has to wait.
+    pub(crate) fn lets_wait(&self) -> bool {
+        self.reports.is_empty() && !self.has_ended
+    }
+}
+
+impl World {
+    /// Lets the kernel perform a call so that its end is seen, if a triggered fault follows it.
+    /// Returns none if the thread is gone, because a crash came after its call.
+    pub(crate) fn trigger_faults_after(
+        &mut self,
+        id: Id,
+        action: Action,
+    ) -> Result<Option<Action>, WorldError> {
+        match action {
+            Action::Go(Next::Leave) if self.triggered_faults.following(id).is_some() => {
+                Ok(Some(Action::Go(Next::Perform)))
+            }
+            Action::Go(Next::Answer(_)) => {
+                self.trigger_faults_at_end(id)?;
+                Ok(self.threads.contains_key(&id).then_some(action))
+            }
+            action => Ok(Some(action)),
+        }
+    }
+
+    /// Performs the triggered faults that follow the call of a thread that has just ended.
+    pub(crate) fn trigger_faults_at_end(&mut self, id: Id) -> Result<(), WorldError> {
+        while let Some(index) = self.triggered_faults.following(id) {
+            self.trigger_fault(index)?;
+        }
+        Ok(())
+    }
+
+    /// Performs a triggered fault that is due. All of it happens at once.
+    pub(crate) fn trigger_fault(&mut self, index: usize) -> Result<(), WorldError> {
+        let pending = &mut self.triggered_faults.pending[index];
+        let Stage::Due(event, _) = std::mem::replace(&mut pending.stage, Stage::Over) else {
+            return Ok(());
+        };
+        if let Some(point) = pending.ordered.clone() {
+            return self.crash_as_ordered(&point);
+        }
+        let fault = pending.fault.clone();
+        let seen = pending.seen;
+        let all: Vec<u16> = self.nodes.keys().copied().filter(|node| *node > 0).collect();
+        let first = all.iter().position(|node| *node == event.node).unwrap_or(0);
+        let from_first = all.iter().copied().cycle().skip(first).take(all.len());
+        let mut nodes: Vec<u16> = match fault.trigger.scope {
+            Scope::Thread | Scope::One => vec![event.node],
+            Scope::Majority => from_first.take(all.len() / 2 + 1).collect(),
+            Scope::All => from_first.collect(),
+            Scope::Peer => {
+                self.network.last_senders.get(&event.node).copied().into_iter().collect()
+            }
+            Scope::Others => from_first.skip(1).collect(),
+        };
+        nodes.sort_unstable();
+        let mut lost = 0;
+        match (fault.effect, event.thread) {
+            (Effect::Cut, _) => {
+                self.network.links.triggered_cuts.insert(index, links_around(&nodes, &all));
+            }
+            (Effect::Pause, Some(thread)) if fault.trigger.scope == Scope::Thread => {
+                self.triggered_faults.stalled.insert(index, thread);
+            }
+            (Effect::Pause, _) => {
+                self.triggered_faults.paused.insert(index, nodes.clone());
+            }
+            (Effect::Kill | Effect::PowerLoss, _) => {
+                nodes.retain(|node| self.main_process(*node).is_some());
+                for &node in &nodes {
+                    let process = self.main_process(node).unwrap_or(0);
+                    self.triggered_faults.down.insert(node, (index, process));
+                    if fault.effect == Effect::Kill {
+                        self.kill_node(node)?;
+                    } else {
+                        let torn = Unsynced::Torn(fault.seed ^ u64::from(node));
+                        let unsynced = if fault.trigger.is_torn { torn } else { Unsynced::Lost };
+                        lost += self.take_power(node, unsynced)?;
+                    }
+                }
+            }
+        }
+        let time = self.clock.now - self.triggered_faults.began.unwrap_or(0);
+        let hit = Hit { time, node: event.node, name: event.name, nodes, lost };
+        let hit = if hit.nodes.is_empty() {
+            Err("no node was there to be hit".to_owned())
+        } else {
+            Ok(hit)
+        };
+        self.triggered_faults.reports.push_back(Struck { index, strike: fault, seen, hit });
+        self.threads.wake_where(|wait| matches!(wait, Wait::TriggeredFault));
+        // The log has a hash of this text, so another text would make recorded runs differ.
+        self.record_event(0, "a strike")
+    }
+
+    /// The id inside of the world of a node's main process, if that runs.
+    fn main_process(&self, node: u16) -> Option<i32> {
+        Some(self.processes.get(&self.nodes.get(&node)?.main?)?.inside)
+    }
+
+    /// Kills a node, and reverts what its disk has not synced. Returns the number of lost changes.
+    pub(crate) fn take_power(&mut self, node: u16, unsynced: Unsynced) -> Result<u64, WorldError> {
+        self.power_off(node)?;
+        let loss =
+            self.disks.lose_power(node, unsynced, self.clock.now).map_err(WorldError::Trace)?;
+        Ok(loss.writes_lost + loss.names_lost)
+    }
+
+    /// Ends a cut or a pause. Returns the nodes that the triggered fault still keeps down.
+    pub(crate) fn heal_triggered_fault(&mut self, index: usize) -> Vec<u16> {
+        self.network.links.triggered_cuts.remove(&index);
+        self.triggered_faults.paused.remove(&index);
+        self.triggered_faults.stalled.remove(&index);
+        let own = self.triggered_faults.down.iter().filter(|(_, (fault, _))| *fault == index);
+        own.map(|(node, _)| *node).collect()
+    }
+
+    /// Gives up the triggered faults whose event has not come, and tells the first program of them.
+    pub(crate) fn end_triggered_faults(&mut self) {
+        for (index, pending) in self.triggered_faults.pending.iter_mut().enumerate() {
+            let stage = std::mem::replace(&mut pending.stage, Stage::Over);
+            let trigger = &pending.fault.trigger;
+            let reason = match stage {
+                Stage::Over => continue,
+                Stage::Due(..) => "its event did not end".to_owned(),
+                Stage::Waiting if trigger.kind == Kind::Call => {
+                    self.breakpoints.why_missed(&trigger.name)
+                }
+                Stage::Waiting if pending.seen == 0 => "its event never came".to_owned(),
+                Stage::Waiting => format!("its event came only {} times", pending.seen),
+            };
+            let fault = pending.fault.clone();
+            self.triggered_faults.reports.push_back(Struck {
+                index,
+                strike: fault,
+                seen: pending.seen,
+                hit: Err(reason),
+            });
+        }
+        self.triggered_faults.has_ended = true;
+        self.threads.wake_where(|wait| matches!(wait, Wait::TriggeredFault));
+    }
+}
+
+/// The links between these nodes and the others; all links if there are no others.
+fn links_around(nodes: &[u16], all: &[u16]) -> BTreeSet<Link> {
+    let links = all.iter().flat_map(|&from| all.iter().map(move |&to| (from, to)));
+    let is_cut = |(from, to): &Link| {
+        from != to && (nodes == all || nodes.contains(from) != nodes.contains(to))
+    };
+    links.filter(is_cut).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_that_are_cut_off_together_still_hear_each_other() {
+        let all = [1, 2, 3];
+        assert_eq!(links_around(&[1, 2], &all), [(1, 3), (2, 3), (3, 1), (3, 2)].into());
+        assert_eq!(links_around(&all, &all).len(), 6);
+    }
+}

@@ -1,0 +1,34 @@
+//! Makes each exception of C++ a stop, at which other threads may run.
+//!
+//! A loop that catches an exception and tries again has no system call, and is too long to be
+//! recognised as a busy wait. MongoDB has one when it shuts down. So the first instruction of the
+//! unwinder, which does nothing, becomes an illegal one that the tracer skips.
+
+use std::io;
+
+use crate::calls::Mapping;
+use crate::clock::SECOND;
+use crate::functions;
+use crate::ptrace::tracee::Tracee;
+
+/// Duration of an exception. A thread that waits in such a loop must let time pass.
+pub(crate) const COST: u64 = SECOND / 10_000;
+/// ENDBR64.
+const FIRST: [u8; 4] = [0xf3, 0x0f, 0x1e, 0xfa];
+/// UD2, and the rest of that instruction.
+pub(crate) const REPLACED: [u8; 4] = [0x0f, 0x0b, 0x1e, 0xfa];
+
+const UNWINDER: &str = "_Unwind_RaiseException";
+
+/// Replaces the instruction, if this mapping has the code of the unwinder.
+pub(crate) fn replace(thread: Tracee, mapping: &Mapping<'_>) -> io::Result<()> {
+    if !mapping.file.contains("/libgcc_s") {
+        return Ok(());
+    }
+    let all = functions::read(mapping.file.as_ref()).unwrap_or_default();
+    let unwinder = all.iter().find(|function| function.name == UNWINDER);
+    match unwinder.and_then(|unwinder| mapping.address_of(unwinder.offset)) {
+        Some(address) if thread.read_code(address) == FIRST => thread.overwrite(address, &REPLACED),
+        _ => Ok(()),
+    }
+}

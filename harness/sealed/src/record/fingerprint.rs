@@ -1,0 +1,96 @@
+//! The inputs of a world besides its seed: the processor, the kernel, and the code that ran.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::cache::Cache;
+use crate::record::log::hash_file;
+
+/// The machine and the programs of a world.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Fingerprint {
+    /// The model of the processor. C libraries choose their code by it.
+    pub processor: String,
+    /// The release of the kernel.
+    pub kernel: String,
+    /// Each program and library that ran, with a hash of its content.
+    pub code: BTreeMap<String, String>,
+}
+
+impl Fingerprint {
+    /// A fingerprint that only names these files, until [`Fingerprint::now`] looks at them.
+    pub(crate) fn naming(files: impl IntoIterator<Item = String>) -> Fingerprint {
+        let code = files.into_iter().map(|path| (path, String::new())).collect();
+        Fingerprint { code, ..Fingerprint::default() }
+    }
+
+    /// The fingerprint of this machine and these files, as they are now.
+    pub(crate) fn now<'a>(
+        files: impl IntoIterator<Item = &'a String>,
+        cache: &Cache,
+    ) -> Fingerprint {
+        let processor = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+        let processor =
+            processor.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+        let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+        Fingerprint {
+            processor: processor.map_or_else(String::new, |(_, name)| name.to_owned()),
+            kernel: kernel.trim().to_owned(),
+            code: files
+                .into_iter()
+                .map(|path| (path.clone(), content(path.as_ref(), cache)))
+                .collect(),
+        }
+    }
+
+    /// Whether a program with the bytes of this file ran.
+    pub fn includes(&self, program: &Path) -> bool {
+        let content = content(program, &Cache::open());
+        self.code.values().any(|ran| *ran == content)
+    }
+
+    /// The changes since the fingerprint was taken, one sentence each.
+    pub fn changes(&self) -> Vec<String> {
+        let now = Fingerprint::now(self.code.keys(), &Cache::open());
+        let mut changes = Vec::new();
+        for (what, before, now) in
+            [("processor", &self.processor, &now.processor), ("kernel", &self.kernel, &now.kernel)]
+        {
+            if before != now {
+                changes.push(format!("the {what} is {now}, and was {before}"));
+            }
+        }
+        let changed = self.code.iter().filter(|(path, before)| now.code.get(*path) != Some(before));
+        changes.extend(changed.map(|(path, _)| format!("{path} has changed")));
+        changes
+    }
+}
+
+/// The hash of a file as a fingerprint has it, or the reason why there is none.
+pub(crate) fn content(path: &Path, cache: &Cache) -> String {
+    match cache.get(path, "hash", || hash_file(path)) {
+        Ok(hash) => format!("{hash:016x}"),
+        Err(error) => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_program_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("program").to_string_lossy().into_owned();
+        fs::write(&path, "1").unwrap();
+        let before = Fingerprint::now([&path], &Cache::open());
+        assert_eq!(before.changes(), [""; 0]);
+        fs::write(&path, "2").unwrap();
+        assert_eq!(before.changes(), [format!("{path} has changed")]);
+        let other = Fingerprint { kernel: "5.0".to_owned(), ..before };
+        assert!(other.changes()[0].ends_with("and was 5.0"), "{:?}", other.changes());
+    }
+}

@@ -1,0 +1,141 @@
+//! The files of the machine that a world read, listed or looked for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::cache::Cache;
+use crate::record::fingerprint::content;
+use crate::record::log::hash;
+
+/// The files, by the paths that the programs used.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct HostFiles(BTreeMap<String, Seen>);
+
+/// The facts about a file that a world has learned. A missing file has none.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+struct Seen {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mode: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    size: Option<u64>,
+    /// Hash of its bytes, or of the names in a folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    content: Option<String>,
+    /// Seconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    modified: Option<i64>,
+}
+
+/// The way in which a world used a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Use {
+    /// It asked for its status, or whether it exists.
+    Status,
+    /// It read the file, or listed the folder.
+    Content,
+    /// It saw the time of its last change.
+    Time,
+}
+
+/// Most files of a world. Further ones are not recorded.
+const FILES_MAX: usize = 50_000;
+
+impl HostFiles {
+    /// Notes the use of a file. Its facts are unknown until [`HostFiles::now`].
+    pub(crate) fn note(&mut self, path: &Path, used: Use) {
+        let Some(path) = path.to_str().filter(|_| self.0.len() < FILES_MAX) else { return };
+        let seen = self.0.entry(path.to_owned()).or_default();
+        match used {
+            Use::Status => {}
+            Use::Content => seen.content = Some(String::new()),
+            Use::Time => seen.modified = Some(0),
+        }
+    }
+
+    /// The same facts about the same files, as they are now.
+    pub(crate) fn now(&self, cache: &Cache) -> HostFiles {
+        let files =
+            self.0.iter().map(|(path, seen)| (path.clone(), seen.now(path.as_ref(), cache)));
+        HostFiles(files.collect())
+    }
+
+    /// The changes since the world ran, one sentence each.
+    pub fn changes(&self) -> Vec<String> {
+        let now = self.now(&Cache::open());
+        let pairs = self.0.iter().zip(now.0.values()).filter(|((_, before), now)| before != now);
+        let sentences = pairs.map(|((path, before), now)| match (before.mode, now.mode) {
+            (None, _) => format!("{path} is new"),
+            (_, None) => format!("{path} is gone"),
+            _ if *before == (Seen { modified: before.modified, ..now.clone() }) => {
+                format!("{path} has another modification time")
+            }
+            _ => format!("{path} has changed"),
+        });
+        sentences.collect()
+    }
+}
+
+impl Seen {
+    fn now(&self, path: &Path, cache: &Cache) -> Seen {
+        let Ok(metadata) = fs::metadata(path) else { return Seen::default() };
+        let content = || match () {
+            () if metadata.is_file() => content(path, cache),
+            () if metadata.is_dir() => listing(path),
+            // Reading a pipe or a device could wait.
+            () => String::new(),
+        };
+        Seen {
+            mode: Some(metadata.mode()),
+            size: metadata.is_file().then_some(metadata.len()),
+            content: self.content.as_ref().map(|_| content()),
+            modified: self.modified.map(|_| metadata.mtime()),
+        }
+    }
+}
+
+/// The hash of the names in a folder.
+fn listing(folder: &Path) -> String {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let names: BTreeSet<_> = entries.map(|entry| entry.file_name()).collect();
+    format!("{:016x}", names.iter().fold(0, |before, name| hash(before, name.as_bytes())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_facts_that_the_world_has_learned_can_change() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let mut files = HostFiles::default();
+        for (name, used) in [
+            ("dated", Use::Time),
+            ("examined", Use::Status),
+            ("read", Use::Content),
+            ("removed", Use::Status),
+        ] {
+            fs::write(path(name), "1").unwrap();
+            files.note(&path(name), used);
+        }
+        files.note(&path("missing"), Use::Content);
+        files.note(folder.path(), Use::Content);
+        let files = files.now(&Cache::open());
+        assert_eq!(files.changes(), [""; 0]);
+        for name in ["dated", "examined", "read", "missing"] {
+            fs::write(path(name), "2").unwrap();
+            fs::File::open(path(name)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        }
+        fs::remove_file(path("removed")).unwrap();
+        assert_eq!(
+            files.changes().join("\n").replace(folder.path().to_str().unwrap(), "here"),
+            "here has changed\nhere/dated has another modification time\nhere/missing is new\n\
+             here/read has changed\nhere/removed is gone"
+        );
+    }
+}

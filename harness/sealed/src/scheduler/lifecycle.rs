@@ -1,0 +1,194 @@
+//! Beginnings and ends of threads and processes.
+
+use std::io;
+use std::rc::Rc;
+
+use crate::WorldError;
+use crate::ptrace::tracee::Tracee;
+use crate::tracer::tables::{Id, Next, Process, State, Wait};
+use crate::tracer::world::World;
+
+impl World {
+    /// Takes over a thread or process that a thread has made.
+    pub(crate) fn thread_made(&mut self, parent: Id, waits: bool) -> Result<(), WorldError> {
+        let Some(thread) = self.threads.get(&parent) else { return Ok(()) };
+        let [flags, _, clears] = match thread.number {
+            libc::SYS_clone => [thread.call.rdi, 0, thread.call.r10],
+            // `struct clone_args` begins with the flags, a pidfd and the address to clear.
+            libc::SYS_clone3 => {
+                thread.tracee.read_words(thread.call.rdi).map_err(WorldError::Trace)?
+            }
+            _ => [0; 3],
+        };
+        let made = thread.tracee.made().map_err(WorldError::Trace)?;
+        self.waiter.wait(made).map_err(|why| self.no_stop(parent, why))?;
+        let old = thread.process;
+        let has = |flag: i32| flags & flag as u64 != 0;
+        let process = if has(libc::CLONE_THREAD) {
+            old
+        } else {
+            let node = self.processes.get(&old).map_or(0, |process| process.node);
+            let new = self.add_process(node, made)?;
+            let armed = self.processes.get(&old).map(|process| process.armed.clone());
+            let root = self.processes.get(&old).and_then(|process| process.root.clone());
+            if let Some(process) = self.processes.get_mut(&new) {
+                process.root = root;
+                process.parent = Some(old);
+                process.armed = armed.unwrap_or_default();
+            }
+            new
+        };
+        let id = self.add_thread(made, process);
+        if has(libc::CLONE_CHILD_CLEARTID)
+            && let Some(thread) = self.threads.get_mut(&id)
+        {
+            thread.clears = clears;
+        }
+        if waits {
+            self.threads.set_state(parent, State::Waiting(Wait::Vfork(process), u64::MAX));
+        }
+        Ok(())
+    }
+
+    /// Lets the parent go on that waits in vfork(2) for this process.
+    pub(crate) fn end_vfork(&mut self, process: Id) {
+        for id in
+            self.threads.waiting(|wait| matches!(wait, Wait::Vfork(child) if *child == process))
+        {
+            self.threads.set_state(id, State::Ready(Next::Run));
+        }
+    }
+
+    /// Forgets the other threads of a process that executes a program. The kernel has ended them, and
+    /// has given this one the id of the first.
+    pub(crate) fn drop_other_threads(&mut self, id: Id) {
+        let Some(thread) = self.threads.get_mut(&id) else { return };
+        let Some(process) = self.processes.get_mut(&thread.process) else { return };
+        thread.tracee = Tracee(process.outside);
+        for other in std::mem::replace(&mut process.threads, [id].into()) {
+            if other != id
+                && let Some(ended) = self.threads.remove(other)
+            {
+                self.waiter.forget(ended.tracee);
+            }
+        }
+    }
+
+    /// Whether this thread is the first of its process and has just left before the others: its end
+    /// is reported after theirs.
+    pub(crate) fn leaves_first(&mut self, id: Id) -> bool {
+        let Some(thread) = self.threads.get_mut(&id) else { return false };
+        let process = self.processes.get(&thread.process);
+        let leaves = thread.number == libc::SYS_exit
+            && process.is_some_and(|process| {
+                process.outside == thread.tracee.0 && process.threads.len() > 1
+            });
+        if leaves {
+            thread.number = -1;
+            self.threads.set_state(id, State::Waiting(Wait::Left, u64::MAX));
+        }
+        leaves
+    }
+
+    /// Handles the end of a running thread, and of its process if that ended too.
+    pub(crate) fn thread_ended(&mut self, id: Id, status: i32) -> Result<(), WorldError> {
+        let Some(thread) = self.threads.remove(id) else { return Ok(()) };
+        let Some(process) = self.processes.get_mut(&thread.process) else { return Ok(()) };
+        process.threads.remove(&id);
+        let left: Vec<Id> = process.threads.iter().copied().collect();
+        let is_waiting = |id: &Id| {
+            matches!(self.threads.get(id).and_then(|thread| thread.wait()), Some(Wait::Left))
+        };
+        if thread.number == libc::SYS_exit && !left.iter().all(is_waiting) {
+            if thread.clears != 0 {
+                self.wake_futex((u64::from(thread.process), thread.clears), usize::MAX, u32::MAX);
+            }
+            self.wake_robust_futexes(thread.process);
+            return Ok(());
+        }
+        self.reap(thread.process, status)
+    }
+
+    /// Waits for the end of all threads of a process that is ending, and forgets it.
+    fn reap(&mut self, id: Id, mut status: i32) -> Result<(), WorldError> {
+        let Some(process) = self.processes.remove(&id) else { return Ok(()) };
+        let mut threads: Vec<(bool, Id, Tracee)> = Vec::new();
+        for thread in &process.threads {
+            if let Some(removed) = self.threads.remove(*thread) {
+                // The first thread ends last.
+                threads.push((removed.tracee.0 == process.outside, *thread, removed.tracee));
+            }
+        }
+        threads.sort_unstable();
+        for (is_first, _, thread) in threads {
+            let ended = self.waiter.wait_for_end(thread).map_err(|why| self.no_stop(0, why))?;
+            if is_first {
+                status = ended;
+            }
+        }
+        let last_root = process.root.as_ref().filter(|root| Rc::strong_count(root) == 1);
+        if let Some(device) = last_root.and_then(|root| root.own_device()) {
+            self.files.forget_device(device);
+        }
+        self.timers.remove(id, |_| true);
+        self.end_vfork(id);
+        self.threads.wake_where(|wait| matches!(wait, Wait::Child));
+        self.wake_robust_futexes(id);
+        self.record_event(process.node, &format!("process {} ended: {status}", process.inside))?;
+        let node = self.nodes.get_mut(&process.node);
+        if let Some(node) = node.filter(|node| node.main == Some(id)) {
+            node.main = None;
+            node.status = Some(status);
+            self.kill_node(process.node)?;
+        }
+        if let Some(parent) = process.parent {
+            // It has the signal twice then, but reads only the one from its file.
+            let _ = self.signal_to_file(parent, libc::SIGCHLD, process.inside);
+        }
+        // Its children may have asked for a signal too.
+        let is_related = |(other, known): &(&Id, &Process)| {
+            process.parent == Some(**other) || known.parent == Some(id)
+        };
+        let related: Vec<Id> =
+            self.processes.iter().filter(is_related).map(|(other, _)| *other).collect();
+        for other in related {
+            self.wake_signalled(other);
+        }
+        Ok(())
+    }
+
+    /// Kills a process at once.
+    pub(crate) fn kill_process(&mut self, id: Id) -> Result<(), WorldError> {
+        let Some(process) = self.processes.get(&id) else { return Ok(()) };
+        // SAFETY: passes numbers only.
+        if unsafe { libc::kill(process.outside, libc::SIGKILL) } != 0 {
+            return Err(WorldError::Trace(io::Error::last_os_error()));
+        }
+        self.reap(id, 128 + libc::SIGKILL)
+    }
+
+    /// Kills all processes of a node at once.
+    pub(crate) fn kill_node(&mut self, node: u16) -> Result<(), WorldError> {
+        while let Some(id) =
+            self.processes.iter().find(|(_, process)| process.node == node).map(|(id, _)| *id)
+        {
+            self.kill_process(id)?;
+        }
+        Ok(())
+    }
+
+    /// Kills a node so that its peers hear nothing until its next start.
+    pub(crate) fn power_off(&mut self, node: u16) -> Result<(), WorldError> {
+        self.network.power_off(self.clock.now, node).map_err(WorldError::Trace)?;
+        self.kill_node(node)
+    }
+
+    /// Kills everything that is left at the end.
+    pub(crate) fn end_all(&mut self) {
+        let all: Vec<Id> = self.processes.keys().copied().collect();
+        for id in all {
+            // Processes that cannot be killed end with the tracer.
+            let _ = self.kill_process(id);
+        }
+    }
+}

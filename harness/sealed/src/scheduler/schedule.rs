@@ -1,0 +1,168 @@
+//! The choices of the scheduler, all drawn from the seed.
+//!
+//! Computing takes no time, so two threads are rarely ready at once, and changing between them
+//! would show few races. Therefore syncs take time, and a single thread sometimes stalls before a
+//! system call, as if the kernel had preempted it. Each world draws its own rates for all this.
+
+use std::collections::BTreeMap;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use crate::record::log::hash;
+
+/// Numbers of processors that programs see.
+const PROCESSORS: [u32; 4] = [1, 1, 2, 4];
+/// Most system calls of a node's thread before another one may run.
+const TURNS: [u32; 3] = [8, 32, 128];
+/// The same for the first program, which is not under test.
+const FIRST_PROGRAM_TURN: u32 = 200;
+/// The same when a stall is due. Most threads wait again after fewer calls.
+const TURN_BEFORE_STALL: u32 = 12;
+/// Time between two stalls of a node, as a multiple of the second one's length.
+const STALL_GAPS: [u64; 3] = [10, 20, 50];
+/// The length of a stall: 50 µs to 51 ms.
+const STALL: TimeRange = TimeRange { least: 50_000, doublings: 10 };
+/// The typical sync of a node's disk: 0.25 to 2 ms.
+const SYNC: TimeRange = TimeRange { least: 250_000, doublings: 3 };
+/// One sync in so many takes ten times as long.
+const SLOW_SYNC_ODDS: u32 = 100;
+
+/// The times from `least` to `least << doublings`, in nanoseconds.
+#[derive(Clone, Copy)]
+struct TimeRange {
+    least: u64,
+    doublings: u32,
+}
+
+/// An independent random source for one purpose.
+pub(crate) fn random(seed: u64, purpose: &str) -> ChaCha8Rng {
+    ChaCha8Rng::seed_from_u64(hash(seed, purpose.as_bytes()))
+}
+
+/// A time in a range; each doubling is equally likely.
+fn spread(random: &mut ChaCha8Rng, range: TimeRange) -> u64 {
+    let from = range.least << random.random_range(0..range.doublings);
+    random.random_range(from..2 * from)
+}
+
+fn one_of<T: Copy>(random: &mut ChaCha8Rng, values: &[T]) -> T {
+    values[random.random_range(0..values.len())]
+}
+
+/// The run of one thread until another one may run.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Turn {
+    /// Number of system calls that it may begin.
+    pub(crate) calls: u32,
+    /// Whether it stalls before the next one.
+    pub(crate) ends_in_stall: bool,
+}
+
+struct NodeSchedule {
+    typical_sync: u64,
+    /// The earliest time of the next stall, and its length.
+    stall: (u64, u64),
+}
+
+/// The choices of the scheduler.
+pub(crate) struct Schedule {
+    random: ChaCha8Rng,
+    processors: u32,
+    longest_turn: u32,
+    stall_gap: u64,
+    nodes: BTreeMap<u16, NodeSchedule>,
+}
+
+impl Schedule {
+    pub(crate) fn new(seed: u64, processors: Option<u32>) -> Schedule {
+        let mut random = random(seed, "schedule");
+        Schedule {
+            processors: processors.unwrap_or(one_of(&mut random, &PROCESSORS)).clamp(1, u64::BITS),
+            longest_turn: one_of(&mut random, &TURNS),
+            stall_gap: one_of(&mut random, &STALL_GAPS),
+            nodes: BTreeMap::new(),
+            random,
+        }
+    }
+
+    /// Draws all further choices from another seed. The rates of the world stay.
+    pub(crate) fn reseed(&mut self, seed: u64) {
+        self.random = random(seed, "schedule");
+    }
+
+    /// The number of processors that programs see.
+    pub(crate) fn processors(&self) -> u32 {
+        self.processors
+    }
+
+    /// Chooses one of so many threads.
+    pub(crate) fn choose(&mut self, count: usize) -> usize {
+        if count == 1 { 0 } else { self.random.random_range(0..count) }
+    }
+
+    fn node(&mut self, node: u16) -> &mut NodeSchedule {
+        self.nodes.entry(node).or_insert_with(|| NodeSchedule {
+            typical_sync: spread(&mut self.random, SYNC),
+            stall: (0, spread(&mut self.random, STALL)),
+        })
+    }
+
+    pub(crate) fn turn(&mut self, node: u16, now: u64) -> Turn {
+        if node == 0 {
+            return Turn { calls: FIRST_PROGRAM_TURN, ends_in_stall: false };
+        }
+        let ends_in_stall = self.node(node).stall.0 <= now;
+        let most = if ends_in_stall { TURN_BEFORE_STALL } else { self.longest_turn };
+        Turn { calls: self.random.random_range(0..most), ends_in_stall }
+    }
+
+    /// Begins the stall that is due. Returns the time of its end.
+    pub(crate) fn stall(&mut self, node: u16, now: u64) -> u64 {
+        let next = spread(&mut self.random, STALL);
+        let gap = self.random.random_range(0..2 * self.stall_gap * next);
+        let stall = &mut self.node(node).stall;
+        let end = now + stall.1;
+        *stall = (end + gap, next);
+        end
+    }
+
+    /// The duration of one sync of a healthy disk.
+    pub(crate) fn sync_time(&mut self, node: u16) -> u64 {
+        let typical = self.node(node).typical_sync;
+        let time = self.random.random_range(typical / 2..typical * 3 / 2);
+        if self.random.random_ratio(1, SLOW_SYNC_ODDS) { 10 * time } else { time }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn seeds_give_other_numbers_of_processors() {
+        let seen: BTreeSet<u32> =
+            (0..30).map(|seed| Schedule::new(seed, None).processors).collect();
+        assert_eq!(seen, BTreeSet::from(PROCESSORS));
+        assert_eq!(Schedule::new(1, Some(3)).processors(), 3);
+    }
+
+    #[test]
+    fn stalls_take_a_small_share_of_the_time() {
+        for seed in 0..10 {
+            let mut schedule = Schedule::new(seed, None);
+            let mut now = 0;
+            let mut stalled = 0;
+            while now < 100_000_000_000 {
+                if schedule.turn(1, now).ends_in_stall {
+                    stalled += schedule.stall(1, now) - now;
+                }
+                assert!(!schedule.turn(0, now).ends_in_stall);
+                now += 1_000_000;
+            }
+            assert!((now / 100..now / 8).contains(&stalled), "{stalled} of {now}");
+        }
+    }
+}

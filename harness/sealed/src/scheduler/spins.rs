@@ -1,0 +1,54 @@
+//! Finds the node that keeps a world from going on, for
+//! [`Setup::reports_spins`](crate::Setup::reports_spins).
+
+use crate::ptrace::signals::check_abort;
+use crate::ptrace::switches::real_time;
+use crate::scheduler::time_shares::Runner;
+use crate::tracer::tables::Id;
+use crate::tracer::world::World;
+use crate::{Spin, WorldError};
+
+impl World {
+    /// Gives a thread the real time of its turn, and of the tracer's work since the turn before. A
+    /// turn that failed while its thread was blocked counts for no node.
+    pub(crate) fn charge_turn(&mut self, node: u16, thread: Id, has_failed: bool) {
+        let is_blocked = has_failed && self.is_blocked(thread);
+        if let Some(shares) = &mut self.time_shares {
+            shares.charge((!is_blocked).then_some(Runner { node, thread }), real_time());
+        }
+    }
+
+    /// The spin that made the world fail with this error, if spins are reported. The clock then has
+    /// the time that the node has reached.
+    pub(crate) fn spin_behind(&mut self, error: &WorldError) -> Option<Spin> {
+        let shares = self.time_shares.as_ref()?;
+        let Runner { node, thread } = match *error {
+            WorldError::Spins { thread, .. } if !self.is_blocked(thread) => {
+                Runner { node: self.threads.get(&thread)?.node, thread }
+            }
+            WorldError::Trace(_) if check_abort().is_err() => shares.dominant(real_time())?,
+            _ => return None,
+        };
+        if node == 0 {
+            return None;
+        }
+        let thread =
+            if self.threads.contains_key(&thread) { thread } else { self.main_thread(node)? };
+        // Only the node's own clock has the time that passed in an unfinished turn.
+        let known = self.clock.now;
+        self.clock.take(node);
+        self.clock.now = self.clock.now.max(known);
+        Some(Spin { node, program: self.program_of(thread) })
+    }
+
+    fn main_thread(&self, node: u16) -> Option<Id> {
+        self.processes.get(&self.nodes.get(&node)?.main?)?.threads.first().copied()
+    }
+
+    /// Whether a thread sleeps in the kernel, whether or not a signal could wake it.
+    fn is_blocked(&self, id: Id) -> bool {
+        let Some(thread) = self.threads.get(&id) else { return false };
+        let stat = self.enclosure.about(thread.tracee.0, "stat").unwrap_or_default();
+        matches!(stat.rsplit(|byte| *byte == b')').next(), Some([b' ', b'S' | b'D', ..]))
+    }
+}

@@ -1,0 +1,190 @@
+//! Answers the orders of programs inside of the world.
+
+use std::ffi::OsString;
+
+use libc::SIGTERM;
+use serde_json::Value;
+
+use crate::WorldError;
+use crate::api::places::RUN;
+use crate::events::Kind;
+use crate::faults::triggered_faults::Occurrence;
+use crate::orders::{ANSWER_MAX, DiskOrder, NodeState, Order};
+use crate::ptrace::start::Program;
+use crate::requests::{PacketFaults, Request};
+use crate::tracer::tables::{Id, Next, Wait};
+use crate::tracer::world::{Action, Trouble, World};
+
+/// Most probe packets of one order.
+const PROBES_MAX: u32 = 10_000;
+
+impl World {
+    /// The system call that only this tracer knows.
+    pub(crate) fn order(&mut self, id: Id) -> Result<Action, Trouble> {
+        let thread = self.threads.get(&id).ok_or(Trouble::Errno(libc::ESRCH))?;
+        let tracee = thread.tracee;
+        let call = thread.call;
+        let mut request = vec![0; usize::try_from(call.rsi).unwrap_or(0).min(1 << 20)];
+        tracee.read(call.rdi, &mut request)?;
+        let obeyed = match serde_json::from_slice(&request) {
+            Ok(order) => Ok(self.obey(order)),
+            Err(_) => match serde_json::from_slice(&request) {
+                Ok(Request::NextStrike) if self.triggered_faults.lets_wait() => {
+                    return Ok(Action::Wait(Wait::TriggeredFault, u64::MAX));
+                }
+                request => request.map(|request| self.serve(request)),
+            },
+        };
+        let answer = match obeyed {
+            Ok(obeyed) => match obeyed {
+                Err(Trouble::World(WorldError::Start { what, source })) => {
+                    Err(format!("{what}: {source}"))
+                }
+                Err(Trouble::Errno(errno)) => {
+                    Err(std::io::Error::from_raw_os_error(errno).to_string())
+                }
+                Err(other) => return Err(other),
+                Ok(answer) => answer,
+            },
+            Err(error) => Err(format!("read an order: {error}")),
+        };
+        let answer = serde_json::to_vec(&answer).map_err(|_| Trouble::Errno(libc::EINVAL))?;
+        let capacity = usize::try_from(call.r10).unwrap_or(0).min(ANSWER_MAX);
+        if answer.len() > capacity {
+            return Err(Trouble::Errno(libc::ENOSPC));
+        }
+        tracee.write(call.rdx, &answer)?;
+        self.saw(id, &request);
+        self.saw(id, &answer);
+        Ok(Action::Go(Next::Answer(answer.len() as i64)))
+    }
+
+    fn obey(&mut self, order: Order) -> Result<Result<Value, String>, Trouble> {
+        let json = |value: serde_json::Result<Value>| value.map_err(|error| error.to_string());
+        Ok(match order {
+            Order::Start { node, program, arguments, log } => {
+                if node == 0 || self.nodes.get(&node).is_some_and(|node| node.main.is_some()) {
+                    return Ok(Err(format!("n{node} is running already")));
+                }
+                let program = Program {
+                    file: program,
+                    arguments: arguments.into_iter().map(OsString::from).collect(),
+                    environment: self.options.environment.clone(),
+                    folder: RUN.into(),
+                    log,
+                };
+                self.triggered_faults.down.remove(&node);
+                self.start_node(node, &program)?;
+                json(serde_json::to_value(self.state(node)))
+            }
+            Order::Kill(node) => {
+                self.triggered_faults.down.remove(&node);
+                self.kill_node(node)?;
+                json(serde_json::to_value(self.state(node)))
+            }
+            Order::Pause(node) | Order::Resume(node) => {
+                let is_pause = matches!(order, Order::Pause(_));
+                let is_down = self.triggered_faults.down.contains_key(&node);
+                if let Some(node) = self.nodes.get_mut(&node) {
+                    node.is_paused = is_pause && (node.main.is_some() || is_down);
+                }
+                json(serde_json::to_value(self.state(node)))
+            }
+            Order::Terminate(node) => {
+                self.triggered_faults.down.remove(&node);
+                let own = self.processes.iter().filter(|(_, process)| process.node == node);
+                for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
+                    self.send_signal(process, SIGTERM);
+                }
+                json(serde_json::to_value(self.state(node)))
+            }
+            Order::State(node) => json(serde_json::to_value(self.state(node))),
+            Order::Cut(links) => {
+                self.network.links.cut(links);
+                Ok(Value::Null)
+            }
+            Order::Shape(conditions) => {
+                let plain = |(key, conditions)| (key, (conditions, PacketFaults::default()));
+                self.network.shape(self.clock.now, conditions.into_iter().map(plain).collect());
+                Ok(Value::Null)
+            }
+            Order::Probe { link, packets, size, spacing } => {
+                let packets = packets.min(PROBES_MAX);
+                let measured =
+                    self.network.links.probe(self.clock.now, link, packets, size, spacing);
+                json(serde_json::to_value(measured.probed))
+            }
+            Order::Counters => json(serde_json::to_value(self.network.links.counters)),
+            Order::SetClock { node, ahead, gains, strobe } => {
+                self.clock.create(node)?;
+                self.clock.set(node, ahead, gains, strobe);
+                Ok(Value::Null)
+            }
+            Order::AwaitCrash(point) => {
+                self.await_crash(point);
+                Ok(Value::Null)
+            }
+            Order::EndCrash => json(serde_json::to_value(self.end_crash())),
+            Order::Disk(..) if !self.options.has_disks => {
+                Err("this world has no disks that can fail".to_owned())
+            }
+            Order::Disk(node, order) => {
+                let heals = matches!(order, DiskOrder::SetConditions(..));
+                let answer = self.disks.obey(node, order, self.clock.now)?;
+                if heals {
+                    self.threads.wake_where(|wait| matches!(wait, Wait::Disk(of) if *of == node));
+                    self.end_requests()?;
+                }
+                json(answer)
+            }
+        })
+    }
+
+    fn serve(&mut self, request: Request) -> Result<Result<Value, String>, Trouble> {
+        let now = self.clock.now;
+        let answer = match request {
+            Request::PowerOff(node) => {
+                self.triggered_faults.down.remove(&node);
+                self.power_off(node)?;
+                serde_json::to_value(self.state(node))
+            }
+            Request::ShapePackets(conditions) => {
+                self.network.shape(now, conditions);
+                Ok(Value::Null)
+            }
+            Request::Measure { link, packets, size, spacing } => {
+                let packets = packets.min(PROBES_MAX);
+                serde_json::to_value(self.network.links.probe(now, link, packets, size, spacing))
+            }
+            Request::Disk(node, request) => self.disks.answer(node, request)?,
+            Request::Begin => {
+                self.triggered_faults.begin(now);
+                Ok(Value::Null)
+            }
+            Request::Role(node, name) => {
+                let event = Occurrence { node, thread: None, kind: Kind::Role, name };
+                self.observe(event)?.map_or(Ok(()), |fault| self.trigger_fault(fault))?;
+                Ok(Value::Null)
+            }
+            Request::NextStrike => serde_json::to_value(self.triggered_faults.reports.pop_front()),
+            Request::HealStrike(index) => serde_json::to_value(self.heal_triggered_fault(index)),
+            Request::EndStrikes => {
+                self.end_triggered_faults();
+                Ok(Value::Null)
+            }
+            Request::PacketCounters => serde_json::to_value(&self.network.links.packets),
+        };
+        Ok(answer.map_err(|error| error.to_string()))
+    }
+
+    fn state(&self, node: u16) -> NodeState {
+        let down = self.triggered_faults.down.get(&node).map(|(_, process)| *process);
+        let Some(node) = self.nodes.get(&node) else { return NodeState::Gone { status: None } };
+        let main = node.main.and_then(|main| self.processes.get(&main));
+        match main.map(|process| process.inside).or(down) {
+            None => NodeState::Gone { status: node.status },
+            Some(pid) if node.is_paused => NodeState::Paused { pid },
+            Some(pid) => NodeState::Running { pid },
+        }
+    }
+}

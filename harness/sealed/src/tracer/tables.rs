@@ -1,0 +1,145 @@
+//! The processes and nodes of a world.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rand_chacha::ChaCha8Rng;
+
+use crate::debugging::breakpoints::Armed;
+use crate::direct::Direct;
+use crate::disks::OpenFile;
+use crate::enclosure::roots::Root;
+pub(crate) use crate::scheduler::threads::{Next, State, Thread, Wait, Watched};
+use crate::tracer::files::Opened;
+
+/// Number of a thread or process in the order of their creation.
+pub(crate) type Id = u32;
+
+/// The kind of file behind a descriptor, as far as reads and writes differ.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Calls never wait there.
+    File,
+    /// A pipe, a device, or a descriptor without a file, such as an eventfd.
+    Pipe,
+    /// A Unix socket.
+    Unix { is_stream: bool },
+    /// A TCP socket, by its key in the network.
+    Tcp(u64),
+    /// A UDP or netlink socket, by its key in the network.
+    Datagram(u64),
+}
+
+/// The facts about a descriptor that are kept between calls.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Descriptor {
+    pub(crate) kind: Kind,
+    /// False if it is known to be non-blocking.
+    pub(crate) may_block: bool,
+    pub(crate) opened: Opened,
+}
+
+/// A process.
+pub(crate) struct Process {
+    pub(crate) node: u16,
+    /// Its id outside of the world.
+    pub(crate) outside: i32,
+    /// Its id inside of the world.
+    pub(crate) inside: i32,
+    pub(crate) parent: Option<Id>,
+    pub(crate) threads: BTreeSet<Id>,
+    handle: OwnedFd,
+    /// Copies of epoll descriptors.
+    kept: BTreeMap<i32, Rc<OwnedFd>>,
+    /// The files of descriptors that were looked at; none for those that are on no disk.
+    pub(crate) on_disks: BTreeMap<i32, Option<Arc<OpenFile>>>,
+    pub(crate) descriptors: BTreeMap<i32, Descriptor>,
+    pub(crate) direct: Direct,
+    pub(crate) armed: Armed,
+    /// Its root folder, if that is not the root of the world.
+    pub(crate) root: Option<Rc<Root>>,
+    /// See [`Setup::launcher_argument`](crate::Setup::launcher_argument).
+    pub(crate) is_launcher: bool,
+    /// Descriptors from which it reads signals, each with the set of its signals.
+    pub(crate) signal_files: BTreeMap<i32, u64>,
+}
+
+impl Process {
+    pub(crate) fn new(node: u16, outside: i32, inside: i32) -> io::Result<Process> {
+        // SAFETY: passes numbers only.
+        let handle = unsafe { libc::syscall(libc::SYS_pidfd_open, outside, 0) };
+        Ok(Process {
+            node,
+            outside,
+            inside,
+            parent: None,
+            threads: BTreeSet::new(),
+            handle: owned(handle)?,
+            kept: BTreeMap::new(),
+            on_disks: BTreeMap::new(),
+            descriptors: BTreeMap::new(),
+            direct: Direct::default(),
+            armed: Armed::default(),
+            root: None,
+            is_launcher: false,
+            signal_files: BTreeMap::new(),
+        })
+    }
+
+    /// Copies a descriptor of the process.
+    pub(crate) fn copy(&self, descriptor: i32) -> io::Result<OwnedFd> {
+        // SAFETY: passes numbers only.
+        owned(unsafe {
+            libc::syscall(libc::SYS_pidfd_getfd, self.handle.as_fd().as_raw_fd(), descriptor, 0)
+        })
+    }
+
+    /// Copies a descriptor, and keeps the copy until the process closes it.
+    pub(crate) fn copy_kept(&mut self, descriptor: i32) -> io::Result<Rc<OwnedFd>> {
+        if let Some(kept) = self.kept.get(&descriptor) {
+            return Ok(Rc::clone(kept));
+        }
+        let copy = Rc::new(self.copy(descriptor)?);
+        self.kept.insert(descriptor, Rc::clone(&copy));
+        Ok(copy)
+    }
+
+    /// Forgets everything about a descriptor that may now be another file.
+    pub(crate) fn forget(&mut self, descriptor: i32) {
+        self.kept.remove(&descriptor);
+        self.on_disks.remove(&descriptor);
+        self.signal_files.remove(&descriptor);
+        self.descriptors.remove(&descriptor);
+        self.direct.forbid(descriptor);
+    }
+
+    /// Forgets what can be found out again about all descriptors.
+    pub(crate) fn forget_all(&mut self) {
+        self.kept.clear();
+        self.on_disks.clear();
+        self.descriptors.clear();
+        self.direct.forbid_all();
+    }
+}
+
+fn owned(descriptor: libc::c_long) -> io::Result<OwnedFd> {
+    match RawFd::try_from(descriptor) {
+        // SAFETY: the kernel has just created it for this process.
+        Ok(raw) if raw >= 0 => Ok(unsafe { OwnedFd::from_raw_fd(raw) }),
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
+/// A node: a process with all its descendants. Node 0 is the first program.
+pub(crate) struct Node {
+    /// The main process, if it runs.
+    pub(crate) main: Option<Id>,
+    /// Exit status of the last main process.
+    pub(crate) status: Option<i32>,
+    pub(crate) is_paused: bool,
+    /// Source of everything random that its programs ask for.
+    pub(crate) random: ChaCha8Rng,
+}
