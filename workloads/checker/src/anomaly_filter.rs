@@ -28,7 +28,7 @@ impl AnomalyFilter {
 }
 
 /// Judges a history, but leaves out some kinds of anomalies. An invalid verdict with a
-/// counterexample is no anomaly with a name, so it always counts.
+/// counterexample, or without anomalies, has no name, so it always counts.
 pub fn check_filtered(
     checker: &CheckerInfo,
     filter: &AnomalyFilter,
@@ -40,7 +40,8 @@ pub fn check_filtered(
         return check;
     }
     let mut check = (checker.check)(operations, options, budget)?;
-    if check.verdict != Verdict::Invalid || !check.counterexamples.is_empty() || filter.is_empty() {
+    let has_names = check.counterexamples.is_empty() && !check.anomalies.is_empty();
+    if check.verdict != Verdict::Invalid || !has_names || filter.is_empty() {
         return Ok(check);
     }
     let all = check.anomalies.len();
@@ -53,4 +54,28 @@ pub fn check_filtered(
         check.summary.push_str("; not all of these count here");
     }
     Ok(check)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_violation_without_a_name_always_counts() {
+        let checker = CheckerInfo {
+            models: &["tickets"],
+            property: "distinct",
+            about: "",
+            check: |_, _, _| Ok(Check::new("distinct", Verdict::Invalid, String::new())),
+        };
+        let filter = AnomalyFilter { ignored: vec!["other".to_owned()], only: Vec::new() };
+        let check = check_filtered(
+            &checker,
+            &filter,
+            &[],
+            &CheckOptions::default(),
+            &crate::linearizable::Unlimited,
+        );
+        assert_eq!(check.unwrap().verdict, Verdict::Invalid);
+    }
 }

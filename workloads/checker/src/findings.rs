@@ -157,6 +157,8 @@ impl<'a> Findings<'a> {
         valid: Basis,
         measurements: Vec<Measurement>,
     ) -> Check {
+        #[cfg(test)]
+        crate::anomaly_kinds::assert_listed(name, &self.shown);
         let (verdict, summary, reason) = match (spent, self.counts.is_empty()) {
             (spent, false) => (Verdict::Invalid, self.summary(), spent),
             (Some(spent), true) => (Verdict::Unknown, format!("not decided: {spent}"), Some(spent)),

@@ -17,6 +17,7 @@
 #![warn(missing_docs)]
 
 mod anomaly_filter;
+mod anomaly_kinds;
 pub mod availability;
 mod bank;
 mod bounds;
@@ -55,6 +56,7 @@ mod vacuous;
 mod watch;
 
 pub use anomaly_filter::{AnomalyFilter, check_filtered};
+pub use anomaly_kinds::anomaly_kinds;
 pub use doublecheck::{DOUBLECHECKS, doublecheck_object};
 pub use exercised::exercised;
 pub use lookalike::explain_lookalikes;

@@ -55,6 +55,8 @@ pub(super) fn check_list_append(
     let end = judge_lists(operations, level, witness, &mut Meter::new(budget), &mut outcome);
     let order = outcome.order.take();
     let mut check = conclude(level, level, operations, outcome, end)?;
+    #[cfg(test)]
+    crate::anomaly_kinds::assert_listed("list-append", &check.anomalies);
     if let Some(order) = order.filter(|_| check.verdict == Verdict::Valid) {
         let order = order.iter().map(|&it| operations[it as usize].invoke_index).collect();
         check.witness.push(Witness { key: None, order });

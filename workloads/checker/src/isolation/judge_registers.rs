@@ -47,7 +47,10 @@ pub(super) fn check_rw_register(
 ) -> Result<Check, UnsuitableOperation> {
     let mut outcome = Outcome { findings: Findings::new(filter), ..Outcome::default() };
     let end = judge(operations, level, initial, &mut Meter::new(budget), &mut outcome);
-    conclude(level, with_sessions(level), operations, outcome, end)
+    let check = conclude(level, with_sessions(level), operations, outcome, end)?;
+    #[cfg(test)]
+    crate::anomaly_kinds::assert_listed("rw-register", &check.anomalies);
+    Ok(check)
 }
 
 /// The corresponding level with the order of each process.

@@ -95,6 +95,42 @@ pub(super) enum Kind {
     Cycle(Class, Variant),
 }
 
+/// The names of the kinds that transactions on lists can show.
+pub(crate) fn kinds_of_lists() -> Vec<String> {
+    names_with(&[Kind::DuplicateElements, Kind::DirtyUpdate])
+}
+
+/// The names of the kinds that transactions on registers can show.
+pub(crate) fn kinds_of_registers() -> Vec<String> {
+    names_with(&[
+        Kind::NonMonotonicRead,
+        Kind::NoSnapshotOrder,
+        Kind::NoSerialOrder,
+        Kind::NoSnapshotOrderProcess,
+        Kind::NoSerialOrderProcess,
+    ])
+}
+
+/// The names of the kinds of both models, and of these.
+fn names_with(own: &[Kind]) -> Vec<String> {
+    let common = [
+        Kind::G1a,
+        Kind::G1b,
+        Kind::ThinAirRead,
+        Kind::FutureRead,
+        Kind::IncompatibleOrder,
+        Kind::Internal,
+        Kind::FracturedRead,
+        Kind::CausalityViolation,
+        Kind::LostUpdate,
+        Kind::LongFork,
+        Kind::NotPrefix,
+    ];
+    let classes = [Class::G0, Class::G1c, Class::GSingle, Class::GNonadjacent, Class::G2Item];
+    let cycles = classes.map(|class| Variant::ALL.map(|variant| Kind::Cycle(class, variant)));
+    common.iter().chain(own).chain(cycles.as_flattened()).map(Kind::to_string).collect()
+}
+
 impl fmt::Display for Kind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
