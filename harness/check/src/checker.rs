@@ -5,7 +5,8 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use workloads::checker::transitions::{Transitions, check_transitions};
 use workloads::checker::{
-    AnomalyFilter, Budget, Check, CheckOptions, CheckerInfo, check_filtered, ignores_times,
+    AnomalyFilter, Budget, Check, CheckOptions, CheckerInfo, anomaly_kinds, check_filtered,
+    ignores_times,
 };
 use workloads::history::Operation;
 use workloads::model::UnsuitableOperation;
@@ -47,6 +48,14 @@ impl Checker {
         match self {
             Checker::Known(info, _) => ignores_times(info),
             Checker::Own(_) => false,
+        }
+    }
+
+    /// The kinds of anomalies that it can report. None for a checker of one's own.
+    pub(crate) fn anomaly_kinds(&self) -> Option<Vec<String>> {
+        match self {
+            Checker::Known(info, _) => anomaly_kinds(info),
+            Checker::Own(_) => None,
         }
     }
 

@@ -8,7 +8,10 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use nix::sys::signal::{SigSet, Signal};
 use record::output;
-use report::exit_code;
+use report::exit_code::Exit;
+
+/// The reason of a verdict that is unknown because of a signal.
+pub(crate) const STOPPED: &str = "stopped by Ctrl-C";
 
 /// Signals closer together than this count as one: the process and its group may get one each.
 const REPEAT_GAP: Duration = Duration::from_millis(100);
@@ -28,11 +31,11 @@ pub(crate) fn listen() -> anyhow::Result<Arc<AtomicBool>> {
         while signals.wait().is_ok() {
             match first {
                 Some(first) if first.elapsed() < REPEAT_GAP => continue,
-                Some(_) => std::process::exit(exit_code::INTERRUPTED_TWICE),
+                Some(_) => std::process::exit(Exit::Abandoned.code()),
                 None => first = Some(Instant::now()),
             }
-            output::note("stopping: the result so far follows; press Ctrl-C again to exit at once");
             seen.store(true, Ordering::Relaxed);
+            output::note("stopping: the result so far follows; press Ctrl-C again to exit at once");
         }
     };
     std::thread::Builder::new().name("signals".to_owned()).spawn(wait).context("start a thread")?;

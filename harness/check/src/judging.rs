@@ -1,7 +1,7 @@
 //! Reads and judges one history, and verifies the result if requested.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
@@ -14,6 +14,7 @@ use workloads::history::{Operation, Recording};
 
 use crate::checker::Checker;
 use crate::history::Source;
+use crate::interrupt::STOPPED;
 use crate::memory;
 use crate::spending::{Ended, Spending, watched};
 
@@ -43,6 +44,24 @@ pub(crate) struct Judged {
     pub(crate) spent: Spent,
     /// Whether the checker did not stop, and still uses memory and threads.
     pub(crate) left_behind: bool,
+}
+
+impl Judged {
+    /// Makes a valid verdict unknown after a contradiction or a signal. The signal may also have
+    /// ended the writer of the history, so that only a part was read.
+    fn doubt_valid(&mut self, is_stopped: bool) {
+        let reason = match self.contradiction {
+            Some(_) => "a defect of the checker",
+            None if is_stopped => STOPPED,
+            None => return,
+        };
+        if self.check.verdict == Verdict::Valid {
+            let summary = "no violation was found, which proves nothing here".to_owned();
+            let unknown = Check::new(&self.check.name, Verdict::Unknown, summary);
+            self.check = Check { reason: Some(reason.to_owned()), ..unknown };
+            self.proved = self.proved.and(Some(false));
+        }
+    }
 }
 
 /// Resources used by a job.
@@ -83,6 +102,7 @@ pub(crate) fn judge(job: &Job, interrupted: &Arc<AtomicBool>) -> anyhow::Result<
             left_behind: true,
         },
     };
+    judged.doubt_valid(interrupted.load(Ordering::Relaxed));
     judged.spent.seconds = spending.elapsed().as_secs_f64();
     judged.spent.cpu_seconds = (memory::cpu() - cpu).as_secs_f64();
     judged.spent.peak_memory_bytes = memory::peak();
@@ -175,4 +195,31 @@ fn second_opinion(
 fn unknown(job: &Job, summary: &str, reason: String) -> Check {
     let check = Check::new(job.checker.property(), Verdict::Unknown, summary.to_owned());
     Check { reason: Some(reason), ..check }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_contradiction_or_a_signal_leaves_no_valid_verdict() {
+        let after = |verdict, contradiction: Option<&str>, is_stopped| {
+            let mut judged = Judged {
+                check: Check::new("linearizable", verdict, String::new()),
+                operations: Vec::new(),
+                events: 0,
+                notes: Vec::new(),
+                contradiction: contradiction.map(str::to_owned),
+                proved: None,
+                spent: Spent::default(),
+                left_behind: false,
+            };
+            judged.doubt_valid(is_stopped);
+            judged.check.verdict
+        };
+        assert_eq!(after(Verdict::Valid, None, false), Verdict::Valid);
+        assert_eq!(after(Verdict::Valid, None, true), Verdict::Unknown);
+        assert_eq!(after(Verdict::Valid, Some("they differ"), false), Verdict::Unknown);
+        assert_eq!(after(Verdict::Invalid, None, true), Verdict::Invalid);
+    }
 }

@@ -14,8 +14,8 @@
 pub mod args;
 pub mod budget;
 mod checker;
-mod command;
-mod convert;
+pub mod commands;
+mod compat;
 mod drawing;
 mod history;
 mod initial;
@@ -31,11 +31,7 @@ mod spending;
 mod table;
 mod text;
 pub mod usage;
-mod verify;
-mod watch;
 
-pub use command::check;
-pub use convert::convert;
+#[doc(hidden)]
+pub use compat::{check, convert, verify, watch};
 pub use table::{models, properties};
-pub use verify::verify;
-pub use watch::watch;

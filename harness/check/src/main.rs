@@ -3,7 +3,7 @@
 use check::args::CheckArgs;
 use clap::Parser;
 use record::output;
-use report::exit_code;
+use report::exit_code::{Exit, Tally};
 
 /// Judges recorded histories.
 #[derive(Parser)]
@@ -14,13 +14,16 @@ struct Cli {
 }
 
 fn main() {
-    let Cli { args } = Cli::try_parse().unwrap_or_else(|error| {
-        let _ = error.print();
-        std::process::exit(if error.use_stderr() { exit_code::BAD_USAGE } else { exit_code::VALID })
-    });
-    let code = check::check(&args, env!("CARGO_PKG_VERSION")).unwrap_or_else(|error| {
-        output::note(&format!("error: {}", output::chain(error.as_ref())));
-        exit_code::BAD_USAGE
-    });
-    std::process::exit(code);
+    let tally = match Cli::try_parse() {
+        Ok(Cli { args }) => check::commands::check(&args, env!("CARGO_PKG_VERSION"))
+            .unwrap_or_else(|error| {
+                output::note(&format!("error: {}", output::chain(error.as_ref())));
+                Tally::from(Exit::BadUsage)
+            }),
+        Err(error) => {
+            let _ = error.print();
+            if error.use_stderr() { Tally::from(Exit::BadUsage) } else { Tally::done() }
+        }
+    };
+    std::process::exit(tally.exit_code());
 }

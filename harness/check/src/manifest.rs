@@ -6,20 +6,23 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, anyhow};
-use record::output::{self, one_line};
-use report::exit_code;
+use record::output::one_line;
+use report::exit_code::{Exit, Tally};
+use report::stdout;
 use serde_json::Value;
 use workloads::checker::{Verdict, checker};
 use workloads::plural::counted;
 
 use crate::args::CheckArgs;
 use crate::history::read_text;
+use crate::interrupt::STOPPED;
 use crate::manifest_rows::{Row, rows};
 
 /// The verdict of sources that search for anomalies, and do not prove that there is none.
 const NOT_FOUND: &str = "no-anomaly-found";
 
 /// The result reported by the process of a row.
+#[derive(Default)]
 struct Answer {
     /// None without a verdict; `reason` then has the cause.
     verdict: Option<Verdict>,
@@ -43,13 +46,24 @@ enum Agreement {
     Failed,
 }
 
-/// Judges every row, and prints a line for each and the totals. Returns 1 if a verdict disagrees or
-/// a row failed, and 2 if a row was not judged or none was decided.
-pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<i32> {
+impl From<Agreement> for Exit {
+    fn from(agreement: Agreement) -> Exit {
+        match agreement {
+            Agreement::Agrees => Exit::Valid,
+            Agreement::Undecided => Exit::Unknown,
+            Agreement::Disagrees | Agreement::Failed => Exit::Invalid,
+        }
+    }
+}
+
+/// Judges every row, and prints a line for each and the totals. A table without a decided row is
+/// unknown, even if it expects that.
+pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<Tally> {
     let rows = rows(&read_text(path)?).with_context(|| path.display().to_string())?;
     let folder = path.parent().unwrap_or(Path::new("."));
     let mut not_judged: BTreeMap<String, u64> = BTreeMap::new();
     let mut numbers = Numbers::default();
+    let mut tally = Tally::planned(rows.len() as u64);
     for row in &rows {
         if checker(&row.model, Some(&row.property)).is_none() {
             *not_judged.entry(format!("{} {}", row.model, row.property)).or_default() += 1;
@@ -58,25 +72,20 @@ pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<i32> {
         let answer = ask(args, &folder.join(&row.file), row)?;
         let agreement = agreement(&row.verdict, &answer)?;
         numbers.add(&answer, agreement);
-        output::result(&format!("{}\n", one_line(&line(row, &answer, agreement))));
+        tally.add(agreement.into());
+        stdout::print(&format!("{}\n", one_line(&line(row, &answer, agreement))), &mut tally);
     }
-    output::result(&numbers.text());
+    stdout::print(&numbers.text(), &mut tally);
     for (what, number) in &not_judged {
         let rows = counted(*number, "row");
-        output::result(&format!("NOT JUDGED  {rows}: there is no checker for {what}\n"));
+        stdout::print(&format!("NOT JUDGED  {rows}: there is no checker for {what}\n"), &mut tally);
     }
     if numbers.decided == 0 {
         let rows = counted(rows.len() as u64, "row");
-        output::result(&format!("NOTHING DECIDED  the table has {rows}\n"));
+        stdout::print(&format!("NOTHING DECIDED  the table has {rows}\n"), &mut tally);
+        tally.add(Exit::Unknown);
     }
-    Ok(if numbers.of(Agreement::Disagrees) + numbers.of(Agreement::Failed) > 0 {
-        exit_code::INVALID
-    } else if numbers.of(Agreement::Undecided) > 0 || !not_judged.is_empty() || numbers.decided == 0
-    {
-        exit_code::UNKNOWN
-    } else {
-        exit_code::VALID
-    })
+    Ok(tally)
 }
 
 /// Judges one history in a separate process.
@@ -140,6 +149,7 @@ fn agreement(said: &str, answer: &Answer) -> anyhow::Result<Agreement> {
         other => return Err(anyhow!("unknown verdict {other:?} in the manifest")),
     };
     Ok(match verdict {
+        Verdict::Unknown if answer.reason.contains(STOPPED) => Agreement::Undecided,
         verdict if expected.contains(&verdict) => Agreement::Agrees,
         Verdict::Unknown => Agreement::Undecided,
         Verdict::Valid | Verdict::Invalid => Agreement::Disagrees,
@@ -222,5 +232,21 @@ impl Numbers {
             self.read_cpu_seconds,
             self.peak >> 20
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_that_was_stopped_agrees_with_nothing() {
+        let unknown = |reason: &str| Answer {
+            verdict: Some(Verdict::Unknown),
+            reason: reason.to_owned(),
+            ..Answer::default()
+        };
+        assert!(agreement(NOT_FOUND, &unknown("the time budget")).unwrap() == Agreement::Agrees);
+        assert!(agreement(NOT_FOUND, &unknown(STOPPED)).unwrap() == Agreement::Undecided);
     }
 }

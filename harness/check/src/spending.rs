@@ -10,6 +10,7 @@ use record::output;
 use workloads::checker::Budget;
 use workloads::plural;
 
+use super::interrupt::STOPPED;
 use super::memory;
 
 /// Interval of the measurements.
@@ -100,7 +101,7 @@ impl Spending {
 impl Budget for Spending {
     fn exhausted(&self, bytes: usize) -> Option<String> {
         if self.interrupted.load(Ordering::Relaxed) {
-            return Some("stopped by Ctrl-C".to_owned());
+            return Some(STOPPED.to_owned());
         }
         // On a busy machine the supervising thread may be late with its measurement.
         let now = self.elapsed().as_millis() as u64;
@@ -156,7 +157,7 @@ pub(crate) fn watched<T: Send + 'static>(
         if spending.interrupted.load(Ordering::Relaxed)
             && interrupted.get_or_insert_with(Instant::now).elapsed() > GRACE_INTERRUPTED
         {
-            return Ok(Ended::LeftBehind("stopped by Ctrl-C".to_owned()));
+            return Ok(Ended::LeftBehind(STOPPED.to_owned()));
         }
     }
 }

@@ -447,3 +447,64 @@ mod etcd {
         folder.check("report --model watch", 1, "reliable");
     }
 }
+
+#[test]
+fn names_of_anomalies_that_the_checker_cannot_report_are_refused() {
+    let folder = Folder::new();
+    let event = |process, kind, step| json!({"process": process, "type": kind, "f": "txn", "value": [step]});
+    let events = [(1, "fail"), (2, "ok")].into_iter().flat_map(|(key, end)| {
+        [
+            event(0, "invoke", json!(["append", key, 1])),
+            event(0, end, json!(["append", key, 1])),
+            event(1, "invoke", json!(["r", key, null])),
+            event(1, "ok", json!(["r", key, [1]])),
+        ]
+    });
+    folder.write("aborted.jsonl", lines(events));
+    let lists = |options: &str, code, words| {
+        folder.check(&format!("aborted.jsonl --model list-append {options}"), code, words)
+    };
+    for names in ["G1", "G1a,G1", "lost-element", "no-serial-order", "", "G1a,"] {
+        for option in ["--only", "--ignore"] {
+            let said = lists(&format!("{option}={names}"), 254, "unknown kind of anomaly");
+            assert!(said.contains("hint: one of G-") && said.contains("thin-air-read"), "{said}");
+        }
+    }
+    lists("--only g1A", 1, "G1a");
+    lists("--only G1b,G-single-realtime", 0, "left out: G1a");
+    lists("--ignore G1a", 0, "left out: G1a");
+    folder.check("fine.jsonl --model register --only G1a", 254, "have no names");
+    folder.write("any.jq", ".state");
+    folder.check("fine.jsonl --model any.jq --only mine", 0, "Valid");
+    folder.check("fine.jsonl --model any.jq --only=", 254, "cannot be empty");
+}
+
+#[test]
+fn a_result_that_cannot_be_written_does_not_pass() {
+    let folder = Folder::new();
+    folder.write("table.tsv", MANIFEST);
+    folder.write("stale.jsonl", history(&[("write", json!(3), json!(3)), read(json!(4))]));
+    for (arguments, code) in [
+        ("fine.jsonl --model register", 254),
+        ("fine.jsonl --model register --json", 254),
+        ("--manifest table.tsv", 254),
+        ("stale.jsonl --model register", 1),
+    ] {
+        let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_check"));
+        command.args(arguments.split(' ')).current_dir(folder.0.path()).stdout(full);
+        assert_eq!(command.output().unwrap().status.code(), Some(code), "{arguments}");
+    }
+}
+
+#[test]
+fn a_conversion_whose_reader_leaves_is_unknown() {
+    let folder = Folder::new();
+    // More than a pipe holds.
+    folder.write("long.jsonl", history(&vec![read(json!(3)); 5_000]));
+    let pipe = folder.path("pipe.jsonl");
+    nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
+    std::thread::spawn(move || drop(std::fs::File::open(pipe)));
+    let tally = check::commands::convert(&folder.options("long.jsonl -o pipe.jsonl")).unwrap();
+    assert_eq!(tally.exit_code(), 2);
+}

@@ -8,7 +8,7 @@ use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
 
 use crate::assertions::Assertions;
-use crate::exit_code;
+use crate::exit_code::{Exit, Tally};
 use crate::numbers::{LatencyScope, RecoveryOutcome};
 use crate::operations::TimedOperation;
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
@@ -17,8 +17,11 @@ use crate::{
     words,
 };
 
+/// The name of the unknown check of a run that was stopped early. Other runs do not have it.
+pub const COMPLETE: &str = "complete";
+
 /// Judges a run. `checks` are those of the workload, already run on the history; this function adds
-/// the checks of the run itself (`faults`, `exercised-under-fault`, `crash`).
+/// the checks of the run itself (`complete`, `faults`, `exercised-under-fault`, `crash`).
 pub fn analyze(
     run: &RunInfo,
     facts: &RunFacts,
@@ -47,6 +50,7 @@ pub fn analyze_with_logs(
     if checks.is_empty() {
         checks.push(run_checks::nothing_judged());
     }
+    checks.extend(run_checks::complete(facts));
     let assertions = folder.map(Assertions::read).unwrap_or_default();
     checks.extend(assertions.check());
     checks.push(run_checks::faults(run, &fault_counts, faults));
@@ -61,13 +65,14 @@ pub fn analyze_with_logs(
     let under_load = &operations[..operations.partition_point(is_before)];
 
     let verdict = checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
+    let recovery = run_checks::recovery(facts, &operations);
     let mut results = Results {
         format: FORMAT,
         verdict,
-        exit_code: exit_code::VALID,
+        exit_code: code(verdict, recovery.outcome, facts),
         summary: String::new(),
         checks,
-        recovery: run_checks::recovery(facts, &operations),
+        recovery,
         operations: counts,
         faults: fault_counts,
         latency: measure::latency_rows(&operations, &windows),
@@ -78,28 +83,20 @@ pub fn analyze_with_logs(
         fault_windows: windows,
         facts: facts.clone(),
     };
-    results.exit_code = code(&results, facts);
     results.summary = summary(folder, run, facts, events, faults, &results);
     results.summary.extend(assertions.unevaluated().map(|sentence| format!(" {sentence}.")));
     results
 }
 
-fn code(results: &Results, facts: &RunFacts) -> i32 {
-    let of_verdict = match results.verdict {
-        Verdict::Valid => exit_code::VALID,
-        Verdict::Unknown => exit_code::UNKNOWN,
-        Verdict::Invalid => exit_code::INVALID,
-    };
-    let of_recovery = match results.recovery.outcome {
-        RecoveryOutcome::NotRecovered => exit_code::NOT_RECOVERED,
-        RecoveryOutcome::Recovered | RecoveryOutcome::NotMeasured => exit_code::VALID,
-    };
-    let of_harness = if facts.harness_failures.is_empty() {
-        exit_code::VALID
-    } else {
-        exit_code::HARNESS_FAILURE
-    };
-    exit_code::worst([of_verdict, of_recovery, of_harness])
+fn code(verdict: Verdict, recovery: RecoveryOutcome, facts: &RunFacts) -> i32 {
+    let mut tally = Tally::from(verdict);
+    // A failure of the harness may be why the cluster is down.
+    if !facts.harness_failures.is_empty() {
+        tally.add(Exit::HarnessFailure);
+    } else if recovery == RecoveryOutcome::NotRecovered {
+        tally.add(Exit::NotRecovered);
+    }
+    tally.exit_code()
 }
 
 /// Summarises the findings, the conditions and the system's behaviour in a few sentences.
@@ -115,12 +112,17 @@ fn summary(
     if let Some(failure) = facts.harness_failures.first() {
         sentences.push(format!("The harness itself failed: {failure}"));
     }
+    let recovery = words::sentence(&results.recovery.summary);
+    let leads_with_recovery = results.exit() == Exit::NotRecovered;
+    if leads_with_recovery {
+        sentences.push(recovery.clone());
+    }
     sentences.push(found(results));
     if let Some(explained) = first_counterexample(results) {
         sentences.extend(foreign_answer::in_counterexample(explained, events));
         sentences.extend(circumstances(explained, results));
         let installed =
-            folder.map(|it| node_log::snapshots_installed(it, facts)).unwrap_or_default();
+            folder.map(|folder| node_log::snapshots_installed(folder, facts)).unwrap_or_default();
         sentences.extend(background::of(explained, faults, &facts.roles, &installed));
     }
     let model = disk_losses::needed_model(results, faults);
@@ -129,11 +131,8 @@ fn summary(
     if run.system == "external" {
         sentences.push("The processes and logs of the nodes were not checked".to_owned());
     }
-    match results.recovery.outcome {
-        RecoveryOutcome::Recovered | RecoveryOutcome::NotRecovered => {
-            sentences.push(words::sentence(&results.recovery.summary));
-        }
-        RecoveryOutcome::NotMeasured => {}
+    if results.recovery.outcome != RecoveryOutcome::NotMeasured && !leads_with_recovery {
+        sentences.push(recovery);
     }
     let sentences: Vec<String> = sentences
         .iter()
@@ -156,10 +155,11 @@ fn found(results: &Results) -> String {
         Verdict::Unknown => {
             let check = worst(Verdict::Unknown).expect("the overall verdict is that of some check");
             let reason = check.reason.as_deref().unwrap_or(&check.summary);
-            format!(
-                "The run proves nothing, because the check `{}` is unknown: {reason}",
-                check.name
-            )
+            let start = match results.exit() {
+                Exit::NotRecovered => "The check",
+                _ => "The run proves nothing, because the check",
+            };
+            format!("{start} `{}` is unknown: {reason}", check.name)
         }
     }
 }
@@ -231,6 +231,11 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results) -> String {
 }
 
 impl Results {
+    /// The meaning of [`Results::exit_code`].
+    pub fn exit(&self) -> Exit {
+        Exit::from_code(self.exit_code)
+    }
+
     /// The operations of the counterexample or anomaly that was complete first; none in a valid run.
     pub fn earliest_counterexample(&self) -> &[CounterexampleOperation] {
         let invalid = self.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
@@ -266,6 +271,7 @@ impl Results {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exit_code;
     use crate::fixtures::{self, MS, Op, SECOND};
     use crate::numbers::FunctionCounts;
     use workloads::history::EventKind;
@@ -437,6 +443,30 @@ mod tests {
             assert_eq!(results.recovery.outcome, RecoveryOutcome::NotRecovered);
             assert_eq!(results.exit_code, exit_code::NOT_RECOVERED);
         }
+    }
+
+    #[test]
+    fn a_cluster_that_stays_down_wins_over_an_unknown_check() {
+        let facts = RunFacts { recovery: None, ..fixtures::facts() };
+        let results = steady(&fixtures::run(&["partition"]), &facts, &[]);
+        assert_eq!((results.verdict, results.exit()), (Verdict::Unknown, Exit::NotRecovered));
+        let start = "Not recovered 10 s after the last heal. The check `faults` is unknown: ";
+        assert!(results.summary.starts_with(start), "{}", results.summary);
+        assert_eq!(results.summary.matches("recovered").count(), 1);
+    }
+
+    #[test]
+    fn a_run_that_was_stopped_is_never_valid() {
+        let run = fixtures::run(&["partition"]);
+        let facts = RunFacts { interrupted: true, ..fixtures::facts() };
+        let results = steady(&run, &facts, &installed());
+        assert_eq!((results.verdict, results.exit()), (Verdict::Unknown, Exit::Unknown));
+        let words = "the run was stopped early, after 10 s";
+        assert_eq!(named(&results, COMPLETE).summary, words);
+        assert!(crate::junit::render(&run, &facts, &results, &[]).unwrap().contains(words));
+        let checks = vec![fixtures::invalid_check()];
+        let invalid = analyze(&run, &facts, &fixtures::steady(), &installed(), checks);
+        assert_eq!(invalid.exit(), Exit::Invalid);
     }
 
     #[test]

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use record::FaultRecord;
 use serde::Deserialize;
 
+use crate::exit_code::Exit;
 use crate::results::Results;
-use crate::{exit_code, words};
+use crate::words;
 
 /// The losses of one disk in one power loss, as the crate `disk` reports them.
 #[derive(Debug, Deserialize)]
@@ -82,7 +83,7 @@ pub fn lost_files(faults: &[FaultRecord]) -> Vec<LostFile> {
 
 /// Says which disk model a finding needs; none for a run without a finding or a power loss.
 pub(crate) fn needed_model(results: &Results, faults: &[FaultRecord]) -> Option<String> {
-    let has_finding = [exit_code::INVALID, exit_code::NOT_RECOVERED].contains(&results.exit_code);
+    let has_finding = matches!(results.exit(), Exit::Invalid | Exit::NotRecovered);
     model_of(faults).filter(|_| has_finding)
 }
 

@@ -9,8 +9,8 @@
 //! recorded_run: reads the files again
 //! ```
 //!
-//! Invariants: all modules except `files`, `recorded_run`, `shell` and the readers of logs,
-//! traces and assertions are pure; renderers return text or write to a `Write`.
+//! Invariants: all modules except `files`, `recorded_run`, `shell`, `stdout` and the readers of
+//! logs, traces and assertions are pure; renderers return text or write to a `Write`.
 //! Reports only show data that is also in the files beside them. Colour alone never carries
 //! meaning. The caller runs the checkers and passes their results in.
 
@@ -28,6 +28,7 @@ pub mod junit;
 pub mod latency;
 pub mod live;
 pub mod log_level;
+pub mod log_lines;
 pub mod log_text;
 pub mod measure;
 pub mod node_log;
@@ -39,6 +40,7 @@ pub mod results;
 mod run_checks;
 pub mod shell;
 pub mod shown;
+pub mod stdout;
 pub mod terminal;
 pub mod trace;
 pub mod words;

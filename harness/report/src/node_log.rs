@@ -3,7 +3,6 @@
 //! A line has the time at which the harness saw it arrive. Its own time only refines that, because
 //! it may be missing, in another zone, or from a clock that a fault has moved.
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -11,11 +10,14 @@ use record::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::log_level::{LogLevel, log_level};
+use crate::log_lines::{self, Line};
 use crate::results::RunFacts;
 
 /// Most lines of each node that are kept: warnings and errors first, then a selection of the
 /// others, spread over the run.
 const LINES_MAX: usize = 400;
+/// Most ordinary lines of a node that are held while its log is read.
+const SAMPLE_MAX: usize = 16 * LINES_MAX;
 /// Most lines that are read from one log.
 const READ_MAX: usize = 1_000_000;
 /// Longest text of a line in characters.
@@ -92,7 +94,7 @@ fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec<LogLine> {
     let arrivals = arrivals(folder);
     let mut all = Vec::new();
     for (node, log) in with_nodes(logs) {
-        all.extend(thin(timed(&folder.join(log), node, &arrivals, began_at, |_| true)));
+        all.extend(thin(sample(timed(&folder.join(log), node, &arrivals, began_at, |_| true))));
     }
     all.sort_by_key(|line| line.time);
     all
@@ -105,8 +107,9 @@ pub fn snapshots_installed(folder: &Path, facts: &RunFacts) -> Vec<(u64, NodeId)
     let is_wanted = |line: &str| INSTALLED.iter().any(|words| line.contains(words));
     let mut times = Vec::new();
     for (node, log) in with_nodes(&crate::files::node_logs(folder)) {
-        let lines = timed(&folder.join(log), node, &arrivals, began_at, is_wanted);
-        times.extend(lines.iter().map(|line| (line.time, node)));
+        let log = folder.join(log);
+        let lines = timed(&log, node, &arrivals, began_at, is_wanted);
+        times.extend(lines.map(|line| (line.time, node)));
     }
     times
 }
@@ -115,9 +118,9 @@ pub fn snapshots_installed(folder: &Path, facts: &RunFacts) -> Vec<(u64, NodeId)
 pub(crate) fn counts(folder: &Path) -> LogCounts {
     let mut counts = LogCounts::default();
     for (_, log) in with_nodes(&crate::files::node_logs(folder)) {
-        for (_, line) in lines(&folder.join(log)) {
+        for line in log_lines::all(&folder.join(log)) {
             counts.lines += 1;
-            counts.errors += u64::from(log_level(&line) >= Some(LogLevel::Error));
+            counts.errors += u64::from(log_level(&line.text) >= Some(LogLevel::Error));
         }
     }
     counts
@@ -143,29 +146,18 @@ fn timed(
     arrivals: &[Arrival],
     began_at: u64,
     is_wanted: impl Fn(&str) -> bool,
-) -> Vec<LogLine> {
+) -> impl Iterator<Item = LogLine> {
     let arrivals: Vec<&Arrival> = arrivals.iter().filter(|arrival| arrival.node == node).collect();
     let name = node.to_string();
-    let wanted = lines(log).take(READ_MAX).filter(|(_, line)| is_wanted(line) && !line.is_empty());
-    wanted
-        .filter_map(|(offset, line)| {
-            // The first arrival has the lines from before the run.
-            let position = arrivals.partition_point(|arrival| arrival.length <= offset);
-            match arrivals.get(position) {
-                Some(_) if position == 0 => None,
-                arrival => parse(&line, &name, began_at, arrival.map(|arrival| arrival.time)),
-            }
-        })
-        .collect()
-}
-
-/// The lines of a file, each with its offset; none if the file cannot be opened.
-fn lines(log: &Path) -> impl Iterator<Item = (u64, String)> + use<> {
-    let file = std::fs::File::open(log).map(BufReader::new).into_iter();
-    let lines = file.flat_map(|file| file.split(b'\n')).map_while(Result::ok);
-    lines.scan(0, |end, line| {
-        let offset = std::mem::replace(end, *end + line.len() as u64 + 1);
-        Some((offset, String::from_utf8_lossy(&line).into_owned()))
+    let lines = log_lines::all(log).take(READ_MAX);
+    let wanted = lines.filter(move |line| is_wanted(&line.text) && !line.text.is_empty());
+    wanted.filter_map(move |Line { offset, text }| {
+        // The first arrival has the lines from before the run.
+        let position = arrivals.partition_point(|arrival| arrival.length <= offset);
+        match arrivals.get(position) {
+            Some(_) if position == 0 => None,
+            arrival => parse(&text, &name, began_at, arrival.map(|arrival| arrival.time)),
+        }
     })
 }
 
@@ -214,6 +206,34 @@ fn parse(line: &str, node: &str, began_at: u64, arrived: Option<u64>) -> Option<
     };
     let text = super::words::shorten(text.as_deref().unwrap_or(line).trim(), TEXT_MAX);
     Some(LogLine { node: node.to_owned(), time, level, text })
+}
+
+/// The first warnings and errors, and a bounded number of the other lines, at equal distances.
+fn sample(lines: impl Iterator<Item = LogLine>) -> Vec<LogLine> {
+    let mut kept: Vec<LogLine> = Vec::new();
+    let mut serious = 0;
+    let mut others = 0_usize;
+    let mut distance = 1;
+    for line in lines {
+        if line.level > Level::Info {
+            kept.push(line);
+            serious += 1;
+            if serious == LINES_MAX {
+                break;
+            }
+            continue;
+        }
+        if others == distance * SAMPLE_MAX {
+            distance *= 2;
+            let mut stays = [true, false].into_iter().cycle();
+            kept.retain(|line| line.level > Level::Info || stays.next() == Some(true));
+        }
+        if others.is_multiple_of(distance) {
+            kept.push(line);
+        }
+        others += 1;
+    }
+    kept
 }
 
 /// Selects the most severe lines, and an even selection of the others.
@@ -327,5 +347,25 @@ mod tests {
         assert_eq!(thinned.iter().filter(|line| line.level == Level::Error).count(), 10);
         // The selection reaches to the end of the run.
         assert!(thinned.last().unwrap().time > 9_900);
+    }
+
+    #[test]
+    fn a_long_log_is_sampled_in_bounded_memory() {
+        let lines = |error_every: u64| {
+            (1..=200_000_u64).map(move |time| LogLine {
+                node: String::new(),
+                time,
+                level: if time.is_multiple_of(error_every) { Level::Error } else { Level::Info },
+                text: String::new(),
+            })
+        };
+        assert_eq!(sample(lines(1)).len(), LINES_MAX);
+        let sampled = sample(lines(70_000));
+        assert!(sampled.len() <= SAMPLE_MAX + 2);
+        let thinned = thin(sampled);
+        assert_eq!(thinned.len(), LINES_MAX);
+        assert_eq!(thinned.iter().filter(|line| line.level == Level::Error).count(), 2);
+        assert!(thinned.windows(2).all(|pair| pair[1].time - pair[0].time < 600));
+        assert!(thinned[0].time < 600 && thinned[LINES_MAX - 1].time > 199_400);
     }
 }

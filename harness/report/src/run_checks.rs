@@ -7,6 +7,7 @@ use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
+use crate::analysis::COMPLETE;
 use crate::node_log::LogCounts;
 use crate::numbers::{FaultCounts, FaultWindow, Recovery, RecoveryOutcome};
 use crate::operations::TimedOperation;
@@ -23,6 +24,14 @@ pub(crate) fn requested_kinds(run: &RunInfo) -> Vec<&str> {
         .collect();
     kinds.dedup();
     kinds
+}
+
+/// The check `complete`: unknown if the run was stopped early, and none otherwise.
+pub(crate) fn complete(facts: &RunFacts) -> Option<Check> {
+    facts.interrupted.then(|| {
+        let length = words::duration(facts.end.saturating_sub(facts.workload_start));
+        Check::new(COMPLETE, Verdict::Unknown, format!("the run was stopped early, after {length}"))
+    })
 }
 
 /// The check `faults`: unknown if the effect of a requested kind was never confirmed, or the event of

@@ -6,7 +6,7 @@ use record::output::one_line;
 use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation, Verdict};
 
-use crate::exit_code;
+use crate::exit_code::Exit;
 use crate::latency::LatencyPercentiles;
 use crate::numbers::{FunctionCounts, LatencyScope, RecoveryOutcome};
 use crate::results::{Results, RunFacts, RunInfo};
@@ -119,17 +119,19 @@ pub fn verdict_word(verdict: Verdict) -> &'static str {
     }
 }
 
+/// The result of a run in a few words. Only exit code 0 is `Valid`.
+pub(crate) fn headline(results: &Results) -> String {
+    words::sentence(results.exit().word())
+}
+
 fn verdict_text(results: &Results, colour: Colour) -> String {
-    let word = colour.verdict(results.verdict, verdict_word(results.verdict));
+    let exit = results.exit();
+    let headline = colour.verdict(exit.verdict(), &headline(results));
     let liveness = match results.recovery.outcome {
-        RecoveryOutcome::NotRecovered => ", did not recover",
+        RecoveryOutcome::NotRecovered if exit != Exit::NotRecovered => ", did not recover",
         _ => "",
     };
-    let harness = match results.exit_code {
-        exit_code::HARNESS_FAILURE => ": the harness itself failed",
-        _ => "",
-    };
-    format!("{word}{liveness} (exit code {}{harness})", results.exit_code)
+    format!("{headline}{liveness} (exit code {})", results.exit_code)
 }
 
 /// One line about one check, such as `valid    linearizable: all 12 keys are linearizable`.
@@ -315,6 +317,25 @@ mod tests {
             report      results/latest/report.html
         "#]],
         );
+    }
+
+    #[test]
+    fn only_exit_code_0_is_called_valid() {
+        let results = |facts: RunFacts| {
+            let checks = vec![fixtures::valid_check()];
+            analysis::analyze(&fixtures::run(&[]), &facts, &fixtures::steady(), &[], checks)
+        };
+        let text = |results: &Results| verdict_text(results, Colour::Never);
+        let down = results(RunFacts { recovery: None, ..fixtures::facts() });
+        assert_eq!(text(&down), "Did not recover (exit code 3)");
+        assert!(verdict_text(&down, Colour::Ansi).starts_with("\x1b[1;33m"));
+        let stopped = results(RunFacts { interrupted: true, ..fixtures::facts() });
+        assert_eq!(text(&stopped), "Unknown (exit code 2)");
+        let exit_code = Exit::HarnessFailure.code();
+        let raised = Results { exit_code, ..results(fixtures::facts()) };
+        assert_eq!(text(&raised), "Harness failure (exit code 255)");
+        let both = Results { exit_code, ..down };
+        assert_eq!(text(&both), "Harness failure, did not recover (exit code 255)");
     }
 
     #[test]

@@ -5,9 +5,9 @@ use std::ops::Range;
 use std::time::Instant;
 
 use planted_bugs::Bug;
+use report::exit_code::Tally;
 
 use super::options::{Checks, SimulationOptions, TraceMode};
-use super::report::code;
 use super::seeds::run_seeds;
 use super::world::run;
 use systems::setup::SetupSpec;
@@ -29,9 +29,12 @@ pub struct SimulateCommand {
     pub trace: bool,
 }
 
-/// Runs the seeds and writes a table. Returns the exit code: 0 valid, 1 invalid, 2 if a run is
-/// undecided or no operation was answered.
-pub fn simulate(command: &SimulateCommand, out: &mut impl Write) -> io::Result<i32> {
+/// Runs the seeds and writes a table. The result is unknown if a run is undecided or no operation
+/// was answered.
+pub(crate) fn write_simulation(
+    command: &SimulateCommand,
+    out: &mut impl Write,
+) -> io::Result<Tally> {
     let mut options = SimulationOptions::standard(command.seeds.start);
     options.setup = command.setup.clone();
     options.bug = command.bug;
@@ -46,7 +49,8 @@ pub fn simulate(command: &SimulateCommand, out: &mut impl Write) -> io::Result<i
         if let Some(violation) = report.violation {
             writeln!(out, "{violation}")?;
         }
-        return Ok(code(verdict));
+        out.flush()?;
+        return Ok(Tally::from(verdict));
     }
     let start = Instant::now();
     let summary = run_seeds(command.seeds.clone(), &options, command.threads);
@@ -57,5 +61,6 @@ pub fn simulate(command: &SimulateCommand, out: &mut impl Write) -> io::Result<i
     if command.checks == Checks::History {
         writeln!(out, "checked:         the history only")?;
     }
-    Ok(code(summary.verdict()))
+    out.flush()?;
+    Ok(Tally::from(summary.verdict()))
 }

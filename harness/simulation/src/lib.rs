@@ -12,7 +12,7 @@
 //! The setup of the cluster is drawn from the seed (`setup`). A run may have a plan instead of the
 //! random nemesis: rules that inject faults at signals of the replicas (`plan`, `steering`). The
 //! guided search makes such plans (`search`). [`model_check`] explores every interleaving of a small
-//! cluster instead, and [`worlds`] has the subcommands.
+//! cluster instead, and [`commands`] has the subcommands.
 //!
 //! A run has a safety phase, in which the nemesis acts, and a liveness phase: all faults are
 //! healed, and the cluster must elect a leader and serve every client within a time limit.
@@ -27,6 +27,8 @@ mod behaviour;
 mod client;
 mod client_loop;
 mod command;
+pub mod commands;
+mod compat;
 mod coverage;
 mod damage;
 mod disk;
@@ -65,11 +67,13 @@ mod world;
 pub mod worlds;
 
 pub use self::report::{SimulationReport, Violation};
-pub use command::{SimulateCommand, simulate};
+pub use command::SimulateCommand;
+#[doc(hidden)]
+pub use compat::{explore, simulate};
 pub use coverage::{Counter, Coverage};
 pub use invariants::InvariantViolation;
 pub use options::{Checks, FaultIntensity, SimulationOptions, TraceMode};
-pub use search::{ExploreArgs, Found, Search, explore};
+pub use search::{ExploreArgs, Found, Search};
 pub use seeds::{Finding, SeedsSummary, first_violation, run_seeds};
 pub use world::{run, run_plan_file};
 

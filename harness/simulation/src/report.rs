@@ -3,7 +3,6 @@
 use std::fmt;
 use std::time::Duration;
 
-use ::report::exit_code;
 use workloads::checker::Verdict;
 use workloads::history::Event;
 
@@ -84,15 +83,6 @@ pub(super) fn verdict(violation: Option<&Violation>, answered: u64) -> Verdict {
         Some(violation) if !violation.is_undecided() => Verdict::Invalid,
         None if answered > 0 => Verdict::Valid,
         Some(_) | None => Verdict::Unknown,
-    }
-}
-
-/// The exit code for a verdict.
-pub(super) fn code(verdict: Verdict) -> i32 {
-    match verdict {
-        Verdict::Valid => exit_code::VALID,
-        Verdict::Unknown => exit_code::UNKNOWN,
-        Verdict::Invalid => exit_code::INVALID,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The subcommands `simulate` and `model-check`.
+//! The options of the subcommands `simulate` and `model-check`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -8,9 +8,8 @@ use clap::Args;
 use planted_bugs::{BUGS, Bug};
 use systems::setup::SetupSpec;
 
-use crate::model_check::{Limits, ModelCheckCommand, model_check_command};
-use crate::setup::NODES;
-use crate::{Checks, PARAMETERS, SimulateCommand, simulate};
+#[doc(hidden)]
+pub use crate::compat::{run_model_check, run_simulation};
 
 /// Options of `simulate`.
 #[derive(Debug, Args)]
@@ -52,42 +51,6 @@ pub struct ModelCheckArgs {
     /// Plant a defect in the store; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-}
-
-/// Simulates the clusters of all seeds. Returns the exit code.
-pub fn run_simulation(args: SimulateArgs) -> anyhow::Result<i32> {
-    let setup = match args.nodes {
-        Some(nodes) => args.setup.with(&NODES, nodes),
-        None => args.setup,
-    };
-    setup.check(PARAMETERS).map_err(|error| BadUsage(error.to_string()))?;
-    let command = SimulateCommand {
-        bug: bug(args.bug.as_deref())?,
-        seeds: args.seeds,
-        setup,
-        threads: threads(),
-        checks: if args.history_only { Checks::History } else { Checks::All },
-        trace: args.trace,
-    };
-    Ok(simulate(&command, &mut std::io::stdout().lock())?)
-}
-
-/// Explores all interleavings of a small cluster. Returns the exit code.
-pub fn run_model_check(args: &ModelCheckArgs) -> anyhow::Result<i32> {
-    let command = ModelCheckCommand {
-        limits: Limits {
-            depth: args.depth,
-            states: args.states,
-            time: args.time_limit,
-            threads: threads(),
-        },
-        bug: bug(args.bug.as_deref())?,
-    };
-    Ok(model_check_command(&command, &mut std::io::stdout().lock())?)
-}
-
-fn threads() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// The value of `--bug`. Refuses it in a build without planted bugs, and unknown bugs.

@@ -9,7 +9,7 @@ use std::ffi::{c_int, c_void};
 use std::sync::OnceLock;
 
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
-use report::exit_code;
+use report::exit_code::Exit;
 
 thread_local! {
     /// The message for an overflow, while this thread is in the interpreter.
@@ -47,7 +47,7 @@ extern "C" fn on_fault(_signal: c_int, _info: *mut libc::siginfo_t, _context: *m
         unsafe {
             let message = &*message;
             libc::write(libc::STDERR_FILENO, message.as_ptr().cast(), message.len());
-            libc::_exit(exit_code::BAD_USAGE);
+            libc::_exit(Exit::BadUsage.code());
         }
     }
     // The instruction fails again after the return, and reaches the previous handler.

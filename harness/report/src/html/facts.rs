@@ -7,6 +7,9 @@ use crate::html::{ReportInput, evidence};
 use crate::results::{ABOUT_WORLD, DESCRIPTION, RunInfo};
 use crate::words;
 
+/// Options that the harness gives to its own runs, and that its help does not list.
+const HIDDEN_OPTIONS: [&str; 5] = ["full_log", "leak_clock", "branch", "observe", "halt"];
+
 pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
     let (run, facts) = (input.run, input.facts);
     let duration = words::duration(facts.end.saturating_sub(facts.workload_start));
@@ -70,7 +73,10 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
 fn options_of(run: &RunInfo) -> Value {
     let mut options = run.options.clone();
     if let Value::Object(fields) = &mut options {
-        fields.retain(|name, _| name != DESCRIPTION && !run.ignores(name));
+        fields.retain(|name, value| {
+            let is_hidden = name == DESCRIPTION || HIDDEN_OPTIONS.contains(&name.as_str());
+            !is_hidden && !run.ignores(name) && !value.as_array().is_some_and(Vec::is_empty)
+        });
         fields.insert("seed".to_owned(), run.seed.into());
     }
     options
@@ -146,5 +152,15 @@ mod tests {
             Vec::from_iter(options_of(&described).as_object().unwrap().keys()),
             ["nodes", "fsync", "seed"]
         );
+    }
+
+    #[test]
+    fn hidden_options_and_empty_lists_are_not_shown() {
+        let options = serde_json::json!({
+            "full_log": false, "leak_clock": false, "branch": [], "observe": null, "halt": "1s",
+            "step": [], "faults": ["kill"],
+        });
+        let run = RunInfo { options, ..crate::fixtures::run(&[]) };
+        assert_eq!(options_of(&run), serde_json::json!({ "faults": ["kill"], "seed": 42 }));
     }
 }

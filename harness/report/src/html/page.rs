@@ -4,7 +4,7 @@
 use maud::{Markup, html};
 use workloads::checker::Verdict;
 
-use crate::exit_code;
+use crate::exit_code::Exit;
 use crate::html::document::document;
 use crate::html::{
     ReportInput, all_operations, anomaly, charts, counterexample, disks, evidence, facts, logs,
@@ -12,7 +12,7 @@ use crate::html::{
 };
 use crate::numbers::RecoveryOutcome;
 use crate::shown;
-use crate::terminal::verdict_word;
+use crate::terminal::headline;
 use crate::trace::Trace;
 
 const SCRIPT: &str = include_str!("script.js");
@@ -28,7 +28,7 @@ pub(crate) fn render_with(input: &ReportInput<'_>, trace: Option<&Trace>) -> Str
     let run = input.run;
     let verdict = input.results.verdict;
     let invalid = input.results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-    let title = format!("{}: {}", verdict_word(verdict), run.run);
+    let title = format!("{}: {}", headline(input.results), run.run);
     let script = [SCRIPT, OPERATIONS_SCRIPT].concat();
     let body = html! {
         main {
@@ -63,25 +63,19 @@ pub(crate) fn render_with(input: &ReportInput<'_>, trace: Option<&Trace>) -> Str
 }
 
 fn hero(input: &ReportInput<'_>) -> Markup {
-    let (run, facts, results) = (input.run, input.facts, input.results);
+    let ReportInput { run, facts, results, .. } = input;
     let under = match run.faults.iter().filter(|name| *name != "none").collect::<Vec<_>>() {
         names if names.is_empty() => "no faults".to_owned(),
         names => names.into_iter().cloned().collect::<Vec<_>>().join(", "),
     };
-    // A harness failure must not look like a verdict on the store, and a store that stays down must
-    // not look like a success.
-    let (tone, headline) = match results.exit_code {
-        exit_code::HARNESS_FAILURE => (Verdict::Unknown, "Harness failure"),
-        exit_code::NOT_RECOVERED => (Verdict::Unknown, "Safe, but did not recover"),
-        _ => (results.verdict, verdict_word(results.verdict)),
-    };
+    let tone = results.exit().verdict();
     html! {
         header class={ "hero " (verdict_class(tone)) } {
             p.run { "Breakwater report" }
             div.verdict {
                 (verdict_mark(tone))
                 h1 {
-                    (headline)
+                    (headline(results))
                     span.what { (run.workload) " under " (under) }
                 }
             }
@@ -92,8 +86,14 @@ fn hero(input: &ReportInput<'_>) -> Markup {
                     RecoveryOutcome::NotRecovered => span.badge.bad { "✕ did not recover" },
                     RecoveryOutcome::NotMeasured => span.badge { "recovery not measured" },
                 }
-                @if headline != verdict_word(results.verdict) {
-                    span.badge { "verdict " (verdict_word(results.verdict).to_lowercase()) }
+                @if results.exit() != Exit::from(results.verdict) {
+                    span.badge {
+                        @match results.verdict {
+                            Verdict::Valid => "no check failed",
+                            Verdict::Unknown => "a check is unknown",
+                            Verdict::Invalid => "a check failed",
+                        }
+                    }
                 }
                 span.badge { "exit code " (results.exit_code) }
                 @if let Some(bug) = &run.bug { span.badge { "planted bug: " (bug) } }

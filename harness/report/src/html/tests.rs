@@ -130,3 +130,30 @@ fn a_long_history_gives_a_bounded_page() {
     assert!(page.contains("The nearest 2,000 of 50,000 operations are drawn."));
     assert!(page.len() < 2_500_000, "{} bytes", page.len());
 }
+
+#[test]
+fn only_a_page_with_exit_code_0_is_called_valid() {
+    let run = fixtures::run(&[]);
+    let events = fixtures::steady();
+    let down = RunFacts { recovery: None, ..fixtures::facts() };
+    let failed = RunFacts { harness_failures: vec!["no space".to_owned()], ..fixtures::facts() };
+    let stopped = RunFacts { interrupted: true, ..fixtures::facts() };
+    for (facts, headline) in
+        [(down, "Did not recover"), (failed, "Harness failure"), (stopped, "Unknown")]
+    {
+        let results = analysis::analyze(&run, &facts, &events, &[], vec![fixtures::valid_check()]);
+        let page = render(&ReportInput {
+            run: &run,
+            facts: &facts,
+            results: &results,
+            events: &events,
+            faults: &[],
+            logs: &[],
+            lines: &[],
+        });
+        assert!(page.contains(&format!("<title>{headline}: ")), "{headline}");
+        let header = &page[page.find("<header").unwrap()..page.find("</header>").unwrap()];
+        assert!(header.contains(&format!("<h1>{headline}<")), "{header}");
+        assert!(!header.to_lowercase().contains("valid"), "{header}");
+    }
+}

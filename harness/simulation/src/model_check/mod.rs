@@ -37,9 +37,12 @@ mod prefix;
 mod scope;
 mod transitions;
 
+#[doc(hidden)]
+pub use crate::compat::model_check_command;
 pub use check::{Finding, Limits, ModelCheckReport, model_check};
 pub use cluster::Cluster;
-pub use command::{ModelCheckCommand, model_check_command};
+pub use command::ModelCheckCommand;
+pub(crate) use command::write_model_check;
 pub use model::{Action, Bounds, ClientOp, ModelOptions, SyncPolicy};
 pub use prefix::Start;
 pub use scope::{

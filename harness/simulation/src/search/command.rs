@@ -8,13 +8,14 @@ use anyhow::Context;
 use check::usage::{BadUsage, duration};
 use clap::Args;
 use planted_bugs::Bug;
-use platform::{cpu, output};
-use report::{exit_code, words};
+use platform::cpu;
+use report::exit_code::{Exit, Tally};
+use report::{stdout, words};
 use workloads::checker::Verdict;
 
 use super::super::options::{SimulationOptions, TraceMode};
 use super::super::plan::Plan;
-use super::super::report::{Violation, code};
+use super::super::report::Violation;
 use super::super::world::{PlannedRun, run, run_plan};
 use super::found::command_with_bug;
 use super::{Attempt, Search};
@@ -50,22 +51,27 @@ pub struct ExploreArgs {
     pub out: PathBuf,
 }
 
-/// Makes a search with each seed, or repeats a run. Returns the exit code.
-pub fn explore(args: &ExploreArgs) -> anyhow::Result<i32> {
+/// What a search found, and the processor time that it needed.
+struct Timed<T> {
+    found: T,
+    time: Duration,
+}
+
+/// Makes a search with each seed, or repeats a run.
+pub fn explore(args: &ExploreArgs) -> anyhow::Result<Tally> {
     let bug = bug(args.bug.as_deref())?;
     if let Some(path) = &args.plan {
         return repeat(path, bug, args.trace);
     }
-    let mut searches = Vec::new();
+    let mut tally = Tally::default();
+    let mut times = Vec::new();
     for seed in args.seeds.clone() {
-        searches.push(if args.random {
-            search_at_random(args, seed, bug)
+        times.push(if args.random {
+            search_at_random(args, seed, bug, &mut tally)
         } else {
-            search_with_guidance(args, seed, bug)?
+            search_with_guidance(args, seed, bug, &mut tally)?
         });
     }
-    let code = searches_code(&searches);
-    let times: Vec<Option<Duration>> = searches.into_iter().map(Attempt::violation).collect();
     let found = times.iter().flatten().count();
     if times.len() > 1 {
         let median = match median(&times) {
@@ -73,37 +79,25 @@ pub fn explore(args: &ExploreArgs) -> anyhow::Result<i32> {
             None => format!("more than {}", seconds(args.budget)),
         };
         let all = times.len();
-        output::result(&format!(
-            "\n{found} of {all} searches found a violation; median: {median}\n"
-        ));
+        let total = format!("\n{found} of {all} searches found a violation; median: {median}\n");
+        stdout::print(&total, &mut tally);
     }
-    Ok(code)
+    Ok(tally)
 }
 
-/// Unknown without a search, or if one decided none of its runs.
-fn searches_code(searches: &[Attempt<Duration>]) -> i32 {
-    if searches.is_empty() {
-        return exit_code::UNKNOWN;
-    }
-    exit_code::worst(searches.iter().map(|search| match search {
-        Attempt::Valid => exit_code::VALID,
-        Attempt::Undecided => exit_code::UNKNOWN,
-        Attempt::Violation(_) => exit_code::INVALID,
-    }))
-}
-
-fn repeat(path: &Path, bug: Option<Bug>, has_trace: bool) -> anyhow::Result<i32> {
+fn repeat(path: &Path, bug: Option<Bug>, has_trace: bool) -> anyhow::Result<Tally> {
     let plan = Plan::read(path).map_err(BadUsage)?;
     let PlannedRun { report, last_events, .. } = run_plan(&plan, bug, TraceMode::Text);
     let verdict = report.verdict();
-    output::result(&report.trace.filter(|_| has_trace).unwrap_or_default());
-    output::result(&format!("trace hash: {:016x}\n", report.trace_hash));
-    output::result(&match report.violation {
+    let mut tally = Tally::from(verdict);
+    stdout::print(&report.trace.filter(|_| has_trace).unwrap_or_default(), &mut tally);
+    let result = match report.violation {
         Some(violation) => describe(&violation, &last_events),
         None if verdict == Verdict::Valid => "valid\n".to_owned(),
         None => "unknown: no operation was answered\n".to_owned(),
-    });
-    Ok(code(verdict))
+    };
+    stdout::print(&format!("trace hash: {:016x}\n{result}", report.trace_hash), &mut tally);
+    Ok(tally)
 }
 
 /// Returns the time to the first violation.
@@ -111,23 +105,30 @@ fn search_with_guidance(
     args: &ExploreArgs,
     seed: u64,
     bug: Option<Bug>,
-) -> anyhow::Result<Attempt<Duration>> {
+    tally: &mut Tally,
+) -> anyhow::Result<Option<Duration>> {
     let mut search = Search::new(seed, bug);
-    let (result, found) = first(seed, args.budget, |_| search.attempt());
-    let Some(mut found) = found else {
-        output::result(&format!("  {} behaviours\n", words::count(search.features() as u64)));
-        return Ok(result);
+    let Some(Timed { mut found, time }) = first(seed, args.budget, tally, |_| search.attempt())
+    else {
+        stdout::print(&format!("  {} behaviours\n", words::count(search.features() as u64)), tally);
+        return Ok(None);
     };
     found.shorten();
     let folder = args.out.join("explore");
     std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
     let command = found.write(&folder)?;
     let description = describe(&found.violation, &found.last_events());
-    output::result(&format!("{description}  repeat  {command}\n"));
-    Ok(result)
+    stdout::print(&format!("{description}  repeat  {command}\n"), tally);
+    Ok(Some(time))
 }
 
-fn search_at_random(args: &ExploreArgs, seed: u64, bug: Option<Bug>) -> Attempt<Duration> {
+/// Returns the time to the first violation.
+fn search_at_random(
+    args: &ExploreArgs,
+    seed: u64,
+    bug: Option<Bug>,
+    tally: &mut Tally,
+) -> Option<Duration> {
     let attempt = |number: u64| {
         let seed = seed.wrapping_mul(SEEDS_OF_A_SEARCH).wrapping_add(number);
         let report = run(&SimulationOptions { bug, ..SimulationOptions::standard(seed) });
@@ -138,22 +139,21 @@ fn search_at_random(args: &ExploreArgs, seed: u64, bug: Option<Bug>) -> Attempt<
             _ => Attempt::Undecided,
         }
     };
-    let (result, found) = first(seed, args.budget, attempt);
-    if let Some((seed, violation)) = found {
-        let command = command_with_bug(&format!("simulate --seeds {seed}"), bug);
-        output::result(&format!("  {violation}\n  repeat  {command}\n"));
-    }
-    result
+    let Timed { found: (seed, violation), time } = first(seed, args.budget, tally, attempt)?;
+    let command = command_with_bug(&format!("simulate --seeds {seed}"), bug);
+    stdout::print(&format!("  {violation}\n  repeat  {command}\n"), tally);
+    Some(time)
 }
 
 /// Makes attempts, numbered from 0, until one finds something or the budget is used up. Prints the
 /// effort. It is measured in processor time, which depends less on other work than elapsed time.
-/// Returns the result of the search with its time, and what was found.
+/// The search is one piece of the tally, and is unknown if it decided none of its runs.
 fn first<T>(
     seed: u64,
     budget: Duration,
+    tally: &mut Tally,
     mut attempt: impl FnMut(u64) -> Attempt<T>,
-) -> (Attempt<Duration>, Option<T>) {
+) -> Option<Timed<T>> {
     let began = cpu::of_thread();
     let mut runs = 0_u64;
     let mut undecided = 0_u64;
@@ -164,25 +164,30 @@ fn first<T>(
         let found = outcome.violation();
         let time = cpu::of_thread().saturating_sub(began);
         if found.is_some() || time >= budget {
-            let (result, answer) = if found.is_some() {
-                (Attempt::Violation(time), "a violation")
-            } else if undecided == runs {
-                (Attempt::Undecided, "unknown")
-            } else {
-                (Attempt::Valid, "no violation")
+            let result = match found {
+                Some(_) => Exit::Invalid,
+                None if undecided == runs => Exit::Unknown,
+                None => Exit::Valid,
             };
-            output::result(&format!(
+            tally.add(result);
+            let answer = match result {
+                Exit::Invalid => "a violation",
+                Exit::Valid => "no violation",
+                other => other.word(),
+            };
+            let line = format!(
                 "seed {seed}: {answer} after {} and {}, {undecided} undecided\n",
                 seconds(time),
                 words::counted(runs, "run")
-            ));
-            return (result, found);
+            );
+            stdout::print(&line, tally);
+            return found.map(|found| Timed { found, time });
         }
     }
 }
 
 fn describe(violation: &Violation, last_events: &[String]) -> String {
-    let events: String = last_events.iter().map(|it| format!("{it}\n")).collect();
+    let events: String = last_events.iter().map(|event| format!("{event}\n")).collect();
     format!("  {violation}\n  last events before it:\n{events}")
 }
 
@@ -211,11 +216,13 @@ mod tests {
 
     #[test]
     fn a_search_needs_a_decided_run() {
-        let code =
-            |attempt: fn(u64) -> Attempt<()>| searches_code(&[first(0, Duration::ZERO, attempt).0]);
-        assert_eq!(code(|_| Attempt::Valid), exit_code::VALID);
-        assert_eq!(code(|_| Attempt::Undecided), exit_code::UNKNOWN);
-        assert_eq!(code(|_| Attempt::Violation(())), exit_code::INVALID);
-        assert_eq!(searches_code(&[]), exit_code::UNKNOWN);
+        let exit = |attempt: fn(u64) -> Attempt<()>| {
+            let mut tally = Tally::default();
+            first(0, Duration::ZERO, &mut tally, attempt);
+            tally.exit()
+        };
+        assert_eq!(exit(|_| Attempt::Valid), Exit::Valid);
+        assert_eq!(exit(|_| Attempt::Undecided), Exit::Unknown);
+        assert_eq!(exit(|_| Attempt::Violation(())), Exit::Invalid);
     }
 }

@@ -39,7 +39,7 @@ const CORPUS_MAX: usize = 48;
 /// Most features that are remembered of a run.
 const RAREST_MAX: usize = 1_000;
 
-/// The result of a run, or of a search.
+/// The result of a run.
 enum Attempt<T> {
     Valid,
     /// The checker gave up, or no operation was answered.

@@ -1,10 +1,10 @@
 //! `convert`: writes a history in another format.
 
 use std::fs::File;
-use std::io::{BufWriter, ErrorKind, Write};
+use std::io::{self, BufWriter, ErrorKind, Write};
 
 use anyhow::{Context, anyhow};
-use report::exit_code;
+use report::exit_code::{Exit, Tally};
 use workloads::history::edn::EdnWriter;
 use workloads::history::jsonl::write_event;
 use workloads::history::{Event, EventReader, rescale};
@@ -16,12 +16,13 @@ use crate::text;
 /// Number of events that are read before the first is written. They decide the unit of the times.
 const FIRST_EVENTS: usize = 10_000;
 
-/// Converts one event at a time. Returns 2 if there is none.
-pub fn convert(args: &ConvertArgs) -> anyhow::Result<i32> {
+/// Converts one event at a time. The result is unknown if there is none, or if the reader of the
+/// output does not take all.
+pub fn convert(args: &ConvertArgs) -> anyhow::Result<Tally> {
     convert_and_tell(args).map_err(text::error)
 }
 
-fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<i32> {
+fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<Tally> {
     let source = Source::new(&args.file, &args.reading)?;
     // The model is not known yet. Jepsen's tools expect `fail`.
     let source = if args.to == Target::Jsonl { source.keeping_false() } else { source };
@@ -36,7 +37,7 @@ fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<i32> {
     let writing = || format!("write {to}");
     let mut sink: Box<dyn Write> = match &args.output {
         Some(path) => Box::new(BufWriter::new(File::create(path).with_context(writing)?)),
-        None => Box::new(BufWriter::new(std::io::stdout().lock())),
+        None => Box::new(BufWriter::new(io::stdout().lock())),
     };
     let mut edn = EdnWriter::new();
     let mut first = first.into_iter();
@@ -54,21 +55,29 @@ fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<i32> {
             Target::Jsonl => write_event(&mut sink, &event),
             Target::Edn => edn.write(&mut sink, &event),
         };
-        match written {
-            // The reader has closed the pipe, as `head` does.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(exit_code::VALID),
-            written => written.with_context(writing)?,
+        if is_closed(written).with_context(writing)? {
+            return Ok(Tally::from(Exit::Unknown));
         }
     }
-    sink.flush().with_context(writing)?;
+    if is_closed(sink.flush()).with_context(writing)? {
+        return Ok(Tally::from(Exit::Unknown));
+    }
     for note in events.notes() {
         text::note(&source.name(), &note);
     }
     if is_empty {
         text::note(&source.name(), "there is no event to convert");
-        return Ok(exit_code::UNKNOWN);
+        return Ok(Tally::default());
     }
-    Ok(exit_code::VALID)
+    Ok(Tally::done())
+}
+
+/// Whether a write failed because the reader has closed the pipe, as `head` does.
+fn is_closed(written: io::Result<()>) -> io::Result<bool> {
+    match written {
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(true),
+        written => written.map(|()| false),
+    }
 }
 
 /// The first events, with their times in one unit.

@@ -7,8 +7,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use anyhow::Context;
-use record::output;
-use report::{exit_code, shown};
+use report::exit_code::{Exit, Tally};
+use report::{shown, stdout};
 use workloads::checker::{Check, Verdict, checker, doubt_vacuous, ignores_times};
 use workloads::evidence::{self, Evidence, Outcome};
 use workloads::history::Recording;
@@ -18,13 +18,13 @@ use crate::history::Source;
 use crate::spending::Spending;
 use crate::text;
 
-/// Verifies evidence with the history alone. Returns 0 if it is a proof, 1 if it is wrong, 2 if it
-/// proves nothing.
-pub fn verify(args: &VerifyArgs) -> anyhow::Result<i32> {
+/// Verifies evidence with the history alone. The result is valid if it is a proof, invalid if it is
+/// wrong, and unknown if it proves nothing.
+pub fn verify(args: &VerifyArgs) -> anyhow::Result<Tally> {
     verify_and_tell(args).map_err(text::error)
 }
 
-fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<i32> {
+fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<Tally> {
     let name = args.evidence.display();
     let file = File::open(&args.evidence).with_context(|| format!("open {name}"))?;
     let evidence: Evidence =
@@ -48,31 +48,52 @@ fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<i32> {
             verification.outcome = Outcome::Unproved(check.summary);
         }
     }
-    let claim = format!(
-        "{} is {:?} ({}, {})",
-        source.name(),
-        evidence.verdict,
-        evidence.model,
-        evidence.property
-    );
-    let (code, verdict) = match &verification.outcome {
-        Outcome::Confirmed => (exit_code::VALID, "confirmed".to_owned()),
-        Outcome::Refuted(why) => (exit_code::INVALID, format!("refuted: {why}")),
-        Outcome::Unproved(why) => (exit_code::UNKNOWN, format!("not proved: {why}")),
-    };
+    let mut tally = Tally::from(match verification.outcome {
+        Outcome::Confirmed => Exit::Valid,
+        Outcome::Refuted(_) => Exit::Invalid,
+        Outcome::Unproved(_) => Exit::Unknown,
+    });
     if args.json {
         let findings = serde_json::to_string_pretty(&verification)?;
-        output::result(&format!("{findings}\n"));
-        return Ok(code);
+        stdout::print(&format!("{findings}\n"), &mut tally);
+        return Ok(tally);
     }
-    let mut lines = vec![format!("{claim}: {verdict}")];
+    let mut lines = vec![headline(&source.name(), &evidence, &verification.outcome)];
     lines.extend(verification.findings.iter().map(|finding| match &finding.outcome {
         Outcome::Confirmed => format!("  confirmed   {}", finding.claim),
         Outcome::Refuted(why) => format!("  refuted     {}: {why}", finding.claim),
         Outcome::Unproved(why) => format!("  not proved  {}: {why}", finding.claim),
     }));
     for line in lines {
-        output::result(&format!("{}\n", shown::line(&line)));
+        stdout::print(&format!("{}\n", shown::line(&line)), &mut tally);
     }
-    Ok(code)
+    Ok(tally)
+}
+
+/// The first line. It states the verdict of the evidence only if that is confirmed.
+fn headline(history: &str, evidence: &Evidence, outcome: &Outcome) -> String {
+    let Evidence { verdict, model, property, .. } = evidence;
+    let subject = format!("the evidence for {history} ({model}, {property})");
+    match outcome {
+        Outcome::Confirmed => format!("{history} is {verdict:?} ({model}, {property}): confirmed"),
+        Outcome::Refuted(why) => format!("{subject}: refuted: {why}"),
+        Outcome::Unproved(why) => format!("{subject}: not proved: {why}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use workloads::checker::CheckOptions;
+
+    use super::*;
+
+    #[test]
+    fn only_a_confirmed_verdict_is_stated() {
+        let check = Check::new("linearizable", Verdict::Valid, String::new());
+        let evidence = Evidence::of(&check, "register", "linearizable", &CheckOptions::default());
+        let says_valid = |outcome| headline("h.jsonl", &evidence, &outcome).contains("Valid");
+        assert!(says_valid(Outcome::Confirmed));
+        assert!(!says_valid(Outcome::Refuted(String::new())));
+        assert!(!says_valid(Outcome::Unproved(String::new())));
+    }
 }

@@ -1,6 +1,6 @@
 //! `check`: judges histories. The exit code is that of the worst one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,15 +8,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, anyhow};
 use record::output;
+use report::exit_code::{Exit, Tally};
 use report::html::{CheckPage, render_check};
 use report::terminal::Colour;
-use report::{exit_code, shown};
+use report::{shown, stdout};
 use serde::Serialize;
 use workloads::checker::{AnomalyFilter, Check, CheckOptions, Method, Verdict};
 use workloads::evidence::Evidence;
 use workloads::history::Operation;
 
 use crate::args::CheckArgs;
+use crate::checker::Checker;
 use crate::history::{Source, is_foreign_run};
 use crate::judging::{CheckerPanicked, Job, Judged, Spent, judge};
 use crate::promise::expectations_of_run;
@@ -47,7 +49,7 @@ struct Report<'a> {
 
 /// Judges all files of the command line, or all histories of a manifest. Pages name the version of
 /// the program.
-pub fn check(args: &CheckArgs, version: &str) -> anyhow::Result<i32> {
+pub fn check(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
     match &args.manifest {
         Some(path) => manifest::check(args, path),
         None => check_files(args, version),
@@ -55,7 +57,7 @@ pub fn check(args: &CheckArgs, version: &str) -> anyhow::Result<i32> {
     .map_err(text::error)
 }
 
-fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<i32> {
+fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
     for (option, given) in [("--evidence", &args.evidence), ("--html", &args.html)] {
         if given.is_some() && args.files.len() > 1 {
             return Err(anyhow!(
@@ -68,33 +70,57 @@ fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<i32> {
     for file in &args.files {
         jobs.extend(jobs_of(args, file)?.into_iter().map(|job| (file.as_path(), job)));
     }
+    refuse_unknown_kinds(args, jobs.iter().map(|(_, job)| &job.checker))?;
+    if jobs.is_empty() {
+        output::note("there is nothing to judge");
+    }
     let interrupted = interrupt::listen()?;
-    let mut codes = Vec::new();
+    let mut tally = Tally::planned(jobs.len() as u64);
     let mut jobs = jobs.into_iter();
     for (file, job) in jobs.by_ref() {
-        match judge_and_tell(args, file, &job, version, &interrupted) {
-            Ok((code, go_on)) => {
-                codes.push(code);
-                if !go_on {
-                    break;
-                }
-            }
+        match judge_and_tell(args, file, &job, version, &interrupted, &mut tally) {
+            Ok(true) => {}
+            Ok(false) => break,
             Err(error) if error.is::<CheckerPanicked>() => {
                 output::note(&format!("error: {error}"));
-                codes.push(exit_code::HARNESS_FAILURE);
+                tally.add(Exit::HarnessFailure);
             }
             Err(error) => return Err(error),
         }
     }
     for (file, _) in jobs {
         text::note(&file.display().to_string(), "not judged");
-        codes.push(exit_code::UNKNOWN);
     }
-    if codes.is_empty() {
-        output::note("there is nothing to judge");
-        return Ok(exit_code::UNKNOWN);
+    Ok(tally)
+}
+
+/// Refuses names in `--only` and `--ignore` that none of the checkers can report. With such a name in
+/// `--only`, every history would be valid.
+fn refuse_unknown_kinds<'a>(
+    args: &CheckArgs,
+    checkers: impl Iterator<Item = &'a Checker>,
+) -> anyhow::Result<()> {
+    let lists: Option<Vec<Vec<String>>> = checkers.map(Checker::anomaly_kinds).collect();
+    let known: Option<BTreeSet<String>> = lists.map(|lists| lists.into_iter().flatten().collect());
+    let is_known = |name: &str| match &known {
+        Some(known) => known.iter().any(|kind| kind.eq_ignore_ascii_case(name)),
+        None => !name.trim().is_empty(),
+    };
+    for (option, names) in [("--only", &args.only), ("--ignore", &args.ignore)] {
+        let Some(name) = names.iter().find(|name| !is_known(name)) else { continue };
+        let hint = match &known {
+            None => "a name cannot be empty".to_owned(),
+            Some(known) if known.is_empty() => {
+                format!("the violations of this property have no names; leave {option} out")
+            }
+            Some(known) => {
+                let known: Vec<&str> = known.iter().map(String::as_str).collect();
+                format!("one of {}", known.join(", "))
+            }
+        };
+        return Err(anyhow!("{option}: unknown kind of anomaly {name:?}\nhint: {hint}"));
     }
-    Ok(exit_code::worst(codes))
+    Ok(())
 }
 
 /// The checks of one history. A run is judged by all its expected properties, but options about a
@@ -139,15 +165,15 @@ fn job(args: &CheckArgs, file: &Path, model: &str, property: Option<&str>) -> an
     })
 }
 
-/// Judges a history and prints the result. Returns the exit code, and whether the next history can
-/// be judged.
+/// Judges a history, and prints and counts the result. Returns whether the next one can be judged.
 fn judge_and_tell(
     args: &CheckArgs,
     file: &Path,
     job: &Job,
     version: &str,
     interrupted: &Arc<AtomicBool>,
-) -> anyhow::Result<(i32, bool)> {
+    tally: &mut Tally,
+) -> anyhow::Result<bool> {
     let mut judged = judge(job, interrupted)?;
     let name = file.display().to_string();
     for note in &judged.notes {
@@ -166,21 +192,19 @@ fn judge_and_tell(
         std::fs::write(path, page).with_context(|| format!("write {}", path.display()))?;
     }
     if args.json {
-        output::result(&json(&name, job, &judged)?);
+        stdout::print(&json(&name, job, &judged)?, tally);
     } else {
         let colour = Colour::for_stream(&std::io::stdout());
-        output::result(&text::judged(&name, &judged, colour, width()));
+        stdout::print(&text::judged(&name, &judged, colour, width()), tally);
     }
-    let code = match (judged.check.verdict, &judged.contradiction) {
-        (_, Some(contradiction)) => {
+    match &judged.contradiction {
+        Some(contradiction) => {
             text::note(&format!("error: {name}: a defect of the checker"), contradiction);
-            exit_code::HARNESS_FAILURE
+            tally.add(Exit::HarnessFailure);
         }
-        (Verdict::Valid, None) => exit_code::VALID,
-        (Verdict::Invalid, None) => exit_code::INVALID,
-        (Verdict::Unknown, None) => exit_code::UNKNOWN,
-    };
-    Ok((code, !judged.left_behind && !interrupted.load(Ordering::Relaxed)))
+        None => tally.add(judged.check.verdict.into()),
+    }
+    Ok(!judged.left_behind && !interrupted.load(Ordering::Relaxed))
 }
 
 fn json(name: &str, job: &Job, judged: &Judged) -> anyhow::Result<String> {

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 use record::output;
-use report::{exit_code, shown};
+use report::exit_code::Tally;
+use report::{shown, stdout};
 use serde::Serialize;
 use workloads::checker::online::{Violation, Watched, Watcher};
 use workloads::checker::transitions::TransitionsError;
@@ -89,32 +90,36 @@ impl StepsBack {
     }
 }
 
-/// Judges events until the stream ends. Returns the exit code of `check` for the same history, or 2
-/// if a part could not be judged.
-pub fn watch(args: &WatchArgs) -> anyhow::Result<i32> {
-    judge_stream(args).map_err(text::error)
+/// Judges events until the stream ends. The result is that of `check` for the same history, or
+/// unknown if a part could not be judged.
+pub fn watch(args: &WatchArgs) -> anyhow::Result<Tally> {
+    let judge = || judge_stream(args, watcher(args)?, &*interrupt::listen()?);
+    judge().map_err(text::error)
 }
 
-fn judge_stream(args: &WatchArgs) -> anyhow::Result<i32> {
-    let mut watcher = watcher(args)?;
+fn judge_stream(
+    args: &WatchArgs,
+    mut watcher: Watcher,
+    interrupted: &AtomicBool,
+) -> anyhow::Result<Tally> {
     if watcher.watched() == Watched::Windows {
         output::note(
             "the latest 20,000 operations are judged together, and up to 100,000 at the end",
         );
     }
     let pause = if watcher.watched() == Watched::Registers { PAUSE_OF_REGISTERS } else { PAUSE };
-    let interrupted = interrupt::listen()?;
     let source = Source::new(&args.file, &args.reading)?.for_model(&args.model);
     let (sender, events) = sync_channel::<anyhow::Result<Event>>(EVENTS_MAX);
     let name = source.name();
     let order = source.order;
     let property = checker(&args.model, args.property.as_deref()).map(|info| info.property);
     let mut opening = Opening::new(name.clone(), property.unwrap_or(LINEARIZABLE), order);
-    let examine_and_tell = |opening: &mut Opening, found: &[Violation]| {
+    let mut tally = Tally::default();
+    let mut examine_and_tell = |opening: &mut Opening, found: &[Violation]| {
         if !found.is_empty() {
             opening.examine().with_context(|| name.clone())?;
         }
-        tell(args, found)
+        tell(args, found, &mut tally)
     };
     std::thread::Builder::new()
         .name("reader".to_owned())
@@ -132,7 +137,8 @@ fn judge_stream(args: &WatchArgs) -> anyhow::Result<i32> {
             }
         })
         .context("start a thread")?;
-    let (mut number, mut violations) = (0, 0);
+    let mut number = 0;
+    let mut violations = 0;
     let mut steps_back = StepsBack::default();
     let mut is_at_end = false;
     let mut due = Instant::now() + pause;
@@ -162,13 +168,15 @@ fn judge_stream(args: &WatchArgs) -> anyhow::Result<i32> {
         }
     }
     opening.examine().with_context(|| name.clone())?;
-    let (mut verdict, obstacles) = if is_at_end {
-        let budget = LastBudget(CheckBudget::start(LAST_TIME, LAST_BYTES), &interrupted);
+    // The signal may also have ended the writer, so that the stream is only a part of the history.
+    let is_whole = is_at_end && !interrupted.load(Ordering::Relaxed);
+    let (mut verdict, obstacles) = if is_whole {
+        let budget = LastBudget(CheckBudget::start(LAST_TIME, LAST_BYTES), interrupted);
         let ending = watcher.finish(&budget);
-        violations += tell(args, &ending.violations)?;
+        violations += tell(args, &ending.violations, &mut tally)?;
         (ending.verdict, ending.obstacles)
     } else {
-        violations += tell(args, &watcher.probe())?;
+        violations += tell(args, &watcher.probe(), &mut tally)?;
         let verdict = if violations > 0 { Verdict::Invalid } else { Verdict::Unknown };
         (verdict, vec!["interrupted before the stream ended".to_owned()])
     };
@@ -184,11 +192,8 @@ fn judge_stream(args: &WatchArgs) -> anyhow::Result<i32> {
         &name,
         &format!("{}, {}", counted(number, "event"), counted(violations, "violation")),
     );
-    Ok(match verdict {
-        Verdict::Invalid => exit_code::INVALID,
-        Verdict::Unknown => exit_code::UNKNOWN,
-        Verdict::Valid => exit_code::VALID,
-    })
+    tally.add(verdict.into());
+    Ok(tally)
 }
 
 fn watcher(args: &WatchArgs) -> anyhow::Result<Watcher> {
@@ -227,11 +232,11 @@ fn watcher(args: &WatchArgs) -> anyhow::Result<Watcher> {
 }
 
 /// Prints violations. Returns their number.
-fn tell(args: &WatchArgs, violations: &[Violation]) -> anyhow::Result<u64> {
+fn tell(args: &WatchArgs, violations: &[Violation], tally: &mut Tally) -> anyhow::Result<u64> {
     for Violation { key, index, time, explanation } in violations {
         if args.json {
             let line = Line { event: *index, time: *time, key: key.as_ref(), explanation };
-            output::result(&format!("{}\n", serde_json::to_string(&line)?));
+            stdout::print(&format!("{}\n", serde_json::to_string(&line)?), tally);
             continue;
         }
         let at =
@@ -243,7 +248,51 @@ fn tell(args: &WatchArgs, violations: &[Violation]) -> anyhow::Result<u64> {
         for (number, step) in (1..).zip(explanation) {
             text += &format!("  {number}. {}\n", shown::line(step));
         }
-        output::result(&text);
+        stdout::print(&text, tally);
     }
     Ok(violations.len() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::os::fd::AsRawFd;
+
+    use clap::Parser;
+    use report::exit_code::Exit;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        args: WatchArgs,
+    }
+
+    const HISTORY: &str = r#"{"process":0,"type":"invoke","f":"add","value":1}
+{"process":0,"type":"ok","f":"add","value":1}
+{"process":0,"type":"invoke","f":"read"}
+{"process":0,"type":"ok","f":"read","value":1}
+"#;
+
+    #[test]
+    fn a_stream_that_ends_with_the_signal_is_not_valid() {
+        let exit = |is_stopped| {
+            let (reader, mut writer) = std::io::pipe().unwrap();
+            let file = format!("/proc/self/fd/{}", reader.as_raw_fd());
+            let Cli { args } =
+                Cli::parse_from(["watch", &file, "--model=counter", "--format=jsonl"]);
+            let interrupted = &AtomicBool::new(false);
+            std::thread::scope(|scope| {
+                scope.spawn(move || {
+                    writer.write_all(HISTORY.as_bytes()).unwrap();
+                    // The signal and the end of the stream arrive in the same pause.
+                    std::thread::sleep(PAUSE * 3 / 2);
+                    interrupted.store(is_stopped, Ordering::Relaxed);
+                });
+                judge_stream(&args, watcher(&args).unwrap(), interrupted).unwrap().exit()
+            })
+        };
+        assert_eq!([false, true].map(exit), [Exit::Valid, Exit::Unknown]);
+    }
 }

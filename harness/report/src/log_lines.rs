@@ -1,0 +1,181 @@
+//! Reads logs line by line. The memory does not depend on the size of a log or of its lines.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
+use std::path::Path;
+
+/// Number of bytes that are kept of each end of a long line. Its start has the level, and a program
+/// that crashes in the middle of a line writes its message to the end.
+const KEPT: usize = 128 << 10;
+/// Stands for the middle of a long line.
+const GAP: &str = "…";
+/// Number of bytes that are read at once.
+const BLOCK: usize = 64 << 10;
+
+/// A line of a log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Line {
+    /// Position of its first byte in the file.
+    pub offset: u64,
+    /// Its text without the line break. A line of more than 256 KiB lacks its middle.
+    pub text: String,
+}
+
+/// The lines that a log has now; none if it cannot be opened. They end at an error.
+pub fn all(log: &Path) -> impl Iterator<Item = Line> + use<> {
+    Lines::open(log, None).into_iter().flatten()
+}
+
+/// Like [`all`], but only the last `count` lines. The file is searched from its end.
+pub fn last(log: &Path, count: usize) -> impl Iterator<Item = Line> + use<> {
+    Lines::open(log, Some(count)).into_iter().flatten()
+}
+
+struct Lines {
+    reader: BufReader<io::Take<File>>,
+    offset: u64,
+}
+
+impl Lines {
+    fn open(log: &Path, last: Option<usize>) -> io::Result<Lines> {
+        let mut file = File::open(log)?;
+        // A node may write faster than its log is read.
+        let length = file.metadata()?.len();
+        let offset = last.map_or(Ok(0), |count| start_of_last(&mut file, length, count))?;
+        file.seek(SeekFrom::Start(offset))?;
+        Ok(Lines { reader: BufReader::with_capacity(BLOCK, file.take(length - offset)), offset })
+    }
+
+    /// Appends at most [`KEPT`] bytes of the current line. Returns whether it goes on.
+    fn read_part(&mut self, bytes: &mut Vec<u8>) -> io::Result<bool> {
+        let length = self.reader.by_ref().take(KEPT as u64).read_until(b'\n', bytes)?;
+        self.offset += length as u64;
+        Ok(length == KEPT && !bytes.ends_with(b"\n"))
+    }
+
+    fn read_line(&mut self) -> io::Result<Option<Line>> {
+        let offset = self.offset;
+        let mut bytes = Vec::new();
+        let mut goes_on = true;
+        while goes_on {
+            goes_on = self.read_part(&mut bytes)?;
+            if bytes.len() > 2 * KEPT {
+                bytes.drain(KEPT..bytes.len() - KEPT);
+            }
+        }
+        if bytes.is_empty() {
+            return Ok(None);
+        }
+        if self.offset - offset > bytes.len() as u64 {
+            bytes.splice(KEPT..KEPT, GAP.bytes());
+        }
+        let text = bytes.strip_suffix(b"\r\n").or(bytes.strip_suffix(b"\n")).unwrap_or(&bytes);
+        Ok(Some(Line { offset, text: String::from_utf8_lossy(text).into_owned() }))
+    }
+}
+
+impl Iterator for Lines {
+    type Item = Line;
+
+    fn next(&mut self) -> Option<Line> {
+        self.read_line().ok().flatten()
+    }
+}
+
+/// The offset at which the last `count` lines of a file with this length begin.
+fn start_of_last(file: &mut (impl Read + Seek), length: u64, count: usize) -> io::Result<u64> {
+    if count == 0 {
+        return Ok(length);
+    }
+    let mut missing = count;
+    let mut buffer = vec![0; BLOCK];
+    // A line break in the last byte begins no line.
+    let mut end = length.saturating_sub(1);
+    while end > 0 {
+        let start = end.saturating_sub(BLOCK as u64);
+        let block = &mut buffer[..(end - start) as usize];
+        file.seek(SeekFrom::Start(start))?;
+        file.read_exact(block)?;
+        // `contains` is much faster than the loop.
+        if block.contains(&b'\n') {
+            for position in (0..block.len()).rev().filter(|&position| block[position] == b'\n') {
+                missing -= 1;
+                if missing == 0 {
+                    return Ok(start + position as u64 + 1);
+                }
+            }
+        }
+        end = start;
+    }
+    Ok(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn log(bytes: impl AsRef<[u8]>) -> tempfile::NamedTempFile {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, bytes).unwrap();
+        log
+    }
+
+    fn line(offset: usize, text: &str) -> Line {
+        Line { offset: offset as u64, text: text.to_owned() }
+    }
+
+    #[test]
+    fn offsets_count_the_bytes_of_the_file() {
+        let log = log(b"a\xff\r\n\n\xc3\xa9\nend");
+        let lines: Vec<Line> = all(log.path()).collect();
+        assert_eq!(lines, [line(0, "a\u{fffd}"), line(4, ""), line(5, "é"), line(8, "end")]);
+        assert_eq!(all(&log.path().join("missing")).count(), 0);
+    }
+
+    #[test]
+    fn a_long_line_keeps_both_ends() {
+        for length in [KEPT - 1, KEPT, 2 * KEPT - 1, 2 * KEPT, 3 * KEPT - 1, 3 * KEPT, 40 * KEPT] {
+            let long = format!("start{}end", "x".repeat(length - 8));
+            let lines: Vec<Line> = all(log(format!("{long}\nnext")).path()).collect();
+            let text = &lines[0].text;
+            assert!(text.starts_with("start") && text.ends_with("end"), "{length}");
+            assert!(text.len() <= 2 * KEPT + GAP.len(), "{length}");
+            assert_eq!(*text == long, length < 2 * KEPT, "{length}");
+            assert_eq!(text.contains(GAP), *text != long, "{length}");
+            assert_eq!(lines[1..], [line(length + 1, "next")]);
+            assert_eq!(all(log(long).path()).count(), 1, "{length}");
+        }
+    }
+
+    #[test]
+    fn the_last_lines_are_the_end_of_all() {
+        let long = "x".repeat(BLOCK - 1);
+        let blocks = format!("a\n{long}\n{long}x\n{long}\n");
+        for text in ["", "\n", "a", "a\n", "\n\na\n\n", "a\r\nb\nc", &blocks] {
+            let log = log(text);
+            let lines: Vec<Line> = all(log.path()).collect();
+            assert!(lines.iter().map(|line| &line.text).eq(text.lines()));
+            for count in 0..6 {
+                let found: Vec<Line> = last(log.path(), count).collect();
+                assert_eq!(found, lines[lines.len().saturating_sub(count)..]);
+            }
+        }
+    }
+
+    #[test]
+    fn the_search_for_the_last_lines_does_not_read_the_start() {
+        let length = 8 * BLOCK as u64;
+        let mut file = io::Cursor::new("a\n".repeat(4 * BLOCK));
+        assert_eq!(start_of_last(&mut file, length, 2).unwrap(), length - 4);
+        assert_eq!(file.position(), length - 1);
+    }
+
+    #[test]
+    fn a_log_that_grows_has_an_end() {
+        let log = log("a\n");
+        let lines = all(log.path());
+        std::fs::write(&log, "a\nb\n").unwrap();
+        assert_eq!(lines.count(), 1);
+    }
+}
