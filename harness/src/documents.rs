@@ -9,8 +9,8 @@ use report::{analysis, exit_code, fixtures};
 use workloads::registry::WORKLOADS;
 use workloads::workload::Expectation;
 
-use crate::cli::{Cli, RunArgs};
-use crate::run::options::RunOptions;
+use crate::run::RunSpec;
+use crate::run::prepare::resolved::ResolvedRun;
 use crate::scenario::Scenario;
 
 const FAULTS_PAGE: &str = include_str!("../../docs/faults.md");
@@ -32,9 +32,9 @@ fn codes(cell: &str) -> Vec<&str> {
     cell.split('`').skip(1).step_by(2).collect()
 }
 
-fn run_args(options: &str) -> RunArgs {
-    let arguments = ["harness"].into_iter().chain(options.split_whitespace());
-    Cli::try_parse_from(arguments).unwrap_or_else(|error| panic!("{options}: {error}")).run
+fn run_args(options: &str) -> RunSpec {
+    RunSpec::try_parse_from(options.split_whitespace())
+        .unwrap_or_else(|error| panic!("{options}: {error}"))
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn every_fault_has_a_row() {
 fn all_draws_as_many_faults_as_the_page_says() {
     let all = FAULTS.iter().filter(|kind| !kind.needs_adapter()).count();
     let drawn = |options: &str| {
-        let options = RunOptions::resolve(run_args(options)).expect("options of the page");
+        let options = ResolvedRun::resolve(run_args(options)).expect("options of the page");
         all - options.left_out().len()
     };
     let sentence = format!(
@@ -94,10 +94,10 @@ fn every_planted_bug_has_a_row_with_options_that_exist() {
     let (mut workloads, mut faults) = (BTreeSet::new(), BTreeSet::new());
     for options in rows.iter().filter_map(|row| row.get(2)).flat_map(|cell| codes(cell)) {
         let args = run_args(options);
-        workloads.insert(args.workload);
-        match args.scenario {
+        workloads.insert(args.workload.clone());
+        match &args.scenario {
             Some(path) => {
-                let scenario = Scenario::read(&path).expect("a scenario");
+                let scenario = Scenario::read(path).expect("a scenario");
                 faults.extend(scenario.kinds().into_iter().map(str::to_owned));
             }
             None => {
@@ -122,7 +122,7 @@ fn every_model_has_a_row_with_its_values() {
 
 #[test]
 fn options_have_the_defaults_of_the_page() {
-    let command = crate::invocation::command();
+    let command = crate::cli::command();
     for row in table(RUNS, "## Options") {
         let name = codes(row[0])[0];
         let is_it = |it: &&clap::Arg| it.get_long() == name.strip_prefix("--");

@@ -1,9 +1,11 @@
 //! Facts about the machine and this build, for `run.json`.
 
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use platform::own_process;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// The git commit of this build, such as `git 1a2b3c4`.
@@ -30,7 +32,7 @@ pub fn facts(folder: &Path) -> Value {
         "load_average": load.split(' ').next().unwrap_or_default(),
         "fsync_median_us": fsync_median_us(folder),
     });
-    crate::run::recorded_images::record_harness(&mut facts);
+    record_harness(&mut facts);
     facts
 }
 
@@ -49,4 +51,31 @@ fn fsync_median_us(folder: &Path) -> Option<u64> {
     std::fs::remove_file(&path).ok()?;
     times.sort_unstable();
     Some(times[ROUNDS / 2])
+}
+
+/// The variable with the name of the image in which the harness runs.
+pub(crate) const HARNESS_VARIABLE: &str = "BREAKWATER_HARNESS_IMAGE";
+/// The key of that image in the facts about the host.
+pub(crate) const HARNESS: &str = "harness_image";
+
+/// The container in which a harness ran.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct HarnessImage {
+    pub(crate) name: String,
+    pub(crate) program: PathBuf,
+    /// Such as `0:0`.
+    pub(crate) user: String,
+}
+
+/// The name of the image in which this harness runs, if it is known.
+pub(crate) fn own_image() -> Option<String> {
+    std::env::var(HARNESS_VARIABLE).ok().filter(|name| !name.is_empty())
+}
+
+/// Adds the image of this harness to the facts about the host, if it is known.
+fn record_harness(host: &mut Value) {
+    let Some(name) = own_image() else { return };
+    let user = format!("{}:{}", nix::unistd::geteuid(), nix::unistd::getegid());
+    let image = HarnessImage { name, program: own_process::own_binary(), user };
+    host[HARNESS] = serde_json::to_value(image).unwrap_or_default();
 }

@@ -23,19 +23,12 @@
 //! }
 //! ```
 //!
-//! With `default-features = false` the crate needs neither RocksDB nor a C++ compiler. A
-//! [`Registry`] adds clients, workloads and checkers in Rust. `docs/library.md` is the manual.
+//! With `default-features = false` the crate needs neither RocksDB nor a C++ compiler. [`HuntSpec`],
+//! [`ShrinkSpec`] and [`WhySpec`] search and explain in the same way, and a [`Registry`] adds clients,
+//! workloads and checkers in Rust. `docs/library.md` is the manual, and `docs/stability.md` names the
+//! interfaces to take.
 //!
-//! # Structure
-//!
-//! ```text
-//! main ── launch ── cli ─┬─> run        one run: nodes, schedule, history, verdict
-//!                        ├─> commands   all other subcommands
-//!                        └─> worlds     the store's replicas, simulated and under a model checker
-//!
-//! harness ─┬─> nemesis ──> systems ──> platform ─┬─> record    crates, each in a folder beside `src`
-//!          └─> check ────> report ───────────────┘
-//! ```
+//! `ARCHITECTURE.md` draws the layers of this crate, and `layers.rs` keeps imports from pointing upwards.
 //!
 //! Invariants: the harness knows a system only by its processes and its wire protocol. The `server`
 //! crate is used in three places only: the hidden command `node`, `exec RUN -- server ...`, and the
@@ -43,28 +36,57 @@
 //! is judged.
 
 mod bundled;
+mod campaign;
+#[doc(hidden)]
 pub mod cli;
-pub mod commands;
+mod comparison;
+mod compat;
 #[cfg(all(test, feature = "store"))]
 mod documents;
-mod help;
+mod explain;
+#[doc(hidden)]
 pub mod host;
-mod invocation;
-pub mod launch;
+#[cfg(test)]
+mod layers;
 pub mod library;
 #[cfg(feature = "store")]
 mod planted;
-mod released;
+#[doc(hidden)]
 pub mod run;
 pub mod scenario;
-mod sealed_world;
+mod search;
+mod subcommands;
+mod suites;
+#[doc(hidden)]
 pub mod usage;
 
+pub use ::record::NodeId;
 #[cfg(feature = "simulation")]
-pub use ::simulation::{self, model_check, worlds};
-pub use launch::main;
-pub use library::{Registry, main_with};
 #[doc(hidden)]
-pub use released::*;
-pub use run::{Finished, RunSpec};
-pub use {systems, workloads};
+pub use ::simulation::{self, model_check, worlds};
+pub use {::report, systems, workloads};
+
+pub use self::cli::main;
+#[doc(hidden)]
+pub use self::compat::root::*;
+pub use self::explain::shrink::{ShrinkSpec, Shrunk};
+pub use self::explain::why::{Explained, WhySpec};
+pub use self::library::{NoVerdict, Registry, main_with};
+#[doc(inline)]
+pub use self::run::{Finished, RunSpec};
+pub use self::search::{Found, HuntSpec, Hunted};
+#[doc(inline)]
+pub use self::usage::BadUsage;
+
+/// The types of the options in specifications.
+pub mod spec {
+    pub use ::nemesis::plan::Program as FaultOrder;
+    pub use ::platform::disk::DiskModel;
+    pub use ::platform::{FabricChoice, PlatformChoice};
+    pub use ::systems::setup::SetupSpec;
+    pub use ::systems::{FsyncMode, ReadMode, StorageMode};
+
+    pub use crate::explain::rerun::RerunOptions;
+    pub use crate::run::spec::{Ending, FinalReads, World};
+    pub use crate::scenario::Step;
+}

@@ -1,4 +1,4 @@
-//! Runs from a test or another program, and their own clients, workloads and checkers.
+//! Runs, searches and explanations from a test or another program, and their own clients, workloads and checkers.
 //!
 //! Only a process with one thread can enter a user namespace, and a test has several. So a run is a
 //! child process of the same program, which [`embed!`](crate::embed) turns into the harness before
@@ -11,18 +11,28 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, signal};
 use platform::own_process::own_binary;
+use report::exit_code::{Exit, Tally};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use systems::protocol::Protocol;
 use systems::{System, SystemOptions};
 use workloads::checker::CheckerInfo;
 use workloads::workload::{Interface, Workload};
 
-use crate::launch::guarded;
-use crate::run::command_line::{self, EMBEDDED};
-use crate::run::{Finished, RunSpec, exit_code_of, start};
-use crate::usage::BadUsage;
+use crate::campaign::child_runs::ChildRuns;
+use crate::cli::{guarded, unreadable_run};
+use crate::explain::Progress;
+use crate::explain::shrink::{ShrinkSpec, Shrunk, shrink};
+use crate::explain::why::{Explained, WhySpec, why};
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::command_line::{self, EMBEDDED};
+use crate::run::process::start;
+use crate::run::{Finished, RunSpec, tally_of};
+use crate::search::{self, HuntSpec, Hunted};
+use crate::usage::{BadUsage, bad_usage};
 
-/// The variable with the specification of a child process, as JSON.
-const SPEC: &str = "BREAKWATER_SPEC";
+/// The variable with the task of a child process, as JSON.
+const TASK: &str = "BREAKWATER_TASK";
 
 /// Whether this program has [`embed!`](crate::embed).
 static CAN_RUN: AtomicBool = AtomicBool::new(false);
@@ -92,7 +102,7 @@ impl Registry {
 pub fn main_with(registry: Registry) -> i32 {
     guarded(|| {
         registry.install()?;
-        Ok(crate::main())
+        Ok(crate::cli::main())
     })
 }
 
@@ -126,36 +136,57 @@ pub fn before_main(registry: fn() -> Registry) {
     }
     command_line::IS_EMBEDDED.store(true, Ordering::Relaxed);
     record::program::set_command(command_line::program());
-    let spec = std::env::var(SPEC);
+    let task = std::env::var(TASK);
     // SAFETY: the process has one thread, and no handler is installed.
     unsafe {
         // A node or a client may be this same program, and must reach its `main`.
         std::env::remove_var(EMBEDDED);
-        std::env::remove_var(SPEC);
+        std::env::remove_var(TASK);
         // Rust's runtime does this before `main`.
         let _ = signal(Signal::SIGPIPE, SigHandler::SigIgn);
     }
-    std::process::exit(match spec {
-        Ok(spec) => guarded(|| run_for_parent(registry(), &spec)),
+    std::process::exit(match task {
+        Ok(task) => guarded(|| work_for_parent(registry(), &task)),
         Err(_) => main_with(registry()),
     });
 }
 
-/// Makes the run of [`RunSpec::run`], and prints its [`Finished`] as JSON.
-fn run_for_parent(registry: Registry, spec: &str) -> anyhow::Result<i32> {
-    registry.install()?;
-    let RunSpec { args, extras } = serde_json::from_str::<RunSpec>(spec)
-        .map_err(|error| BadUsage(error.to_string()))?
-        .with(|args| {
-            args.quiet = true;
-            args.json = false;
-        });
-    let finished = start::run(extras.resolve(args)?, &extras)?;
-    platform::output::result(&format!("\n{}\n", serde_json::to_string(&finished)?));
-    Ok(exit_code_of(finished))
+/// The work of a child process.
+#[derive(Serialize, Deserialize)]
+enum Task {
+    Run(Box<RunSpec>),
+    Hunt(HuntSpec),
+    Shrink(ShrinkSpec),
+    Why(WhySpec),
 }
 
-/// A run that has no verdict.
+/// Does the task, and prints its result as JSON.
+fn work_for_parent(registry: Registry, task: &str) -> anyhow::Result<i32> {
+    fn answer(result: &impl Serialize, tally: &Tally) -> anyhow::Result<i32> {
+        platform::output::result(&format!("\n{}\n", serde_json::to_string(result)?));
+        Ok(tally.exit_code())
+    }
+    registry.install()?;
+    match serde_json::from_str(task).map_err(bad_usage)? {
+        Task::Run(spec) => {
+            let finished = start::run(ResolvedRun::resolve_own(spec.quiet(true).json(false))?)?;
+            answer(&finished, &tally_of(finished.as_ref()))
+        }
+        Task::Hunt(spec) => search::hunt(&spec).and_then(|hunted| answer(&hunted, &hunted.tally)),
+        Task::Shrink(spec) => {
+            let shrunk =
+                shrink(&ChildRuns::prepare()?, &spec, Progress::Silent).map_err(unreadable_run)?;
+            answer(&shrunk, &shrunk.tally)
+        }
+        Task::Why(spec) => {
+            let explained =
+                why(&ChildRuns::prepare()?, &spec, Progress::Silent).map_err(unreadable_run)?;
+            answer(&explained, &explained.tally)
+        }
+    }
+}
+
+/// A run, a search or an explanation that has no result.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NoVerdict {
@@ -180,21 +211,15 @@ pub enum NoVerdict {
     },
 }
 
-impl RunSpec {
-    /// Makes the run in a child process, and waits for its results. Any thread may call this, and
-    /// several at the same time. A violation is a result, not an error.
-    pub fn run(&self) -> Result<Finished, NoVerdict> {
+impl Task {
+    /// Does it in a child process with these arguments, and waits for its result.
+    fn perform<T: DeserializeOwned>(&self, arguments: &[String]) -> Result<T, NoVerdict> {
         if !CAN_RUN.load(Ordering::Relaxed) {
             return Err(NoVerdict::NotEmbedded);
         }
-        if self.args.runs != 1 || self.args.hold {
-            let reason = "a specification makes one run, without `runs` and `hold`".to_owned();
-            return Err(BadUsage(reason).into());
-        }
         let mut command = Command::new(own_binary());
-        // The arguments make the command that repeats the run.
-        command.args(self.arguments()?).stdin(Stdio::null());
-        command.env(SPEC, serde_json::to_string(self).map_err(std::io::Error::from)?);
+        command.args(arguments).stdin(Stdio::null());
+        command.env(TASK, serde_json::to_string(self).map_err(std::io::Error::from)?);
         command.env(EMBEDDED, "1");
         // SAFETY: prctl is async-signal-safe.
         unsafe {
@@ -205,9 +230,43 @@ impl RunSpec {
         let stdout = String::from_utf8_lossy(&output.stdout);
         serde_json::from_str(stdout.lines().next_back().unwrap_or_default()).map_err(|_| {
             NoVerdict::Ended {
-                exit_code: output.status.code().unwrap_or(report::exit_code::HARNESS_FAILURE),
+                exit_code: output.status.code().unwrap_or(Exit::HarnessFailure.code()),
                 messages: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             }
         })
+    }
+}
+
+impl RunSpec {
+    /// Makes the run in a child process, and waits for its results. Any thread may call this, and
+    /// several at the same time. A violation is a result, not an error.
+    pub fn run(&self) -> Result<Finished, NoVerdict> {
+        if self.runs != 1 || self.hold {
+            let reason = "a specification makes one run, without `runs` and `hold`".to_owned();
+            return Err(BadUsage(reason).into());
+        }
+        // The arguments make the command that repeats the run.
+        Task::Run(Box::new(self.clone())).perform(&self.arguments()?)
+    }
+}
+
+impl HuntSpec {
+    /// Searches in a child process until the budget is used up. Findings are a result, not an error.
+    pub fn run(&self) -> Result<Hunted, NoVerdict> {
+        Task::Hunt(self.clone()).perform(&[])
+    }
+}
+
+impl ShrinkSpec {
+    /// Shrinks the run in a child process.
+    pub fn run(&self) -> Result<Shrunk, NoVerdict> {
+        Task::Shrink(self.clone()).perform(&[])
+    }
+}
+
+impl WhySpec {
+    /// Finds the moment in a child process.
+    pub fn run(&self) -> Result<Explained, NoVerdict> {
+        Task::Why(self.clone()).perform(&[])
     }
 }

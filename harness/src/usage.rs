@@ -9,3 +9,22 @@ pub fn check_bug(bug: Option<&str>) -> Result<(), BadUsage> {
     #[cfg(not(feature = "simulation"))]
     bug.map_or(Ok(()), |name| Err(check::usage::no_planted_bugs(name)))
 }
+
+/// The options of a subcommand as they are with only its required arguments.
+pub(crate) fn with_defaults<Options: clap::Args>(required: &[&str]) -> Options {
+    let command = Options::augment_args(clap::Command::new("defaults").no_binary_name(true));
+    let matches = command.try_get_matches_from(required);
+    matches
+        .and_then(|matches| Options::from_arg_matches(&matches))
+        .expect("all other options have defaults")
+}
+
+/// The same message as bad usage, for a command all of whose errors are about its input.
+pub(crate) fn bad_usage(error: impl Into<anyhow::Error>) -> anyhow::Error {
+    BadUsage(platform::output::chain(error.into().as_ref())).into()
+}
+
+/// A time of a run. Reports show one as `3.204 s`.
+pub(crate) fn moment(text: &str) -> Result<std::time::Duration, String> {
+    duration(&text.replace(' ', ""))
+}

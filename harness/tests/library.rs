@@ -7,16 +7,15 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use harness::cli::World;
-use harness::library::NoVerdict;
-use harness::platform::NodeId;
+use harness::spec::{Step, World};
+
 use harness::systems::{BoxFuture, Client, Completion, NodeStatus, Nodes, System};
 use harness::workloads::checker::{Check, CheckerInfo, Verdict};
 use harness::workloads::generator::Invocation;
 use harness::workloads::generator::weighted::{Argument, WeightedGenerator, WeightedOperation};
 use harness::workloads::history::{Operation, Outcome};
 use harness::workloads::workload::{Expectation, Interface, Workload};
-use harness::{Finished, Registry, RunSpec};
+use harness::{Finished, HuntSpec, NoVerdict, NodeId, Registry, RunSpec, ShrinkSpec, WhySpec};
 use test_runner::Requirement::{Python, SealedWorld};
 use test_runner::Test;
 use tokio::io::AsyncReadExt;
@@ -36,6 +35,11 @@ fn main() {
         Test::new("a_sealed_violation_is_a_result", &[Python, SealedWorld], || {
             a_violation_is_a_result(World::Sealed);
         }),
+        Test::new(
+            "a_search_and_its_explanations_are_values",
+            &[Python, SealedWorld],
+            a_search_and_its_explanations_are_values,
+        ),
         Test::new("a_refused_run_is_an_error_with_its_message", &[], a_refused_run_is_an_error),
     ];
     test_runner::main(tests, 2)
@@ -153,7 +157,7 @@ fn run(
         .time_limit(Duration::from_secs(8), Duration::from_secs(3))
         .seed(1)
         .out(folder.path().join("results"))
-        .with(|args| args.rate = 30.0);
+        .rate(30.0);
     let spec = change(spec);
     // A function with `#[test]` has a thread of its own too.
     std::thread::spawn(move || spec.run()).join().unwrap()
@@ -169,14 +173,61 @@ fn a_correct_server_is_valid() {
 
 fn a_violation_is_a_result(world: World) {
     let folder = tempfile::tempdir().unwrap();
-    let forgets =
-        |spec: RunSpec| spec.settings("counter=forgotten").with(|args| args.world = world);
+    let forgets = |spec: RunSpec| spec.settings("counter=forgotten").world(world);
     let finished = run(&folder, forgets).unwrap();
     assert_eq!(finished.results.verdict, Verdict::Invalid);
     assert!(finished.results.checks[0].summary.ends_with("was taken twice"));
     assert!(
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| finished.assert_valid())).is_err()
     );
+}
+
+fn a_search_and_its_explanations_are_values() {
+    let folder = tempfile::tempdir().unwrap();
+    let description = folder.path().join("tickets.toml");
+    let choices =
+        "hunt.options = { workload = ['tickets'], faults = ['kill'], nodes = [1], rate = [10] }";
+    std::fs::write(&description, format!("{choices}\n{DESCRIPTION}")).unwrap();
+    let mut search = HuntSpec::new(description);
+    search.settings = Some("counter=forgotten".to_owned());
+    search.world = Some(World::Sealed);
+    search.findings = Some(1);
+    search.explain_budget = Some(Duration::ZERO);
+    search.out = folder.path().join("results");
+    let hunted = search.run().unwrap();
+    assert_eq!((hunted.exit_code, hunted.findings.len()), (1, 1), "{}", hunted.summary);
+    assert!(
+        hunted.findings[0].summary.ends_with("was taken twice")
+            && hunted.findings[0].page.is_file()
+    );
+    assert!(std::panic::catch_unwind(|| hunted.assert_valid()).is_err());
+
+    let step = |text: &str| text.parse::<Step>().unwrap();
+    let steps = vec![step("500ms for 200ms: pause one"), step("1s for 200ms: kill one")];
+    let short = |spec: RunSpec| {
+        spec.settings("counter=forgotten").world(World::Sealed).duration(Duration::from_secs(2))
+    };
+    let finished = run(&folder, |spec| short(spec).faults("none").steps(steps)).unwrap();
+    let mut shrinking = ShrinkSpec::new(&finished.folder);
+    shrinking.tries = 1;
+    shrinking.runs = 1;
+    let shrunk = shrinking.run().unwrap();
+    assert_eq!((shrunk.exit_code, shrunk.failed), (0, 1), "{}", shrunk.summary);
+    assert_eq!(harness::scenario::Scenario::read(&shrunk.scenario).unwrap().kinds(), ["kill"]);
+
+    let mut why = WhySpec::new(shrunk.run.unwrap());
+    why.futures = 1;
+    let explained = why.run().unwrap();
+    let certain = explained.certain.unwrap_or_else(|| panic!("{}", explained.summary));
+    assert_eq!(
+        (explained.exit_code, (certain.as_millis() + 50) / 100),
+        (0, 10),
+        "{}",
+        explained.summary
+    );
+
+    let refused = ShrinkSpec::new(folder.path()).run().unwrap_err();
+    assert!(matches!(refused, NoVerdict::Ended { exit_code: 254, .. }), "{refused}");
 }
 
 fn a_refused_run_is_an_error() {

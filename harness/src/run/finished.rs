@@ -2,14 +2,15 @@
 
 use std::path::PathBuf;
 
+use report::exit_code::{self, Tally};
 use report::results::Results;
-use report::{exit_code, recorded_run, terminal};
+use report::{recorded_run, terminal};
 
 /// A run that has a verdict.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct Finished {
-    /// The exit code of the command line: that of the results, unless the report could not be written.
+    /// The exit code of the command line.
     pub exit_code: i32,
     /// The verdict, the checks and the numbers, as in `results.json`.
     pub results: Results,
@@ -40,7 +41,9 @@ impl Finished {
     }
 }
 
-/// The exit code of a run that may have been stopped before it recorded anything.
-pub(crate) fn exit_code_of(finished: Option<Finished>) -> i32 {
-    finished.map_or(exit_code::UNKNOWN, |finished| finished.exit_code)
+/// The tally of a run that may have been stopped before it recorded anything.
+pub(crate) fn tally_of(finished: Option<&Finished>) -> Tally {
+    let mut tally = Tally::planned(1);
+    tally.extend(finished.map(|finished| finished.results.exit()));
+    tally
 }

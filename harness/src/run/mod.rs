@@ -9,52 +9,23 @@
 //! After phase 1 every recorded history is judged and reported, whatever fails.
 //!
 //! ```text
-//! scheduler ──> runner ── workers ────> recorder ──> history.jsonl
-//!                 │                        │
-//!                 └── nemesis_thread       └──> crate `check` ──> crate `report`
+//! spec ──> prepare ──> process ──> nodes ──> phases ─┬─ load ──> history.jsonl ──> crate `check`
+//!                         └─> sealed_world           └─ watchers, logs             └─> crate `report`
 //! ```
+//!
+//! `records` has the folders of runs. Nothing here knows of several runs: that is `campaign`.
 
-pub mod args;
-pub(crate) mod child_runs;
-pub mod cluster;
-pub mod command_line;
-mod each_leader;
-mod excuses;
-pub(crate) mod extras;
-mod fatal_lines;
-pub mod find_runs;
 mod finished;
-mod first_change;
-mod following;
-pub mod live_run;
-mod log_watch;
-pub mod memory_watch;
-pub(crate) mod node_logs;
-pub mod options;
-pub(crate) mod outcome;
-pub(crate) mod pool;
-pub mod progress;
-mod proof_of_service;
-pub(crate) mod read_only;
-pub(crate) mod recorded_images;
-pub mod recorder;
-mod recording;
-mod recovery;
-mod replica_watch;
-pub(crate) mod replicas;
-pub mod role_watch;
-pub mod run_folder;
-pub mod run_series;
-pub mod runner;
-pub mod scheduler;
-mod spec;
-pub(crate) mod start;
-pub mod stop;
-mod store_program;
-pub(crate) mod subject;
-mod untested_faults;
-mod upgrade;
-pub(crate) mod warnings;
+pub(crate) mod load;
+pub(crate) mod logs;
+pub(crate) mod nodes;
+pub(crate) mod phases;
+pub(crate) mod prepare;
+pub(crate) mod process;
+pub(crate) mod records;
+pub(crate) mod sealed_world;
+pub(crate) mod spec;
+pub(crate) mod watchers;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -63,32 +34,38 @@ use std::time::Duration;
 use check::budget::CheckBudget;
 use check::promise;
 use nemesis::fault::Requirement;
-use platform::disk::{DiskModel, Disks};
+use platform::disk::Disks;
 use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use record::program;
+use report::exit_code::{Exit, Tally};
 use report::files::{self, WriteError};
 use report::results::{DESCRIPTION, FORMAT, Results, RunInfo};
-use report::{analysis, exit_code, recorded_run, terminal};
+use report::{analysis, recorded_run, terminal};
 use systems::seed::stream;
 use systems::setup::processes;
 use systems::{System, SystemOptions};
 use workloads::checker::Check;
 
-use self::args::World;
-use self::cluster::{Cluster, ClusterError};
-use self::extras::RunExtras;
+use self::nodes::cluster::{Cluster, ClusterError};
+pub(crate) use self::spec::World;
+
 pub use self::finished::Finished;
-pub(crate) use self::finished::exit_code_of;
-use self::live_run::LiveRun;
-use self::options::RunOptions;
-use self::progress::ProgressPrinter;
-pub(crate) use self::recording::Recorded;
-use self::recording::{Setting, record};
-use self::run_folder::{RunFolder, RunFolderError};
-use self::runner::RunnerError;
+pub(crate) use self::finished::tally_of;
+use self::load::progress::ProgressPrinter;
+use self::load::runner::RunnerError;
+pub(crate) use self::phases::recording::Recorded;
+use self::phases::recording::{Setting, record};
+use self::prepare::resolved::ResolvedRun;
+use self::prepare::{upgrade, warnings};
+
+use self::process::stop::Stop;
+use self::records::live_run::LiveRun;
+use self::records::recorded_images;
+use self::records::run_folder::{RunFolder, RunFolderError};
 pub use self::spec::RunSpec;
-use self::stop::Stop;
+#[doc(hidden)]
+pub use crate::compat::run::*;
 use crate::scenario::{self, Scenario};
 
 /// The platform of a run, and the reason for the choice.
@@ -124,27 +101,22 @@ pub enum RunError {
 /// Time for removing the data of a run from a cluster that the harness does not run.
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Makes one run. Returns the exit code.
-pub async fn run(options: RunOptions, chosen: ChosenPlatform) -> Result<i32, RunError> {
-    run_with(options, &RunExtras::default(), chosen).await.map(exit_code_of)
-}
+/// Makes one run in the real world; none if it was stopped before its nodes served.
+pub(crate) async fn make(
+    options: ResolvedRun,
 
-pub(crate) async fn run_with(
-    options: RunOptions,
-    extras: &RunExtras,
     chosen: ChosenPlatform,
 ) -> Result<Option<Finished>, RunError> {
     let stop = Stop::listen()?;
-    let (run_folder, info) = begin(&options, extras, &chosen.why, chosen.platform.notes())?;
-    let progress = ProgressPrinter::new(options.is_silent(), options.args.time_limit);
+    let (run_folder, info) = begin(&options, &chosen.why, chosen.platform.notes())?;
+    let progress = ProgressPrinter::new(options.is_silent(), options.spec.time_limit);
     progress.header(&info);
-    let Some((recorded, cluster)) =
-        operate(&options, extras, &chosen, &run_folder, progress, stop).await?
+    let Some((recorded, cluster)) = operate(&options, &chosen, &run_folder, progress, stop).await?
     else {
         return Ok(None);
     };
     let finished = conclude(&options, &info, recorded, &run_folder).await;
-    if finished.exit_code == exit_code::VALID && !options.args.keep_data {
+    if finished.results.exit() == Exit::Valid && !options.spec.keep_data {
         cluster.remove_data();
     }
     Ok(Some(finished))
@@ -152,55 +124,54 @@ pub(crate) async fn run_with(
 
 /// Phase 1 without the nodes: creates the folder of the run, and describes the run in it.
 pub(crate) fn begin(
-    options: &RunOptions,
-    extras: &RunExtras,
+    options: &ResolvedRun,
+
     platform: &str,
     platform_notes: Vec<String>,
 ) -> Result<(RunFolder, RunInfo), RunError> {
-    let args = &options.args;
+    let spec = &options.spec;
     let started = jiff::Timestamp::now();
     let group = format!("{}-{}", options.workload.name, options.fault_names());
     let time = started.strftime("%Y%m%dT%H%M%SZ").to_string();
-    let run_folder = RunFolder::create(&args.out, &group, &time, options.seed)?;
+    let run_folder = RunFolder::create(&spec.out, &group, &time, options.seed)?;
     if let Err(error) = files::link_latest(run_folder.root(), &run_folder.path()) {
         // Only `exec` and `check` on the current run need the record.
         tracing::warn!("{}", output::chain(&error));
     }
     let mut info = run_info(options, platform, platform_notes, &run_folder, started);
     if options.needs(Requirement::Disk) {
-        info.options[extras::DISK_MODEL] = DiskModel::default().to_string().into();
+        info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
     }
-    extras.add_to(&mut info.options);
     files::write_run(&run_folder.path(), &info)?;
     report::own_workload::keep(&run_folder.path(), options.workload)?;
     let kept = scenario::of_run(&info.options, options.seed);
-    let about = match args.world {
+    let about = match spec.world {
         World::Real => format!("The faults of {}.", info.run),
         // The harness inside reads the file, so the name of the run would be an input of the world.
         World::Sealed => "The faults of a run in a sealed world.".to_owned(),
     };
     Scenario::new(about, kept, scenario::steps(&options.plan))
-        .write(&run_folder.file("scenario.toml"))?;
+        .write(&run_folder.file(scenario::FILE))?;
     Ok((run_folder, info))
 }
 
 /// The system of a run, and its cluster, which is not started yet.
 pub(crate) fn assemble(
-    options: &RunOptions,
-    extras: &RunExtras,
+    options: &ResolvedRun,
+
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
 ) -> std::io::Result<(Arc<dyn System>, Arc<Cluster>)> {
-    let args = &options.args;
+    let spec = &options.spec;
     let system: Arc<dyn System> = Arc::from((options.system.build)(SystemOptions {
         cluster: run_folder.name().to_owned(),
-        storage: args.storage,
-        fsync: args.fsync,
-        read_mode: args.read_mode,
-        shards: args.shards,
-        snapshot_entries: args.snapshot_entries,
+        storage: spec.storage,
+        fsync: spec.fsync,
+        read_mode: spec.read_mode,
+        shards: spec.shards,
+        snapshot_entries: spec.snapshot_entries,
         setup: options.setup.clone(),
-        bug: args.bug.clone(),
+        bug: spec.bug.clone(),
         workload: options.workload.name,
         settings: options.settings.clone(),
         adapter: options.adapter.clone(),
@@ -210,20 +181,20 @@ pub(crate) fn assemble(
     let cluster = Cluster::new(
         chosen.platform.clone(),
         system.clone(),
-        args.nodes,
+        spec.nodes,
         run_folder.file("nodes"),
         tokio::runtime::Handle::current(),
     );
-    let disks = if extras.has_disks(options) {
+    let disks = if options.has_disks() {
         disks(chosen, cluster.nodes(), &run_folder.file("nodes"))
     } else {
         Disks::none("this run has no disks that can fail")
     };
-    disks.set_model(extras.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
+    disks.set_model(spec.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
     let cluster = cluster.with_positions_of(system.clone());
     let programs =
-        upgrade::programs(args, &options.description()).map_err(std::io::Error::other)?;
+        upgrade::programs(spec, &options.description()).map_err(std::io::Error::other)?;
     let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));
     Ok((system, cluster))
 }
@@ -231,15 +202,15 @@ pub(crate) fn assemble(
 /// Starts the nodes, and makes phases 2 to 4. Returns the recorded data, which are also in the
 /// folder of the run; none if the run was stopped before the nodes served.
 pub(crate) async fn operate(
-    options: &RunOptions,
-    extras: &RunExtras,
+    options: &ResolvedRun,
+
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
     progress: ProgressPrinter,
     mut stop: Stop,
 ) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
-    let args = &options.args;
-    let (system, cluster) = assemble(options, extras, chosen, run_folder)?;
+    let spec = &options.spec;
+    let (system, cluster) = assemble(options, chosen, run_folder)?;
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.wait() => {
@@ -255,9 +226,9 @@ pub(crate) async fn operate(
         return Err(error.into());
     }
     let live_run = announce(chosen, run_folder, &cluster)?;
-    let setting = Setting { options, extras, chosen, run_folder };
+    let setting = Setting { options, chosen, run_folder };
     let recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
-    if args.hold && recorded.is_ok() && !stop.requested() {
+    if spec.hold && recorded.is_ok() && !stop.requested() {
         output::note(&format!(
             "the nodes are kept until Ctrl-C; such as: {} exec {} -- server ctl status",
             program::command(),
@@ -284,12 +255,12 @@ pub(crate) async fn operate(
 
 /// Phase 5: judges the recorded data, and writes and prints the report.
 pub(crate) async fn conclude(
-    options: &RunOptions,
+    options: &ResolvedRun,
     info: &RunInfo,
     mut recorded: Recorded,
     run_folder: &RunFolder,
 ) -> Finished {
-    let results = judge(options, info, &mut recorded, &run_folder.path()).await;
+    let mut results = judge(options, info, &mut recorded, &run_folder.path()).await;
     let written = files::write_results(
         &run_folder.path(),
         info,
@@ -298,19 +269,18 @@ pub(crate) async fn conclude(
         &recorded.events,
         &recorded.faults,
     );
+    if let Err(error) = written {
+        let reason = output::chain(&error);
+        output::note(&format!("error: {reason}"));
+        recorded.facts.harness_failures.push(reason);
+        results.exit_code = Tally::from_iter([results.exit(), Exit::HarnessFailure]).exit_code();
+    }
     print_results(options, info, &recorded, &results, run_folder);
-    let exit_code = match written {
-        Ok(_) => results.exit_code,
-        Err(error) => {
-            output::note(&format!("error: {}", output::chain(&error)));
-            exit_code::worst([results.exit_code, exit_code::HARNESS_FAILURE])
-        }
-    };
-    Finished { exit_code, results, folder: run_folder.path() }
+    Finished { exit_code: results.exit_code, results, folder: run_folder.path() }
 }
 
 /// Removes the data of the run from a cluster that the harness does not run.
-pub(crate) async fn release(options: &RunOptions, system: &Arc<dyn System>, cluster: &Cluster) {
+pub(crate) async fn release(options: &ResolvedRun, system: &Arc<dyn System>, cluster: &Cluster) {
     if options.adapter.as_ref().is_none_or(|adapter| adapter.external.is_none()) {
         return;
     }
@@ -355,14 +325,14 @@ fn announce(
 
 /// Phase 5.
 async fn judge(
-    options: &RunOptions,
+    options: &ResolvedRun,
     info: &RunInfo,
     recorded: &mut Recorded,
     folder: &Path,
 ) -> Results {
     let budget =
-        CheckBudget::start(options.args.check_time_budget, options.args.check_memory_budget);
-    let (workload, promise) = (options.workload, options.promise);
+        CheckBudget::start(options.spec.check_time_budget, options.spec.check_memory_budget);
+    let ResolvedRun { workload, promise, .. } = *options;
     let events = recorded.events.clone();
     let judged =
         tokio::task::spawn_blocking(move || promise::checks(workload, promise, &events, &budget));
@@ -376,16 +346,16 @@ async fn judge(
 }
 
 fn print_results(
-    options: &RunOptions,
+    options: &ResolvedRun,
     info: &RunInfo,
     Recorded { facts, faults, .. }: &Recorded,
     results: &Results,
     run_folder: &RunFolder,
 ) {
-    if options.args.json {
+    if options.spec.json {
         let text = serde_json::to_string_pretty(results).unwrap_or_default();
         output::result(&format!("{text}\n"));
-    } else if !options.args.quiet {
+    } else if !options.spec.quiet {
         let colour = terminal::Colour::for_stream(&std::io::stdout());
         let path = relative(run_folder.file("report.html"));
         let summary = terminal::summary_with_faults(info, facts, results, faults, &path, colour);
@@ -400,15 +370,15 @@ fn relative(path: PathBuf) -> String {
 }
 
 fn run_info(
-    options: &RunOptions,
+    options: &ResolvedRun,
     platform: &str,
     mut platform_notes: Vec<String>,
     run_folder: &RunFolder,
     started: jiff::Timestamp,
 ) -> RunInfo {
-    let args = &options.args;
+    let spec = &options.spec;
     let description = options.description();
-    let mut recorded = serde_json::to_value(args).unwrap_or_default();
+    let mut recorded = spec.recorded();
     recorded[DESCRIPTION] = serde_json::json!({
         "name": description.name(),
         "version": description.version().unwrap_or_default(),
@@ -418,20 +388,26 @@ fn run_info(
     RunInfo {
         format: FORMAT,
         run: run_folder.name().to_owned(),
-        world: args.world.to_string(),
+        world: spec.world.to_string(),
         started: started.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
         workload: options.workload.name.to_owned(),
         faults: options.promised_faults(),
         system: options.system.name.to_owned(),
-        nodes: args.nodes,
+        nodes: spec.nodes,
         seed: options.seed,
-        command: command_line::command(options.seed),
+        command: process::command_line::command(options.seed),
         platform: platform.to_owned(),
         platform_notes,
         setup: options.setup.as_ref().map(ToString::to_string),
-        bug: args.bug.clone(),
+        bug: spec.bug.clone(),
         options: recorded,
         version: crate::host::version(),
         host: crate::host::facts(&run_folder.path()),
     }
+}
+
+/// A random seed that is short enough to type.
+pub(crate) fn random_seed() -> u64 {
+    use std::hash::{BuildHasher, RandomState};
+    RandomState::new().hash_one(0) % 1_000_000_000
 }

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use record::FaultRecord;
 use report::files::{self, WriteError};
 use serde::{Deserialize, Serialize};
 
@@ -83,16 +82,6 @@ impl Scenario {
         Scenario { format: FORMAT, about, options, steps }
     }
 
-    /// The time at which the step at this position began in a run of this scenario; none unless it is
-    /// a step at an event that came.
-    pub(crate) fn struck_at(&self, position: usize, faults: &[FaultRecord]) -> Option<u64> {
-        let at_events = |steps: &[Step]| steps.iter().filter(|step| step.is_at_event()).count();
-        // Their records follow those of the other steps, in the same order.
-        let index = self.steps.len() - at_events(&self.steps[position..]);
-        let record = faults.iter().find(|fault| fault.index == index as u64);
-        record.filter(|_| self.steps[position].is_at_event())?.installed_time
-    }
-
     /// Reads a file, or a built-in scenario.
     pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
         let text = match (std::fs::read_to_string(path), bundled::scenario(path)) {
@@ -143,8 +132,8 @@ impl Scenario {
 pub(crate) mod tests {
     use std::time::Duration;
 
-    use super::super::step::StepSeed;
     use super::*;
+    use crate::scenario::step::StepSeed;
 
     pub(crate) fn step(at: u64, fault: &str) -> Step {
         Step {

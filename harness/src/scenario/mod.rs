@@ -29,6 +29,11 @@ mod step;
 
 pub use expand::expand;
 pub use file::{Scenario, ScenarioError};
+pub(crate) use options::{INTERNAL, table_arguments};
 pub use options::{Options, of_run};
 pub use plan::{Setting, StepError, planned, steps};
+pub(crate) use step::triggered_at;
 pub use step::{Step, StepSeed};
+
+/// The scenario in the folder of a run.
+pub(crate) const FILE: &str = "scenario.toml";

@@ -9,6 +9,11 @@ use serde::{Deserialize, Serialize};
 const NOT_KEPT: [&str; 8] =
     ["faults", "hold", "json", "keep-data", "out", "quiet", "runs", "scenario"];
 
+/// Options with which commands steer the runs that they start.
+pub(crate) const INTERNAL: [&str; 5] = ["full-log", "leak-clock", "branch", "observe", "halt"];
+/// Options whose faults the scenario of a run has as steps.
+const IN_STEPS: [&str; 2] = ["ending", "step"];
+
 /// Values by long name, without the dashes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -41,19 +46,13 @@ impl Options {
     ///
     /// Returns the name of the first option that cannot be written as an argument.
     pub fn arguments(&self) -> Result<Vec<String>, String> {
-        let mut arguments = Vec::new();
-        for (name, value) in &self.values {
-            match value {
-                _ if NOT_KEPT.contains(&name.as_str()) => return Err(name.clone()),
-                toml::Value::Boolean(true) => arguments.push(format!("--{name}")),
-                toml::Value::Boolean(false) => {}
-                other => match text(other) {
-                    Some(text) => arguments.push(format!("--{name}={text}")),
-                    None => return Err(name.clone()),
-                },
-            }
+        let is_refused = |(name, value): &(&String, &toml::Value)| {
+            NOT_KEPT.contains(&name.as_str()) || text(value).is_none()
+        };
+        match self.values.iter().find(is_refused) {
+            Some((name, _)) => Err(name.clone()),
+            None => table_arguments(&self.values),
         }
-        Ok(arguments)
     }
 }
 
@@ -72,7 +71,7 @@ pub fn of_run(options: &serde_json::Value, seed: u64) -> Options {
     let mut kept = Options::default();
     for (name, value) in options.as_object().into_iter().flatten() {
         let name = name.replace('_', "-");
-        if NOT_KEPT.contains(&name.as_str()) {
+        if NOT_KEPT.iter().chain(&INTERNAL).chain(&IN_STEPS).any(|other| *other == name) {
             continue;
         }
         match value {
@@ -92,6 +91,25 @@ pub fn of_run(options: &serde_json::Value, seed: u64) -> Options {
     // As text, because TOML integers have 63 bits only.
     kept.set("seed", seed.to_string());
     kept
+}
+
+/// Converts a table of options, as suites have them, to command-line arguments. `true` is a flag; `false` leaves the option out.
+pub(crate) fn table_arguments(
+    options: &BTreeMap<String, toml::Value>,
+) -> Result<Vec<String>, String> {
+    let mut arguments = Vec::new();
+    for (name, value) in options {
+        match (value, text(value)) {
+            (toml::Value::Boolean(is_set), _) => {
+                arguments.extend(is_set.then(|| format!("--{name}")))
+            }
+            (_, Some(text)) => arguments.push(format!("--{name}={text}")),
+            (_, None) => {
+                return Err(format!("option {name}: expected a string, number or truth value"));
+            }
+        }
+    }
+    Ok(arguments)
 }
 
 #[cfg(test)]

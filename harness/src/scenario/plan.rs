@@ -155,8 +155,8 @@ mod tests {
     use nemesis::fault::FAULTS;
     use nemesis::plan::{PlanOptions, plan};
 
-    use super::super::file::tests::step;
     use super::*;
+    use crate::scenario::file::tests::step;
 
     fn setting() -> Setting {
         Setting {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use record::FaultRecord;
 use sealed::triggers::Trigger;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -102,4 +103,13 @@ fn write_duration<S: Serializer>(duration: &Duration, serializer: S) -> Result<S
 fn read_duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     let text = String::deserialize(deserializer)?;
     crate::usage::duration(&text).map_err(serde::de::Error::custom)
+}
+
+/// The time at which the step at this position began in a run of these steps; none unless it is a
+/// step at an event that came.
+pub(crate) fn triggered_at(steps: &[Step], position: usize, faults: &[FaultRecord]) -> Option<u64> {
+    // Their records follow those of the other steps, in the same order.
+    let index = steps.len() - steps[position..].iter().filter(|step| step.is_at_event()).count();
+    let record = faults.iter().find(|fault| fault.index == index as u64);
+    record.filter(|_| steps[position].is_at_event())?.installed_time
 }

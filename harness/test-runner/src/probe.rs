@@ -85,7 +85,7 @@ fn requirement_with(capability: Capability) -> Option<Requirement> {
 /// Only a refusal by the machine counts. Any other error is a defect, which the tests must show.
 fn try_sealed_world() -> Option<Missing> {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let ended = sealed::run(WorldOptions {
+    let options = WorldOptions {
         folder: folder.path().to_owned(),
         program: "/bin/true".into(),
         arguments: vec!["true".into()],
@@ -97,7 +97,8 @@ fn try_sealed_world() -> Option<Missing> {
         keeps_data: false,
         shows_output: false,
         leaks_clock: false,
-    });
+    };
+    let ended = sealed::run_world(options, sealed::Setup::default());
     let Err(WorldError::Forbidden(reason)) = ended else { return None };
     Some(Missing {
         requirement: Requirement::SealedWorld,

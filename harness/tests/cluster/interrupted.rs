@@ -50,10 +50,8 @@ fn the_first_heals_saves_and_judges() {
     let ended = running.wait();
     let run = dir.only_run();
     let results = run.json("results.json");
-    let code = results["exit_code"].as_i64().expect("a number");
-    // The verdict is unknown if no operation succeeded in the short time under the fault.
-    assert!([0, 2].contains(&code), "{:#}", results["checks"]);
-    ended.assert_code(i32::try_from(code).expect("an exit code"));
+    ended.assert_code(2);
+    assert_eq!(results["exit_code"], 2);
     assert_eq!(results["facts"]["interrupted"], true);
     assert_eq!(results["recovery"]["outcome"], "recovered");
     assert_eq!(run.installed("partition").len(), 1, "healed, with evidence");
@@ -117,10 +115,10 @@ fn no_further_run_is_started() {
     let running = dir.start(&arguments).await_operations();
     running.interrupt();
     let ended = running.wait();
-    ended.assert_code(0);
+    ended.assert_code(2);
     assert!(
         ended.stdout.ends_with(
-            "1 run: 1 valid, 0 invalid, 0 unknown, 0 not recovered, 0 harness failures\n"
+            "1 run: 0 valid, 0 invalid, 1 unknown, 0 not recovered, 0 harness failures\n"
         ),
         "{}",
         ended.stdout

@@ -25,6 +25,7 @@ mod doctor;
 mod ended;
 mod events;
 mod examples;
+mod exit_codes;
 mod first_steps;
 mod held;
 mod images;
@@ -91,6 +92,7 @@ fn tests() -> Vec<test_runner::Test> {
         events::tests(),
         images::tests(),
         shards::tests(),
+        exit_codes::tests(),
         disk_bugs::tests_of_cases(),
     ];
     tests.into_iter().flatten().collect()

@@ -107,10 +107,12 @@ fn a_failure_outlasts_later_nights() {
     let site = dir.path().join("site");
     assert!(text(&site.join("index.html")).contains("invalid: set none"));
 
+    fs::write(site.join("CNAME"), "").expect("the folder is ours");
     let limit = size(&site) - 1;
     dir.expect_run(0, &["site", "--max-size", &limit.to_string()]);
     dir.expect_run(254, &["site", "--max-size", "1KiB"]);
     let [kept] = &histories(&dir, "site/index.html")[..] else { panic!("one run fits") };
+    assert!(site.join("CNAME").exists());
     assert!(size(&site) <= limit && !kept.to_string_lossy().contains("-again-"));
     assert!(text(&site.join("index.html")).contains("1 failed run left out"));
 
@@ -159,10 +161,17 @@ fn other_files_are_never_removed() {
         dir.expect_run(254, &[command]);
         assert!(dir.expect_run(254, &[command, "."]).stderr.contains("has no results"));
     }
-    let suite = "matrix = [{ workloads = ['nope'], faults = ['none'] }]";
+    let suite = "matrix = [{ workloads = ['set'], faults = ['none', 'partiton'] }]";
+    fs::write(dir.path().join("wrong.toml"), suite).expect("the folder is ours");
+    assert!(dir.expect_run(254, &["suite", "wrong.toml", "--list"]).stderr.contains("partiton"));
+    // A partition needs a second node.
+    let suite = "options.nodes = 1\nmatrix = [{ workloads = ['set'], faults = ['partition'] }]";
     fs::write(dir.path().join("wrong.toml"), suite).expect("the folder is ours");
     let (folder, page) = night(&dir, 254, "suite wrong.toml");
-    assert!(page.contains(" --workload=nope --seed="), "a run without files has a command: {page}");
+    assert!(
+        page.contains(" --workload=set --faults=partition "),
+        "a run without files has a command: {page}"
+    );
 
     let damaged = folder.with_file_name("2001-01-01");
     fs::create_dir(&damaged).expect("the folder is ours");
@@ -171,7 +180,17 @@ fn other_files_are_never_removed() {
     record["runs"][0]["exit_code"] = 0.into();
     record["runs"][0]["folder"] = "runs/../../2001-01-01".into();
     fs::write(folder.join("record.json"), record.to_string()).expect("the folder is ours");
+    let kept = folder.with_file_name("1432-lost-write");
+    let expired = folder.with_file_name("2001-01-02");
+    record["started"] = "2001-01-02T00:00:00Z".into();
+    for copy in [&kept, &expired] {
+        fs::create_dir(copy).expect("the folder is ours");
+        fs::write(copy.join("record.json"), record.to_string()).expect("the folder is ours");
+    }
+    fs::write(expired.join("notes.md"), "mine").expect("the folder is ours");
     let pruned = dir.expect_run(0, &["prune", "--keep=1", "--keep-valid=0"]);
+    assert!(kept.join("record.json").exists() && !expired.join("record.json").exists());
+    assert_eq!(text(&expired.join("notes.md")), "mine");
     assert!(pruned.stderr.contains("2001-01-01/record.json is ignored"), "{}", pruned.stderr);
     for out in ["results", ".", "wrong.toml"] {
         assert!(dir.expect_run(254, &["site", "--out", out]).stderr.contains("holds other files"));

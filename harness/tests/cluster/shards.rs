@@ -72,6 +72,11 @@ fn a_night_passes_only_with_every_shard() {
         .into_iter()
         .filter(|file| file.ends_with("report.html"));
     assert_eq!(reports.count(), 4);
+    for _ in 0..2 {
+        assert!(
+            expect(&dir, 2, "merge a b").stdout.contains("no shard has run since the last merge")
+        );
+    }
 
     let incomplete = |folders: &str, problem: &str| {
         let ended = expect(&dir, 2, &format!("merge {folders}"));

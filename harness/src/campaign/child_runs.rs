@@ -1,0 +1,134 @@
+//! Runs in child processes, each with fresh namespaces.
+//!
+//! Each child has its own process group, so that Ctrl-C reaches only this process, which passes it
+//! on once. If this process is killed, its children are killed too.
+
+use std::cell::Cell;
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::ptr;
+use std::time::Instant;
+
+use nix::errno::Errno;
+use nix::sys::prctl;
+use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill, sigprocmask};
+use nix::sys::time::TimeSpec;
+use nix::unistd::Pid;
+use platform::own_process::hangup_is_ignored;
+use report::exit_code::Exit;
+
+use crate::run::process::command_line;
+
+/// Signals that stop a run. They are blocked, and received by [`ChildRuns::wait_until`] together
+/// with SIGCHLD.
+const PASSED_ON: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
+
+/// Starts the runs of pools and waits for them. As long as this value exists, only
+/// [`ChildRuns::wait_until`] receives signals.
+pub(crate) struct ChildRuns {
+    own: PathBuf,
+    waited: SigSet,
+    /// The original signal mask, which is restored in each child.
+    before: SigSet,
+    is_stopped: Cell<bool>,
+}
+
+/// The reason why a wait ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WaitEnd {
+    /// A run may have ended.
+    ChildEnded,
+    /// This process was asked to stop.
+    Stop(Signal),
+}
+
+impl ChildRuns {
+    /// Must be called while the process has one thread.
+    pub(crate) fn prepare() -> io::Result<ChildRuns> {
+        let waited: SigSet = PASSED_ON.into_iter().chain([Signal::SIGCHLD]).collect();
+        let mut before = SigSet::empty();
+        sigprocmask(SigmaskHow::SIG_BLOCK, Some(&waited), Some(&mut before))?;
+        Ok(ChildRuns {
+            own: platform::own_process::own_binary(),
+            waited,
+            before,
+            is_stopped: Cell::new(false),
+        })
+    }
+
+    /// Whether a wait has ended with a request to stop.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.is_stopped.get()
+    }
+
+    /// Starts a run with these arguments, and redirects its output to `output`, if given.
+    pub(crate) fn start(
+        &self,
+        arguments: impl IntoIterator<Item = OsString>,
+        output: Option<(Stdio, Stdio)>,
+    ) -> io::Result<Child> {
+        let mut command = Command::new(&self.own);
+        command
+            .args(arguments)
+            .env(command_line::PROGRAM, command_line::program())
+            .envs(command_line::embedding())
+            .envs(images::environment())
+            .process_group(0);
+        if let Some((stdout, stderr)) = output {
+            command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
+        }
+        // SAFETY: prctl is async-signal-safe.
+        unsafe { command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)) };
+        self.unblock_signals_for(&mut command);
+        command.spawn()
+    }
+
+    /// Lets another program receive the signals that this process blocks.
+    pub(crate) fn unblock_signals_for(&self, command: &mut Command) {
+        let before = self.before;
+        // SAFETY: sigprocmask is async-signal-safe.
+        unsafe {
+            command.pre_exec(move || Ok(sigprocmask(SigmaskHow::SIG_SETMASK, Some(&before), None)?))
+        };
+    }
+
+    /// Waits until a run may have ended, a signal arrives, or the deadline has passed.
+    pub(crate) fn wait_until(&self, deadline: Option<Instant>) -> io::Result<WaitEnd> {
+        loop {
+            let left = deadline.map(|it| TimeSpec::from(it.duration_since(Instant::now())));
+            let left = left.as_ref().map_or(ptr::null(), |it| ptr::from_ref(it.as_ref()));
+            // SAFETY: the set is initialized, and the other pointers are null or point to a local.
+            let number = unsafe { libc::sigtimedwait(self.waited.as_ref(), ptr::null_mut(), left) };
+            match Errno::result(number).and_then(Signal::try_from) {
+                Ok(Signal::SIGCHLD) | Err(Errno::EAGAIN) => return Ok(WaitEnd::ChildEnded),
+                Ok(Signal::SIGHUP) if hangup_is_ignored() => {}
+                // A closed terminal sends it several times, and a second signal would cut healing short.
+                Ok(Signal::SIGHUP) if self.is_stopped() => {}
+                Ok(signal) => {
+                    self.is_stopped.set(true);
+                    return Ok(WaitEnd::Stop(signal));
+                }
+                Err(Errno::EINTR) => {}
+                Err(errno) => return Err(errno.into()),
+            }
+        }
+    }
+}
+
+/// Passes a signal on to a run. If the run has ended, the next wait notices.
+pub(crate) fn pass_on(child: &Child, signal: Signal) {
+    let _ = kill(Pid::from_raw(child.id().cast_signed()), signal);
+}
+
+/// The exit of a run. A run that was ended by a signal was stopped from outside, or counts as
+/// a harness failure.
+pub(crate) fn exit(status: ExitStatus) -> Exit {
+    match (status.code(), status.signal()) {
+        (Some(code), _) => Exit::from_code(code),
+        (None, Some(libc::SIGINT | libc::SIGTERM | libc::SIGHUP)) => Exit::Abandoned,
+        (None, _) => Exit::HarnessFailure,
+    }
+}

@@ -1,0 +1,25 @@
+//! Many runs, each in a process of its own: what suites, searches, `--runs` and the explanations of
+//! a run share.
+//!
+//! ```text
+//! Job (a RunSpec) ── jobs: limits ── pool ── child_runs ──> ChildRun ──> Outcome ──> Tally
+//!                                                              └──> RunRecord ──> folder, page, summary
+//! ```
+//!
+//! A *night* is one run of a suite, or one search. `folder` has the nights of each in a folder of
+//! results, and `shards` makes one night on several machines.
+
+pub(crate) mod archive;
+pub(crate) mod child_runs;
+pub(crate) mod file_tree;
+pub(crate) mod folder;
+pub(crate) mod job_summary;
+pub(crate) mod jobs;
+pub(crate) mod outcome;
+mod overruns;
+pub(crate) mod page;
+pub(crate) mod pool;
+pub(crate) mod run_record;
+pub(crate) mod seeds;
+pub(crate) mod series;
+pub(crate) mod shards;

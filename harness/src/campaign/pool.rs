@@ -1,0 +1,327 @@
+//! A pool of child runs: starts a limited number at a time, and returns each with its results.
+//!
+//! A stop signal is passed on to all runs, and the pool starts none afterwards. Runs that are left
+//! when the pool is dropped are killed.
+
+use std::collections::VecDeque;
+
+use std::fs::File;
+use std::io::{self, Seek};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ExitStatus};
+use std::time::{Duration, Instant};
+
+use nix::sys::memfd::{MFdFlags, memfd_create};
+use nix::sys::signal::Signal;
+use report::exit_code::Exit;
+use report::recorded_run;
+use report::results::Results;
+
+use super::child_runs::{ChildRuns, WaitEnd, exit, pass_on};
+use super::file_tree::empty_folder;
+use super::outcome::{Faults, Outcome};
+use crate::run::RunSpec;
+use crate::run::logs::node_logs;
+use crate::run::process::command_line;
+use crate::scenario;
+
+/// For each job, the number of runs that may be started while an earlier one has not been returned.
+const AHEAD_MAX: usize = 4;
+const STDERR: &str = "stderr.txt";
+/// Lines of stderr that explain a run without results.
+const STDERR_LINES: usize = 12;
+/// The link to its folder that a run creates in its `--out`.
+const LATEST: &str = "latest";
+
+/// A run to make.
+#[derive(Debug)]
+pub(crate) enum Request {
+    /// A run with its results, stdout and stderr in the folder `out`, which is created.
+    InFolder { spec: Box<RunSpec>, out: PathBuf },
+    /// The command line of this process with another seed. Its output is that of this process, and
+    /// `is_held` until the pool returns the run.
+    OwnCommand { seed: u64, is_held: bool },
+}
+
+impl Request {
+    pub(crate) fn new(spec: RunSpec, out: &Path) -> Request {
+        Request::InFolder { spec: Box::new(spec), out: out.to_owned() }
+    }
+
+    /// Empties the folder `out`, and writes the run there as a scenario, in which its steps keep their
+    /// seeds.
+    pub(crate) fn with_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<Request> {
+        empty_folder(out)?;
+        let path = out.join(scenario::FILE);
+        spec.to_scenario(about).write(&path).map_err(io::Error::other)?;
+        let mut from_file = RunSpec::from_scenario(path).map_err(io::Error::other)?;
+        from_file.observe.clone_from(&spec.observe);
+        Ok(Request::new(from_file, out))
+    }
+}
+
+/// A run that has ended.
+#[derive(Debug)]
+pub(crate) struct ChildRun {
+    pub(crate) exit: Exit,
+    /// The folder of [`Request::InFolder`].
+    out: Option<PathBuf>,
+    /// The folder that the run created in `out`.
+    pub(crate) folder: Option<PathBuf>,
+    /// The results in `folder`.
+    pub(crate) results: Option<Results>,
+    /// Whether this process was asked to stop meanwhile.
+    pub(crate) interrupted: bool,
+    pub(crate) took: Duration,
+}
+
+impl ChildRun {
+    pub(crate) fn outcome(&self, faults: Faults) -> Outcome {
+        Outcome::new(self.exit, self.results.as_ref(), faults)
+    }
+
+    /// The folder of a run that has results.
+    ///
+    /// # Errors
+    /// Fails with the end of the run's stderr  otherwise.
+    pub(crate) fn judged_folder(&self) -> anyhow::Result<&Path> {
+        self.folder
+            .as_deref()
+            .filter(|_| self.results.is_some())
+            .ok_or_else(|| self.not_made().into())
+    }
+
+    /// The error of a command that cannot go on, because this run could not be made.
+    pub(crate) fn not_made(&self) -> NotMade {
+        NotMade {
+            exit: self.exit,
+            out: self.out.clone().unwrap_or_default(),
+            stderr: self.stderr_tail(STDERR_LINES),
+        }
+    }
+
+    /// The last lines that the run wrote to stderr, if they went to a folder.
+    pub(crate) fn stderr_tail(&self, lines: usize) -> String {
+        self.out.as_ref().map(|out| node_logs::tail(&out.join(STDERR), lines)).unwrap_or_default()
+    }
+
+    /// Deletes all files of the run.
+    pub(crate) fn remove(&self) {
+        if let Some(out) = &self.out {
+            // The user may delete what cannot be deleted here.
+            let _ = std::fs::remove_dir_all(out);
+        }
+    }
+}
+
+/// A run that a command needs has no results. If it was refused, that is bad usage of the command.
+#[derive(Debug, thiserror::Error)]
+#[error("the run in {} ended without results, with code {}:\n{stderr}", out.display(), exit.code())]
+pub(crate) struct NotMade {
+    pub(crate) exit: Exit,
+    out: PathBuf,
+    /// The last lines that it wrote there.
+    pub(crate) stderr: String,
+}
+
+/// A run that was started and not yet returned.
+struct Started<T> {
+    tag: T,
+    child: Child,
+    out: Option<PathBuf>,
+    /// Its output, if that is held.
+    held: Option<Streams>,
+    began: Instant,
+    interrupted: bool,
+    end: Option<ChildEnd>,
+}
+
+#[derive(Clone, Copy)]
+struct ChildEnd {
+    status: ExitStatus,
+    took: Duration,
+}
+
+/// The files that get the output of a run.
+struct Streams {
+    stdout: File,
+    stderr: File,
+}
+
+/// Child runs, each with a tag of the caller.
+pub(crate) struct Pool<'a, T> {
+    runs: &'a ChildRuns,
+    jobs: usize,
+    /// In the order of their starts.
+    started: VecDeque<Started<T>>,
+}
+
+impl<'a, T> Pool<'a, T> {
+    /// A pool for this number of concurrent runs.
+    pub(crate) fn new(runs: &'a ChildRuns, jobs: usize) -> Pool<'a, T> {
+        Pool { runs, jobs, started: VecDeque::new() }
+    }
+
+    /// Whether this process was asked to stop.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.runs.is_stopped()
+    }
+
+    /// Whether every run that was started has been returned.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.started.is_empty()
+    }
+
+    /// Whether another run should be started.
+    pub(crate) fn has_free_slot(&self) -> bool {
+        !self.is_stopped()
+            && self.running().count() < self.jobs
+            && self.started.len() < self.jobs * AHEAD_MAX
+    }
+
+    /// The tags of the runs that have not ended.
+    pub(crate) fn running(&self) -> impl Iterator<Item = &T> {
+        self.started.iter().filter(|run| run.end.is_none()).map(|run| &run.tag)
+    }
+
+    pub(crate) fn start(&mut self, tag: T, request: Request) -> io::Result<()> {
+        let mut folder = None;
+        let mut held = None;
+        let child = match request {
+            Request::InFolder { spec, out } => {
+                let mut arguments = spec.child_arguments().map_err(io::Error::other)?;
+                arguments.extend(["--out".into(), out.clone().into()]);
+                std::fs::create_dir_all(&out)?;
+                // A run that was killed may have left it, and its results are not those of this one.
+                match std::fs::remove_file(out.join(LATEST)) {
+                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                    _ => {}
+                }
+                let stdout = File::create(out.join("stdout.txt"))?;
+                let stderr = File::create(out.join(STDERR))?;
+                folder = Some(out);
+                self.runs.start(arguments, Some((stdout.into(), stderr.into())))?
+            }
+            Request::OwnCommand { seed, is_held } => {
+                let mut arguments = command_line::arguments();
+                arguments.extend(["--seed".into(), seed.to_string().into()]);
+                let mut output = None;
+                if is_held {
+                    let file = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
+                    let streams = held.insert(Streams { stdout: file()?, stderr: file()? });
+                    output = Some((
+                        streams.stdout.try_clone()?.into(),
+                        streams.stderr.try_clone()?.into(),
+                    ));
+                }
+                self.runs.start(arguments, output)?
+            }
+        };
+        let began = Instant::now();
+        let run = Started { tag, child, out: folder, held, began, interrupted: false, end: None };
+        self.started.push_back(run);
+        Ok(())
+    }
+
+    /// Makes one run in an empty pool, and waits for its end. None if this process was asked to stop.
+    pub(crate) fn one(&mut self, tag: T, request: Request) -> io::Result<Option<ChildRun>> {
+        let mut waiting = Some((tag, request));
+        let ended = self.next_in_order(|| Ok(waiting.take()))?;
+        Ok(ended.map(|(_, run)| run).filter(|run| !run.interrupted))
+    }
+
+    /// Waits for the run that was started first, and fills the pool from `requests` meanwhile. So the
+    /// caller sees the same runs in the same order with any number of jobs. None if no run is left.
+    pub(crate) fn next_in_order(
+        &mut self,
+        mut requests: impl FnMut() -> io::Result<Option<(T, Request)>>,
+    ) -> io::Result<Option<(T, ChildRun)>> {
+        loop {
+            if let Some(run) = self.take(0) {
+                return Ok(Some(run));
+            }
+            while self.has_free_slot()
+                && let Some((tag, request)) = requests()?
+            {
+                self.start(tag, request)?;
+            }
+            if self.is_empty() {
+                return Ok(None);
+            }
+            self.wait(None)?;
+        }
+    }
+
+    /// Returns any run that has ended, without waiting.
+    pub(crate) fn take_ended(&mut self) -> Option<(T, ChildRun)> {
+        self.take(self.started.iter().position(|run| run.end.is_some())?)
+    }
+
+    /// Waits until a run may have ended, a stop signal has arrived, or the deadline has passed.
+    pub(crate) fn wait(&mut self, deadline: Option<Instant>) -> io::Result<()> {
+        if let WaitEnd::Stop(signal) = self.runs.wait_until(deadline)? {
+            for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
+                run.interrupted = true;
+            }
+            self.signal(signal);
+        }
+        for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
+            run.end =
+                run.child.try_wait()?.map(|status| ChildEnd { status, took: run.began.elapsed() });
+        }
+        Ok(())
+    }
+
+    /// Sends a signal to the runs that have not ended.
+    pub(crate) fn signal(&self, signal: Signal) {
+        for run in self.started.iter().filter(|run| run.end.is_none()) {
+            pass_on(&run.child, signal);
+        }
+    }
+
+    /// Sends each run that has not ended the signal that `choose` gives for its tag and its age.
+    pub(crate) fn signal_each(&mut self, choose: impl Fn(&mut T, Duration) -> Option<Signal>) {
+        for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
+            if let Some(signal) = choose(&mut run.tag, run.began.elapsed()) {
+                pass_on(&run.child, signal);
+            }
+        }
+    }
+
+    /// Ends the runs that were not returned with this signal, and deletes their files.
+    pub(crate) fn cancel(&mut self, signal: Signal) -> io::Result<()> {
+        // Stopped runs are healing their faults, which a second signal would cut short.
+        if !self.is_stopped() {
+            self.signal(signal);
+        }
+        while let Some((_, run)) = self.next_in_order(|| Ok(None))? {
+            run.remove();
+        }
+        Ok(())
+    }
+
+    /// Removes the run at this position, if it has ended.
+    fn take(&mut self, position: usize) -> Option<(T, ChildRun)> {
+        let ChildEnd { status, took } = self.started.get(position)?.end?;
+        let Started { tag, out, held, interrupted, .. } = self.started.remove(position)?;
+        if let Some(Streams { mut stdout, mut stderr }) = held {
+            // A reader that has gone does not change the verdict.
+            let _ = stderr.rewind().and_then(|()| io::copy(&mut stderr, &mut io::stderr()));
+            let _ = stdout.rewind().and_then(|()| io::copy(&mut stdout, &mut io::stdout()));
+        }
+        let folder = out.as_ref().and_then(|out| std::fs::canonicalize(out.join(LATEST)).ok());
+        let results = folder.as_ref().and_then(|folder| recorded_run::results(folder).ok());
+        Some((tag, ChildRun { exit: exit(status), out, folder, results, interrupted, took }))
+    }
+}
+
+impl<T> Drop for Pool<'_, T> {
+    fn drop(&mut self) {
+        self.signal(Signal::SIGKILL);
+    }
+}
+
+/// Number of cores that this process may use.
+pub(crate) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}

@@ -1,0 +1,125 @@
+//! Chooses seeds with which the faults of a run get a chance to act. Pure.
+
+use std::time::Duration;
+
+use nemesis::fault::{ClusterShape, is_all, parse_faults};
+use nemesis::plan::PlannedFault;
+use systems::setup::{SetupSpec, processes};
+use workloads::registry::workload;
+
+use crate::run::RunSpec;
+use crate::run::prepare::resolved::drawn_plan;
+use crate::run::prepare::subject::Subject;
+
+/// Upper limit for the seeds of runs, so that they are short enough to type.
+pub(crate) const SEEDS: u64 = 1_000_000_000;
+/// Most seeds that are tried for one run.
+const CANDIDATES: usize = 50;
+/// Time after the end of a fault that its heal and an election may take.
+const AFTERMATH: Duration = Duration::from_secs(2);
+/// Shortest fault that is likely to act.
+const TURN_MIN: Duration = Duration::from_millis(400);
+
+/// The first seed from this one on with which every kind of fault acts alone once; this one if
+/// there is none. A fault can prevent another one, or its probe, and the run would end `unknown`.
+pub(crate) fn conclusive_seed(spec: &RunSpec, seed: u64) -> u64 {
+    first_seed(spec, seed, acts_alone).unwrap_or(seed)
+}
+
+/// The first seed from this one on whose plan gives every kind of fault time to act.
+pub(crate) fn complete_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
+    first_seed(spec, seed, has_time_to_act)
+}
+
+/// The first seed from this one on whose plan has staged variants only.
+pub(crate) fn staged_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
+    first_seed(spec, seed, |_, plan| {
+        plan.iter().all(|planned| planned.fault.length_min().is_some())
+    })
+}
+
+/// Whether this kind has two turns, or one that no slow heal or election after another fault spoils.
+fn has_time_to_act(kind: &str, plan: &[PlannedFault]) -> bool {
+    let follows_a_heal = |fault: &PlannedFault| {
+        plan.iter().any(|other| (other.stop..other.stop + AFTERMATH).contains(&fault.start))
+    };
+    let turns = || of_kind(kind, plan).filter(|fault| fault.start + TURN_MIN <= fault.stop);
+    turns().count() > 1 || turns().any(|fault| !follows_a_heal(fault))
+}
+
+fn of_kind<'a>(kind: &'a str, plan: &'a [PlannedFault]) -> impl Iterator<Item = &'a PlannedFault> {
+    plan.iter().filter(move |fault| fault.kind.name == kind)
+}
+
+/// The first seed from this one on whose plan is good for every kind of fault. Any seed will do for
+/// a run that draws no plan, or requests no single kind.
+fn first_seed(
+    spec: &RunSpec,
+    seed: u64,
+    is_good: fn(&str, &[PlannedFault]) -> bool,
+) -> Option<u64> {
+    // The run itself reports wrong options.
+    let Ok(kinds) = parse_faults(&spec.faults) else { return Some(seed) };
+    let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
+    let is_possible = kinds.iter().all(|kind| !(kind.variants)(cluster).is_empty());
+    if is_all(&kinds) || spec.scenario.is_some() || !is_possible {
+        return Some(seed);
+    }
+    (seed..).take(CANDIDATES).find(|&candidate| match drawn_plan(&kinds, spec, candidate) {
+        Ok(plan) => {
+            kinds.iter().all(|kind| is_good(kind.name, &plan))
+                && !is_prevented_by_setup(&plan, spec, candidate)
+        }
+        Err(_) => true,
+    })
+}
+
+/// Whether the setup that this seed draws keeps a planned fault from reaching the store.
+fn is_prevented_by_setup(plan: &[PlannedFault], spec: &RunSpec, seed: u64) -> bool {
+    plan.iter().any(|planned| planned.fault.footprint(spec.nodes.into()).needs_leader())
+        && workload(&spec.workload).is_some_and(|workload| {
+            processes::locks_out_operators(&processes::draw(seed, &spec.setup, workload.interface))
+        })
+        && has_process_setup(spec)
+}
+
+/// Whether the run draws its setup from the parameters of `processes`.
+fn has_process_setup(spec: &RunSpec) -> bool {
+    let subject = || Subject::resolve(&spec.system, spec.adapter.as_deref(), &spec.out);
+    spec.setup != SetupSpec::plain()
+        && subject().is_ok_and(|subject| {
+            let names = subject.description.parameters().iter().map(|parameter| parameter.name);
+            names.eq(processes::PARAMETERS.iter().map(|parameter| parameter.name))
+        })
+}
+
+pub(crate) fn acts_alone(kind: &str, plan: &[PlannedFault]) -> bool {
+    of_kind(kind, plan).any(|fault| {
+        plan.iter().filter(|other| other.start < fault.stop && fault.start < other.stop).count()
+            == 1
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_seed_is_chosen_whose_setup_locks_out_the_operator() {
+        let seed = |faults: &str, setup: &str| {
+            let setup = format!("plain,idle-connections=100,{setup}").parse().unwrap();
+            complete_seed(&RunSpec::default().workload("set").faults(faults).setup(setup), 5)
+        };
+        assert_eq!(seed("transfer", "connections=80"), None);
+        assert_eq!(
+            [seed("kill", "connections=80"), seed("transfer", "connections=200")],
+            [Some(5); 2]
+        );
+    }
+
+    #[test]
+    fn a_run_that_cannot_be_made_keeps_its_seed() {
+        let specs = [RunSpec::default().nodes(1), RunSpec::default().faults("quake")];
+        assert_eq!(specs.map(|spec| conclusive_seed(&spec, 5)), [5; 2]);
+    }
+}

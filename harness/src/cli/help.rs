@@ -1,0 +1,288 @@
+//! The layout of the help: groups of commands and of options, and examples.
+//!
+//! `-h` fits on one screen, and `--help` has everything.
+
+use std::fmt::Write;
+
+use clap::Command;
+use clap::builder::StyledStr;
+use record::program;
+
+/// Commands or options under one heading.
+struct Group {
+    heading: &'static str,
+    /// Those that `-h` explains.
+    common: &'static [&'static str],
+    /// Those that only `--help` explains.
+    further: &'static [&'static str],
+}
+
+/// The commands by their names. A build may lack some of them.
+const COMMANDS: &[Group] = &[
+    Group {
+        heading: "Describe a system",
+        common: &["init", "doctor", "describe", "list"],
+        further: &[],
+    },
+    Group {
+        heading: "Test it",
+        common: &["run", "hunt", "suite", "crash-points"],
+        further: &["exec", "sealed-check"],
+    },
+    Group {
+        heading: "Examine results",
+        common: &["shrink", "why", "trace", "replay", "serve"],
+        further: &["debug", "compare", "report", "merge", "site", "prune"],
+    },
+    Group {
+        heading: "Judge histories",
+        common: &["check", "watch"],
+        further: &["convert", "verify"],
+    },
+    Group {
+        heading: "Other commands",
+        common: &[],
+        further: &[
+            "findings",
+            "partial",
+            "bench",
+            "simulate",
+            "explore",
+            "model-check",
+            "completions",
+            "man",
+        ],
+    },
+];
+
+/// The options of a run by their fields. Options that are not named here join the last group.
+const RUN_OPTIONS: &[Group] = &[
+    Group {
+        heading: "System",
+        common: &["system", "adapter", "settings", "nodes"],
+        further: &[
+            "programs",
+            "search_path",
+            "upgrade_to",
+            "read_mode",
+            "storage",
+            "fsync",
+            "shards",
+            "snapshot_entries",
+            "setup",
+            "bug",
+        ],
+    },
+    Group {
+        heading: "Workload",
+        common: &["workload"],
+        further: &["rate", "concurrency", "keys", "read_only_nodes", "operation_timeout"],
+    },
+    Group {
+        heading: "Faults",
+        common: &["faults", "scenario"],
+        further: &[
+            "interval",
+            "program",
+            "faults_at_once",
+            "keep_quorum",
+            "disk_model",
+            "steps",
+            "ending",
+        ],
+    },
+    Group {
+        heading: "Judging",
+        common: &[],
+        further: &[
+            "property",
+            "judge_as",
+            "recovery_limit",
+            "settle",
+            "final_reads",
+            "compare_every",
+            "check_time_budget",
+            "check_memory_budget",
+        ],
+    },
+    Group { heading: "Output", common: &["out", "json"], further: &["quiet", "keep_data"] },
+    Group {
+        heading: "Run",
+        common: &["time_limit", "world", "seed", "runs", "fail_fast"],
+        further: &["platform", "fabric", "hold"],
+    },
+];
+
+/// Each example has a comment and the arguments.
+const EXAMPLES: [(&str, &str); 3] = [
+    ("test etcd", "run --system etcd --faults partition,kill"),
+    ("describe your system", "init --language python"),
+    ("search it for bugs", "hunt --adapter adapter.toml"),
+];
+const RUN_EXAMPLES: [(&str, &str); 3] = [
+    ("a built-in system", "run --system etcd --faults partition,kill"),
+    ("your own system", "run --adapter adapter.toml --world sealed"),
+    ("a result of `shrink`", "run --scenario shrunk.toml"),
+];
+
+/// Lays out the help of the program, which takes the options of a run too.
+pub(crate) fn of_program(program: Command) -> Command {
+    let examples = examples(&program, &EXAMPLES);
+    with_grouped_options(program)
+        .mut_args(|option| option.hide_short_help(true))
+        .name(program::name())
+        // Programs read the name in `--version`, also from a renamed copy.
+        .display_name("harness")
+        .after_help(examples)
+}
+
+/// Lays out the help of the command `run`.
+pub(crate) fn of_run(run: Command) -> Command {
+    let examples = examples(&run, &RUN_EXAMPLES);
+    with_grouped_options(run)
+        .about("Run a workload under faults, and judge the history")
+        .long_about(
+            "Run a workload under faults, and judge the history\n\n\
+             Exit codes: 0 valid, 1 invalid, 2 unknown, 3 valid but not recovered in time, 254 bad \
+             usage, 255 harness failure, 130 stopped twice.",
+        )
+        .after_help(examples)
+}
+
+fn with_grouped_options(command: Command) -> Command {
+    let last = RUN_OPTIONS.last().map(|group| group.heading);
+    let mut command = command.mut_args(|option| {
+        if option.is_hide_set() { option } else { option.help_heading(last).hide_short_help(true) }
+    });
+    for group in RUN_OPTIONS {
+        for (place, id) in group.common.iter().chain(group.further).enumerate() {
+            // Moves the option to the end, which puts the headings in the order of the table.
+            command = command.mut_arg(id, |option| {
+                let is_further = place >= group.common.len();
+                option.help_heading(group.heading).display_order(place).hide_short_help(is_further)
+            });
+        }
+    }
+    command
+}
+
+/// Replaces clap's list of commands, which has no groups. The commands are hidden for that, so the
+/// result is not fit for completions and man pages.
+pub(crate) fn with_grouped_commands(program: Command) -> Command {
+    let name = program::name();
+    let short = command_list(&program, Length::Short);
+    let long = command_list(&program, Length::Long);
+    program
+        .mut_subcommands(|command| if is_grouped(&command) { command.hide(true) } else { command })
+        .override_usage(format!("{name} <COMMAND> [OPTIONS]"))
+        .help_template(
+            "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}{all-args}{after-help}",
+        )
+        .before_help(short)
+        .before_long_help(long)
+}
+
+/// The headings of the groups, each with the names of its commands.
+#[cfg(all(test, feature = "store"))]
+pub(super) fn command_groups() -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {
+    COMMANDS.iter().map(|group| (group.heading, [group.common, group.further].concat()))
+}
+
+fn is_grouped(command: &Command) -> bool {
+    let mut names = COMMANDS.iter().flat_map(|group| group.common.iter().chain(group.further));
+    names.any(|&name| name == command.get_name())
+}
+
+#[derive(Clone, Copy)]
+enum Length {
+    Short,
+    Long,
+}
+
+fn command_list(program: &Command, length: Length) -> StyledStr {
+    let header = program.get_styles().get_header();
+    let literal = program.get_styles().get_literal();
+    let existing = |names: &[&str]| -> Vec<&Command> {
+        names.iter().filter_map(|name| program.find_subcommand(name)).collect()
+    };
+    let mut groups = Vec::new();
+    for group in COMMANDS {
+        let mut explained = existing(group.common);
+        let mut named = existing(group.further);
+        if let Length::Long = length {
+            explained.append(&mut named);
+        }
+        let mut lines = vec![format!("{header}{}:{header:#}", group.heading)];
+        for command in explained {
+            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            lines.push(format!("  {literal}{:<12}{literal:#}  {about}", command.get_name()));
+        }
+        if !named.is_empty() {
+            let style = |command: &&Command| format!("{literal}{}{literal:#}", command.get_name());
+            let also = if group.common.is_empty() { "" } else { "also: " };
+            lines.push(format!(
+                "  {also}{}",
+                named.iter().map(style).collect::<Vec<_>>().join(", ")
+            ));
+        }
+        groups.push(lines.join("\n"));
+    }
+    groups.join("\n\n").into()
+}
+
+fn examples(command: &Command, examples: &[(&str, &str)]) -> StyledStr {
+    let header = command.get_styles().get_header();
+    let mut text = format!("{header}Examples:{header:#}");
+    for (comment, arguments) in examples {
+        let _ = write!(text, "\n  {} {arguments:<41}  # {comment}", program::name());
+    }
+    text.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::{command, parse};
+
+    fn help(line: &str) -> String {
+        let program = with_grouped_commands(command()).term_width(100);
+        let words = ["harness"].into_iter().chain(line.split(' '));
+        program.try_get_matches_from(words).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn short_help_fits_on_50_lines() {
+        for line in ["-h", "run -h"] {
+            let help = help(line);
+            assert!(help.lines().count() <= 50, "{help}");
+            assert!(help.contains("Examples:"), "{help}");
+        }
+    }
+
+    #[test]
+    fn long_help_has_every_command_in_a_group_and_every_option() {
+        let program = command();
+        let short = help("-h");
+        let long = help("--help");
+        for command in program.get_subcommands().filter(|command| !command.is_hide_set()) {
+            let name = command.get_name();
+            assert!(is_grouped(command), "{name} is missing in COMMANDS");
+            assert!(short.contains(name) && long.contains(&format!("\n  {name} ")), "{name}");
+        }
+        let of_run = help("run --help");
+        for option in program.get_arguments().filter(|option| !option.is_hide_set()) {
+            let name = format!("  --{}", option.get_long().unwrap());
+            assert!(long.contains(&name) && of_run.contains(&name), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_examples_are_valid_commands() {
+        for (_, arguments) in EXAMPLES.iter().chain(&RUN_EXAMPLES) {
+            let words = ["harness"].into_iter().chain(arguments.split(' '));
+            if let Err(error) = parse(words.map(Into::into).collect()) {
+                panic!("{arguments}: {error}");
+            }
+        }
+    }
+}

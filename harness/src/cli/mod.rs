@@ -1,0 +1,167 @@
+//! From the command line to its subcommand, and to the exit code.
+
+mod help;
+#[cfg(all(test, feature = "store"))]
+mod reference;
+mod subcommand;
+
+use std::ffi::OsString;
+use std::panic::AssertUnwindSafe;
+
+use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches, Parser};
+use platform::output;
+use report::exit_code::Exit;
+
+use self::subcommand::Subcommand;
+pub(crate) use self::subcommand::unreadable_run;
+use crate::campaign::pool::NotMade;
+#[doc(hidden)]
+pub use crate::compat::cli::*;
+use crate::run::RunSpec;
+use crate::scenario;
+use crate::usage::BadUsage;
+
+/// Runs a replicated store, injects faults, records every operation and judges the history.
+///
+/// Without a command it makes a run, as `run` does. Exit codes: 0 valid, 1 invalid, 2 unknown,
+/// 3 valid but not recovered in time, 254 bad usage, 255 harness failure, 130 stopped twice.
+#[derive(Debug, Parser)]
+#[command(
+    name = "harness",
+    version,
+    max_term_width = 100,
+    args_conflicts_with_subcommands = true,
+    args_override_self = true
+)]
+struct CommandLine {
+    #[command(subcommand)]
+    subcommand: Option<Subcommand>,
+    #[command(flatten)]
+    run: RunSpec,
+}
+
+/// The definition of the whole command line.
+pub(crate) fn command() -> clap::Command {
+    help::of_program(CommandLine::command()).mut_subcommand("run", help::of_run)
+}
+
+fn parse(arguments: Vec<OsString>) -> Result<Subcommand, clap::Error> {
+    let matches = help::with_grouped_commands(command()).try_get_matches_from(arguments)?;
+    let CommandLine { subcommand, run } = CommandLine::from_arg_matches(&matches)?;
+    Ok(subcommand.unwrap_or(Subcommand::Run(Box::new(run))))
+}
+
+/// Runs the command line and returns the exit code of the process.
+///
+/// Must be called on the main thread before any other thread starts, because a process with several
+/// threads cannot enter a user namespace.
+pub fn main() -> i32 {
+    if let Some(code) = images::enter_if_asked() {
+        return code;
+    }
+    // As `exec RUN -- server ...` starts it.
+    #[cfg(feature = "store")]
+    if std::env::args_os().next().is_some_and(|called| called == "server") {
+        return server::cli::main();
+    }
+    let arguments = match scenario::expand(std::env::args_os().collect()) {
+        Ok(arguments) => arguments,
+        Err(error) => return reported(&crate::usage::bad_usage(error)),
+    };
+    match parse(arguments) {
+        Ok(node) if node.is_node() => node.perform().unwrap_or_else(|error| reported(&error)),
+        Ok(subcommand) => guarded(|| subcommand.perform()),
+        Err(error) => {
+            let _ = error.print();
+            match error.kind() {
+                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Valid.code(),
+                _ => Exit::BadUsage.code(),
+            }
+        }
+    }
+}
+
+/// Runs a command, and returns its exit code also after an error or a panic.
+pub(crate) fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
+    match std::panic::catch_unwind(AssertUnwindSafe(command)) {
+        Ok(result) => result.unwrap_or_else(|error| reported(&error)),
+        // A defect of the harness must never look like a verdict. Its message was already printed.
+        Err(_) => Exit::HarnessFailure.code(),
+    }
+}
+
+/// Prints an error, and returns the exit code that follows from its type.
+fn reported(error: &anyhow::Error) -> i32 {
+    output::note(&format!("error: {}", output::chain(error.as_ref())));
+    let is_refused = error.downcast_ref::<NotMade>().is_some_and(|run| run.exit == Exit::BadUsage);
+    if error.is::<BadUsage>() || is_refused { Exit::BadUsage } else { Exit::HarnessFailure }.code()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_sound() {
+        command().debug_assert();
+    }
+
+    #[test]
+    fn partial_compares_only_the_given_descriptions_unless_systems_are_named() {
+        let systems = |line: &str| match parse(line.split(' ').map(Into::into).collect()) {
+            Ok(Subcommand::Partial(spec)) => spec.systems.len(),
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(systems("harness partial --adapter a"), 0);
+        assert_eq!(systems("harness partial --adapter a --systems etcd"), 1);
+        assert!(systems("harness partial") > 0);
+    }
+
+    /// The value of each option by its id, as the command gets it.
+    fn values(line: &str) -> Vec<String> {
+        let words = ["harness"].into_iter().chain(line.split(' '));
+        let all = command().try_get_matches_from(words).unwrap_or_else(|error| panic!("{error}"));
+        let own = all.subcommand().map_or(&all, |(_, own)| own);
+        let ids = own.ids().filter(|id| id.as_str().starts_with(char::is_lowercase));
+        let value = |id: &clap::Id| {
+            format!("{id}={:?}", Vec::from_iter(own.get_raw(id.as_str()).into_iter().flatten()))
+        };
+        let mut values: Vec<String> = ids.map(value).collect();
+        values.sort();
+        values
+    }
+
+    #[test]
+    fn a_run_has_the_same_options_with_and_without_its_subcommand() {
+        let options = "--nodes 3 --settle 2s --nodes 4";
+        assert_eq!(values(&format!("run {options}")), values(options));
+        assert!(values(options).contains(&r#"nodes=["4"]"#.to_owned()));
+    }
+
+    #[test]
+    fn earlier_names_of_options_are_hidden_aliases() {
+        let renamed = [
+            ("run", "--program", "--fault-order", "swarm"),
+            ("run", "--check-time-budget", "--check-budget", "7s"),
+            ("hunt", "--side-by-side", "--jobs", "7"),
+            ("compare a b", "--page", "--html", "file"),
+            ("replay a", "--times", "--runs", "7"),
+            ("shrink a", "--times", "--runs", "7"),
+            ("crash-points a", "--nodes", "--scope", "one"),
+            ("check a", "--time-budget", "--budget", "7s"),
+            ("bench", "--case-time-limit", "--case-budget", "7s"),
+            ("bench", "--case-memory-limit", "--case-memory-budget", "7GiB"),
+            #[cfg(feature = "simulation")]
+            ("model-check", "--time-limit", "--budget", "7s"),
+        ];
+        for (line, old, new, value) in renamed {
+            let with = |option: &str| values(&format!("{line} {option} {value}"));
+            assert_eq!(with(old), with(new));
+            assert_ne!(with(old), values(line));
+            let name = line.split(' ').next().unwrap();
+            let help = command().find_subcommand_mut(name).unwrap().render_long_help().to_string();
+            assert!(help.contains(new) && !help.contains(&format!("{old} ")), "{old} in {help}");
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! The subcommands: their help, their options, and the function of each.
+
+use ::report::recorded_run::ReadRunError;
+use check::args::{CheckArgs, ConvertArgs, VerifyArgs, WatchArgs};
+
+use crate::explain::crash_points::CrashPointsSpec;
+use crate::explain::replay::ReplaySpec;
+use crate::explain::shrink::ShrinkSpec;
+use crate::explain::why::WhySpec;
+use crate::run::RunSpec;
+use crate::search::HuntSpec;
+use crate::subcommands::{
+    bench, compare, crash_points, debug, describe, doctor, exec, findings, hunt, init, list,
+    manual, merge, partial, prune, replay, report, run, sealed_check, serve, shrink, site, suite,
+    trace, why,
+};
+use crate::suites::night::SuiteSpec;
+use crate::usage::bad_usage;
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Subcommand {
+    /// Judge a recorded history; needs no cluster
+    Check(Box<CheckArgs>),
+    /// Judge a history while it is being written
+    ///
+    /// Prints each violation once.
+    Watch(Box<WatchArgs>),
+    /// Convert a history to another format
+    Convert(ConvertArgs),
+    /// Verify the evidence of `check --evidence` with independent code
+    Verify(VerifyArgs),
+    /// Judge a recorded run again and rewrite its report
+    Report(report::ReportArgs),
+    /// Compare the latency, throughput and availability of runs
+    ///
+    /// Takes two runs or two folders of runs, and compares their recovery too.
+    Compare(compare::CompareArgs),
+    /// Show all runs in a browser, on this machine only
+    Serve(serve::ServeArgs),
+    /// Repeat a run with the same inputs, and print the differences
+    Replay(ReplaySpec),
+    /// Find the smallest scenario with which a run still fails
+    Shrink(ShrinkSpec),
+    /// Find the moment after which a violation could not be avoided
+    ///
+    /// Takes an invalid run in a sealed world.
+    Why(WhySpec),
+    /// Crash a sealed run at every moment that matters for durability
+    ///
+    /// Reports the crashes that lose data.
+    CrashPoints(CrashPointsSpec),
+    /// Run a command that can reach the nodes of a running run; see --hold
+    ///
+    /// `server` stands for the store's own command line, as in `exec results/... -- server ctl
+    /// status`.
+    Exec(exec::ExecArgs),
+    /// List workloads, faults, systems, models, scenarios and more
+    List(list::ListArgs),
+    /// Test this machine, or each part of the description of a system
+    ///
+    /// Without --adapter and --system: tests what this machine allows, and prints how to enable what
+    /// is missing. With one of them: tries each part of the description on a small cluster, and
+    /// exits with 1 if one fails.
+    Doctor(doctor::DoctorArgs),
+    /// Make many runs, and write one page about all of them
+    Suite(SuiteSpec),
+    /// Reproduce known anomalies of other databases, each with a control run; see docs/systems.md
+    Findings(findings::FindingsSpec),
+    /// Search for violations with random workloads, faults and settings
+    Hunt(Box<HuntSpec>),
+    /// Compare systems under partial partitions, which leave a quorum that Raft may not find
+    Partial(partial::PartialSpec),
+    /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/sealed.md
+    SealedCheck(sealed_check::SealedCheckArgs),
+    /// Measure the speed of the store, alone or against etcd
+    Bench(Box<bench::BenchArgs>),
+    /// Simulate the store's replicas on virtual time; a seed always gives the same trace
+    #[cfg(feature = "simulation")]
+    Simulate(simulation::worlds::SimulateArgs),
+    /// Search simulated clusters of the store for a violation, guided by the states that they reach
+    #[cfg(feature = "simulation")]
+    Explore(simulation::ExploreArgs),
+    /// Explore all interleavings of a small cluster of replicas, up to a bound
+    #[cfg(feature = "simulation")]
+    ModelCheck(simulation::worlds::ModelCheckArgs),
+    /// Be a node of the store
+    #[cfg(feature = "store")]
+    #[command(hide = true)]
+    Node(Box<server::cli::ServeArgs>),
+    /// Be a node of the small store on OmniPaxos
+    #[cfg(feature = "store")]
+    #[command(hide = true)]
+    OmnipaxosNode(omnipaxos_store::NodeArgs),
+    /// Join the shards of a suite or a search to one result
+    ///
+    /// Writes one page, one JUnit file and one exit code for the results of `--shard I/N`. A shard that
+    /// is missing, unfinished, repeated or of another version prevents exit code 0.
+    Merge(merge::MergeArgs),
+    /// Export the results of suites and searches as a static web site of limited size
+    Site(site::SiteArgs),
+    /// Remove old results of suites and searches
+    Prune(prune::PruneArgs),
+    /// Repeat a sealed run up to a time or a function, and open gdb there
+    Debug(debug::DebugArgs),
+    /// Replay a sealed run, and add diagrams of its nodes and a pcap file to its report
+    Trace(trace::TraceArgs),
+    /// Write a description, a client and a small server to start from
+    Init(init::InitArgs),
+    /// Print the description of a built-in system, to copy and change
+    Describe(describe::DescribeArgs),
+    /// Print the script that completes commands in a shell
+    ///
+    /// For bash, save the script as a file, and load it with `source FILE`
+    Completions(manual::CompletionsArgs),
+    /// Write the man pages
+    Man(manual::ManArgs),
+    // `help::of_run` has its help.
+    Run(Box<RunSpec>),
+}
+
+impl Subcommand {
+    /// Whether this process is a node. Its panics are its own, and no failure of the harness.
+    pub(super) fn is_node(&self) -> bool {
+        #[cfg(feature = "store")]
+        return matches!(self, Subcommand::Node(_) | Subcommand::OmnipaxosNode(_));
+        #[cfg(not(feature = "store"))]
+        false
+    }
+
+    /// Returns the exit code of the process.
+    pub(super) fn perform(self) -> anyhow::Result<i32> {
+        let tally = match self {
+            Subcommand::Run(spec) => run::run(*spec),
+            Subcommand::Hunt(spec) => hunt::run(&spec),
+            Subcommand::Suite(spec) => suite::run(&spec),
+            Subcommand::Findings(spec) => findings::run(&spec),
+            Subcommand::Partial(spec) => partial::run(&spec),
+            Subcommand::SealedCheck(args) => sealed_check::run(&args),
+            Subcommand::Bench(args) => bench::run(*args),
+            Subcommand::Doctor(args) => doctor::run(&args),
+
+            Subcommand::Replay(spec) => replay::run(&spec).map_err(unreadable_run),
+            Subcommand::Shrink(spec) => shrink::run(&spec).map_err(unreadable_run),
+            Subcommand::Why(spec) => why::run(&spec).map_err(unreadable_run),
+            Subcommand::CrashPoints(spec) => crash_points::run(&spec).map_err(unreadable_run),
+            Subcommand::Trace(args) => trace::run(&args).map_err(unreadable_run),
+            Subcommand::Debug(args) => debug::run(&args).map_err(unreadable_run),
+
+            Subcommand::Merge(args) => merge::run(&args),
+            Subcommand::Site(args) => site::run(&args),
+            Subcommand::Prune(args) => prune::run(&args),
+            Subcommand::Serve(args) => serve::run(args),
+            Subcommand::Report(args) => report::run(&args).map_err(bad_usage),
+            Subcommand::Compare(args) => compare::run(&args).map_err(bad_usage),
+
+            Subcommand::Check(args) => {
+                check::commands::check(&args, &crate::host::version()).map_err(bad_usage)
+            }
+            Subcommand::Watch(args) => check::commands::watch(&args).map_err(bad_usage),
+            Subcommand::Convert(args) => check::commands::convert(&args).map_err(bad_usage),
+            Subcommand::Verify(args) => check::commands::verify(&args).map_err(bad_usage),
+
+            #[cfg(feature = "simulation")]
+            Subcommand::Simulate(args) => simulation::commands::simulate(args).map_err(bad_usage),
+            #[cfg(feature = "simulation")]
+            Subcommand::ModelCheck(args) => {
+                simulation::commands::model_check(&args).map_err(bad_usage)
+            }
+            #[cfg(feature = "simulation")]
+            Subcommand::Explore(args) => simulation::commands::explore(&args),
+
+            Subcommand::Init(args) => init::run(&args),
+            Subcommand::List(args) => list::run(&args),
+            Subcommand::Describe(args) => describe::run(&args),
+            Subcommand::Completions(args) => Ok(manual::completions(&args, super::command())),
+            Subcommand::Man(args) => manual::man_pages(&args, super::command()),
+
+            // These end as the program that they run or are.
+            Subcommand::Exec(args) => return Ok(exec::run(&args).map_err(bad_usage)?.0),
+            #[cfg(feature = "store")]
+            Subcommand::Node(args) => server::exit(crate::planted::run_node(*args)),
+            #[cfg(feature = "store")]
+            Subcommand::OmnipaxosNode(args) => server::exit(omnipaxos_store::run(&args)),
+        };
+        Ok(tally?.exit_code())
+    }
+}
+
+/// The folder of a run is an argument, so one that cannot be read is bad usage.
+pub(crate) fn unreadable_run(error: anyhow::Error) -> anyhow::Error {
+    if error.is::<ReadRunError>() { bad_usage(error) } else { error }
+}

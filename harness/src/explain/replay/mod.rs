@@ -1,0 +1,159 @@
+//! Repeats a run with the same inputs, and prints the differences.
+//!
+//! The inputs are the options, the seed, and the planned faults, each with its variant and its
+//! seed. The timing of threads, kernel and clock is not an input: two runs with the same inputs
+//! differ in timing, and may differ in their verdict.
+//!
+//! In a sealed world timing is an input too, so the new run must be the same, byte for byte.
+
+mod differences;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use platform::output;
+use report::exit_code::{Exit, Tally};
+use report::recorded_run;
+
+use self::differences::{RunOutcome, differences};
+use super::rerun::{self, RerunOptions};
+use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::outcome::{Faults, Outcome};
+use crate::campaign::pool::{Pool, Request};
+
+use crate::run::sealed_world::repetition::{self, Maker};
+
+/// Options of `replay`.
+#[derive(Debug, Args)]
+pub(crate) struct ReplaySpec {
+    /// The folder of the run
+    pub(crate) run: PathBuf,
+    /// Number of repetitions
+    #[arg(long = "runs", alias = "times", value_name = "RUNS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub(crate) runs: u32,
+    /// The way in which its runs are made.
+    #[command(flatten)]
+    pub(crate) rerun: RerunOptions,
+}
+
+/// Repeats a run, and passes the differences of each repetition to `show`. Counts the new runs.
+pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Result<Tally> {
+    let rerun = spec.rerun.open(&spec.run)?;
+    let again = rerun
+        .subject
+        .iter()
+        .fold(rerun::unchanged(&spec.run)?, |run, subject| subject.applied_to(run));
+    let before = recorded_run::results(&spec.run)?;
+    let before_faults = recorded_run::faults(&spec.run)?;
+    let maker = repetition::warn_of_maker(&spec.run);
+    output::note(&format!("replaying {}", rerun.info.run));
+    if before.facts.interrupted {
+        show(
+            "original       it was stopped before its end, so a whole repetition differs from it\n",
+        );
+    }
+    // The adapter and its path are inputs of a sealed world.
+    let must_repeat = again.is_sealed() && rerun.subject.is_none() && !before.facts.interrupted;
+    if must_repeat {
+        repetition::warn_of_changes(&spec.run);
+    }
+
+    let mut outcomes = Vec::new();
+    let mut tally = Tally::planned(spec.runs.into());
+    let mut requests =
+        (0..spec.runs).map(|_| Ok(((), Request::new(again.clone(), &new_folder(&spec.run)?))));
+    let mut pool = Pool::new(runs, rerun.jobs);
+    while let Some(((), run)) = pool.next_in_order(|| requests.next().transpose())? {
+        let (Some(folder), Some(now)) = (&run.folder, &run.results) else {
+            if run.interrupted {
+                break;
+            }
+            pool.cancel(rerun::cancel_signal(&again))?;
+            return Err(run.not_made().into());
+        };
+        let lines = differences(
+            &RunOutcome { results: &before, faults: &before_faults },
+            &RunOutcome { results: now, faults: &recorded_run::faults(folder)? },
+        );
+        show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
+        let outcome = run.outcome(Faults::Required);
+        tally.add(outcome.exit());
+        outcomes.push(outcome);
+        if run.interrupted {
+            show("stopped        this repetition is incomplete\n");
+            break;
+        }
+        if must_repeat {
+            let repetition = repetition::compare(&spec.run, folder)?;
+            show(&format!("{}\n", repetition.lines.join("\n")));
+            tally.extend(
+                (!repetition.is_exact && maker == Maker::This).then_some(Exit::HarnessFailure),
+            );
+        }
+    }
+    pool.cancel(rerun::cancel_signal(&again))?;
+    if runs.is_stopped() {
+        tally.stop();
+    }
+    if spec.runs > 1 {
+        let original = Outcome::from_results(&before, Faults::Required);
+        show(&format!("reproduction   {}\n", reproduction(&original, &outcomes)));
+    }
+    Ok(tally)
+}
+
+/// Counts the repetitions that ended like the original run. An undecided one is like no other.
+fn reproduction(original: &Outcome, repetitions: &[Outcome]) -> String {
+    let is_undecided = |outcome: &&Outcome| matches!(outcome, Outcome::Undecided(_));
+    let is_same = |outcome: &&Outcome| match original {
+        Outcome::Invalid(_) => outcome.fails_any(&original.failed_checks()),
+        Outcome::Valid | Outcome::NotRecovered => *outcome == original,
+        Outcome::Undecided(_) => false,
+    };
+    format!(
+        "{} of {} ended as before, {} undecided",
+        repetitions.iter().filter(is_same).count(),
+        repetitions.len(),
+        repetitions.iter().filter(is_undecided).count()
+    )
+}
+
+/// Creates the next free folder of `RUN/replays/1`, `2`, ...
+fn new_folder(run: &Path) -> io::Result<PathBuf> {
+    let parent = std::path::absolute(run)?.join("replays");
+    std::fs::create_dir_all(&parent)?;
+    let mut number = 1_u32;
+    loop {
+        let folder = parent.join(number.to_string());
+        match std::fs::create_dir(&folder) {
+            Ok(()) => return Ok(folder),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+fn report(folder: &Path) -> String {
+    let here = std::env::current_dir().unwrap_or_default();
+    let path = folder.join("report.html");
+    path.strip_prefix(&here).unwrap_or(&path).display().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_failure_reproduces_an_invalid_run() {
+        let invalid = Outcome::invalid_by;
+        let undecided = Outcome::Undecided(crate::campaign::outcome::Reason::Stopped);
+        let repetitions = [invalid("set-full"), invalid("crash"), Outcome::Valid, undecided];
+        for original in [invalid("set-full"), Outcome::Valid] {
+            assert_eq!(
+                reproduction(&original, &repetitions),
+                "1 of 4 ended as before, 1 undecided"
+            );
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The options that `replay`, `shrink`, `why` and `crash-points` share: they run a recorded run again.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use nix::sys::signal::Signal;
+use platform::output;
+use report::recorded_run;
+use report::results::RunInfo;
+use serde::{Deserialize, Serialize};
+
+use crate::campaign::pool::cores;
+use crate::run::RunSpec;
+use crate::run::prepare::subject::Subject;
+use crate::run::records::recorded_images;
+
+/// Cores for each run in the real world, whose result depends on its timing.
+const CORES_OF_A_REAL_RUN: usize = 4;
+
+/// The way in which a recorded run is made again.
+#[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RerunOptions {
+    /// Number of concurrent runs; 0 for one sealed run on each core, or one real run on four
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
+    pub jobs: u16,
+    /// Description of the system, instead of the recorded one: a file that moved, or a repair
+    #[arg(long, value_name = "FILE")]
+    pub adapter: Option<PathBuf>,
+    /// Image of the harness that made a sealed run in a container, instead of the recorded name: an
+    /// archive or another name; `none` uses this machine
+    #[arg(long, value_name = "IMAGE", conflicts_with = "adapter")]
+    harness_image: Option<String>,
+}
+
+/// A recorded run that is to be made again.
+pub(super) struct Rerun {
+    pub(super) info: RunInfo,
+    /// Its options and steps, on the system of `--adapter` if that is given.
+    pub(super) spec: RunSpec,
+    /// The system of `--adapter`.
+    pub(super) subject: Option<Subject>,
+    /// Number of concurrent runs.
+    pub(super) jobs: usize,
+}
+
+impl RerunOptions {
+    /// Replaces this process by the same command in the image of the harness that made the run.
+    /// Returns if the run needs no other image.
+    pub(crate) fn enter_image(&self, run: &Path) -> anyhow::Result<()> {
+        if self.adapter.is_none() {
+            let info = recorded_run::info(run)?;
+            recorded_images::pin(&info);
+            recorded_images::enter_harness(run, &info, self.harness_image.as_deref())?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn open(&self, run: &Path) -> anyhow::Result<Rerun> {
+        // Checked first, because a built-in adapter is written to this folder.
+        let info = recorded_run::info(run)?;
+        let subject =
+            self.adapter.as_deref().map(|path| Subject::from_file(path, run)).transpose()?;
+        let mut spec = RunSpec::from_run(run)?;
+        match &subject {
+            Some(subject) => spec = subject.applied_to(spec),
+            None => recorded_images::pin(&info),
+        }
+        Ok(Rerun { info, jobs: self.jobs_for(&spec), spec, subject })
+    }
+
+    fn jobs_for(&self, spec: &RunSpec) -> usize {
+        if spec.system == "external" {
+            if self.jobs > 1 {
+                output::note("warning: --jobs has no effect: the runs would meet in one cluster");
+            }
+            return 1;
+        }
+        match self.jobs {
+            0 if spec.is_sealed() => cores(),
+            0 => (cores() / CORES_OF_A_REAL_RUN).max(1),
+            given => given.into(),
+        }
+    }
+}
+
+/// The run in this folder, from its own scenario file.
+pub(crate) fn unchanged(run: &Path) -> Result<RunSpec, crate::usage::BadUsage> {
+    RunSpec::from_scenario(run.join(crate::scenario::FILE))
+}
+
+/// The signal for a run that is no longer needed. A real run must heal its faults first.
+pub(super) fn cancel_signal(spec: &RunSpec) -> Signal {
+    if spec.is_sealed() { Signal::SIGKILL } else { Signal::SIGTERM }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::World;
+
+    #[test]
+    fn real_runs_get_more_cores_and_an_external_cluster_one_run() {
+        let jobs = |jobs, spec| RerunOptions { jobs, ..RerunOptions::default() }.jobs_for(&spec);
+        let of_system = |name| RunSpec::default().system(name);
+        assert_eq!(jobs(0, RunSpec::default().world(World::Sealed)), cores());
+        assert_eq!(jobs(0, of_system("etcd")), (cores() / 4).max(1));
+        assert_eq!(jobs(7, of_system("etcd")), 7);
+        assert_eq!(jobs(7, of_system("external")), 1);
+    }
+}

@@ -1,0 +1,237 @@
+//! Makes the futures of a run: repetitions up to a moment, which then go on without faults.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use anyhow::{Context, bail};
+use nix::sys::signal::Signal;
+use record::program;
+use report::recorded_run::RecordedRun;
+use report::trace::Contrast;
+use report::words;
+use systems::seed::stream;
+
+use super::bisect::{Bounds, bisect};
+use super::{FOLDER, contrast};
+use crate::campaign::file_tree::empty_folder;
+use crate::campaign::outcome::{Faults, Outcome};
+use crate::campaign::pool::{ChildRun, Pool, Request};
+use crate::explain::{Progress, trace};
+use crate::run::RunSpec;
+use crate::run::sealed_world::{self, Observation};
+
+/// One future of a moment.
+struct Future {
+    spec: RunSpec,
+    out: PathBuf,
+}
+
+impl Future {
+    /// Its request, with its folder as the tag.
+    fn request(self) -> io::Result<(PathBuf, Request)> {
+        empty_folder(&self.out)?;
+        let request = Request::new(self.spec, &self.out);
+        Ok((self.out, request))
+    }
+}
+
+/// Makes the futures of a run.
+pub(super) struct Futures<'a> {
+    /// The folder of the run.
+    pub(super) folder: &'a Path,
+    /// The run, from its scenario.
+    pub(super) spec: RunSpec,
+    pub(super) progress: Progress,
+    /// Number of futures of a moment.
+    pub(super) count: u32,
+    /// Each run has its folder as its tag.
+    pub(super) pool: Pool<'a, PathBuf>,
+    pub(super) original: &'a RecordedRun,
+    /// The checks that the run failed.
+    pub(super) checks: &'a [String],
+    pub(super) deadline: Instant,
+    /// The folder of the latest future that avoided the violation.
+    pub(super) avoided: Option<PathBuf>,
+}
+
+impl Futures<'_> {
+    /// Bisects the run. None if the futures of its start gave no answer.
+    pub(super) fn search(&mut self) -> anyhow::Result<Option<Bounds>> {
+        let began = self.original.facts.began_at.context("the run has no start time")?;
+        let mut answers = BTreeMap::new();
+        loop {
+            // The moments that are still to be tried, if none of them has a valid future.
+            let mut open = Vec::new();
+            let bounds = bisect(self.original.facts.end, |at| {
+                answers.get(&at).copied().unwrap_or_else(|| {
+                    open.push(at);
+                    Some(false)
+                })
+            });
+            if open.is_empty() {
+                return Ok(bounds);
+            }
+            let mut requests = self.futures(began, &open).into_iter();
+            for at in open {
+                let answer = self.is_avoidable(at, &mut requests)?;
+                answers.insert(at, answer);
+                if answer != Some(false) {
+                    break;
+                }
+            }
+            self.pool.cancel(Signal::SIGKILL)?;
+        }
+    }
+
+    /// Compares the good futures of one moment with the failing ones of the next. Functions that the
+    /// start of the cluster calls are left out, because every restart calls them. None if a side has no future.
+    pub(super) fn contrast(
+        &mut self,
+        avoidable: u64,
+        certain: u64,
+    ) -> anyhow::Result<Option<Contrast>> {
+        let began = self.original.facts.began_at.context("the run has no start time")?;
+        // The first one tells the functions of the start.
+        let of_start = self.futures(began, &[avoidable]).into_iter().take(1);
+        let all = of_start.chain(self.futures(began, &[avoidable, certain])).enumerate();
+        let folder = self.folder.join(FOLDER);
+        let mut requests = all.map(|(number, future)| {
+            let functions_from = (number > 0).then_some(avoidable);
+            let spec =
+                future.spec.observe(Observation { functions_from, ..Observation::default() });
+            Future { spec, out: folder.join(format!("compared-{number}")) }.request()
+        });
+        let mut names = None;
+        let mut failing = Vec::new();
+        let mut good = Vec::new();
+        while let Some((_, run)) = self.pool.next_in_order(|| requests.next().transpose())? {
+            if run.interrupted {
+                return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
+            }
+            let observed = sealed_world::observed(run.judged_folder()?)?;
+            let outcome = run.outcome(Faults::Optional);
+            run.remove();
+            let Some(names) = &names else {
+                let early = observed.calls.iter().filter(|call| call.time < 0);
+                let early = BTreeSet::from_iter(early.map(|call| call.function));
+                let mut all = trace::function_names(&observed);
+                all.retain(|function, _| !early.contains(function));
+                names = Some(all);
+                continue;
+            };
+            if outcome == Outcome::Valid {
+                good.push(contrast::traits(&observed, names, avoidable));
+            } else if outcome.fails_any(self.checks) {
+                failing.push(contrast::traits(&observed, names, avoidable));
+            }
+        }
+        Ok((!failing.is_empty() && !good.is_empty())
+            .then(|| contrast::contrast(avoidable, &failing, &good)))
+    }
+
+    /// All futures of these moments.
+    fn futures(&self, began: u64, moments: &[u64]) -> Vec<Future> {
+        let future = |at: u64, number: u32| {
+            let seed = stream(self.original.info.seed, &format!("future {number}"));
+            Future {
+                spec: self.spec.clone().branch([began + at, seed]),
+                out: self.folder.join(FOLDER).join(format!("{at}-{number}")),
+            }
+        };
+        let futures = |&at| (0..self.count).map(move |number| future(at, number));
+        moments.iter().flat_map(futures).collect()
+    }
+
+    /// Whether a future of this moment avoids the violation; none if the search must end. Its
+    /// futures are the next runs of the pool, and then of `requests`.
+    fn is_avoidable(
+        &mut self,
+        at: u64,
+        requests: &mut impl Iterator<Item = Future>,
+    ) -> anyhow::Result<Option<bool>> {
+        let mut outcomes = Vec::new();
+        for _ in 0..self.count {
+            let request = || match requests.next() {
+                Some(future) if Instant::now() < self.deadline => future.request().map(Some),
+                Some(_) | None => Ok(None),
+            };
+            let ended = self.pool.next_in_order(request)?;
+            if self.pool.is_stopped() {
+                return Ok(None);
+            }
+            let Some((out, run)) = ended else {
+                self.progress.note("the budget is used up");
+                return Ok(None);
+            };
+            let outcome = self.outcome(at, &run)?;
+            let is_valid = outcome == Outcome::Valid;
+            if !is_valid && !outcome.fails_any(self.checks) {
+                self.progress.note(&format!("{:>10}  a future is {outcome}", words::moment(at)));
+            }
+            outcomes.push(outcome);
+            if is_valid {
+                if let Some(earlier) = self.avoided.replace(out) {
+                    std::fs::remove_dir_all(earlier)?;
+                }
+                break;
+            }
+            run.remove();
+        }
+        let is_avoidable = avoidability(&outcomes, self.checks);
+        let answer = match is_avoidable {
+            Some(true) => "can still be avoided",
+            Some(false) => "every future is invalid",
+            None => "no future is valid, but not all have the violation; the search ends",
+        };
+        self.progress.note(&format!("{:>10}  {answer}", words::moment(at)));
+        Ok(is_avoidable)
+    }
+
+    /// The outcome of a future. Fails if the future does not repeat the run up to its moment.
+    fn outcome(&self, at: u64, run: &ChildRun) -> anyhow::Result<Outcome> {
+        let folder = run.judged_folder()?;
+        let past = self.original.events.partition_point(|event| event.time < at);
+        if !RecordedRun::read(folder)?.events.starts_with(&self.original.events[..past]) {
+            bail!(
+                "the run does not repeat up to {}\nhint: `{} replay` names the first difference",
+                words::moment(at),
+                program::command()
+            );
+        }
+        // A future ends the faults, so those that were still planned never act.
+        Ok(run.outcome(Faults::Optional))
+    }
+}
+
+/// Whether the futures of a moment show that the violation of these checks could be avoided. None if
+/// they show neither that nor the opposite.
+fn avoidability(futures: &[Outcome], checks: &[String]) -> Option<bool> {
+    if futures.contains(&Outcome::Valid) {
+        return Some(true);
+    }
+    let all_fail = !futures.is_empty() && futures.iter().all(|future| future.fails_any(checks));
+    all_fail.then_some(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_valid_future_avoids_a_violation_and_only_the_same_violation_confirms_it() {
+        let checks = ["set-full".to_owned()];
+        let same = || Outcome::invalid_by("set-full");
+        assert_eq!(avoidability(&[same(), Outcome::Valid], &checks), Some(true));
+        assert_eq!(avoidability(&[same(), same()], &checks), Some(false));
+        assert_eq!(avoidability(&[], &checks), None);
+        for other in [
+            Outcome::Undecided(crate::campaign::outcome::Reason::Stopped),
+            Outcome::NotRecovered,
+            Outcome::invalid_by("crash"),
+        ] {
+            assert_eq!(avoidability(&[same(), other], &checks), None);
+        }
+    }
+}

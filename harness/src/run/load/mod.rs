@@ -1,0 +1,8 @@
+//! The operations of a run: their schedule, the clients that make them, and their record.
+
+pub(crate) mod following;
+pub(crate) mod progress;
+pub(crate) mod read_only;
+pub(crate) mod recorder;
+pub(crate) mod runner;
+pub(crate) mod scheduler;

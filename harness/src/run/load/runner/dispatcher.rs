@@ -1,0 +1,327 @@
+//! The dispatcher: asks the scheduler for decisions, hands operations to workers, and records all
+//! events.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use nemesis::Action;
+use nemesis::record::{FaultRecord, replace_or_push};
+use systems::Completion;
+use workloads::generator::Invocation;
+use workloads::history::{Event, EventKind, Process};
+
+use super::fail_fast::FailFast;
+use super::nemesis_thread::NemesisThread;
+use super::worker::{WorkerGone, Workers};
+use crate::run::load::following::Following;
+use crate::run::load::recorder::{HistoryRecorder, Recorder};
+use crate::run::load::scheduler::{Decision, Scheduler};
+use crate::run::phases::proof_of_service::ProofOfService;
+use crate::run::process::stop::Stop;
+
+/// Options of the dispatcher.
+pub struct DispatcherOptions {
+    /// The start of the run, from which the times of events count.
+    pub began: Instant,
+    /// The name of each worker's node.
+    pub nodes_of_workers: Vec<String>,
+    /// Callback for progress, about once a second.
+    pub progress: Box<dyn FnMut(&Progress<'_>) + Send>,
+    /// Ends the main phase when a violation is proved; none without --fail-fast.
+    pub fail_fast: Option<FailFast>,
+}
+
+/// The state of a run in progress.
+pub struct Progress<'a> {
+    /// Time since the start of the run.
+    pub elapsed: Duration,
+    /// All events so far.
+    pub events: &'a [Event],
+    /// Descriptions of the active faults.
+    pub faults: &'a [String],
+}
+
+/// The result of the main phase.
+#[derive(Debug, Default)]
+pub struct Dispatched {
+    /// The latest record of every fault.
+    pub faults: Vec<FaultRecord>,
+    /// Whether the user stopped the run.
+    pub interrupted: bool,
+    /// The proved violation that ended the main phase early, in a sentence.
+    pub proved: Option<String>,
+}
+
+/// The harness itself failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RunnerError {
+    /// The history or the schedule cannot be written.
+    #[error("write the history: {0}")]
+    Record(#[from] io::Error),
+    /// A client panicked.
+    #[error(transparent)]
+    Worker(#[from] WorkerGone),
+    /// All workers ended.
+    #[error("all workers ended by themselves")]
+    Workers,
+    /// The nemesis panicked.
+    #[error("the nemesis ended by itself")]
+    Nemesis,
+}
+
+/// Runs the phases of a schedule.
+pub struct Dispatcher {
+    options: DispatcherOptions,
+    scheduler: Scheduler,
+    workers: Workers,
+    /// The open operation of each worker: process and invocation.
+    open: Vec<Option<(u64, Invocation)>>,
+    history: HistoryRecorder,
+    schedule: Recorder,
+    stop: Stop,
+    /// During the recovery: the operations that must still succeed, and the time when all had.
+    proof: Option<(ProofOfService, Option<Duration>)>,
+    /// Moves the workers, if they follow the leader.
+    following: Option<Arc<Following>>,
+}
+
+/// Interval of the progress callback.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Dispatcher {
+    /// A dispatcher for these parts, which are already running.
+    pub fn new(
+        options: DispatcherOptions,
+        scheduler: Scheduler,
+        workers: Workers,
+        history: HistoryRecorder,
+        schedule: Recorder,
+        stop: Stop,
+    ) -> Dispatcher {
+        let open = options.nodes_of_workers.iter().map(|_| None).collect();
+        Dispatcher {
+            options,
+            scheduler,
+            workers,
+            open,
+            history,
+            schedule,
+            stop,
+            proof: None,
+            following: None,
+        }
+    }
+
+    /// Lets the workers follow the leader.
+    pub(crate) fn follow(&mut self, following: Option<Arc<Following>>) {
+        self.following = following;
+    }
+
+    /// Runs the main phase until its time limit, or until the user stops it. When it returns, all
+    /// faults are healed and no operation is open.
+    ///
+    /// If it fails, `out` still has the results so far.
+    pub async fn run_main(
+        &mut self,
+        nemesis: &mut NemesisThread,
+        out: &mut Dispatched,
+    ) -> Result<(), RunnerError> {
+        let mut result = self.drive(Some(nemesis), out).await;
+        nemesis.perform(Action::HealAll);
+        while nemesis.outstanding() > 0 {
+            let records = nemesis.done().await.ok_or(RunnerError::Nemesis)?;
+            // The heal continues even if its record cannot be written.
+            result = self.record_faults(records, out).and(result);
+        }
+        result
+    }
+
+    /// Runs the workload without faults until the proof is complete, or for `limit`. Returns the
+    /// proof, and the time that it took.
+    pub(crate) async fn run_recovery(
+        &mut self,
+        proof: ProofOfService,
+        limit: Duration,
+    ) -> Result<(ProofOfService, Duration), RunnerError> {
+        let start = self.options.began.elapsed();
+        self.proof = Some((proof, None));
+        self.scheduler.resume(start, start + limit);
+        let result = self.drive(None, &mut Dispatched::default()).await;
+        let (proof, completed) = self.proof.take().unwrap_or_default();
+        result.map(|()| (proof, completed.map_or(limit, |time| time - start)))
+    }
+
+    /// The history so far.
+    pub(crate) fn events(&self) -> &[Event] {
+        self.history.events()
+    }
+
+    /// Runs the last operations.
+    pub async fn run_final(&mut self) -> Result<(), RunnerError> {
+        self.scheduler.begin_final();
+        self.drive(None, &mut Dispatched::default()).await
+    }
+
+    /// The history, and the number of scheduled operations that were dropped.
+    pub fn finish(self) -> (Vec<Event>, u64) {
+        (self.history.into_events(), self.scheduler.shed())
+    }
+
+    async fn drive(
+        &mut self,
+        mut nemesis: Option<&mut NemesisThread>,
+        out: &mut Dispatched,
+    ) -> Result<(), RunnerError> {
+        let mut progress_due = PROGRESS_INTERVAL;
+        let mut end_of_faults = std::pin::pin!(self.stop.end_of_faults());
+        let mut injects = nemesis.is_some();
+        loop {
+            while let Some((worker, completion)) = self.workers.completion_now() {
+                self.complete(worker, completion)?;
+            }
+            if nemesis.is_some() && self.stop.requested() && !out.interrupted {
+                out.interrupted = true;
+                self.scheduler.stop();
+            }
+            if nemesis.is_some() && out.proved.is_none() {
+                out.proved = self.options.fail_fast.as_ref().and_then(FailFast::proved);
+                if out.proved.is_some() {
+                    self.scheduler.stop();
+                }
+            }
+            let now = self.options.began.elapsed();
+            if now >= progress_due {
+                progress_due = now + PROGRESS_INTERVAL;
+                let faults = nemesis.as_ref().map_or_else(Vec::new, |nemesis| nemesis.in_force());
+                let events = self.history.events();
+                (self.options.progress)(&Progress { elapsed: now, events, faults: &faults });
+            }
+            let wake = match self.scheduler.next(now) {
+                Decision::Invoke { worker, process, invocation, scheduled } => {
+                    self.invoke(worker, process, invocation, scheduled)?;
+                    continue;
+                }
+                Decision::Fault(action) => {
+                    if let Some(nemesis) = nemesis.as_mut().filter(|_| injects) {
+                        nemesis.perform(action);
+                    }
+                    continue;
+                }
+                Decision::WaitUntil(time) => time.min(progress_due),
+                Decision::Pending => progress_due,
+                Decision::Done => return Ok(()),
+            };
+            let may_be_stopped = nemesis.is_some() && !out.interrupted;
+            let nemesis_done = async {
+                match nemesis.as_mut() {
+                    Some(nemesis) => nemesis.done().await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                () = &mut end_of_faults, if injects => {
+                    injects = false;
+                    if let Some(nemesis) = nemesis.as_mut() {
+                        nemesis.perform(Action::HealAll);
+                    }
+                }
+                completion = self.workers.completion() => {
+                    let (worker, completion) = completion.ok_or(RunnerError::Workers)?;
+                    self.complete(worker, completion)?;
+                }
+                records = nemesis_done => {
+                    let records = records.ok_or(RunnerError::Nemesis)?;
+                    self.record_faults(records, out)?;
+                }
+                () = self.stop.wait(), if may_be_stopped => {}
+                () = tokio::time::sleep_until((self.options.began + wake).into()) => {}
+            }
+        }
+    }
+
+    fn invoke(
+        &mut self,
+        worker: usize,
+        process: u64,
+        invocation: Invocation,
+        scheduled: Duration,
+    ) -> Result<(), RunnerError> {
+        if let Some(following) = &self.following {
+            self.options.nodes_of_workers[worker] = following.node(worker).to_string();
+        }
+        let time = self.now();
+        let scheduled = scheduled.as_nanos() as u64;
+        let event = Event {
+            index: 0,
+            time,
+            scheduled: Some(scheduled).filter(|&scheduled| scheduled < time),
+            process: Process::Client(process),
+            kind: EventKind::Invoke,
+            f: invocation.f.into(),
+            key: invocation.key.clone(),
+            value: invocation.value.clone(),
+            error: None,
+            node: Some(self.options.nodes_of_workers[worker].as_str().into()),
+        };
+        let event = self.history.append(event)?;
+        if let Some(watch) = &mut self.options.fail_fast {
+            watch.push(event);
+        }
+        self.open[worker] = Some((process, invocation.clone()));
+        Ok(self.workers.invoke(worker, invocation)?)
+    }
+
+    fn complete(&mut self, worker: usize, completion: Completion) -> Result<(), RunnerError> {
+        let (process, invocation) =
+            self.open[worker].take().expect("a completion follows an invocation");
+        let event = Event {
+            index: 0,
+            time: self.now(),
+            scheduled: None,
+            process: Process::Client(process),
+            kind: completion.kind,
+            f: invocation.f.into(),
+            key: invocation.key,
+            value: completion.value,
+            error: completion.error.map(Into::into),
+            node: Some(self.options.nodes_of_workers[worker].as_str().into()),
+        };
+        let now = self.options.began.elapsed();
+        let event = self.history.append(event)?;
+        if let Some(watch) = &mut self.options.fail_fast {
+            watch.push(event);
+        }
+        self.scheduler.completed(worker, event, now);
+        if let Some(following) = &self.following {
+            following.completed(worker, event.kind);
+        }
+        if let Some((proof, completed @ None)) = &mut self.proof {
+            proof.observe(event);
+            if proof.is_complete() {
+                *completed = Some(now);
+                self.scheduler.stop();
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds records to the schedule; each replaces an earlier one of its fault.
+    pub(crate) fn record_faults(
+        &mut self,
+        records: Vec<FaultRecord>,
+        out: &mut Dispatched,
+    ) -> Result<(), RunnerError> {
+        for record in records {
+            let written = self.schedule.append(&record);
+            replace_or_push(&mut out.faults, record);
+            written?;
+        }
+        Ok(())
+    }
+
+    fn now(&self) -> u64 {
+        self.options.began.elapsed().as_nanos() as u64
+    }
+}

@@ -1,0 +1,94 @@
+//! Errors and exits of a node that are expected after a fault, and so are no findings.
+
+use std::ops::Range;
+
+use super::node_logs::Expected;
+
+/// The errors that are expected of one node. Offsets are bytes of the node's log.
+#[derive(Debug, Default)]
+pub(in crate::run) struct ExpectedErrors {
+    /// The parts of the log that were written while a fault was in force.
+    during_faults: Vec<Range<u64>>,
+    /// The parts that ended processes wrote after they had outlived errors of their disk.
+    after_faults: Vec<Range<u64>>,
+    /// The offset since which the current process has outlived such errors.
+    outlived_since: Option<u64>,
+    /// The offset at which the current process started.
+    started_at: u64,
+    /// The offset since which the node may end with a fatal line.
+    may_end_since: Option<u64>,
+    /// The part before the first fault, for a system that may log errors under faults.
+    pub(in crate::run) quiet: Option<Range<u64>>,
+}
+
+impl ExpectedErrors {
+    pub(in crate::run) fn fault_began(&mut self, offset: u64) {
+        self.during_faults.push(offset..u64::MAX);
+    }
+
+    pub(in crate::run) fn fault_ended(&mut self, offset: u64) {
+        if let Some(part) = self.during_faults.last_mut() {
+            part.end = offset;
+        }
+    }
+
+    /// Notes that the process runs on after errors of its disk. It may still give up: RocksDB, for
+    /// example, keeps the error of a flush and returns it for the next write.
+    pub(in crate::run) fn outlived_errors(&mut self, offset: u64) {
+        self.outlived_since.get_or_insert(offset);
+    }
+
+    /// Notes the start of a new process, which has met no errors.
+    pub(in crate::run) fn started(&mut self, offset: u64) {
+        self.started_at = offset;
+        self.after_faults.extend(self.outlived_since.take().map(|since| since..offset));
+    }
+
+    /// Notes that the node may end with a fatal line from this offset on.
+    pub(in crate::run) fn may_end(&mut self, offset: u64) {
+        self.may_end_since.get_or_insert(offset);
+    }
+
+    /// The same from the start of the current process on.
+    pub(in crate::run) fn may_have_ended(&mut self) {
+        self.may_end(self.started_at);
+    }
+
+    pub(in crate::run) fn expected(&self) -> Expected {
+        Expected {
+            after_disk_faults: self.parts(),
+            end_from: self.may_end_since,
+            errors_outside: self.quiet.clone(),
+        }
+    }
+
+    pub(in crate::run) fn may_give_up(&self) -> bool {
+        self.outlived_since.is_some()
+    }
+
+    /// The parts of the log in which errors are expected.
+    fn parts(&self) -> Vec<Range<u64>> {
+        let closed = self.during_faults.iter().chain(&self.after_faults).cloned();
+        closed.chain(self.outlived_since.map(|since| since..u64::MAX)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_a_process_are_expected_until_the_next_start() {
+        let mut errors = ExpectedErrors::default();
+        errors.fault_began(10);
+        errors.outlived_errors(19);
+        errors.fault_ended(20);
+        assert!(errors.may_give_up());
+        assert_eq!(errors.parts(), [10..20, 19..u64::MAX]);
+        // The next fault restarts the node, and is still in force.
+        errors.fault_began(30);
+        errors.started(35);
+        assert!(!errors.may_give_up());
+        assert_eq!(errors.parts(), [10..20, 30..u64::MAX, 19..35]);
+    }
+}

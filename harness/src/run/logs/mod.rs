@@ -1,0 +1,5 @@
+//! Reads the logs of nodes for signs of a crash.
+
+pub(crate) mod expected_errors;
+pub(crate) mod fatal_lines;
+pub(crate) mod node_logs;

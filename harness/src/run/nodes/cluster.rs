@@ -1,0 +1,522 @@
+//! The nodes of a run: starts and stops them, and knows their addresses, data and logs.
+
+mod control;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
+use platform::disk::Disks;
+use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
+use sealed::requests::{self, Request};
+use systems::{
+    Admin, AdminError, ClockReading, LogRules, NodeContext, NodeStatus, Nodes, STATUS_PATIENCE,
+    System,
+};
+use tokio::runtime::Handle;
+
+pub use self::control::ClusterControl;
+use super::first_change::demote_and_promote;
+use crate::run::logs::expected_errors::ExpectedErrors;
+use crate::run::logs::node_logs::{cause_of_end, findings_in_log, tail};
+use crate::run::watchers::log_watch::QuietParts;
+
+/// Time for a node to exit by itself at the end of a run.
+const STOP_PATIENCE: Duration = Duration::from_secs(3);
+/// Time limit of an operator command.
+pub(in crate::run) const OPERATOR_PATIENCE: Duration = Duration::from_secs(3);
+/// Pause between checks of a starting cluster.
+pub(in crate::run) const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Pause between two attempts to set it up, each of which starts a program.
+const INIT_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The cluster could not be started.
+#[derive(Debug, thiserror::Error)]
+pub enum ClusterError {
+    /// The platform failed.
+    #[error(transparent)]
+    Platform(#[from] PlatformError),
+    /// A node ended while it was starting.
+    #[error(
+        "{node} ended at start with status {status}; its last words:\n{tail}\nhint: the whole log is {log}"
+    )]
+    NodeDied {
+        /// The node.
+        node: NodeId,
+        /// Exit code, or 128 + signal.
+        status: i32,
+        /// The end of its log.
+        tail: String,
+        /// Path of its log.
+        log: String,
+    },
+    /// The nodes run, but did not join to one cluster.
+    #[error("join the nodes to one cluster: {reason}")]
+    NotFormed {
+        /// The reason.
+        reason: String,
+    },
+    /// The nodes run, but do not serve.
+    #[error(
+        "the cluster does not serve after {limit:?}: {detail}\nhint: the nodes' logs are in {logs}"
+    )]
+    NotReady {
+        /// The time limit.
+        limit: Duration,
+        /// The missing condition.
+        detail: String,
+        /// Folder of the logs.
+        logs: String,
+    },
+}
+
+/// A build of the store, which replaces the program and the subcommand of a node.
+pub(in crate::run) struct NodeProgram {
+    pub(in crate::run) path: PathBuf,
+    pub(in crate::run) subcommand: &'static str,
+}
+
+/// The version in which nodes are restarted.
+pub(in crate::run) enum Upgrade {
+    Program(NodeProgram),
+    /// A folder in which the description of the system finds its programs, or the source of an image.
+    Folder(PathBuf),
+}
+
+/// The programs of the nodes, where they are not the usual one of the system.
+#[derive(Default)]
+pub(in crate::run) struct NodePrograms {
+    /// The program with which nodes start.
+    pub(in crate::run) first: Option<NodeProgram>,
+    /// The program with which nodes are restarted, if it is another than the first one.
+    pub(in crate::run) upgrade: Option<Upgrade>,
+}
+
+/// All nodes of a run.
+pub struct Cluster {
+    platform: Arc<dyn Platform>,
+    system: Arc<dyn Nodes>,
+    /// The same system, if it can be asked for the positions of its replicas.
+    positions: Option<Arc<dyn System>>,
+    nodes: Vec<NodeId>,
+    root: PathBuf,
+    /// Nodes that the harness ended and has not started again. Their end is not a finding.
+    killed: Mutex<BTreeSet<NodeId>>,
+    /// Nodes that lost their data, and must join the cluster as new members.
+    joining: Mutex<BTreeSet<NodeId>>,
+    disks: Disks,
+    programs: NodePrograms,
+    /// Nodes that were started with the program of the upgrade.
+    upgraded: Mutex<BTreeSet<NodeId>>,
+    /// Whether all nodes first start at other addresses than those at which they serve.
+    moves: bool,
+    /// Whether they are still at those addresses.
+    is_elsewhere: AtomicBool,
+    /// Whether a fault has begun at an event.
+    pub(in crate::run) was_struck: AtomicBool,
+    expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
+    /// The nodes that believed that they lead when all were last asked.
+    known_leaders: Mutex<Vec<NodeId>>,
+    runtime: Handle,
+}
+
+impl Cluster {
+    /// A cluster that is not started. Logs and data are in `root/n1` and so on.
+    pub fn new(
+        platform: Arc<dyn Platform>,
+        system: Arc<dyn Nodes>,
+        nodes: u16,
+        root: PathBuf,
+        runtime: Handle,
+    ) -> Cluster {
+        let nodes = (1..=nodes).map(NodeId).collect();
+        Cluster {
+            platform,
+            system,
+            positions: None,
+            nodes,
+            root,
+            killed: Mutex::default(),
+            joining: Mutex::default(),
+            disks: Disks::none("this cluster has no disks that can fail"),
+            programs: NodePrograms::default(),
+            upgraded: Mutex::default(),
+            moves: false,
+            is_elsewhere: AtomicBool::new(false),
+            was_struck: AtomicBool::new(false),
+            expected_errors: Mutex::default(),
+            known_leaders: Mutex::default(),
+            runtime,
+        }
+    }
+
+    /// Keeps the data on these disks. Must be called before the start.
+    pub fn on_disks(self, disks: Disks) -> Cluster {
+        Cluster { disks, ..self }
+    }
+
+    /// Lets faults ask this system whether a node has caught up.
+    pub(crate) fn with_positions_of(self, system: Arc<dyn System>) -> Cluster {
+        Cluster { positions: Some(system), ..self }
+    }
+
+    /// Starts and restarts nodes with these programs.
+    pub(in crate::run) fn with_programs(self, programs: NodePrograms) -> Cluster {
+        Cluster { programs, ..self }
+    }
+
+    /// The nodes that were started with the program of the upgrade.
+    pub(in crate::run) fn upgraded(&self) -> Vec<NodeId> {
+        self.upgraded.lock().iter().copied().collect()
+    }
+
+    /// Gives the cluster a history before the run: its nodes start at other addresses, and its
+    /// members change there. Only for platforms on which each node has its own address.
+    pub fn moved(self, moved: bool) -> Cluster {
+        let moves = moved && self.platform.name() == "namespaces";
+        Cluster { moves, ..self }
+    }
+
+    /// Tells the tracer something, if the nodes run in a sealed world.
+    pub(in crate::run) fn tell_world(&self, request: &Request) {
+        if self.platform.name() == "sealed" {
+            // A world that does not answer has ended.
+            let _ = requests::send::<()>(request);
+        }
+    }
+
+    /// All nodes, in ascending order.
+    pub fn nodes(&self) -> &[NodeId] {
+        &self.nodes
+    }
+
+    /// The address at which a client reaches a node.
+    pub fn address(&self, node: NodeId) -> SocketAddr {
+        self.now_at(self.platform.address(Endpoint::Client, node))
+    }
+
+    /// The current address. Before they move, nodes listen on the next port.
+    fn now_at(&self, mut address: SocketAddr) -> SocketAddr {
+        if self.is_elsewhere.load(Ordering::Relaxed) {
+            address.set_port(address.port() + 1);
+        }
+        address
+    }
+
+    /// The client addresses of all nodes.
+    pub fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
+        self.nodes.iter().map(|&node| (node, self.address(node))).collect()
+    }
+
+    fn admin(&self, what: &str) -> Result<&dyn Admin, AdminError> {
+        self.system.admin().ok_or_else(|| AdminError {
+            what: what.to_owned(),
+            reason: format!("{} has no commands for operators", self.system.name()),
+        })
+    }
+
+    /// The state of each node's process.
+    pub fn states(&self) -> Vec<(NodeId, ProcessState)> {
+        let process = self.platform.process();
+        self.nodes.iter().map(|&node| (node, process.state(node))).collect()
+    }
+
+    /// Starts all nodes and waits until every one knows a leader. After a move this wait is
+    /// limited, because the run itself then shows whether they serve.
+    pub async fn start(&self) -> Result<(), ClusterError> {
+        if !self.moves {
+            return self.start_here().await;
+        }
+        self.is_elsewhere.store(true, Ordering::Relaxed);
+        self.start_here().await?;
+        self.change_a_member().await.map_err(|reason| ClusterError::NotFormed { reason })?;
+        for &node in &self.nodes {
+            self.platform.process().terminate(node, STOP_PATIENCE)?;
+        }
+        self.is_elsewhere.store(false, Ordering::Relaxed);
+        match self.start_here().await {
+            Err(ClusterError::NotReady { detail, .. }) => {
+                tracing::warn!("after all nodes moved: {detail}");
+                Ok(())
+            }
+            started => started,
+        }
+    }
+
+    /// Takes a follower's vote, and gives it back.
+    async fn change_a_member(&self) -> Result<(), String> {
+        let admin = self.admin("change a member").map_err(|error| error.to_string())?;
+        let statuses = self.statuses().await;
+        let follower = statuses.iter().find(|(_, status)| !status.leads).map(|(node, _)| *node);
+        let node = follower.ok_or_else(|| "there is no follower".to_owned())?;
+        demote_and_promote(admin, &self.addresses(), node).await.map_err(|error| error.to_string())
+    }
+
+    async fn start_here(&self) -> Result<(), ClusterError> {
+        for &node in &self.nodes {
+            self.start_node(node)?;
+        }
+        let (began, limit) = (Instant::now(), self.system.start_limit());
+        let mut formed = false;
+        let mut initialized = Err(String::new());
+        loop {
+            for &node in &self.nodes {
+                if let ProcessState::Gone { status } = self.platform.process().state(node) {
+                    let log = self.log(node);
+                    return Err(ClusterError::NodeDied {
+                        node,
+                        status: status.unwrap_or(-1),
+                        tail: tail(&log, 10),
+                        log: log.display().to_string(),
+                    });
+                }
+            }
+            if initialized.is_err() {
+                initialized = self.system.initialize(&self.addresses()).await;
+            }
+            if let Err(reason) = &initialized {
+                if began.elapsed() > limit {
+                    let logs = self.root.display().to_string();
+                    return Err(ClusterError::NotReady { limit, detail: reason.clone(), logs });
+                }
+                tokio::time::sleep(INIT_INTERVAL).await;
+                continue;
+            }
+            let statuses = self.statuses().await;
+            let answering = statuses.len();
+            let has_leader = statuses.values().any(|status| status.leads);
+            let all_answer = answering == self.nodes.len();
+            if all_answer && !formed {
+                self.form(limit.saturating_sub(began.elapsed())).await?;
+                formed = true;
+            } else if all_answer && has_leader && self.are_ready().await {
+                return Ok(());
+            }
+            if began.elapsed() > limit {
+                let mut detail = format!(
+                    "{answering} of {} answer, {}",
+                    workloads::plural::counted(self.nodes.len() as u64, "node"),
+                    if has_leader { "one leads" } else { "none leads" }
+                );
+                if let Some(reason) = self.system.status_failure() {
+                    detail.push_str(&format!("; {reason}"));
+                }
+                let logs = self.root.display().to_string();
+                return Err(ClusterError::NotReady { limit, detail, logs });
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn form(&self, limit: Duration) -> Result<(), ClusterError> {
+        let nodes = self.addresses();
+        match tokio::time::timeout(limit, self.system.form(&nodes)).await {
+            Ok(formed) => formed.map_err(|reason| ClusterError::NotFormed { reason }),
+            Err(_) => Err(ClusterError::NotFormed { reason: format!("no answer in {limit:?}") }),
+        }
+    }
+
+    async fn are_ready(&self) -> bool {
+        let asked = self.nodes.iter().map(|&node| {
+            let ready = self.system.is_ready(self.address(node), self.nodes.len());
+            async move { tokio::time::timeout(STATUS_PATIENCE, ready).await.unwrap_or(false) }
+        });
+        join_all(asked).await.into_iter().all(|ready| ready)
+    }
+
+    /// Reads the status of all nodes at once; leaves out nodes that do not answer.
+    pub async fn statuses(&self) -> BTreeMap<NodeId, NodeStatus> {
+        let patience = self.system.status_patience();
+        let asked = self.nodes.iter().map(|&node| async move {
+            (node, self.system.status(self.address(node), patience).await)
+        });
+        let answers = join_all(asked).await.into_iter();
+        let statuses = answers.filter_map(|(node, status)| Some((node, status?))).collect();
+        *self.known_leaders.lock() = leaders(&statuses);
+        statuses
+    }
+
+    /// The nodes that believed that they lead when all were last asked, the newest leader last.
+    pub(in crate::run) fn known_leaders(&self) -> Vec<NodeId> {
+        self.known_leaders.lock().clone()
+    }
+
+    /// Reads the wall clock of a node.
+    pub async fn wall_clock(&self, node: NodeId) -> Option<ClockReading> {
+        self.system.wall_clock(self.address(node)).await
+    }
+
+    /// Describes each disk that failed by itself, without a fault of the run.
+    pub fn disk_failures(&self) -> Vec<String> {
+        self.disks.failures()
+    }
+
+    /// Starts a node again if it gave up on its disk after the fault had been healed, or ended with a
+    /// status that its system expects.
+    pub(in crate::run) fn restart_if_given_up(&self, node: NodeId) {
+        if !self.killed().contains(&node) && self.has_expected_end(node) {
+            tracing::info!("{node} ended in an expected way, and is started again");
+            if let Err(error) = self.restart(node) {
+                tracing::warn!("start {node}: {error}");
+            }
+        }
+    }
+
+    fn has_expected_end(&self, node: NodeId) -> bool {
+        let ProcessState::Gone { status: Some(status) } = self.platform.process().state(node)
+        else {
+            return false;
+        };
+        let may_give_up = self.with_expected_errors(node, |expected| expected.may_give_up());
+        self.system.may_end_with(status) || (may_give_up && self.system.gives_up_with(status))
+    }
+
+    fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        self.killed().insert(node);
+        self.start_node(node)
+    }
+
+    /// Lets the nodes log errors outside of these parts of their logs.
+    pub(in crate::run) fn allow_errors_outside(&self, quiet: &QuietParts) {
+        for &node in &self.nodes {
+            let part = quiet.get(&node).cloned().unwrap_or_default();
+            self.with_expected_errors(node, |expected| expected.quiet = Some(part));
+        }
+    }
+
+    /// Stops all nodes. Describes each node that had ended by itself, or logged something that a
+    /// healthy node never logs.
+    pub fn stop(&self) -> Vec<String> {
+        let mut findings = Vec::new();
+        let process = self.platform.process();
+        for &node in &self.nodes {
+            let is_expected = self.killed().contains(&node) || self.has_expected_end(node);
+            if let (ProcessState::Gone { status }, false) = (process.state(node), is_expected) {
+                let status = status.map_or("no status".to_owned(), |code| format!("status {code}"));
+                let cause = cause_of_end(&self.log(node)).map(|line| format!(": {line}"));
+                let cause = cause.unwrap_or_default();
+                findings.push(format!("{node} ended by itself with {status}{cause}"));
+            }
+        }
+        self.killed().extend(&self.nodes);
+        for &node in &self.nodes {
+            let offset = self.log_length(node);
+            self.with_expected_errors(node, |expected| expected.may_end(offset));
+        }
+        std::thread::scope(|scope| {
+            for &node in &self.nodes {
+                // The platform reports nodes that it could not stop; they end with the harness.
+                scope.spawn(move || process.terminate(node, STOP_PATIENCE));
+            }
+        });
+        let usual = LogRules::default();
+        let rules = self.system.log_rules().unwrap_or(&usual);
+        for &node in &self.nodes {
+            let expected = self.with_expected_errors(node, |expected| expected.expected());
+            findings.extend(findings_in_log(node, &self.log(node), &expected, rules));
+        }
+        findings.extend(self.disks.remove());
+        findings
+    }
+
+    /// Deletes the data directories, once the nodes have ended.
+    pub fn remove_data(&self) {
+        for &node in &self.nodes {
+            // The user may delete directories that cannot be deleted here.
+            let _ = std::fs::remove_dir_all(self.data(node));
+        }
+    }
+
+    fn start_node(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        let folder = self.folder(node);
+        std::fs::create_dir_all(&folder).map_err(|source| PlatformError::Os {
+            what: format!("create {}", folder.display()),
+            source,
+        })?;
+        let disk = self.disks.get(node).ok();
+        disk.map_or(Ok(()), |disk| disk.note_start())?;
+        let from = Endpoint::Node(node);
+        let context = NodeContext {
+            node,
+            listen: self.now_at(self.platform.listen_address(node)),
+            peers: self
+                .nodes
+                .iter()
+                .map(|&peer| {
+                    if peer == node {
+                        (peer, self.now_at(self.platform.listen_address(node)))
+                    } else {
+                        (peer, self.now_at(self.platform.address(from, peer)))
+                    }
+                })
+                .collect(),
+            data: disk.map_or_else(|| self.data(node), |disk| disk.data()),
+            log: self.log(node),
+            joins: self.joining.lock().contains(&node),
+        };
+        let mut program = self.programs.first.as_ref();
+        if let Some(upgrade) =
+            self.programs.upgrade.as_ref().filter(|_| self.killed().contains(&node))
+        {
+            self.upgraded.lock().insert(node);
+            match upgrade {
+                Upgrade::Program(newer) => program = Some(newer),
+                Upgrade::Folder(folder) => self.system.upgrade(node, folder),
+            }
+        }
+        self.system.prepare(&context).map_err(|source| PlatformError::Os {
+            what: format!("prepare {node} in {}", folder.display()),
+            source,
+        })?;
+        let mut command = self.system.node_command(&context);
+        if let Some(NodeProgram { path, subcommand }) = program {
+            command.argv.splice(..command.argv.len().min(2), [path.into(), subcommand.into()]);
+        }
+        let offset = self.log_length(node);
+        self.with_expected_errors(node, |expected| expected.started(offset));
+        let state = self.platform.process().start(node, &command)?;
+        self.killed().remove(&node);
+        Ok(state)
+    }
+
+    fn killed(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.killed.lock()
+    }
+
+    fn with_expected_errors<T>(
+        &self,
+        node: NodeId,
+        act: impl FnOnce(&mut ExpectedErrors) -> T,
+    ) -> T {
+        act(self.expected_errors.lock().entry(node).or_default())
+    }
+
+    /// If the length is unknown, errors are expected in no part of the log, or in its whole rest.
+    fn log_length(&self, node: NodeId) -> u64 {
+        std::fs::metadata(self.log(node)).map_or(u64::MAX, |log| log.len())
+    }
+
+    fn folder(&self, node: NodeId) -> PathBuf {
+        self.root.join(node.to_string())
+    }
+
+    pub(in crate::run) fn log(&self, node: NodeId) -> PathBuf {
+        self.folder(node).join("log")
+    }
+
+    fn data(&self, node: NodeId) -> PathBuf {
+        self.folder(node).join("data")
+    }
+}
+
+/// The nodes that believe that they lead, in the order of their terms.
+fn leaders(statuses: &BTreeMap<NodeId, NodeStatus>) -> Vec<NodeId> {
+    let mut leaders = Vec::from_iter(statuses.iter().filter(|(_, status)| status.leads));
+    leaders.sort_by_key(|(_, status)| status.term);
+    leaders.into_iter().map(|(&node, _)| node).collect()
+}

@@ -1,0 +1,183 @@
+//! The cluster as the nemesis sees it.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use nemesis::NodeControl;
+use nemesis::pausable::PausableClients;
+use platform::disk::Disk;
+use platform::{NodeId, PlatformError, ProcessState};
+use systems::{Admin, AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator};
+
+use super::{Cluster, OPERATOR_PATIENCE, leaders};
+use crate::run::logs::expected_errors::ExpectedErrors;
+use crate::run::phases::recovery::has_caught_up;
+
+/// The cluster and its clients, as the nemesis controls them.
+pub struct ClusterControl {
+    /// The nodes.
+    pub cluster: Arc<Cluster>,
+    /// The clients.
+    pub clients: PausableClients,
+}
+
+impl NodeControl for ClusterControl {
+    fn leader(&self) -> Option<NodeId> {
+        leaders(&self.cluster.runtime.block_on(self.cluster.statuses())).pop()
+    }
+
+    fn wall_clock(&self, node: NodeId) -> Option<ClockReading> {
+        self.cluster.runtime.block_on(self.cluster.wall_clock(node))
+    }
+
+    fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        self.cluster.restart(node)
+    }
+
+    fn excuse_end(&self, node: NodeId) {
+        self.cluster.killed().insert(node);
+        self.cluster.with_expected_errors(node, ExpectedErrors::may_have_ended);
+    }
+
+    fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        self.cluster.joining.lock().insert(node);
+        if let Some(admin) = self.cluster.system.admin() {
+            admin.prepare_join(node);
+        }
+        self.restart(node)
+    }
+
+    fn wipe(&self, node: NodeId) -> Result<u64, PlatformError> {
+        if !matches!(self.cluster.platform.process().state(node), ProcessState::Gone { .. }) {
+            return Err(PlatformError::Unsupported(format!("{node} is running and uses its data")));
+        }
+        self.excuse_end(node);
+        let disk = self.cluster.disks.get(node).ok();
+        let data = disk.map_or_else(|| self.cluster.data(node), |disk| disk.data());
+        let removed = empty_folder(&data).map_err(|source| PlatformError::Os {
+            what: format!("delete the content of {}", data.display()),
+            source,
+        })?;
+        if let Some(disk) = disk {
+            // Otherwise the next power loss would restore the data.
+            disk.sync_all();
+        }
+        Ok(removed)
+    }
+
+    fn shutdown_status(&self) -> i32 {
+        self.cluster.system.shutdown_status()
+    }
+
+    fn gives_up_with(&self, status: i32) -> bool {
+        self.cluster.system.gives_up_with(status)
+    }
+
+    fn serves(&self, node: NodeId) -> bool {
+        let system = &self.cluster.system;
+        let status = system.status(self.cluster.address(node), system.status_patience());
+        self.cluster.runtime.block_on(status).is_some()
+    }
+
+    fn has_caught_up(&self, node: NodeId) -> bool {
+        let cluster = &self.cluster;
+        self.leader().is_some()
+            && match &cluster.positions {
+                Some(system) => cluster.runtime.block_on(has_caught_up(&**system, cluster, node)),
+                None => self.serves(node),
+            }
+    }
+
+    fn can_renumber(&self) -> bool {
+        self.cluster.system.admin().is_some_and(Admin::can_renumber)
+    }
+
+    fn renumber(&self, node: NodeId) {
+        if let Some(admin) = self.cluster.system.admin() {
+            admin.renumber(node);
+        }
+    }
+
+    fn disk(&self, node: NodeId) -> Result<Arc<Disk>, String> {
+        self.cluster.disks.get(node).cloned()
+    }
+
+    fn clients(&self) -> PausableClients {
+        self.clients.clone()
+    }
+
+    fn fault_commands(&self) -> &[FaultCommand] {
+        self.cluster.system.fault_commands()
+    }
+
+    fn excuse_errors(&self, node: NodeId, excused: bool) {
+        let note = if excused { ExpectedErrors::fault_began } else { ExpectedErrors::fault_ended };
+        let offset = self.cluster.log_length(node);
+        self.cluster.with_expected_errors(node, |expected_errors| note(expected_errors, offset));
+    }
+
+    fn outlived_disk_errors(&self, node: NodeId) {
+        let offset = self.cluster.log_length(node);
+        self.cluster.with_expected_errors(node, |expected| expected.outlived_errors(offset));
+    }
+
+    fn restart_if_given_up(&self, node: NodeId) {
+        self.cluster.restart_if_given_up(node);
+    }
+
+    fn note_strike(&self) {
+        self.cluster.was_struck.store(true, Ordering::Relaxed);
+    }
+
+    fn groups(&self) -> u32 {
+        self.cluster.system.admin().map_or(0, Admin::groups)
+    }
+
+    fn has_operator(&self, operator: Operator) -> bool {
+        self.cluster.system.admin().is_some_and(|admin| admin.has_operator(operator))
+    }
+
+    fn added_groups(&self) -> Result<Vec<u32>, AdminError> {
+        let admin = self.cluster.admin("list the groups")?;
+        let nodes = self.cluster.addresses();
+        self.cluster.runtime.block_on(admin.added_groups(&nodes, OPERATOR_PATIENCE))
+    }
+
+    fn only_replaces_members(&self) -> bool {
+        self.cluster.system.admin().is_some_and(Admin::only_replaces_members)
+    }
+
+    fn has_learners(&self) -> bool {
+        self.cluster.system.admin().is_some_and(Admin::has_learners)
+    }
+
+    fn members(&self, group: u32) -> Result<Members, AdminError> {
+        let admin = self.cluster.admin("list the members")?;
+        let nodes = self.cluster.addresses();
+        self.cluster.runtime.block_on(admin.members(&nodes, group, OPERATOR_PATIENCE))
+    }
+
+    fn administer(&self, group: u32, action: AdminAction) -> Result<String, AdminError> {
+        let admin = self.cluster.admin(&action.to_string())?;
+        let nodes = self.cluster.addresses();
+        self.cluster.runtime.block_on(admin.perform(&nodes, group, action, OPERATOR_PATIENCE))
+    }
+}
+
+/// Deletes the content of a folder, but not the folder, which may be a mount point. Returns the
+/// number of deleted bytes.
+fn empty_folder(folder: &Path) -> std::io::Result<u64> {
+    let mut bytes = 0;
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            bytes += empty_folder(&entry.path())?;
+            std::fs::remove_dir(entry.path())?;
+        } else {
+            bytes += entry.metadata()?.len();
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,162 @@
+//! The operations of the workload that must succeed after the last heal. Pure.
+//!
+//! These are a write and a read, on any node, because in some systems only the leader serves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use report::words;
+use systems::only_reads;
+use workloads::history::{Event, EventKind, Value};
+
+/// Longest error in a sentence, in characters.
+const ERROR_MAX: usize = 200;
+
+/// The operations that have not succeeded yet.
+#[derive(Debug, Default)]
+pub(crate) struct ProofOfService {
+    missing: Vec<Wanted>,
+}
+
+#[derive(Debug)]
+struct Wanted {
+    f: &'static str,
+    /// None for any node.
+    node: Option<String>,
+    /// The errors of the attempts, with their numbers.
+    errors: BTreeMap<String, u64>,
+}
+
+impl ProofOfService {
+    /// Asks for the first of these functions that writes, and the first that reads.
+    pub(in crate::run) fn new(functions: &[&'static str]) -> ProofOfService {
+        let first = |reads: bool| functions.iter().find(|f| is_read_function(f) == reads);
+        let wanted = |&f| Wanted { f, node: None, errors: BTreeMap::new() };
+        ProofOfService {
+            missing: [false, true].into_iter().filter_map(first).map(wanted).collect(),
+        }
+    }
+
+    /// Asks each of these nodes for a function, if they all served it in the `healthy` events.
+    pub(in crate::run) fn of_each_node(
+        mut self,
+        nodes: &BTreeSet<String>,
+        healthy: &[Event],
+    ) -> Self {
+        let mut missing = Vec::new();
+        for wanted in self.missing {
+            let served = healthy.iter().filter(|event| wanted.is_attempt(event) && is_ok(event));
+            let served: BTreeSet<&str> = served.filter_map(|event| event.node.as_deref()).collect();
+            if nodes.iter().all(|node| served.contains(node.as_str())) {
+                let of_node = |node: &String| Wanted {
+                    f: wanted.f,
+                    node: Some(node.clone()),
+                    errors: BTreeMap::new(),
+                };
+                missing.extend(nodes.iter().map(of_node));
+            } else {
+                missing.push(wanted);
+            }
+        }
+        self.missing = missing;
+        self
+    }
+
+    /// Notes the completion of an operation.
+    pub(crate) fn observe(&mut self, completion: &Event) {
+        self.missing.retain(|wanted| !(wanted.is_attempt(completion) && is_ok(completion)));
+        for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(completion)) {
+            let error = completion.error.as_deref().filter(|error| !error.is_empty());
+            let error = words::shorten(error.unwrap_or("no error"), ERROR_MAX);
+            *wanted.errors.entry(error).or_default() += 1;
+        }
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.missing.is_empty()
+    }
+
+    /// A sentence for each operation that has not succeeded.
+    pub(in crate::run) fn gaps(&self) -> Vec<String> {
+        self.missing.iter().map(Wanted::gap).collect()
+    }
+}
+
+impl Wanted {
+    /// A transaction that only reads does not show that writes work.
+    fn is_attempt(&self, event: &Event) -> bool {
+        event.f == self.f
+            && self.node.as_deref().is_none_or(|node| event.node.as_deref() == Some(node))
+            && only_reads(self.f, &event.value) == is_read_function(self.f)
+    }
+
+    fn gap(&self) -> String {
+        let place = self.node.as_ref().map_or(String::new(), |node| format!(" on {node}"));
+        let mut errors: Vec<(&String, &u64)> = self.errors.iter().collect();
+        errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+        let commonest = errors.iter().take(2).map(|(error, count)| {
+            format!("{} ended by: {error}", words::counted(**count, "attempt"))
+        });
+        let reasons = match commonest.collect::<Vec<_>>().join(", ") {
+            text if text.is_empty() => "none was attempted".to_owned(),
+            text => text,
+        };
+        format!("no `{}` succeeded{place} ({reasons})", self.f)
+    }
+}
+
+fn is_read_function(f: &str) -> bool {
+    f != "txn" && only_reads(f, &Value::Null)
+}
+
+fn is_ok(event: &Event) -> bool {
+    event.kind == EventKind::Ok
+}
+
+#[cfg(test)]
+mod tests {
+    use workloads::history::Process;
+
+    use super::*;
+
+    fn completion(f: &str, value: &str, node: &str, error: Option<&str>) -> Event {
+        Event {
+            index: 0,
+            time: 0,
+            scheduled: None,
+            process: Process::Client(0),
+            kind: if error.is_some() { EventKind::Fail } else { EventKind::Ok },
+            f: f.into(),
+            key: None,
+            value: serde_json::from_str(value).unwrap(),
+            error: error.map(Into::into),
+            node: Some(node.into()),
+        }
+    }
+
+    #[test]
+    fn reads_alone_prove_no_service() {
+        let mut proof = ProofOfService::new(&["read", "write", "cas"]);
+        proof.observe(&completion("read", "1", "n1", None));
+        proof.observe(&completion("write", "1", "n1", Some("locked")));
+        assert_eq!(proof.gaps(), ["no `write` succeeded (1 attempt ended by: locked)"]);
+        proof.observe(&completion("write", "1", "n2", None));
+        assert!(proof.is_complete());
+
+        let mut proof = ProofOfService::new(&["txn"]);
+        proof.observe(&completion("txn", r#"[["r",1,[]]]"#, "n1", None));
+        assert!(!proof.is_complete());
+        proof.observe(&completion("txn", r#"[["r",1,[]],["append",1,2]]"#, "n1", None));
+        assert!(proof.is_complete());
+    }
+
+    #[test]
+    fn each_node_must_serve_again_only_what_all_nodes_served_before() {
+        let nodes = ["n1", "n2"].map(str::to_owned).into();
+        let healthy = [("read", "n1"), ("read", "n2"), ("add", "n1")]
+            .map(|(f, node)| completion(f, "1", node, None));
+        let mut proof = ProofOfService::new(&["add", "read"]).of_each_node(&nodes, &healthy);
+        proof.observe(&completion("add", "2", "n2", None));
+        proof.observe(&completion("read", "[]", "n2", None));
+        assert_eq!(proof.gaps(), ["no `read` succeeded on n1 (none was attempted)"]);
+    }
+}

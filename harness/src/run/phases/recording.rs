@@ -1,0 +1,248 @@
+//! Phases 2 to 4 of a run: operations and faults, the recovery, and the last operations.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use nemesis::pausable::PausableClients;
+use nemesis::record::FaultRecord;
+use platform::{NodeId, output};
+use report::results::RunFacts;
+use sealed::requests::Request;
+use systems::seed::stream;
+use systems::setup::processes;
+use systems::{ReadMode, System};
+use workloads::checker::{Check, Verdict};
+use workloads::generator::GeneratorOptions;
+use workloads::history::Event;
+
+use super::{each_leader, recovery, replicas, untested_faults};
+use crate::run::World;
+use crate::run::load::following::Following;
+use crate::run::load::progress::ProgressPrinter;
+use crate::run::load::read_only;
+use crate::run::load::recorder::{HistoryRecorder, Recorder};
+use crate::run::load::runner::{
+    ClientFactory, Dispatched, Dispatcher, DispatcherOptions, FailFast, NemesisThread, Workers,
+};
+use crate::run::load::scheduler::{Scheduler, SchedulerOptions};
+use crate::run::nodes::cluster::{Cluster, ClusterControl};
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::prepare::upgrade;
+use crate::run::process::stop::Stop;
+use crate::run::records::run_folder::RunFolder;
+use crate::run::spec::FinalReads;
+use crate::run::watchers::log_watch::LogWatch;
+use crate::run::watchers::memory_watch::watch_memory;
+use crate::run::watchers::replica_watch::ReplicaWatch;
+use crate::run::watchers::role_watch::RoleWatch;
+use crate::run::{ChosenPlatform, RunError};
+
+/// The recorded data of a run.
+pub(crate) struct Recorded {
+    /// The history, shared with the checker.
+    pub(crate) events: Arc<Vec<Event>>,
+    pub(crate) faults: Vec<FaultRecord>,
+    pub(crate) facts: RunFacts,
+    /// Checks that were made on the running nodes.
+    pub(crate) node_checks: Vec<Check>,
+}
+
+/// The inputs of a run, and its folder.
+pub(in crate::run) struct Setting<'a> {
+    pub(in crate::run) options: &'a ResolvedRun,
+
+    pub(in crate::run) chosen: &'a ChosenPlatform,
+    pub(in crate::run) run_folder: &'a RunFolder,
+}
+
+/// Makes the phases on a cluster that serves.
+pub(in crate::run) async fn record(
+    Setting { options, chosen, run_folder }: Setting<'_>,
+    system: &Arc<dyn System>,
+    cluster: &Arc<Cluster>,
+    mut progress: ProgressPrinter,
+    mut stop: Stop,
+) -> Result<Recorded, RunError> {
+    let spec = &options.spec;
+    let history = HistoryRecorder::create(&run_folder.file("history.jsonl"))?;
+    let schedule = Recorder::create(&run_folder.file("schedule.jsonl"))?;
+    let plan = options.plan.clone();
+    let left_out = options.left_out();
+    if spec.scenario.is_none() && !left_out.is_empty() {
+        output::note(&format!(
+            "the run is too short for {} of {} kinds of fault: {}\n\
+             hint: a longer --time-limit, or more --faults-at-once",
+            left_out.len(),
+            options.faults.len(),
+            left_out.join(", ")
+        ));
+    }
+    let description = options.description();
+    let generator = description.generator(
+        options.workload,
+        &GeneratorOptions {
+            concurrency: options.concurrency,
+            keys: usize::from(spec.keys),
+            seed: stream(options.seed, "generator"),
+        },
+    );
+    let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
+        .map(|worker| cluster.nodes()[worker % cluster.nodes().len()])
+        .collect();
+    let only_read = nodes_of_workers.iter().map(|node| node.0 + spec.read_only_nodes > spec.nodes);
+    let generator = read_only::limit(generator, only_read.collect());
+    let scheduler = Scheduler::new(
+        SchedulerOptions {
+            concurrency: options.concurrency,
+            rate: (spec.rate > 0.0).then_some(spec.rate),
+            time_limit: spec.time_limit,
+            seed: stream(options.seed, "scheduler"),
+        },
+        generator,
+        &plan,
+    );
+    let interface = options.workload.interface;
+    // The promises of local reads hold for a client that stays with its node.
+    let follows = description.follows_leader() && spec.read_mode == ReadMode::Linearizable;
+    let following = follows.then(|| {
+        Arc::new(Following::new(cluster.clone(), system.clone(), interface, options.concurrency))
+    });
+    let factory: ClientFactory = match following.clone() {
+        Some(following) => Arc::new(move |worker| following.client(worker)),
+        None => {
+            let system = system.clone();
+            let cluster = cluster.clone();
+            let nodes = nodes_of_workers.clone();
+            Arc::new(move |worker| {
+                system.client(nodes[worker], cluster.address(nodes[worker]), interface)
+            })
+        }
+    };
+    let clients = PausableClients::new(options.concurrency);
+    let mut workers = Workers::start(&clients, &factory, options.limits());
+    tokio::select! {
+        biased;
+        () = workers.opened() => {}
+        () = stop.wait() => {}
+    }
+    let addresses = cluster.addresses();
+    let old_versions = match spec.upgrade_to {
+        Some(_) => Some(upgrade::Before::read(system.as_ref(), cluster).await),
+        None => None,
+    };
+    let began = Instant::now();
+    cluster.tell_world(&Request::Begin);
+    let mut nemesis = NemesisThread::start(
+        chosen.platform.clone(),
+        Arc::new(ClusterControl { cluster: cluster.clone(), clients }),
+        cluster.nodes().to_vec(),
+        plan,
+        began,
+    )?;
+    let began_at = jiff::Timestamp::now().as_nanosecond();
+    let roles = RoleWatch::start(cluster.clone(), &run_folder.file("roles.jsonl"), began)?;
+    let logs = LogWatch::start(cluster.clone(), &run_folder.path(), began, options.first_fault())?;
+    let compared = spec
+        .compare_every
+        .map(|pause| ReplicaWatch::start(system.clone(), addresses.clone(), pause, began));
+    progress.began(began);
+    let mut background = system.background_clients(&addresses);
+    let memory = options.setup.as_ref().map_or(0, |setup| setup.get(&processes::MEMORY));
+    // The memory of a process is not repeated exactly.
+    if memory > 0 && spec.world == World::Real {
+        background.add(|findings| watch_memory(cluster.clone(), memory, findings));
+    }
+    let mut dispatcher = Dispatcher::new(
+        DispatcherOptions {
+            began,
+            nodes_of_workers: nodes_of_workers.iter().map(NodeId::to_string).collect(),
+            progress: Box::new(move |now| progress.update(now)),
+            fail_fast: if spec.fail_fast {
+                let expectations = options.promise.expectations(options.workload);
+                FailFast::new(&expectations, options.workload.total)
+            } else {
+                None
+            },
+        },
+        scheduler,
+        workers,
+        history,
+        schedule,
+        stop,
+    );
+    dispatcher.follow(following);
+    let mut facts = RunFacts {
+        recovery_limit: options.spec.recovery_limit.as_nanos() as u64,
+        began_at: u64::try_from(began_at).ok(),
+        ..RunFacts::default()
+    };
+    let mut dispatched = Dispatched::default();
+    if let Err(error) = dispatcher.run_main(&mut nemesis, &mut dispatched).await {
+        facts.harness_failures.push(output::chain(&error));
+    }
+    let untested = untested_faults::untested(
+        &dispatched.faults,
+        &options.plan,
+        dispatcher.events(),
+        spec.time_limit,
+    );
+    if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
+        facts.harness_failures.push(output::chain(&error));
+    }
+    facts.interrupted = dispatched.interrupted;
+    if let Some(proved) = &dispatched.proved {
+        output::note(&format!("--fail-fast ends the run: {}", report::shown::line(proved)));
+    }
+    facts.proved = dispatched.proved.take();
+    let not_undone = dispatched.faults.iter().filter_map(|fault| fault.heal_failure.clone());
+    facts.harness_failures.extend(not_undone);
+    facts.harness_failures.extend(cluster.disk_failures());
+    let healed = began.elapsed();
+    facts.final_heal = Some(healed.as_nanos() as u64);
+    background.limit_load();
+    let measured =
+        recovery::measure(system.as_ref(), cluster, &mut dispatcher, options, &mut facts);
+    if let Err(error) = measured.await {
+        facts.harness_failures.push(output::chain(&error));
+    }
+    if let Some(settle) = spec.settle.or(description.settle()) {
+        // Also after Ctrl-C, because early final reads would look like lost writes.
+        tokio::time::sleep(settle).await;
+    }
+    if facts.harness_failures.is_empty()
+        && let Err(error) = dispatcher.run_final().await
+    {
+        facts.harness_failures.push(output::chain(&error));
+    }
+    let mut node_checks = Vec::new();
+    if spec.final_reads == FinalReads::EachLeader && facts.recovery.is_some() {
+        match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
+            Ok(check) => node_checks.extend(check),
+            Err(error) => facts.harness_failures.push(output::chain(&error)),
+        }
+    }
+    facts.end = began.elapsed().as_nanos() as u64;
+    facts.node_findings = background.leave().await;
+    match roles.stop().await {
+        Ok(roles) => facts.roles = roles,
+        Err(error) => facts.harness_failures.push(format!("record roles: {error}")),
+    }
+    match logs.stop().await {
+        Ok(_) if description.log_rules().never_has_errors() => {}
+        Ok(quiet) => cluster.allow_errors_outside(&quiet),
+        Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
+    }
+    let (events, shed) = dispatcher.finish();
+    facts.shed_starts = shed;
+    let mut replicas = replicas::check(system.as_ref(), &addresses).await;
+    if let Some(compared) = compared {
+        replicas = compared.finish(replicas).await;
+    }
+    // Replicas that have not caught up cannot be compared, and the recovery names them.
+    let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
+    node_checks.extend(replicas.filter(is_news));
+    if let Some(old) = old_versions {
+        node_checks.push(old.check(system.as_ref(), cluster).await);
+    }
+    Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
+}

@@ -1,0 +1,234 @@
+//! Measures the recovery after the last heal. Within one time limit:
+//!
+//! 1. every node answers the probe of its system;
+//! 2. a write and a read of the workload succeed;
+//! 3. every replica reaches the position of the most advanced one, where the system tells it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use nemesis::plan::LEAD_IN;
+use platform::NodeId;
+use report::results::RunFacts;
+use systems::setup::processes::is_refusal_of_sessions;
+use systems::{STATUS_PATIENCE, System};
+use tokio::time::timeout;
+
+use super::proof_of_service::ProofOfService;
+use crate::run::load::runner::{Dispatcher, RunnerError};
+use crate::run::nodes::cluster::Cluster;
+use crate::run::prepare::resolved::ResolvedRun;
+
+/// Pause between recovery probes of one node.
+const POLL: Duration = Duration::from_millis(50);
+/// Time in which a node that follows its leader reaches the position that the leader had.
+const CATCH_UP_MOMENT: Duration = Duration::from_millis(150);
+/// Time limit for reading the positions of a node.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// For each node the positions of its replicas, by the names of their counters.
+type Positions = BTreeMap<NodeId, BTreeMap<String, u64>>;
+
+/// The end of the wait for one node.
+#[derive(Debug, PartialEq, Eq)]
+enum Outcome {
+    Served,
+    /// It served in the additional time for sessions to expire.
+    ServedLate,
+    /// It did not serve, with its error if the system tells it.
+    Refused(Option<String>),
+}
+
+/// Measures the time until the system has recovered, and notes the result.
+pub(in crate::run) async fn measure(
+    system: &dyn System,
+    cluster: &Cluster,
+    dispatcher: &mut Dispatcher,
+    options: &ResolvedRun,
+    facts: &mut RunFacts,
+) -> Result<(), RunnerError> {
+    let began = Instant::now();
+    probe(system, cluster, options, options.spec.recovery_limit, facts).await;
+    let mut time = began.elapsed();
+    if facts.unrecovered.is_empty() && facts.harness_failures.is_empty() {
+        // The probes may have taken the last free sessions, so the workload gets the longer limit.
+        let limit = options.recovery_limit().saturating_sub(time);
+        let proof = proof_of_service(options, cluster, dispatcher);
+        let (proof, took) = dispatcher.run_recovery(proof, limit).await?;
+        facts.unrecovered = proof.gaps();
+        time += took;
+        if time > options.spec.recovery_limit {
+            facts.recovery_limit = options.recovery_limit().as_nanos() as u64;
+        }
+    }
+    if facts.unrecovered.is_empty() {
+        let served = Instant::now();
+        let limit = Duration::from_nanos(facts.recovery_limit).saturating_sub(time);
+        // Where positions are not known, a probe brings each node up to date for the final reads.
+        probe(system, cluster, options, limit, facts).await;
+        facts.unrecovered.extend(catch_up(system, cluster, served + limit).await);
+        time += served.elapsed();
+    }
+    facts.recovery = facts.unrecovered.is_empty().then_some(time.as_nanos() as u64);
+    Ok(())
+}
+
+/// Waits until every node answers the probe of its system.
+async fn probe(
+    system: &dyn System,
+    cluster: &Cluster,
+    options: &ResolvedRun,
+    limit: Duration,
+    facts: &mut RunFacts,
+) {
+    let more = options.refusal_time();
+    let outcomes = join_all(cluster.nodes().iter().map(|&node| {
+        let serving = move || async move {
+            while !system.serves(node, cluster.address(node)).await {
+                cluster.restart_if_given_up(node);
+                tokio::time::sleep(POLL).await;
+            }
+        };
+        wait(serving, move || system.refusal(node, cluster.address(node)), limit, more)
+    }));
+    for (node, outcome) in cluster.nodes().iter().zip(outcomes.await) {
+        match outcome {
+            Outcome::Served => {}
+            Outcome::ServedLate => {
+                facts.recovery_limit = options.recovery_limit().as_nanos() as u64
+            }
+            Outcome::Refused(error) => {
+                let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
+                facts.unrecovered.push(format!("{node} does not serve{reason}"));
+            }
+        }
+    }
+}
+
+/// The operations that must succeed. The probe of a client program asks only for the status, so
+/// there each node must also serve what all nodes served at the start of the run.
+fn proof_of_service(options: &ResolvedRun, cluster: &Cluster, run: &Dispatcher) -> ProofOfService {
+    let proof = ProofOfService::new(options.workload.required);
+    if options.adapter.as_ref().is_none_or(|adapter| adapter.protocol().is_some()) {
+        return proof;
+    }
+    let with_clients = cluster.nodes().iter().take(options.concurrency);
+    let nodes: BTreeSet<String> = with_clients.map(NodeId::to_string).collect();
+    let end = options.first_fault().min(LEAD_IN);
+    let healthy = run.events().partition_point(|event| Duration::from_nanos(event.time) < end);
+    proof.of_each_node(&nodes, &run.events()[..healthy])
+}
+
+/// Waits until all replicas have come as far as the most advanced ones were at first. Describes those
+/// that have not by the deadline.
+async fn catch_up(system: &dyn System, cluster: &Cluster, deadline: Instant) -> Vec<String> {
+    let nodes = cluster.addresses();
+    let read = || systems::ask_all(&nodes, PROGRESS_TIMEOUT, |address| system.progress(address));
+    let mut positions = read().await;
+    let goals = most_advanced(&positions);
+    loop {
+        let behind = behind(cluster.nodes(), &positions, &goals);
+        if behind.is_empty() || Instant::now() >= deadline {
+            return behind;
+        }
+        tokio::time::sleep(POLL).await;
+        positions.extend(read().await);
+    }
+}
+
+/// Whether one node comes as far as the others are now, within a moment.
+pub(in crate::run) async fn has_caught_up(
+    system: &dyn System,
+    cluster: &Cluster,
+    node: NodeId,
+) -> bool {
+    let mut others = cluster.addresses();
+    let own = BTreeMap::from_iter(others.remove_entry(&node));
+    let read = |nodes| systems::ask_all(nodes, STATUS_PATIENCE, |address| system.progress(address));
+    let ahead = read(&others).await;
+    let goals = most_advanced(&ahead);
+    tokio::time::sleep(CATCH_UP_MOMENT).await;
+    let positions = read(&own).await;
+    // A node that lost its log may not have a replica of every group again yet.
+    let is_everywhere = |counter: &&String| ahead.values().all(|has| has.contains_key(*counter));
+    let has_all = positions.get(&node).is_some_and(|has| {
+        goals.keys().filter(is_everywhere).all(|counter| has.contains_key(counter))
+    });
+    has_all && behind(&[node], &positions, &goals).is_empty()
+}
+
+/// The highest position of each counter.
+fn most_advanced(positions: &Positions) -> BTreeMap<String, u64> {
+    let mut goals: BTreeMap<String, u64> = BTreeMap::new();
+    for (counter, &position) in positions.values().flatten() {
+        let goal = goals.entry(counter.clone()).or_default();
+        *goal = position.max(*goal);
+    }
+    goals
+}
+
+/// A sentence for each node that has not reached a goal.
+fn behind(nodes: &[NodeId], positions: &Positions, goals: &BTreeMap<String, u64>) -> Vec<String> {
+    let of_node = |node: &NodeId| {
+        let Some(own) = positions.get(node) else {
+            return (!goals.is_empty()).then(|| format!("{node} does not tell its position"));
+        };
+        own.iter().find_map(|(counter, position)| {
+            let goal = goals.get(counter).filter(|&goal| position < goal)?;
+            Some(format!("{node} has not caught up: {counter} {position} of {goal}"))
+        })
+    };
+    nodes.iter().filter_map(of_node).collect()
+}
+
+/// Waits for one node. It gets `more` time only if it has no free session at the end of `limit`.
+async fn wait<S: Future<Output = ()>, R: Future<Output = Option<String>>>(
+    serving: impl Fn() -> S,
+    refusal: impl FnOnce() -> R,
+    limit: Duration,
+    more: Duration,
+) -> Outcome {
+    if timeout(limit, serving()).await.is_ok() {
+        return Outcome::Served;
+    }
+    let error = refusal().await;
+    let may_wait = !more.is_zero() && error.as_deref().is_some_and(is_refusal_of_sessions);
+    if may_wait && timeout(more, serving()).await.is_ok() {
+        return Outcome::ServedLate;
+    }
+    Outcome::Refused(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::future::{pending, ready};
+
+    use super::*;
+
+    /// A node that serves as soon as it has been asked for its error.
+    async fn outcome(error: &str, more: Duration) -> Outcome {
+        let was_asked = Cell::new(false);
+        let serving = || async {
+            if !was_asked.get() {
+                pending::<()>().await;
+            }
+        };
+        let refusal = || {
+            was_asked.set(true);
+            ready(Some(error.to_owned()))
+        };
+        wait(serving, refusal, Duration::from_millis(1), more).await
+    }
+
+    #[tokio::test]
+    async fn only_a_node_without_free_sessions_gets_more_time() {
+        let full = "10.77.0.3:7000: 60 sessions are open, and none has been silent for a minute";
+        let (more, refused) =
+            (Duration::from_secs(70), |it: &str| Outcome::Refused(Some(it.into())));
+        assert_eq!(outcome(full, more).await, Outcome::ServedLate);
+        assert_eq!(outcome(full, Duration::ZERO).await, refused(full));
+        assert_eq!(outcome("no leader", more).await, refused("no leader"));
+    }
+}

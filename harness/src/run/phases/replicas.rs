@@ -1,0 +1,164 @@
+//! The check `replicas`: after the last operation, nodes at the same revision have the same keys.
+//!
+//! A replica can be wrong in keys that no client reads from it any more, so the history may not show it.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use platform::NodeId;
+use report::words::{counted, shorten};
+use systems::{ReplicaState, System};
+use tokio::time::sleep;
+use workloads::checker::{Check, Verdict};
+
+pub(crate) const NAME: &str = "replicas";
+/// Time limit for reading one state.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// Time after which nodes that have told no state are not asked again.
+const RETRY_TIME: Duration = Duration::from_secs(10);
+/// Attempts to find all nodes at one revision, and the pause between two.
+const ATTEMPTS: u32 = 10;
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub(in crate::run) type States = Vec<(NodeId, ReplicaState)>;
+
+/// Compares the nodes; none if the system does not tell their states, or has one node.
+pub(crate) async fn check(
+    system: &dyn System,
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+) -> Option<Check> {
+    let began = Instant::now();
+    let mut states = read(system, nodes).await;
+    for _ in 1..ATTEMPTS {
+        // A state that changes while it is read, as when a lease ends, is not told.
+        let asks_again = (1..nodes.len()).contains(&states.len()) && began.elapsed() < RETRY_TIME;
+        if !asks_again && states.windows(2).all(|pair| pair[0].1.revision == pair[1].1.revision) {
+            break;
+        }
+        sleep(PAUSE).await;
+        let earlier = std::mem::replace(&mut states, read(system, nodes).await);
+        if let Some(summary) = behind(&earlier, &states) {
+            return Some(Check::new(NAME, Verdict::Invalid, summary));
+        }
+    }
+    let failure = system.replica_failure();
+    if (states.is_empty() && failure.is_none()) || nodes.len() == 1 {
+        return None;
+    }
+    let left_out = left_out(nodes.keys().copied(), &states);
+    let mut check = compare(&states).unwrap_or_else(|| Check {
+        reason: failure.or(Some("no two nodes told a state of the same revision".to_owned())),
+        ..Check::new(NAME, Verdict::Unknown, "no states were compared".to_owned())
+    });
+    if !left_out.is_empty() {
+        check.summary += &format!("; not compared: {}", left_out.join(", "));
+    }
+    Some(check)
+}
+
+/// Describes the nodes whose state cannot be compared with any other.
+fn left_out(nodes: impl Iterator<Item = NodeId>, states: &States) -> Vec<String> {
+    let of_node = |node: NodeId| match states.iter().find(|(other, _)| *other == node) {
+        None => Some(format!("{node} (no answer)")),
+        Some((_, own)) => {
+            let same = states.iter().filter(|(_, state)| state.revision == own.revision);
+            (same.count() == 1).then(|| format!("{node} (at revision {})", own.revision))
+        }
+    };
+    nodes.filter_map(of_node).collect()
+}
+
+async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> States {
+    systems::ask_all(nodes, PATIENCE, |address| system.replica(address)).await.into_iter().collect()
+}
+
+/// Describes a node whose latest revision is older than one that was read before.
+fn behind(earlier: &States, later: &States) -> Option<String> {
+    let (ahead, newest) = earlier.iter().max_by_key(|(_, it)| it.revision)?;
+    let (node, state) =
+        later.iter().find(|(_, it)| it.is_latest && it.revision < newest.revision)?;
+    Some(format!(
+        "{ahead} was at revision {}, and later {node} gave {} as the latest revision",
+        newest.revision, state.revision
+    ))
+}
+
+pub(in crate::run) fn compare(states: &States) -> Option<Check> {
+    let at = |revision| states.iter().filter(move |(_, it)| it.revision == revision);
+    for (node, state) in states {
+        let (first, expected) = at(state.revision).next()?;
+        let mut keys = expected.keys.keys().chain(state.keys.keys());
+        let Some(key) = keys.find(|&key| expected.keys.get(key) != state.keys.get(key)) else {
+            continue;
+        };
+        if state.is_digest() {
+            let position = state.revision;
+            let summary =
+                format!("at position {position}, {first} and {node} have different digests");
+            return Some(Check::new(NAME, Verdict::Invalid, summary));
+        }
+        let told = |state: &ReplicaState| match state.keys.get(key) {
+            Some((revision, hash)) => {
+                format!("was written at revision {revision} (hash {hash:016x})")
+            }
+            None => "is missing".to_owned(),
+        };
+        let summary = format!(
+            "at revision {} the key {:?} {} on {first}, and {} on {node}",
+            state.revision,
+            shorten(&String::from_utf8_lossy(key), 60),
+            told(expected),
+            told(state)
+        );
+        return Some(Check::new(NAME, Verdict::Invalid, summary));
+    }
+    let (_, state) = states.iter().max_by_key(|(_, it)| at(it.revision).count())?;
+    let (nodes, keys) = (at(state.revision).count(), counted(state.keys.len() as u64, "key"));
+    let same =
+        if state.is_digest() { "digest at position".into() } else { format!("{keys} at revision") };
+    let summary = format!("{nodes} nodes have the same {same} {}", state.revision);
+    (nodes > 1).then(|| Check::new(NAME, Verdict::Valid, summary))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// For each node its revision, and the value of the key `x` unless that is empty.
+    fn states(nodes: &[(u64, &str)]) -> States {
+        let state = |&(revision, value): &(u64, &str)| {
+            let mut state = ReplicaState { revision, ..ReplicaState::default() };
+            if !value.is_empty() {
+                state.insert(b"x", 1, value);
+            }
+            state
+        };
+        (1..).map(NodeId).zip(nodes.iter().map(state)).collect()
+    }
+
+    #[test]
+    fn only_nodes_at_the_same_revision_must_agree() {
+        let verdict = |nodes| compare(&states(nodes)).map(|check| check.verdict);
+        assert_eq!(verdict(&[(4, "old"), (5, "a"), (5, "a")]), Some(Verdict::Valid));
+        assert_eq!(verdict(&[(4, "old"), (5, "a"), (5, "b")]), Some(Verdict::Invalid));
+        assert_eq!(verdict(&[(5, ""), (5, "a")]), Some(Verdict::Invalid));
+        assert_eq!(verdict(&[(4, "old"), (5, "a")]), None);
+        let missing = compare(&states(&[(5, "a"), (5, "")])).unwrap().summary;
+        assert!(missing.ends_with("on n1, and is missing on n2"), "{missing}");
+    }
+
+    #[test]
+    fn nodes_that_were_not_compared_are_named() {
+        let named = left_out((1..=4).map(NodeId), &states(&[(4, "old"), (5, "a"), (5, "a")]));
+        assert_eq!(named, ["n1 (at revision 4)", "n4 (no answer)"]);
+    }
+
+    #[test]
+    fn a_node_may_lag_unless_it_promises_the_latest_revision() {
+        let mut lagging = states(&[(5, "a"), (4, "a")]);
+        assert_eq!(behind(&lagging, &lagging), None);
+        lagging[1].1.is_latest = true;
+        assert!(behind(&lagging, &lagging).unwrap().contains("n2 gave 4"));
+    }
+}

@@ -1,0 +1,8 @@
+//! Checks a specification against its system and this machine, before anything starts.
+
+pub(crate) mod fit;
+pub(crate) mod resolved;
+pub(crate) mod store_program;
+pub(crate) mod subject;
+pub(crate) mod upgrade;
+pub(crate) mod warnings;

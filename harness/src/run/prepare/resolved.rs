@@ -1,0 +1,569 @@
+//! The checked options of a run. Invalid combinations are refused before anything starts.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nemesis::fault::{ClusterShape, FaultKind, Requirement, fault_kind, is_all, parse_faults};
+use nemesis::faults::trigger;
+use nemesis::plan::{PlanOptions, PlannedFault, left_out, plan};
+use platform::PlatformChoice;
+use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
+use record::program;
+use systems::{Adapter, Operator, ReadMode, Settings, StorageMode, SystemEntry};
+use workloads::workload::Workload;
+
+use super::subject::Subject;
+use crate::run::World;
+use crate::run::load::read_only;
+use crate::run::load::runner::{FailFast, Limits};
+use crate::run::random_seed;
+use crate::run::sealed_world::search_path;
+use crate::run::spec::{Ending, FinalReads, RunSpec};
+use crate::scenario::{self, Scenario, Setting, Step};
+use crate::usage::{BadUsage, check_bug, unknown};
+use check::promise::{self, Promise};
+use systems::seed::stream;
+use systems::setup::{Setup, SetupSpec, processes};
+
+/// Limits of `--rate`, in operations per second.
+const RATE_MIN: f64 = 0.001;
+const RATE_MAX: f64 = 1e6;
+/// Longest list of faults in the name of a run's folder; a file name is limited to 255 bytes.
+const FAULT_NAMES_MAX: usize = 120;
+/// The time before the time limit at which the fault of `--ending` begins, and its length.
+const ENDING_LEAD: Duration = Duration::from_millis(600);
+const ENDING_LENGTH: Duration = Duration::from_millis(300);
+/// Least time between two comparisons of the replicas.
+const COMPARISON_MIN: Duration = Duration::from_millis(100);
+
+/// A specification that was checked, with everything that follows from it.
+#[derive(Clone)]
+pub(crate) struct ResolvedRun {
+    /// The specification, with the paths and defaults that the system implies.
+    pub(crate) spec: RunSpec,
+    /// The workload.
+    pub(crate) workload: &'static Workload,
+    /// The guarantees by which it is judged.
+    pub(crate) promise: Promise,
+    /// The kinds of fault.
+    pub(crate) faults: Vec<&'static FaultKind>,
+    /// Whether they were asked for as `all`, of which a run draws as many as fit.
+    pub(crate) all_faults: bool,
+    /// The planned faults, drawn or from a scenario.
+    pub(crate) plan: Vec<PlannedFault>,
+    /// The system.
+    pub(crate) system: &'static SystemEntry,
+    /// The chosen settings of the system.
+    pub(crate) settings: Settings,
+    /// Setup of the Breakwater store or of etcd; none for the default one.
+    pub(crate) setup: Option<Setup>,
+    /// The adapter file, for the systems `command` and `external`.
+    pub(crate) adapter: Option<Arc<Adapter>>,
+    /// Number of workers.
+    pub(crate) concurrency: usize,
+    /// The seed, which makes the run's choices repeatable.
+    pub(crate) seed: u64,
+}
+
+impl ResolvedRun {
+    /// Checks a specification. Draws a seed if it has none.
+    pub(crate) fn resolve(spec: RunSpec) -> Result<ResolvedRun, BadUsage> {
+        let mut run = ResolvedRun::without_steps(spec)?;
+        let steps: Vec<Step> = run.spec.steps.iter().cloned().chain(ending(&run.spec)?).collect();
+        if !steps.is_empty() {
+            run.add_steps(steps)?;
+        }
+        run.check_exposures().map_err(BadUsage)?;
+        Ok(run)
+    }
+
+    /// The same for the run that this process makes, whose PATH it sets. Must be called while the
+    /// process has one thread.
+    pub(crate) fn resolve_own(spec: RunSpec) -> Result<ResolvedRun, BadUsage> {
+        let Some(folders) = &spec.search_path else { return ResolvedRun::resolve(spec) };
+        search_path::apply(folders, spec.world);
+        ResolvedRun::resolve(spec).map_err(|BadUsage(mut message)| {
+if message.contains("PATH") || message.contains("No such file") {
+message += "\nhint: this run has a --search-path, perhaps from its scenario; give another one";
+}
+BadUsage(message)
+})
+    }
+
+    fn without_steps(mut spec: RunSpec) -> Result<ResolvedRun, BadUsage> {
+        let scenario = spec.scenario.as_deref().map(Scenario::read).transpose();
+        let scenario = scenario.map_err(|error| BadUsage(error.to_string()))?;
+        if let Some(scenario) = &scenario {
+            let has_faults = !scenario.steps.is_empty();
+            spec.faults = if has_faults { scenario.kinds().join(",") } else { "none".to_owned() };
+        }
+        if let Some(folder) = &spec.programs {
+            systems::use_programs(folder);
+        }
+        let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), &spec.out)?;
+        let description = subject.description.as_ref();
+        subject.entry.name.clone_into(&mut spec.system);
+        // The scenario of the run must work from any folder. The bundled example has only a name.
+        if spec.adapter.as_deref().is_some_and(Path::exists) {
+            spec.adapter.clone_from(&subject.adapter);
+        }
+        let workload = subject.workload(&spec.workload)?;
+        promise::check_models(workload).map_err(BadUsage)?;
+        let faults = parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
+        let all_faults = is_all(&faults);
+        let promise = promise(&mut spec, workload, description)?;
+        if let Some(external) = &description.external {
+            spec.nodes = u16::try_from(external.addresses.len()).unwrap_or(u16::MAX);
+        }
+        check_faults(&faults, &spec, description)?;
+        if spec.world == World::Sealed {
+            crate::run::sealed_world::check(&spec, description)?;
+        }
+        let settings = settings(&spec, description)?;
+        check_nodes(description, &settings, &spec)?;
+        if !super::store_program::is_run_by(description) {
+            spec.programs = programs(spec.programs.take(), subject.name())?;
+        }
+        super::upgrade::resolve(&mut spec, description)?;
+        check_bug(spec.bug.as_deref())?;
+        check_fail_fast(&spec, promise, workload)?;
+        let concurrency = concurrency(&spec, workload)?;
+        let seed = spec.seed.unwrap_or_else(random_seed);
+        let setup = setup(&spec, description, seed, workload)?;
+        let plan = match scenario {
+            Some(scenario) => written_plan(&scenario.steps, &spec, seed)?,
+            None => drawn_plan(&faults, &spec, seed)?,
+        };
+        Ok(ResolvedRun {
+            spec,
+            workload,
+            promise,
+            faults,
+            all_faults,
+            plan,
+            system: subject.entry,
+            settings,
+            setup,
+            adapter: subject.adapter.map(|_| subject.description),
+            concurrency,
+            seed,
+        })
+    }
+
+    /// Adds faults to the plan. Those that it has stay as they are.
+    fn add_steps(&mut self, added: Vec<Step>) -> Result<(), BadUsage> {
+        let names = self
+            .faults
+            .iter()
+            .map(|kind| kind.name)
+            .chain(added.iter().map(|step| step.fault.as_str()));
+        self.faults = parse_faults(&Vec::from_iter(names).join(","))
+            .map_err(|error| BadUsage(error.to_string()))?;
+        check_faults(&self.faults, &self.spec, &self.description())?;
+        let mut steps = [scenario::steps(&self.plan), added].concat();
+        steps.sort_by_key(|step| step.at);
+        self.plan = written_plan(&steps, &self.spec, self.seed)?;
+        Ok(())
+    }
+
+    /// Refuses ways to expose hidden damage that the system or the workload does not have.
+    fn check_exposures(&self) -> Result<(), String> {
+        let description = self.description();
+        if self.spec.final_reads == FinalReads::EachLeader
+            && !description.has_operator(Operator::Transfer)
+        {
+            return Err(
+                "--final-reads each-leader needs operators.transfer in the description".to_owned()
+            );
+        }
+        if self.spec.compare_every.is_some_and(|pause| pause < COMPARISON_MIN) {
+            return Err(format!("--compare-every must be at least {COMPARISON_MIN:?}"));
+        }
+        match self.spec.read_only_nodes {
+            0 => Ok(()),
+            count if count >= self.spec.nodes => {
+                Err("--read-only-nodes leaves no node for writes".to_owned())
+            }
+            _ => read_only::refusal(&description, self.workload)
+                .map_or(Ok(()), |reason| Err(format!("--read-only-nodes: {reason}"))),
+        }
+    }
+
+    /// Whether the nodes get disks that can fail. In a sealed world `--disk-model` is enough, so that
+    /// a power loss can be added to the run later.
+    pub(crate) fn has_disks(&self) -> bool {
+        self.needs(Requirement::Disk) || self.spec.disk_model.is_some() && self.spec.is_sealed()
+    }
+
+    /// The description of the system, whether it is built in or a file.
+    pub(crate) fn description(&self) -> Arc<Adapter> {
+        self.adapter.clone().or_else(|| systems::description(self.system.name)).unwrap_or_default()
+    }
+
+    /// Whether nothing is printed but results and errors.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.spec.quiet || self.spec.json
+    }
+
+    /// Names of the kinds of fault for which the run is too short.
+    pub(crate) fn left_out(&self) -> Vec<&'static str> {
+        left_out(&plan_options(&self.faults, &self.spec, self.seed), &self.plan)
+    }
+
+    /// Whether a fault of this run has this requirement.
+    pub(crate) fn needs(&self, requirement: Requirement) -> bool {
+        self.faults.iter().any(|kind| kind.requirements.contains(&requirement))
+    }
+
+    /// The planned start of the first fault; the greatest duration if there is none.
+    pub(in crate::run) fn first_fault(&self) -> Duration {
+        self.plan.iter().map(|planned| planned.start).min().unwrap_or(Duration::MAX)
+    }
+
+    /// Longest time for which a node may refuse clients after the last fault.
+    pub(crate) fn recovery_limit(&self) -> Duration {
+        self.spec.recovery_limit + self.refusal_time()
+    }
+
+    /// The part of it that only a node without a free session gets.
+    pub(in crate::run) fn refusal_time(&self) -> Duration {
+        self.setup.as_ref().map_or(Duration::ZERO, processes::refusal_time)
+    }
+
+    /// Time limits of operations. The wall-clock limit is longer if clients may be paused.
+    pub(crate) fn limits(&self) -> Limits {
+        let running = self.spec.operation_timeout;
+        if self.needs(Requirement::Clients) {
+            Limits { running, total: running + self.spec.time_limit }
+        } else {
+            Limits { running, total: running }
+        }
+    }
+
+    /// The faults whose effect must be proved: the requested kinds, or `all`, which stands for as
+    /// many kinds as fit into the run.
+    pub(crate) fn promised_faults(&self) -> Vec<String> {
+        if self.all_faults {
+            vec!["all".to_owned()]
+        } else {
+            self.faults.iter().map(|kind| kind.name.to_owned()).collect()
+        }
+    }
+
+    /// The faults in the run's name: `kill+pause`, `none`, `all`, or `12-faults`.
+    pub(crate) fn fault_names(&self) -> String {
+        if self.all_faults {
+            return "all".to_owned();
+        }
+        let names = self.faults.iter().map(|kind| kind.name).collect::<Vec<_>>().join("+");
+        match names.len() {
+            0 => "none".to_owned(),
+            1..=FAULT_NAMES_MAX => names,
+            _ => format!("{}-faults", self.faults.len()),
+        }
+    }
+}
+
+/// The step of `--ending`.
+fn ending(spec: &RunSpec) -> Result<Option<Step>, BadUsage> {
+    let fault = match spec.ending {
+        Ending::None => return Ok(None),
+        Ending::Restart => "kill",
+        Ending::PowerLoss => "power-loss",
+    };
+    if spec.keep_quorum {
+        return Err(BadUsage("--ending takes all nodes, which --keep-quorum forbids".to_owned()));
+    }
+    Ok(Some(Step {
+        at: spec.time_limit.saturating_sub(ENDING_LEAD),
+        length: ENDING_LENGTH,
+        fault: fault.to_owned(),
+        variant: Some("all".to_owned()),
+        seed: None,
+    }))
+}
+
+/// The folder with the programs of the system, if they are not the installed ones. Refuses a folder
+/// without any.
+fn programs(given: Option<PathBuf>, system: &str) -> Result<Option<PathBuf>, BadUsage> {
+    match (given, systems::programs_in_use()) {
+        (Some(folder), None) => Err(BadUsage(format!(
+            "--programs {}: there is no program of the system {system}\n\
+             hint: the folder of an unpacked package or archive, or one with its programs",
+            folder.display()
+        ))),
+        (_, found) => Ok(found.map(PathBuf::from)),
+    }
+}
+
+/// The settings of the system, or those of the clients of a cluster that runs already.
+fn settings(spec: &RunSpec, description: &Adapter) -> Result<Settings, BadUsage> {
+    let text = spec.settings.as_deref().unwrap_or_default();
+    let of_clients = description.client_settings();
+    let is_external = description.external.is_some();
+    // A running cluster has the settings of its protocol's nodes too, but they cannot be chosen.
+    let model = description.protocol().and_then(systems::description).filter(|_| is_external);
+    let of_nodes = model.as_ref().map_or(&[][..], |model| model.settings());
+    let of_nodes = of_nodes.iter().chain(description.settings()).map(|setting| setting.name);
+    let refused: Vec<&str> =
+        of_nodes.filter(|name| is_external && !of_clients.contains(name)).collect();
+    let mut names = text.split(',').filter_map(|part| part.trim().split_once('='));
+    if let Some((name, _)) = names.find(|(name, _)| refused.contains(name)) {
+        let known = if of_clients.is_empty() { "none".to_owned() } else { of_clients.join(", ") };
+        return Err(BadUsage(format!(
+            "--settings: {name} is a setting of nodes that the harness starts\n\
+             hint: settings for a running cluster: {known}"
+        )));
+    }
+    Settings::parse(text, description.settings())
+        .map_err(|error| BadUsage(format!("--settings: {error}")))
+}
+
+/// The guarantees by which the run is judged: those of the workload, unless the user or the system
+/// names another property.
+fn promise(
+    spec: &mut RunSpec,
+    workload: &Workload,
+    description: &Adapter,
+) -> Result<Promise, BadUsage> {
+    let is_linearizable = spec.read_mode == ReadMode::Linearizable && spec.judge_as.is_none();
+    if is_linearizable && spec.property.is_none() {
+        spec.property = description.promise(workload.name).map(str::to_owned);
+    }
+    let property = spec.property.as_deref().map(|name| {
+        promise::offered(workload)
+            .find(|offered| *offered == name)
+            .ok_or_else(|| unknown("property", name, promise::offered(workload)))
+    });
+    let read_mode = spec.judge_as.unwrap_or(spec.read_mode);
+    Ok(Promise { read_mode, property: property.transpose()? })
+}
+
+/// Refuses faults that this cluster cannot have.
+fn check_faults(
+    faults: &[&'static FaultKind],
+    spec: &RunSpec,
+    description: &Adapter,
+) -> Result<(), BadUsage> {
+    let is_external = description.external.is_some();
+    let has_commands = !description.fault_commands().is_empty();
+    if is_external && let Some(kind) = faults.iter().find(|kind| !kind.is_outside_nodes()) {
+        return Err(BadUsage(format!(
+            "the fault {} needs nodes that the harness runs\n\
+             hint: --faults none, client-pause, or command with the adapter's own",
+            kind.name
+        )));
+    }
+    if !has_commands && let Some(kind) = faults.iter().find(|kind| kind.needs_adapter()) {
+        return Err(BadUsage(format!(
+            "the fault {} needs a [[fault]] in the file given by --adapter\n\
+             hint: docs/adapters.md, \"Faults of your own\"",
+            kind.name
+        )));
+    }
+    if spec.storage == StorageMode::Memory
+        && let Some(kind) = faults.iter().find(|kind| kind.forgets)
+    {
+        return Err(BadUsage(format!(
+            "--storage memory with the fault {}: a node would come back without \
+             its vote and log, which no consensus survives\n\
+             hint: use --storage rocksdb, or leave {} out",
+            kind.name, kind.name
+        )));
+    }
+    if let Some(kind) = faults.iter().find(|kind| spec.nodes < kind.nodes_min) {
+        return Err(BadUsage(format!(
+            "the fault {} needs at least {} nodes\nhint: --nodes 5",
+            kind.name, kind.nodes_min
+        )));
+    }
+    Ok(())
+}
+
+/// Refuses systems that are not installed, settings that they cannot have, and nodes that the platform cannot have.
+fn check_nodes(system: &Adapter, settings: &Settings, spec: &RunSpec) -> Result<(), BadUsage> {
+    let unsupported = |error: systems::Unsupported| BadUsage(error.to_string());
+    system.check_run(settings, spec.nodes).map_err(unsupported)?;
+    let is_loopback = spec.platform == PlatformChoice::Loopback;
+    if is_loopback && system.has_own_ports() {
+        return Err(BadUsage(format!(
+            "--platform loopback does not run the system {}\n\
+             hint: --platform namespaces",
+            system.name()
+        )));
+    }
+    if is_loopback && spec.nodes > LOOPBACK_NODES_MAX {
+        return Err(BadUsage(format!(
+            "--platform loopback has at most {LOOPBACK_NODES_MAX} nodes, not {}\n\
+             hint: --platform namespaces has no such limit",
+            spec.nodes
+        )));
+    }
+    Ok(())
+}
+
+fn check_fail_fast(spec: &RunSpec, promise: Promise, workload: &Workload) -> Result<(), BadUsage> {
+    if !spec.fail_fast || FailFast::is_possible(&promise.expectations(workload)) {
+        return Ok(());
+    }
+    Err(BadUsage(format!(
+        "--fail-fast cannot judge this run of the workload {}: only the end shows whether anything \
+        is lost\nhint: leave out --property or --fail-fast",
+        workload.name
+    )))
+}
+
+/// The number of clients. Also checks their rate.
+fn concurrency(spec: &RunSpec, workload: &Workload) -> Result<usize, BadUsage> {
+    if spec.rate != 0.0 && !(RATE_MIN..=RATE_MAX).contains(&spec.rate) {
+        return Err(BadUsage(format!(
+            "--rate {} is not between {RATE_MIN} and {RATE_MAX} operations per second\n\
+             hint: 0 is as fast as the system answers",
+            spec.rate
+        )));
+    }
+    let needed = workload.clients_per_key * usize::from(spec.keys);
+    let concurrency = match spec.concurrency {
+        0 => needed.max(usize::from(spec.nodes)),
+        given => usize::from(given),
+    };
+    if concurrency < needed {
+        return Err(BadUsage(format!(
+            "--concurrency {concurrency} is too few: {} keys need {needed} clients, {} each, or \
+            stale reads cannot be seen\nhint: fewer --keys, or leave --concurrency out",
+            spec.keys, workload.clients_per_key
+        )));
+    }
+    Ok(concurrency)
+}
+
+fn setup(
+    spec: &RunSpec,
+    description: &Adapter,
+    seed: u64,
+    workload: &Workload,
+) -> Result<Option<Setup>, BadUsage> {
+    let spec = &spec.setup;
+    if *spec == SetupSpec::plain() {
+        return Ok(None);
+    }
+    let table = description.parameters();
+    if table.is_empty() || !description.uses_option("setup") {
+        return Err(BadUsage(format!(
+            "--setup {spec}: the system {} has no parameters of a setup\n\
+             hint: `{} list setups`, or --settings",
+            description.name(),
+            program::command()
+        )));
+    }
+    spec.check(table).map_err(|error| BadUsage(format!("--setup: {error}")))?;
+    Ok(Some(processes::adjust(Setup::from_seed(table, spec, seed), workload.interface)))
+}
+
+/// Plans the faults of these steps, which must be sorted by their times.
+fn written_plan(steps: &[Step], spec: &RunSpec, seed: u64) -> Result<Vec<PlannedFault>, BadUsage> {
+    for step in steps.iter().filter(|step| step.is_at_event()) {
+        let variant = step.variant.as_deref().unwrap_or_default();
+        if spec.world != World::Sealed {
+            return Err(BadUsage(format!(
+                "the variant {variant:?} names an exact moment, which only a sealed world knows\n\
+                 hint: --world sealed"
+            )));
+        }
+        if let Ok(Err(reason)) =
+            fault_kind(&step.fault).map(|kind| trigger(kind, variant, spec.nodes))
+        {
+            return Err(BadUsage(format!(
+                "the step `{step}`: {reason}\nhint: docs/sealed.md, \"Faults at events\""
+            )));
+        }
+    }
+    let setting = Setting {
+        cluster: ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum },
+        time_limit: spec.time_limit,
+        seed: stream(seed, "plan"),
+    };
+    scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
+}
+
+/// Draws the faults of a run.
+pub(crate) fn drawn_plan(
+    faults: &[&'static FaultKind],
+    spec: &RunSpec,
+    seed: u64,
+) -> Result<Vec<PlannedFault>, BadUsage> {
+    if !faults.is_empty() && spec.interval.as_secs_f64() < 2.0 {
+        return Err(BadUsage(
+            "--interval must be at least 2s, so that a fault can act and heal\nhint: --interval 9s"
+                .to_owned(),
+        ));
+    }
+    if !faults.is_empty() && spec.time_limit < spec.interval + nemesis::plan::MARGIN {
+        return Err(BadUsage(format!(
+            "--time-limit {} leaves no room for a fault at --interval {}\n\
+             hint: a longer time limit, or --faults none",
+            humantime::format_duration(spec.time_limit),
+            humantime::format_duration(spec.interval)
+        )));
+    }
+    Ok(plan(&plan_options(faults, spec, seed)))
+}
+
+fn plan_options(faults: &[&'static FaultKind], spec: &RunSpec, seed: u64) -> PlanOptions {
+    PlanOptions {
+        kinds: faults.to_vec(),
+        interval: spec.interval,
+        time_limit: spec.time_limit,
+        nodes: spec.nodes,
+        keep_quorum: spec.keep_quorum,
+        program: spec.program,
+        at_once_max: spec.faults_at_once,
+        seed: stream(seed, "plan"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use nemesis::fault::FAULTS;
+
+    use super::*;
+
+    #[test]
+    fn a_store_with_few_sessions_has_time_to_expire_them() {
+        let limit = |setup| {
+            let given = RunSpec::try_parse_from(["--setup", setup]).unwrap();
+            ResolvedRun::resolve(given).unwrap().recovery_limit().as_secs()
+        };
+        assert_eq!(["plain", "plain,visitors=5", "sessions=10000/60"].map(limit), [30, 30, 100]);
+    }
+
+    #[test]
+    fn fail_fast_is_offered_for_the_promises_of_workloads() {
+        let refused = |more: &[&str]| {
+            let given = ["--fail-fast"].iter().chain(more);
+            let resolved = ResolvedRun::resolve(RunSpec::try_parse_from(given).unwrap());
+            resolved.err().is_some_and(|error| error.0.starts_with("--fail-fast cannot judge"))
+        };
+        assert!(!refused(&[]));
+        assert!(!refused(&["--read-mode", "local"]));
+        assert!(!refused(&["--workload", "append"]));
+        assert!(!refused(&["--workload", "log"]));
+    }
+
+    #[test]
+    fn faults_make_a_name_that_a_folder_can_have() {
+        let named = |faults: &str| {
+            let given = RunSpec::try_parse_from(["--faults", faults]).unwrap();
+            ResolvedRun::resolve(given).map(|it| it.fault_names()).map_err(|error| error.0)
+        };
+        let name = |name: &str| Ok(name.to_owned());
+        assert_eq!(named("pause,kill"), name("kill+pause"));
+        assert_eq!(named("none"), name("none"));
+        assert_eq!(named("all"), name("all"));
+        let many: Vec<&str> =
+            FAULTS[1..].iter().filter(|kind| !kind.needs_adapter()).map(|kind| kind.name).collect();
+        assert_eq!(named(&many.join(",")), Ok(format!("{}-faults", many.len())));
+    }
+}

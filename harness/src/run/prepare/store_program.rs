@@ -1,0 +1,82 @@
+//! Programs with another version of the store, for `--programs` and `--upgrade-to`.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use systems::Adapter;
+
+use crate::run::nodes::cluster::NodeProgram;
+use crate::run::spec::RunSpec;
+use crate::usage::BadUsage;
+
+/// Stands for the store in this harness, in place of a path.
+const BUILT_IN: &str = "built-in";
+
+/// The names of the programs that contain the store, each with the subcommand that runs a node. A
+/// folder is searched in this order.
+const PROGRAMS: [(&str, &str); 4] =
+    [("breakwater-server", SERVE), ("server", SERVE), ("breakwater", NODE), ("harness", NODE)];
+const SERVE: &str = "serve";
+const NODE: &str = "node";
+
+/// Whether the nodes of a system are builds of the store, by the program of its upgrades.
+pub(in crate::run) fn is_run_by(description: &Adapter) -> bool {
+    description.upgrade_program() == Some(PROGRAMS[0].0)
+}
+
+/// The program that the value of an option names: a file, a folder with one, or `built-in`.
+pub(in crate::run) fn find(
+    spec: &RunSpec,
+    option: &str,
+    given: &Path,
+) -> Result<NodeProgram, BadUsage> {
+    if given == Path::new(BUILT_IN) {
+        let path = platform::own_process::own_binary();
+        return Ok(NodeProgram { path, subcommand: NODE });
+    }
+    let refuse = |reason: &str, hint: &str| {
+        BadUsage(format!("{option} {}: {reason}\nhint: {hint}", given.display()))
+    };
+    let expected = "a breakwater-server or breakwater program, its folder, or `built-in`";
+    let path = file(given).ok_or_else(|| refuse("there is no program of the store", expected))?;
+    let version = Command::new(&path).arg("--version").stdin(Stdio::null()).output();
+    let version = version.map_err(|error| refuse(&format!("run it: {error}"), expected))?;
+    let subcommand = subcommand(&String::from_utf8_lossy(&version.stdout))
+        .ok_or_else(|| refuse("its --version names no program of the store", expected))?;
+    if subcommand == SERVE && spec.bug.is_some() {
+        return Err(refuse("a server has no planted bugs", "leave --bug out, or name a harness"));
+    }
+    Ok(NodeProgram { path, subcommand })
+}
+
+/// The same value of an option, in a form that works from any folder.
+pub(in crate::run) fn absolute(given: &Path) -> PathBuf {
+    let found = if given == Path::new(BUILT_IN) { None } else { file(given) };
+    found.unwrap_or_else(|| given.to_owned())
+}
+
+fn file(given: &Path) -> Option<PathBuf> {
+    if given.is_file() {
+        return std::path::absolute(given).ok();
+    }
+    PROGRAMS.iter().find_map(|(name, _)| systems::program_in(given, name))
+}
+
+/// The file may have been renamed, so the name is taken from a version such as `server 0.1.0`.
+fn subcommand(version: &str) -> Option<&'static str> {
+    let reported = version.split_whitespace().next()?;
+    PROGRAMS.iter().find(|(name, _)| *name == reported).map(|(_, subcommand)| *subcommand)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_and_harnesses_are_told_apart_by_their_versions() {
+        assert_eq!(subcommand("server 0.1.0\n"), Some("serve"));
+        assert_eq!(subcommand("harness 0.1.0\n"), Some("node"));
+        assert_eq!(subcommand("etcd Version: 3.5.30\n"), None);
+        assert_eq!(subcommand(""), None);
+    }
+}

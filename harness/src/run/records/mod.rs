@@ -1,0 +1,6 @@
+//! The folders of runs, and what other processes learn from them.
+
+pub(crate) mod find_runs;
+pub(crate) mod live_run;
+pub(crate) mod recorded_images;
+pub(crate) mod run_folder;

@@ -1,0 +1,34 @@
+//! The part of a run that happens inside of a sealed world.
+
+use std::sync::Arc;
+
+use report::exit_code::Tally;
+use sealed::orders::{self, Counters, Order};
+
+use super::platform::Sealed;
+
+use crate::run::load::progress::ProgressPrinter;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::stop::Stop;
+use crate::run::records::run_folder::RunFolder;
+use crate::run::{self, ChosenPlatform, RunError};
+
+/// Whether this process runs in a sealed world.
+pub(crate) fn is_inside() -> bool {
+    orders::give::<Counters>(&Order::Counters).is_ok()
+}
+
+/// Makes the run, and leaves what was recorded in its folder.
+pub(crate) async fn run(options: ResolvedRun) -> Result<Tally, RunError> {
+    let stop = Stop::listen()?.with_branches()?;
+    let chosen = ChosenPlatform {
+        platform: Arc::new(Sealed::default()),
+        why: String::new(),
+        namespaces: None,
+    };
+    let progress = ProgressPrinter::new(options.is_silent(), options.spec.time_limit);
+    // Every run has the same name here, so that the name changes nothing.
+    let run_folder = RunFolder::existing(sealed::RUN.as_ref());
+    let recorded = run::operate(&options, &chosen, &run_folder, progress, stop).await?;
+    Ok(if recorded.is_some() { Tally::done() } else { Tally::planned(1) })
+}

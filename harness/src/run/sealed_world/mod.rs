@@ -1,0 +1,25 @@
+//! `--world sealed`: a run in virtual time, which the same seed repeats exactly.
+//!
+//! ```text
+//! outside ── folder, run.json, scenario.toml ──> world ── the same harness: inside ── its nodes
+//!         <── history, schedule, facts ────────────┘
+//!    └── judges the history and writes the report, at the speed of the machine
+//! ```
+//!
+//! Inside, the harness makes the run as in the real world. Its platform sends requests to the tracer.
+
+mod device;
+mod inside;
+mod observation;
+mod outside;
+mod platform;
+mod refusals;
+pub(crate) mod repetition;
+pub(crate) mod search_path;
+pub(crate) mod spin;
+mod summary;
+
+pub(crate) use inside::{is_inside, run as run_inside};
+pub(crate) use observation::{Observation, observed};
+pub(crate) use outside::{on_machine, run};
+pub(crate) use refusals::{check, check_run};

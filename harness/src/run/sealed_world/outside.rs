@@ -1,0 +1,196 @@
+//! The part of a run that happens outside of its sealed world.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use nemesis::faults::strike;
+use platform::{output, own_process};
+use report::exit_code;
+use report::files;
+use report::results::ABOUT_WORLD;
+use sealed::{Branch, Ended, Setup, WorldError, WorldOptions};
+
+use super::platform::NOTES;
+use super::repetition::WorldFile;
+use super::{Observation, observation, refusals, search_path, summary};
+use crate::run::process::command_line;
+
+use super::spin;
+use crate::run::load::progress::ProgressPrinter;
+use crate::run::logs::node_logs;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::{self, Finished, Recorded};
+use crate::scenario::Scenario;
+use report::recorded_run::{self, RecordedRun};
+
+/// Facts about the world, in the folder of the run.
+pub(crate) const WORLD: &str = "world.json";
+/// The scenario for the harness inside. It lacks the steps at events, so that they change nothing
+/// before they begin.
+const INSIDE: &str = "inside.toml";
+/// Virtual time that a run may need beyond its time limit: for its start, the recovery and the end.
+const MORE_TIME: Duration = Duration::from_secs(600);
+/// Lines of the output that are printed if the harness inside fails.
+const OUTPUT_LINES: usize = 12;
+
+/// Makes one run in a sealed world. Must be called while the process has one thread.
+pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
+    let folders = options.spec.search_path.clone().unwrap_or_else(|| {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        search_path::needed(&options.description().program_names(), &path)
+    });
+    let spec = &options.spec;
+    let given = [&spec.adapter, &spec.programs, &spec.upgrade_to].into_iter().flatten();
+    refusals::check_visible(given.map(AsRef::as_ref).chain(folders.split(':').map(Path::new)))?;
+    let options =
+        &ResolvedRun { spec: options.spec.clone().search_path(&folders), ..options.clone() };
+    let notes = NOTES.map(str::to_owned).to_vec();
+    let (run_folder, mut info) = run::begin(options, "platform sealed: --world sealed", notes)?;
+    ProgressPrinter::new(options.is_silent(), options.spec.time_limit).header(&info);
+    let folder = run_folder.path();
+    let world = WorldOptions {
+        folder: folder.clone(),
+        program: own_process::own_binary(),
+        arguments: arguments(options)?,
+        environment: environment(&folders),
+        seed: options.seed,
+        limit: options.spec.time_limit
+            + options.recovery_limit()
+            + options.spec.settle.or(options.description().settle()).unwrap_or_default()
+            + MORE_TIME,
+        full_log: options.spec.full_log,
+        has_disks: options.has_disks(),
+        keeps_data: options.spec.keep_data,
+        shows_output: !options.is_silent(),
+        leaks_clock: options.spec.leak_clock,
+    };
+    let mut setup = Setup::default();
+    setup.branch = options.spec.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
+    setup.images = images::loaded().iter().map(|image| image.folder().to_owned()).collect();
+    setup.launcher_argument = Some(platform::LAUNCHER_ARGUMENT.to_owned());
+    setup.halt = options.spec.halt.clone();
+    setup.strikes = options.plan.iter().filter_map(strike).collect();
+    setup.observe = options.spec.observe.as_ref().map(Observation::read).transpose()?;
+    let mut inside = Scenario::read(&folder.join("scenario.toml"))?;
+    inside.steps.retain(|step| !step.is_at_event());
+    inside.write(&folder.join(INSIDE))?;
+    setup.reports_spins = true;
+    let outcome = sealed::run_world(world, setup);
+    fs::remove_file(folder.join(INSIDE))?;
+    rename_paths(&folder)?;
+    let outcome = outcome.map_err(|error| match error {
+        WorldError::Tracer(text) if folder.join("nodes/n1").exists() => {
+            anyhow::anyhow!("{text}\nhint: the logs are in {}", folder.join("nodes").display())
+        }
+        error => error.into(),
+    })?;
+    info.host[ABOUT_WORLD] = summary::sentences(&outcome).into();
+    files::write_run(&folder, &info)?;
+    let limits = summary::limits(&outcome);
+    if let Some(mut observed) = outcome.observed {
+        let outside = |path: &String| on_machine(path.as_ref()).display().to_string();
+        observed.programs = observed.programs.iter().map(outside).collect();
+        observation::write(&folder, &observed)?;
+    }
+    let world = WorldFile { ended: outcome.ended, files: outcome.files, limits: limits.clone() };
+    files::write_json(&folder.join(WORLD), &world)?;
+    let ended = world.ended;
+    match ended.status {
+        _ if let Some(spin) = &outcome.spin => spin::record(&folder, spin, &ended)?,
+        exit_code::VALID => {}
+        exit_code::UNKNOWN => return Ok(None),
+        status => {
+            let last_output = node_logs::tail(&folder.join(sealed::OUTPUT), OUTPUT_LINES);
+            let mut text =
+                format!("the harness inside of the sealed world ended with code {status}");
+            // Otherwise they were just shown.
+            if options.is_silent() {
+                text += &format!(":\n{}", last_output.trim_end());
+            }
+            for limit in limits {
+                text += &format!("\nhint: {}", output::one_line(&limit));
+            }
+            if ["status 127", "not on the PATH"].iter().any(|sign| last_output.contains(sign)) {
+                let path = search_path::with_usual(&folders);
+                text +=
+                    &format!("\nhint: the PATH of the world is {path}; --search-path adds folders");
+            }
+            anyhow::bail!(text)
+        }
+    }
+    say(options, &ended);
+    let RecordedRun { events, facts, faults, .. } = RecordedRun::read(&folder)?;
+    let node_checks = recorded_run::node_checks(&folder)?;
+    let recorded = Recorded { events: Arc::new(events), faults, facts, node_checks };
+    let runtime = tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
+    Ok(Some(runtime.block_on(run::conclude(options, &info, recorded, &run_folder))))
+}
+
+/// The place on this machine of a file that a world has at this path.
+pub(crate) fn on_machine(path: &Path) -> PathBuf {
+    let of_image = path.strip_prefix(sealed::IMAGES).ok().zip(images::cache_folder());
+    of_image.map_or_else(|| path.to_owned(), |(below, cache)| cache.join(below))
+}
+
+/// Replaces the name that the folder of the run had inside. Files that a replay repeats get paths
+/// relative to the folder.
+fn rename_paths(folder: &Path) -> anyhow::Result<()> {
+    let absolute = format!("{}/", folder.display());
+    let relative =
+        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS].map(|name| (name, ""));
+    for (name, outside) in relative.into_iter().chain([(sealed::OUTPUT, absolute.as_str())]) {
+        let path = folder.join(name);
+        // A world that failed has not written all of them.
+        let Ok(bytes) = fs::read(&path) else { continue };
+        let text = String::from_utf8_lossy(&bytes);
+        let renamed = text.replace(&format!("{}/", sealed::RUN), outside);
+        if renamed != text {
+            files::write_atomically(&path, renamed.as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
+/// The command line of the harness inside. The scenario has all options that matter; others must
+/// not change anything there, such as `--quiet`.
+fn arguments(options: &ResolvedRun) -> anyhow::Result<Vec<OsString>> {
+    let mut arguments: Vec<OsString> = vec!["harness".into(), "--scenario".into()];
+    arguments.push(format!("{}/{INSIDE}", sealed::RUN).into());
+    arguments.extend(["--out".into(), sealed::TEMPORARY.into()]);
+    if let Some(adapter) = options.spec.adapter.as_ref().filter(|adapter| adapter.exists()) {
+        arguments.push("--adapter".into());
+        arguments.push(std::path::absolute(adapter)?.into());
+    }
+    Ok(arguments)
+}
+
+/// The environment of all programs. Nothing is taken from this process, so that a run can be
+/// repeated from any shell.
+fn environment(folders: &str) -> Vec<(OsString, OsString)> {
+    let mut variables = vec![
+        ("PATH".into(), search_path::with_usual(folders).into()),
+        ("HOME".into(), sealed::TEMPORARY.into()),
+        ("TMPDIR".into(), sealed::TEMPORARY.into()),
+        ("LANG".into(), "C.UTF-8".into()),
+    ];
+    variables.extend(command_line::embedding().map(|(name, value)| (name.into(), value.into())));
+    let of_images = images::environment_within(sealed::IMAGES.as_ref(), sealed::ROOT.as_ref());
+    variables.extend(of_images.map(|(name, value)| (name.into(), value.into())));
+    variables
+}
+
+fn say(options: &ResolvedRun, ended: &Ended) {
+    if options.is_silent() {
+        return;
+    }
+    output::note(&format!(
+        "sealed world: {:.1} s of virtual time in {:.1} s, {} system calls",
+        ended.virtual_time.as_secs_f64(),
+        ended.real_time.as_secs_f64(),
+        ended.calls
+    ));
+}

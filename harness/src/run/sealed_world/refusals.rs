@@ -1,0 +1,53 @@
+//! Combinations of options that do not work in a sealed world.
+
+use std::path::Path;
+
+use report::results::RunInfo;
+use systems::Adapter;
+
+use crate::run::World;
+use crate::run::spec::RunSpec;
+use crate::usage::BadUsage;
+
+/// Refuses what a sealed world does not have, with the reason.
+pub(crate) fn check(spec: &RunSpec, description: &Adapter) -> Result<(), BadUsage> {
+    let refuse = |text: String| Err(BadUsage(format!("--world sealed {text}")));
+    check_description(description)?;
+    if spec.hold {
+        return refuse(
+            "has no --hold: nobody outside can reach the nodes\nhint: --keep-data".to_owned(),
+        );
+    }
+    Ok(())
+}
+
+/// Refuses files that a run needs in a folder which the world has for itself.
+pub(super) fn check_visible<'a>(paths: impl Iterator<Item = &'a Path>) -> Result<(), BadUsage> {
+    let mut hidden =
+        paths.filter(|path| path.canonicalize().is_ok_and(|real| !sealed::is_of_host(&real)));
+    let Some(path) = hidden.next() else { return Ok(()) };
+    Err(BadUsage(format!(
+        "--world sealed cannot see {}: it has its own /mnt and /dev\nhint: move it, or --world real",
+        path.display()
+    )))
+}
+
+fn check_description(description: &Adapter) -> Result<(), BadUsage> {
+    let Some(why) = description.sealed_refusal() else { return Ok(()) };
+    let system = description.name();
+    Err(BadUsage(format!(
+        "--world sealed does not run the system {system}: {why}\nhint: --world real"
+    )))
+}
+
+/// Refuses a recorded run of the real world.
+pub(crate) fn check_run(folder: &Path, info: &RunInfo) -> Result<(), BadUsage> {
+    if info.world == World::Sealed.to_string() {
+        return Ok(());
+    }
+    Err(BadUsage(format!(
+        "{} was not made in a sealed world, and only such runs repeat exactly\n\
+         hint: make it with --world sealed",
+        folder.display()
+    )))
+}

@@ -1,0 +1,130 @@
+//! Compares two runs with the same seed in sealed worlds: they should be the same, byte for byte.
+
+use std::io;
+use std::path::Path;
+
+use platform::{output, own_process};
+use report::{recorded_run, words};
+use sealed::{Ended, HostFiles};
+use serde::{Deserialize, Serialize};
+
+use super::outside::WORLD;
+
+/// The files that a seed repeats.
+const REPEATED: [&str; 3] = ["history.jsonl", "schedule.jsonl", "facts.json"];
+
+/// Most changed files that are named.
+const CHANGES_MAX: usize = 12;
+
+/// The content of `world.json`.
+#[derive(Serialize, Deserialize)]
+pub(super) struct WorldFile {
+    #[serde(flatten)]
+    pub(super) ended: Ended,
+    /// Earlier versions did not record them.
+    #[serde(default)]
+    pub(super) files: HostFiles,
+    /// The limits of the world that its programs have met, one sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) limits: Vec<String>,
+}
+
+/// The build of the harness that made a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Maker {
+    This,
+    Another,
+}
+
+/// The result of a comparison.
+pub(crate) struct Repetition {
+    /// Whether everything was the same.
+    pub(crate) is_exact: bool,
+    /// One line for each thing that was compared.
+    pub(crate) lines: Vec<String>,
+}
+
+/// The end of a run's world; none for runs in the real world.
+pub(crate) fn ended(run: &Path) -> Option<Ended> {
+    read(run).map(|world| world.ended)
+}
+
+/// Whether a program of the run asked for something that a sealed world does not have. It may then
+/// fail there although it is correct.
+pub(crate) fn has_met_limits(run: &Path) -> bool {
+    read(run).is_some_and(|world| !world.limits.is_empty())
+}
+
+fn read(run: &Path) -> Option<WorldFile> {
+    serde_json::from_slice(&std::fs::read(run.join(WORLD)).ok()?).ok()
+}
+
+/// Says if another build of the harness made the run. Its bytes tell, because a version number
+/// stays the same over many builds.
+pub(crate) fn warn_of_maker(run: &Path) -> Maker {
+    if ended(run).is_none_or(|ended| ended.fingerprint.includes(&own_process::own_binary())) {
+        return Maker::This;
+    }
+    let before = recorded_run::info(run).map(|info| info.version).unwrap_or_default();
+    let now = crate::host::version();
+    let versions = if before == now {
+        format!("another build of {now}")
+    } else {
+        format!("{before}, and this is {now}")
+    };
+    output::note(&format!(
+        "warning: another version of the harness made this run ({}), so other bytes are expected",
+        output::one_line(&versions)
+    ));
+    Maker::Another
+}
+
+/// Warns of each input of the run that has changed since.
+pub(crate) fn warn_of_changes(run: &Path) {
+    let Some(WorldFile { ended, files, .. }) = read(run) else { return };
+    let mut changes = ended.fingerprint.changes();
+    let of_files: Vec<String> =
+        files.changes().into_iter().filter(|change| !changes.contains(change)).collect();
+    changes.extend(of_files);
+    if changes.len() > CHANGES_MAX {
+        let others = changes.split_off(CHANGES_MAX - 1).len();
+        changes.push(format!("{others} further files differ"));
+    }
+    for change in changes {
+        let change = output::one_line(&change);
+        output::note(&format!("warning: the run may not repeat exactly: {change}"));
+    }
+}
+
+/// Compares the files of two runs, and their system calls.
+///
+/// # Errors
+/// Fails if a file cannot be read.
+pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
+    let mut lines = Vec::new();
+    let mut is_exact = true;
+    for name in REPEATED {
+        let (old, new) = (std::fs::read(before.join(name))?, std::fs::read(now.join(name))?);
+        lines.push(if old == new {
+            format!("{name:<14} the same, byte for byte: {} bytes", words::count(old.len() as u64))
+        } else {
+            is_exact = false;
+            let same = old.iter().zip(&new).take_while(|(old, new)| old == new);
+            let line = 1 + same.filter(|(byte, _)| **byte == b'\n').count();
+            format!("{name:<14} differs from line {line} on")
+        });
+    }
+    let calls = |run: &Path| run.join(sealed::CALLS);
+    lines.push(match sealed::compare(&calls(before), &calls(now))? {
+        None => "system calls   the same".to_owned(),
+        Some(difference) => {
+            is_exact = false;
+            format!(
+                "system calls   the first {} are the same, then {}",
+                words::count(difference.same),
+                difference.sentence
+            )
+        }
+    });
+    Ok(Repetition { is_exact, lines })
+}

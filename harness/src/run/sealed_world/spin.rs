@@ -1,0 +1,34 @@
+//! A run that ended because a node spun. Its world could not go on, so the harness inside has not
+//! written its last files.
+
+use std::path::Path;
+
+use platform::output;
+use report::results::RunFacts;
+use report::{files, recorded_run};
+use sealed::{Ended, Spin};
+use workloads::checker::{Check, Verdict};
+
+/// The name of the check that such a run fails.
+pub(crate) const CHECK: &str = "progress";
+
+/// Completes the files of the run, so that it can be judged.
+///
+/// # Errors
+/// Fails if the node spun before the first operation, where it says nothing about faults.
+pub(super) fn record(folder: &Path, spin: &Spin, ended: &Ended) -> anyhow::Result<()> {
+    let summary = format!("n{} spins in {}", spin.node, output::one_line(&spin.program));
+    let reason = "it computes without end, so no other thread can run. A loop that counts while it \
+                  waits for another thread does that only in a sealed world";
+    let has_begun = folder.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0);
+    anyhow::ensure!(
+        has_begun,
+        "{summary} before the first operation: {reason}\nhint: --world real"
+    );
+
+    let end = u64::try_from(ended.virtual_time.as_nanos()).unwrap_or(u64::MAX);
+    let facts = RunFacts { end, ..RunFacts::default() };
+    files::write_json(&folder.join("facts.json"), &facts)?;
+    let check = Check::new(CHECK, Verdict::Invalid, format!("{summary}: {reason}"));
+    Ok(files::write_json(&folder.join(recorded_run::NODE_CHECKS), &[check])?)
+}

@@ -1,0 +1,203 @@
+//! A run as a value. [`RunSpec`] is the only form that the options of a run have in memory.
+//!
+//! ```text
+//! command line, scenario, suite ── clap ──> RunSpec ── text ──> run.json, scenario.toml, a child
+//!                               setters ──────┘
+//! ```
+//!
+//! A new option is a field here and a row in `options.rs`.
+
+mod args;
+mod options;
+mod text;
+mod value;
+
+use std::ops::{Deref, DerefMut};
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use clap::{Args, CommandFactory, Parser, ValueEnum};
+use platform::disk::DiskModel;
+use sealed::halt::Halt;
+
+pub use self::args::{RunArgs, World};
+use super::sealed_world::{Observation, search_path};
+use crate::scenario::{Scenario, Step};
+use crate::usage::{BadUsage, duration};
+
+/// The last fault of a run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum Ending {
+    /// No further one.
+    #[default]
+    None,
+    /// All nodes are killed, and started again.
+    Restart,
+    /// All nodes lose their power, and are started again.
+    PowerLoss,
+}
+
+/// The leaders under which the last operations run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum FinalReads {
+    /// The one that the run ends with.
+    #[default]
+    Once,
+    /// Each node in turn; needs the operator command `transfer`.
+    EachLeader,
+}
+
+/// The specification of a run, with a setter for each option of the command line.
+///
+/// Its serialised form is a map from the long names of options to their values; a missing option has
+/// its default.
+#[derive(Debug, Clone, PartialEq, Args)]
+#[must_use]
+pub struct RunSpec {
+    #[doc(hidden)]
+    #[command(flatten)]
+    pub args: RunArgs,
+    /// Time without operations before the final reads, in which an eventually consistent system can
+    /// converge
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub settle: Option<Duration>,
+    /// What a power loss may do to changes that were not synced: `ext4` (the default) is like ext4
+    /// with its default options, `posix` has all that POSIX allows
+    #[arg(long, value_name = "MODEL")]
+    pub disk_model: Option<DiskModel>,
+    /// Folders with programs, separated by colons. A sealed world searches them before the usual
+    /// ones; by default they are those of your PATH with a program that the description names
+    #[arg(long, value_parser = search_path::parse, value_name = "FOLDERS")]
+    pub search_path: Option<String>,
+    /// A further fault, such as '3s for 1s: kill leader'; may be repeated
+    ///
+    /// In a sealed world it can wait for an event: '3s for 1s: kill one, after rename: *.snap'.
+    #[arg(long = "step", value_name = "STEP")]
+    pub steps: Vec<Step>,
+    /// End with a fault of all nodes, which shows damage that memory has hidden
+    #[arg(long, value_enum, default_value_t)]
+    pub ending: Ending,
+    /// The leaders under which the final reads run
+    #[arg(long, value_enum, default_value_t, value_name = "LEADERS")]
+    pub final_reads: FinalReads,
+    /// Compare the replicas during the run too, before a snapshot can repair a difference
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub compare_every: Option<Duration>,
+    /// Number of nodes, from the last one, whose clients only read
+    #[arg(long, default_value_t = 0, value_name = "NUMBER")]
+    pub read_only_nodes: u16,
+    /// The records that a sealed world makes, as `hunt`, `trace` and `why` ask for them
+    #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Observation>(text))]
+    pub(crate) observe: Option<Observation>,
+    /// The place at which a sealed world halts, as `debug` gives it
+    #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Halt>(text))]
+    pub(crate) halt: Option<Halt>,
+}
+
+/// All options read as fields of the specification, whichever struct holds them.
+impl Deref for RunSpec {
+    type Target = RunArgs;
+
+    fn deref(&self) -> &RunArgs {
+        &self.args
+    }
+}
+
+impl DerefMut for RunSpec {
+    fn deref_mut(&mut self) -> &mut RunArgs {
+        &mut self.args
+    }
+}
+
+// Not derived, because these settings would reach every command that includes the options.
+impl CommandFactory for RunSpec {
+    fn command() -> clap::Command {
+        RunSpec::augment_args(bare_command())
+    }
+
+    fn command_for_update() -> clap::Command {
+        RunSpec::augment_args_for_update(bare_command())
+    }
+}
+
+impl Parser for RunSpec {}
+
+fn bare_command() -> clap::Command {
+    clap::Command::new("run").no_binary_name(true).args_override_self(true)
+}
+
+static DEFAULT: LazyLock<RunSpec> =
+    LazyLock::new(|| RunSpec::from_arguments(&[]).expect("every option has a default"));
+
+impl Default for RunSpec {
+    fn default() -> RunSpec {
+        DEFAULT.clone()
+    }
+}
+
+impl RunSpec {
+    /// A run of the system that this file describes, with the defaults of the command line.
+    pub fn new(adapter: impl Into<PathBuf>) -> RunSpec {
+        RunSpec::default().adapter(adapter)
+    }
+
+    /// The run of a scenario with its options: a file, such as one that `shrink` wrote, or the name
+    /// of a built-in one.
+    pub fn from_scenario(scenario: impl AsRef<Path>) -> Result<RunSpec, BadUsage> {
+        let path = scenario.as_ref();
+        Ok(RunSpec::with_options_of(&read_scenario(path)?)?.scenario(path))
+    }
+
+    /// The run in this folder, with its faults as steps that can be changed.
+    pub(crate) fn from_run(folder: &Path) -> Result<RunSpec, BadUsage> {
+        let path = folder.join(crate::scenario::FILE);
+        if !path.exists() {
+            return Err(BadUsage(format!(
+                "{} is missing\nhint: runs of earlier versions have none; use the command in run.json",
+                path.display()
+            )));
+        }
+        let scenario = read_scenario(&path)?;
+        Ok(RunSpec::with_options_of(&scenario)?.faults("none").steps(scenario.steps))
+    }
+
+    fn with_options_of(scenario: &Scenario) -> Result<RunSpec, BadUsage> {
+        let arguments = scenario.options.arguments();
+        let arguments = arguments
+            .map_err(|name| BadUsage(format!("a scenario cannot have the option {name}")))?;
+        RunSpec::from_arguments(&arguments.into_iter().map(Into::into).collect::<Vec<_>>())
+    }
+
+    /// The scenario with these options and steps. Only there do steps keep their seeds.
+    pub(crate) fn to_scenario(&self, about: String) -> Scenario {
+        let mut options = crate::scenario::of_run(&self.recorded(), 0);
+        match self.seed {
+            Some(seed) => options.set("seed", seed.to_string()),
+            None => options.unset("seed"),
+        }
+        Scenario::new(about, options, self.steps.clone())
+    }
+
+    /// Sets the duration of the run, and the time from one fault to the next.
+    pub fn time_limit(self, time_limit: Duration, interval: Duration) -> RunSpec {
+        self.duration(time_limit).interval(interval)
+    }
+
+    /// Adds a fault at a given time.
+    pub fn step(mut self, step: Step) -> RunSpec {
+        self.steps.push(step);
+        self
+    }
+
+    /// Whether the run happens in a sealed world.
+    pub(crate) fn is_sealed(&self) -> bool {
+        self.world == World::Sealed
+    }
+}
+
+fn read_scenario(path: &Path) -> Result<Scenario, BadUsage> {
+    Scenario::read(path).map_err(|error| BadUsage(error.to_string()))
+}

@@ -1,0 +1,140 @@
+//! Compares the replicas during a run. By its end a snapshot or a later write may have repaired a
+//! difference.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use platform::NodeId;
+use report::words;
+use systems::System;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use workloads::checker::{Check, Verdict};
+
+use crate::run::phases::replicas::{States, compare};
+
+/// Time limit for reading one state. A node under a fault must not hold up the others for long.
+const TIMEOUT: Duration = Duration::from_millis(500);
+/// Number of earlier states that are kept for nodes that lag.
+const KEPT: usize = 16;
+
+/// The comparisons so far.
+#[derive(Default)]
+struct Compared {
+    /// Number of times that two nodes had the same state.
+    equal: u64,
+    difference: Option<Check>,
+}
+
+/// A running comparison.
+pub(in crate::run) struct ReplicaWatch {
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<Compared>,
+}
+
+impl ReplicaWatch {
+    pub(in crate::run) fn start(
+        system: Arc<dyn System>,
+        nodes: BTreeMap<NodeId, SocketAddr>,
+        pause: Duration,
+        began: Instant,
+    ) -> ReplicaWatch {
+        let (stop, mut stopped) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            let mut compared = Compared::default();
+            let mut earlier = States::new();
+            while compared.difference.is_none()
+                && tokio::time::timeout(pause, &mut stopped).await.is_err()
+            {
+                let states = read(system.as_ref(), &nodes).await;
+                compared.add(&mut earlier, states, began.elapsed());
+            }
+            compared
+        });
+        ReplicaWatch { stop, task }
+    }
+
+    /// Stops, and adds the result to the check at the end of the run.
+    pub(in crate::run) async fn finish(self, at_end: Option<Check>) -> Option<Check> {
+        drop(self.stop);
+        let Compared { equal, difference } = self.task.await.unwrap_or_default();
+        difference.or_else(|| {
+            let mut check = at_end?;
+            if check.verdict != Verdict::Invalid {
+                check.summary += &format!(
+                    "; during the run {} showed no difference",
+                    words::counted(equal, "comparison")
+                );
+            }
+            Some(check)
+        })
+    }
+}
+
+async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> States {
+    let read = || systems::ask_all(nodes, TIMEOUT, |address| system.replica(address));
+    let mut states = read().await;
+    if states.values().any(|state| state.is_digest()) {
+        // A command may read the position and the digest at different moments.
+        let again = read().await;
+        states.retain(|node, state| again.get(node) == Some(state));
+    }
+    states.into_iter().collect()
+}
+
+impl Compared {
+    /// Compares new states with each other, and with the earlier ones of other nodes.
+    fn add(&mut self, earlier: &mut States, states: States, now: Duration) {
+        for new in states {
+            let other = earlier
+                .iter()
+                .find(|(node, state)| *node != new.0 && state.revision == new.1.revision);
+            match other.and_then(|other| compare(&vec![other.clone(), new.clone()])) {
+                Some(mut check) if check.verdict == Verdict::Invalid => {
+                    check.summary +=
+                        &format!(" (seen at {})", words::moment(now.as_nanos() as u64));
+                    self.difference.get_or_insert(check);
+                }
+                Some(_) => self.equal += 1,
+                None => earlier.push(new),
+            }
+        }
+        earlier.drain(..earlier.len().saturating_sub(KEPT));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use systems::ReplicaState;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_lags_is_compared_with_an_earlier_state() {
+        let state = |node, revision, value: &str| {
+            let mut state = ReplicaState { revision, ..ReplicaState::default() };
+            state.insert(b"x", 1, value);
+            (NodeId(node), state)
+        };
+        let mut compared = Compared::default();
+        let mut earlier = States::new();
+        compared.add(
+            &mut earlier,
+            vec![state(1, 5, "a"), state(2, 5, "a"), state(3, 4, "old")],
+            Duration::ZERO,
+        );
+        assert!(compared.equal == 1 && compared.difference.is_none());
+        compared.add(
+            &mut earlier,
+            vec![state(1, 9, "c"), state(3, 5, "b")],
+            Duration::from_secs(2),
+        );
+        let summary = compared.difference.unwrap().summary;
+        assert!(
+            summary.starts_with("at revision 5") && summary.ends_with("(seen at 2.000 s)"),
+            "{summary}"
+        );
+    }
+}

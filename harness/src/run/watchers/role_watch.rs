@@ -1,0 +1,85 @@
+//! Records which node leads, by asking all nodes for their status at regular intervals.
+//!
+//! Each line of `roles.jsonl` is one sample of all nodes, without those that did not answer. A
+//! sample has what the nodes believe, which need not be true: two nodes may believe that they lead,
+//! in different terms.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use report::results::{NodeRole, RoleSample};
+use sealed::requests::Request;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use crate::run::load::recorder::Recorder;
+use crate::run::nodes::cluster::Cluster;
+
+/// Interval between two samples.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Most samples of a run: enough for seven hours, about 30 MB.
+const LOOKS_MAX: usize = 100_000;
+
+/// A running recorder of roles.
+pub struct RoleWatch {
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<io::Result<Vec<RoleSample>>>,
+}
+
+impl RoleWatch {
+    /// Starts to record samples to `path`. Times count from `began`.
+    pub fn start(cluster: Arc<Cluster>, path: &Path, began: Instant) -> io::Result<RoleWatch> {
+        let recorder = Recorder::create(path)?;
+        let (stop, stopped) = oneshot::channel();
+        let task = tokio::spawn(watch(cluster, recorder, began, stopped));
+        Ok(RoleWatch { stop, task })
+    }
+
+    /// Stops, and returns all samples, which are also in the file.
+    pub async fn stop(self) -> io::Result<Vec<RoleSample>> {
+        // Fails only if the recorder has already stopped by itself.
+        let _ = self.stop.send(());
+        self.task.await.unwrap_or_else(|error| Err(io::Error::other(error)))
+    }
+}
+
+async fn watch(
+    cluster: Arc<Cluster>,
+    mut recorder: Recorder,
+    began: Instant,
+    mut stopped: oneshot::Receiver<()>,
+) -> io::Result<Vec<RoleSample>> {
+    let mut samples = Vec::new();
+    let mut latest = BTreeMap::new();
+    let mut next = tokio::time::interval(INTERVAL);
+    next.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+    while samples.len() < LOOKS_MAX {
+        tokio::select! {
+            _ = &mut stopped => return Ok(samples),
+            _ = next.tick() => {}
+        }
+        let time = began.elapsed().as_nanos() as u64;
+        let statuses = cluster.statuses().await;
+        let nodes = statuses
+            .into_iter()
+            .map(|(node, status)| {
+                let role =
+                    NodeRole { role: status.role, term: status.term, committed: status.committed };
+                (node, role)
+            })
+            .collect();
+        let sample = RoleSample { time, nodes };
+        for (&node, NodeRole { role, .. }) in &sample.nodes {
+            if latest.insert(node, role.clone()).is_some_and(|before| before != *role) {
+                cluster.tell_world(&Request::Role(node.0, role.clone()));
+            }
+        }
+        recorder.append(&sample)?;
+        samples.push(sample);
+    }
+    tracing::warn!("roles are no longer recorded after {LOOKS_MAX} samples");
+    Ok(samples)
+}

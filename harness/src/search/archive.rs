@@ -1,0 +1,106 @@
+//! Finds, prunes and exports the searches in a folder of results.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::driver::SKIPPED;
+use super::page::FUNCTIONS;
+use super::state::{self, FINDINGS, State};
+use super::{GROUP, bug_report};
+use crate::campaign::archive::{ExportedNight, Pruned, Retention};
+use crate::campaign::file_tree::{copy_file, entries};
+use crate::campaign::folder::{INDEX, Night, Nights};
+use crate::run::records::find_runs::find_runs;
+use crate::scenario::Scenario;
+
+/// A search in its folder.
+pub(super) struct StoredSearch {
+    pub(super) night: Night,
+    pub(super) state: State,
+}
+
+/// The searches among these nights. A state that cannot be read gives a warning.
+pub(super) fn searches(
+    nights: impl IntoIterator<Item = Night>,
+) -> impl Iterator<Item = StoredSearch> {
+    nights.into_iter().filter_map(|night| {
+        Some(StoredSearch { state: State::read_if_present(&night.path)?, night })
+    })
+}
+
+/// Whether a search writes the file that has this path below its folder.
+pub(crate) fn is_own(night: &Night, file: &Path) -> bool {
+    let stem = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
+    let has_extension =
+        |known: &[&str]| known.iter().any(|known| file.extension() == Some(known.as_ref()));
+    if file.parent() == Some(Path::new(bug_report::FOLDER)) {
+        return stem.parse::<usize>().is_ok() && has_extension(&["html", "md", "toml"]);
+    }
+    // The plan of a simulated finding is named after its check and its seed.
+    let is_plan = || {
+        has_extension(&["toml"])
+            && file.components().count() == 1
+            && stem.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u64>().is_ok())
+            && Scenario::read(&night.path.join(file)).is_err()
+    };
+    [state::FILE, FINDINGS, FUNCTIONS, SKIPPED].iter().any(|name| file == Path::new(name))
+        || is_plan()
+}
+
+/// The plans of the simulated findings of the search in this folder.
+pub(super) fn plans(search: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let mut files = entries(search, std::fs::FileType::is_file)?;
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
+    Ok(files)
+}
+
+/// Removes the oldest searches of each system with its settings. A search keeps no valid runs, and
+/// folders that the user has named stay as they are.
+pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pruned> {
+    let mut pruned = Pruned::default();
+    let mut counts = BTreeMap::new();
+    for StoredSearch { night, state } in
+        searches(nights.dated().filter(|_| nights.group() == GROUP))
+    {
+        let count: &mut usize =
+            counts.entry((state.system, state.adapter, state.settings)).or_default();
+        *count += 1;
+        let is_removed =
+            *count > retention.keep.get() && pruned.remove(&night, |file| is_own(&night, file))?;
+        pruned.kept += usize::from(!is_removed);
+    }
+    Ok(pruned)
+}
+
+/// Copies the pages, findings and plans of all searches to `site`. Returns the searches, newest
+/// first.
+pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<ExportedNight>> {
+    let mut nights = Vec::new();
+    for StoredSearch { night, state } in searches(folder.all()) {
+        let search = night.path.clone();
+        let mut files = plans(&search)?;
+        files.extend([INDEX, FINDINGS, FUNCTIONS].map(|file| search.join(file)));
+        if search.join(bug_report::FOLDER).exists() {
+            files.extend(entries(&search.join(bug_report::FOLDER), std::fs::FileType::is_file)?);
+        }
+        for file in files.iter().filter(|file| file.exists()) {
+            copy_file(file, &search, &site.night(night.name()).path)?;
+        }
+        let findings = &state.findings.0;
+        let runs: Vec<String> =
+            findings.iter().filter_map(|finding| finding.folder.clone()).collect();
+        let kept = find_runs(&search);
+        let kept = kept.iter().filter_map(|run| run.strip_prefix(&search).ok()?.to_str());
+        nights.push(ExportedNight {
+            name: night.name().to_owned(),
+            age: night.age(),
+            exit: state.tally().exit(),
+            word: state.word(),
+            totals: format!("Runs of {}: {}", state.system, state.effort()),
+            failures: findings.iter().map(|finding| finding.summary.clone()).collect(),
+            further_runs: kept.map(str::to_owned).filter(|run| !runs.contains(run)).collect(),
+            runs,
+        });
+    }
+    Ok(nights)
+}

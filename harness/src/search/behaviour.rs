@@ -1,0 +1,41 @@
+//! The behaviour of a system in a run, as a set of texts that can be compared with other runs.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Read};
+use std::path::Path;
+
+use report::recorded_run::RecordedRun;
+
+use crate::campaign::outcome::pattern;
+
+/// Most bytes that are read from the log of a node.
+const LOG_MAX: u64 = 4 << 20;
+
+/// The behaviour in a run: kinds of log lines, answers of each function, and changes of the nodes'
+/// roles under each kind of fault. Only the logs are read from its folder.
+pub(super) fn behaviour(folder: &Path, run: &RecordedRun) -> BTreeSet<String> {
+    let mut seen = BTreeSet::new();
+    for event in &run.events {
+        let error = event.error.as_deref().map_or_else(String::new, pattern);
+        seen.insert(format!("answer {} {:?} {error}", event.f, event.kind));
+    }
+    for pair in run.facts.roles.windows(2) {
+        let time = pair[1].time;
+        let active = run.faults.iter().find(|fault| {
+            fault.installed_time.is_some_and(|installed| installed <= time)
+                && fault.healed_time.is_none_or(|healed| healed > time)
+        });
+        let fault = active.map_or("no fault", |fault| fault.kind.as_str());
+        for (node, now) in &pair[1].nodes {
+            if let Some(before) = pair[0].nodes.get(node).filter(|it| it.role != now.role) {
+                seen.insert(format!("role {} to {} under {fault}", before.role, now.role));
+            }
+        }
+    }
+    let nodes = std::fs::read_dir(folder.join("nodes")).into_iter().flatten().flatten();
+    for log in nodes.filter_map(|node| std::fs::File::open(node.path().join("log")).ok()) {
+        let lines = BufReader::new(log.take(LOG_MAX)).split(b'\n').map_while(Result::ok);
+        seen.extend(lines.map(|line| format!("log {}", pattern(&String::from_utf8_lossy(&line)))));
+    }
+    seen
+}

@@ -1,0 +1,140 @@
+//! Combinations that runs have reached: a fault with a workload, with another fault, with an election,
+//! or with a node that installs a snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nemesis::record::{FaultOutcome, FaultRecord};
+use platform::NodeId;
+use report::results::{RoleSample, elections};
+use serde::{Deserialize, Serialize};
+
+use super::merge::join_maps;
+use super::trial::Trial;
+
+/// Number of runs after which a fault whose effect was never confirmed is not tried again.
+const SKIPS_MAX: u32 = 3;
+const ELECTION: &str = "a change of the leader";
+pub(super) const INSTALLATION: &str = "the installation of a snapshot";
+
+/// The combinations so far. Only faults whose effect was confirmed count.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Coverage {
+    /// For each kind of fault the workloads, faults and events that it met.
+    met: BTreeMap<String, BTreeSet<String>>,
+    /// For each kind the number of runs in which it was skipped or not seen to act, and the last reason.
+    skipped: BTreeMap<String, (u32, String)>,
+}
+
+/// The combinations of one kind of fault that no run has reached.
+pub(super) struct Gap<'a> {
+    pub(super) fault: &'static str,
+    /// The reason, if the fault never acted.
+    pub(super) never_acted: Option<String>,
+    pub(super) workloads: Vec<&'a str>,
+    pub(super) events: Vec<&'static str>,
+}
+
+impl Coverage {
+    pub(super) fn add(
+        &mut self,
+        workload: &str,
+        faults: &[FaultRecord],
+        roles: &[RoleSample],
+        installed: &[(u64, NodeId)],
+    ) {
+        let with = |outcome| faults.iter().filter(move |fault| fault.outcome == outcome);
+        let unconfirmed = with(FaultOutcome::Indeterminate).chain(with(FaultOutcome::Skipped));
+        let skipped: BTreeMap<_, _> = unconfirmed.map(|fault| (&fault.kind, fault)).collect();
+        for (kind, fault) in skipped {
+            let (runs, reason) = self.skipped.entry(kind.clone()).or_default();
+            (*runs, *reason) = (*runs + 1, fault.reason.clone().unwrap_or_default());
+        }
+        let span =
+            |it: &FaultRecord| it.installed_time.unwrap_or(0)..it.healed_time.unwrap_or(u64::MAX);
+        let elections = elections(roles).into_iter().map(|time| (time, ELECTION));
+        let installations = installed.iter().map(|&(time, _)| (time, INSTALLATION));
+        let events: Vec<(u64, &str)> = elections.chain(installations).collect();
+        for fault in with(FaultOutcome::Installed) {
+            let (met, own) = (self.met.entry(fault.kind.clone()).or_default(), span(fault));
+            met.insert(workload.to_owned());
+            let overlaps = |it: &&FaultRecord| span(it).start < own.end && own.start < span(it).end;
+            met.extend(with(FaultOutcome::Installed).filter(overlaps).map(|it| it.kind.clone()));
+            met.extend(events.iter().filter(|it| own.contains(&it.0)).map(|it| it.1.to_owned()));
+        }
+    }
+
+    pub(super) fn join(&mut self, other: Coverage) {
+        join_maps(&mut self.met, other.met, Extend::extend);
+        join_maps(&mut self.skipped, other.skipped, |own, other| own.0 = own.0.max(other.0));
+    }
+
+    pub(super) fn forget_skips(&mut self) {
+        self.skipped.clear();
+    }
+
+    /// False for a fault that this system or machine does not seem to have.
+    pub(super) fn is_usable(&self, kind: &str) -> bool {
+        self.met.contains_key(kind)
+            || self.skipped.get(kind).is_none_or(|(runs, _)| *runs < SKIPS_MAX)
+    }
+
+    fn has_met(&self, kind: &str, other: &str) -> bool {
+        self.met.get(kind).is_some_and(|met| met.contains(other))
+    }
+
+    /// The share of a trial's combinations that are new. Their number would favour many faults.
+    pub(super) fn percent_new(&self, trial: &Trial) -> usize {
+        let faults = trial.faults();
+        let others = || faults.iter().copied().chain([trial.spec.workload.as_str()]);
+        let new =
+            faults.iter().map(|kind| others().filter(|other| !self.has_met(kind, other)).count());
+        100 * new.sum::<usize>() / (faults.len() * others().count()).max(1)
+    }
+
+    /// The missing combinations of each kind of fault.
+    pub(super) fn gaps<'a>(&self, kinds: &[&'static str], workloads: &[&'a str]) -> Vec<Gap<'a>> {
+        let gap = |&kind: &&'static str| {
+            let is_missing = |other: &&str| !self.has_met(kind, other);
+            let others = kinds.iter().filter(|&&it| it != kind && self.is_usable(it));
+            let reason = self.skipped.get(kind).map_or("", |(_, reason)| reason);
+            Gap {
+                fault: kind,
+                never_acted: (!self.met.contains_key(kind)).then(|| reason.to_owned()),
+                workloads: workloads.iter().copied().filter(is_missing).collect(),
+                events: others
+                    .copied()
+                    .chain([ELECTION, INSTALLATION])
+                    .filter(is_missing)
+                    .collect(),
+            }
+        };
+        kinds.iter().map(gap).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use report::fixtures::fault;
+
+    use super::*;
+
+    #[test]
+    fn only_faults_that_acted_at_the_same_time_have_met() {
+        let kinds = ["partition", "kill", "pause", "wipe"];
+        let acted = |kind| fault(kind, FaultOutcome::Installed);
+        let early = FaultRecord { installed_time: Some(1), healed_time: Some(2), ..acted("pause") };
+        let faults =
+            [acted("partition"), acted("kill"), early, fault("wipe", FaultOutcome::Skipped)];
+        let mut coverage = Coverage::default();
+        for _ in 0..SKIPS_MAX {
+            assert!(coverage.is_usable(kinds[3]));
+            coverage.add("set", &faults, &[], &[(1, NodeId(1))]);
+        }
+        assert!(!coverage.is_usable(kinds[3]));
+        let gaps = coverage.gaps(&kinds, &["set", "watch"]);
+        assert_eq!(gaps[0].workloads, ["watch"]);
+        assert_eq!(gaps[0].events, ["pause", ELECTION, INSTALLATION]);
+        assert_eq!(gaps[2].events, ["partition", "kill", ELECTION]);
+        assert!(gaps[0].never_acted.is_none() && gaps[3].never_acted.is_some());
+    }
+}

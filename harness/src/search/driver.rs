@@ -1,0 +1,428 @@
+//! Makes the runs and the simulations of a search, and records their results.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+use platform::output;
+use report::assertions::Assertions;
+use report::exit_code::{Exit, Tally};
+use report::recorded_run::RecordedRun;
+use report::{files, node_log};
+
+use super::behaviour::behaviour;
+use super::explain::explain;
+use super::finding::{Finding, JudgedRun};
+use super::findings::Novelty;
+use super::hunted::Hunted;
+use super::state::State;
+use super::status::{self, Status};
+use super::strategy::{Plan, REACHED, Search, Started};
+use super::{junit, page, summary, terminal};
+use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::folder::{INDEX, JUNIT};
+use crate::campaign::jobs::{EndedJob, Job, Limits, execute, expected};
+use crate::campaign::outcome::{Faults, Outcome};
+use crate::campaign::pool::cores;
+use crate::campaign::run_record::RunRecord;
+use crate::campaign::shards::ShardRun;
+use crate::run::World;
+use crate::run::process::command_line;
+use crate::run::sealed_world;
+
+/// The search ends after so many runs in a row that could not be made.
+const FAILURES_MAX: u32 = 8;
+/// Time after which the files of the search are written again.
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// The functions that sealed runs need not watch.
+pub(super) const SKIPPED: &str = "ordinary-functions.json";
+
+/// The limits of a search.
+#[derive(Clone, Copy)]
+pub(super) struct Budget {
+    pub(super) search: Duration,
+    /// Time after the search at which runs are stopped.
+    pub(super) grace: Duration,
+    /// Time after the search for its findings.
+    pub(super) explaining: Duration,
+    /// Number of findings that are enough.
+    pub(super) findings: Option<usize>,
+}
+
+/// The parts of a search that its simulation shares with its runs.
+struct Shared {
+    state: State,
+    search: Search,
+}
+
+/// A search that is running.
+pub(super) struct Hunt {
+    folder: PathBuf,
+    began: Instant,
+    /// Time of the search before this command, in seconds.
+    earlier: f64,
+    shared: Mutex<Shared>,
+    has_ended: AtomicBool,
+    /// Number of the latest runs that could not be made.
+    failures: AtomicU32,
+    shard: Option<ShardRun>,
+    /// The folder of the search from which it started.
+    #[cfg_attr(
+        not(feature = "simulation"),
+        expect(dead_code, reason = "it has plans of the simulation")
+    )]
+    origin: Option<PathBuf>,
+}
+
+impl Hunt {
+    pub(super) fn new(
+        folder: PathBuf,
+        mut state: State,
+        plan: Plan,
+        shard: Option<ShardRun>,
+        origin: Option<PathBuf>,
+    ) -> Hunt {
+        state.corpus.reach.read_names();
+        state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
+        state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
+        Hunt {
+            shard,
+            origin,
+            folder,
+            began: Instant::now(),
+            earlier: state.seconds,
+            shared: Mutex::new(Shared { state, search: Search::new(plan) }),
+            has_ended: AtomicBool::new(false),
+            failures: AtomicU32::new(0),
+        }
+    }
+
+    /// Searches until the budget is used up or there are enough findings, and explains those. `found`
+    /// are the violations of the preflight.
+    pub(super) fn run(
+        self,
+        runs: &ChildRuns,
+        found: Vec<Finding>,
+        budget: Budget,
+    ) -> anyhow::Result<Hunted> {
+        let known = {
+            let state = &self.lock().state;
+            [state.inherited_findings(), &state.findings.0].concat()
+        };
+        let runs_before = self.lock().state.runs;
+        let was_unfinished = std::mem::replace(&mut self.lock().state.is_unfinished, true);
+        add_findings(&mut self.lock().state, &self.folder, found);
+        self.search(runs, budget)?;
+
+        let shared = &mut *self.lock();
+        let is_idle = shared.state.runs == runs_before && !runs.is_stopped();
+        // A shard may have used its budget before it was stopped, and a budget of 0 s only explains.
+        let needs_runs = runs_before == 0 || self.shard.is_none() && !budget.search.is_zero();
+        if is_idle && needs_runs && shared.state.findings.0.is_empty() {
+            output::note("no run fits into the budget\nhint: a larger --budget");
+        }
+        let stays_unfinished =
+            self.shard.is_none() && is_idle && runs_before > 0 && (needs_runs || was_unfinished);
+        shared.state.is_unfinished = runs.is_stopped() || self.has_given_up() || stays_unfinished;
+        self.save(shared, false)?;
+        explain(
+            runs,
+            &self.folder,
+            &mut shared.state,
+            budget.explaining,
+            shared.search.plan.jobs.min(cores()),
+        )?;
+        self.save(shared, true)?;
+
+        let Shared { state, search } = shared;
+        summary::render(state, &known, &std::env::current_dir()?).publish(&self.folder)?;
+        files::write_atomically(&self.folder.join(JUNIT), junit::render(state)?.as_bytes())?;
+        let mut tally = state.tally();
+        match &self.shard {
+            // It stays unfinished, and a scheduler may try another machine.
+            Some(_) if self.has_given_up() => {
+                tally = Tally::from_iter([tally.exit(), Exit::HarnessFailure])
+            }
+            Some(shard) => shard.end(runs, &mut tally)?,
+            None => {}
+        }
+        let summary = terminal::summary(state, &search.gaps(&state.corpus), &self.folder);
+        Ok(Hunted::new(&self.folder, state, tally, summary))
+    }
+
+    /// Makes the runs, and the simulations beside them.
+    fn search(&self, runs: &ChildRuns, budget: Budget) -> anyhow::Result<()> {
+        let limits = Limits {
+            jobs: self.lock().search.plan.jobs,
+            deadline: Some(self.began + budget.search),
+            grace: Some(budget.grace),
+            reruns: 0,
+        };
+        let mut status = Status::new(self.began, budget.search);
+        let mut next_save = Instant::now();
+        let mut saved_findings = 0;
+        let done = |ended: EndedJob| {
+            self.learn(&ended);
+            let shared = &mut *self.lock();
+            if Instant::now() >= next_save || shared.state.findings.0.len() > saved_findings {
+                self.save(shared, false)?;
+                next_save = Instant::now() + SAVE_INTERVAL;
+                saved_findings = shared.state.findings.0.len();
+            } else if let Some(shard) = &self.shard {
+                // Its machine may vanish at any time.
+                shared.state.write(&self.folder)?;
+                shard.save(false)?;
+            }
+            status.show(&shared.state);
+            Ok(())
+        };
+        let made = std::thread::scope(|scope| {
+            #[cfg(feature = "simulation")]
+            if self.lock().search.plan.simulates() {
+                scope.spawn(|| {
+                    if let Err(error) = self.simulate() {
+                        output::note(&format!(
+                            "the simulation ended: {}",
+                            output::chain(error.as_ref())
+                        ));
+                    }
+                });
+            }
+            #[cfg(not(feature = "simulation"))]
+            let _ = scope;
+            let more = || self.next(budget.search, budget.findings).into_iter().collect();
+            let made = execute(runs, &self.folder, self.retries(), limits, more, done);
+            self.has_ended.store(true, Ordering::Relaxed);
+            made
+        });
+        status::clear();
+        made
+    }
+
+    /// Whether too many runs in a row could not be made.
+    fn has_given_up(&self) -> bool {
+        self.failures.load(Ordering::Relaxed) >= FAILURES_MAX
+    }
+
+    /// Whether the finding of the origin with this number is tried again here, and not by another shard.
+    fn retries_finding(&self, number: usize) -> bool {
+        self.shard.as_ref().is_none_or(|shard| shard.shard().has(number))
+    }
+
+    /// The runs of the origin's findings, with which a new search begins.
+    fn retries(&self) -> Vec<Job> {
+        let Shared { state, search } = &mut *self.lock();
+        let findings =
+            if state.runs == 0 { state.inherited_findings().to_vec() } else { Vec::new() };
+        let own = (0..).zip(&findings).filter(|(number, _)| self.retries_finding(*number));
+        own.filter_map(|(_, finding)| search.retry(&mut state.corpus, finding)).collect()
+    }
+
+    /// The state, with the time brought up to date, and the search.
+    fn lock(&self) -> MutexGuard<'_, Shared> {
+        let mut shared = self.shared.lock();
+        shared.state.seconds = self.earlier + self.began.elapsed().as_secs_f64();
+        shared
+    }
+
+    fn next(&self, budget: Duration, enough: Option<usize>) -> Option<Job> {
+        if self.has_given_up() {
+            return None;
+        }
+        let Shared { state, search } = &mut *self.lock();
+        let wants_more = enough.is_none_or(|enough| state.findings.0.len() < enough);
+        let State { corpus, findings, .. } = state;
+        let repetition = search.next_repetition(corpus, findings);
+        let job = repetition.or_else(|| wants_more.then(|| search.next(corpus, findings)))?;
+        let Some(start) = search.plan.space.slow_start else { return Some(job) };
+        (self.began.elapsed() + start + expected(&job.spec) <= budget).then_some(job)
+    }
+
+    /// Learns from a run, and removes its folder unless a person will want to read it.
+    fn learn(&self, EndedJob { run: child, record: run }: &EndedJob) {
+        let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
+        let started = self.lock().search.ended(&run.case).unwrap_or_default();
+        // A strike may prevent other faults, and the events of further strikes.
+        let faults =
+            if started.trial.spec.steps.is_empty() { Faults::Required } else { Faults::Optional };
+        let outcome = child.outcome(faults);
+        let judged = run.folder.as_deref().zip(child.results.as_ref());
+        let found = judged.map_or_else(Vec::new, |(folder, results)| {
+            let run = JudgedRun {
+                root: &self.folder,
+                folder,
+                results,
+                command: &run.command,
+                seed: run.seed,
+            };
+            Finding::from_run(&run, &outcome)
+        });
+        self.count(run, &started, &outcome, &found);
+        let is_needed = match &folder {
+            _ if run.repetition => {
+                self.lock().state.findings.add_repetition(&started.trial, run.seed, &found);
+                false
+            }
+            Some(folder) if !outcome.is_not_made() => {
+                let is_unexplained = found.is_empty() && outcome == Outcome::NotRecovered;
+                self.learn_from_trial(run, folder, &started, found) || is_unexplained
+            }
+            _ => true,
+        };
+        if let Some(folder) = folder.filter(|_| !is_needed) {
+            // The user may delete a folder that is left.
+            let _ = std::fs::remove_dir_all(folder);
+        }
+    }
+
+    fn count(&self, run: &RunRecord, started: &Started, outcome: &Outcome, found: &[Finding]) {
+        let Shared { state, search } = &mut *self.lock();
+        state.runs += 1;
+        if *outcome != Outcome::Valid && found.is_empty() {
+            state.unjudged.add(outcome, run);
+        }
+        if outcome.is_not_made() {
+            state.failed += 1;
+            // Strikes at other sites of the same run would most likely fail too.
+            state.corpus.sites.forget(run.seed);
+            status::clear();
+            output::note(&format!("the run {} could not be made: {}", run.case, run.summary));
+            if self.failures.fetch_add(1, Ordering::Relaxed) + 1 == FAILURES_MAX {
+                output::note(&format!("the search ends: {FAILURES_MAX} runs in a row failed"));
+            }
+        } else {
+            state.unknown += u64::from(*outcome != Outcome::Valid && found.is_empty());
+            self.failures.store(0, Ordering::Relaxed);
+        }
+        // A shard must not pass with less than it was asked for.
+        if !run.repetition
+            && self.shard.is_none()
+            && search.gives_up_sealed_world(&started.trial, outcome.is_not_made())
+        {
+            output::note("sealed runs fail; all further runs are real");
+        }
+    }
+
+    /// Records the violations and the behaviour of a run. Returns whether its folder is needed.
+    fn learn_from_trial(
+        &self,
+        run: &RunRecord,
+        folder: &Path,
+        started: &Started,
+        found: Vec<Finding>,
+    ) -> bool {
+        let Ok(read) = RecordedRun::read(folder) else { return true };
+        let mut seen = behaviour(folder, &read);
+        seen.extend(found.iter().flat_map(Finding::symptoms).map(|it| format!("violation {it}")));
+        let assertions = Assertions::read(folder);
+        let installed = node_log::snapshots_installed(folder, &read.facts);
+        // Variations have other seeds, and keep the setup that this one drew.
+        let mut parent = started.trial.clone();
+        if let Some(setup) = read.info.setup.as_ref().and_then(|setup| setup.parse().ok()) {
+            parent.spec.setup = setup;
+        }
+
+        let observed = sealed_world::observed(folder).ok();
+
+        let state = &mut self.lock().state;
+        state.corpus.note_misses(started, &read.faults);
+        let further = observed.map_or(0, |observed| {
+            state.corpus.observe(started, (run.seed, run.seconds), &observed, !found.is_empty())
+        });
+        seen.extend(state.goals.add(&assertions).iter().map(|name| format!("{REACHED}{name}")));
+        state.corpus.coverage.add(&read.info.workload, &read.faults, &read.facts.roles, &installed);
+        let new = state.corpus.learn(parent, seen, further, run.seconds);
+        state.novelties.extend((new > 0).then_some((state.seconds, new)));
+        let of_trial =
+            |found: Finding| found.of_trial(started.trial.clone(), !installed.is_empty());
+        add_findings(state, &self.folder, found.into_iter().map(of_trial).collect())
+    }
+
+    /// Writes the files of the search, so that an interrupted one loses only its last runs.
+    fn save(
+        &self,
+        Shared { state, search }: &mut Shared,
+        has_ended: bool,
+    ) -> Result<(), files::WriteError> {
+        state.write(&self.folder)?;
+        self.shard.iter().try_for_each(|shard| shard.save(false))?;
+        let reach = &state.corpus.reach;
+        if !reach.ordinary.is_empty() {
+            files::write_json(search.skipped.insert(self.folder.join(SKIPPED)), &reach.ordinary)?;
+        }
+        if has_ended && reach.totals().is_some() {
+            files::write_atomically(
+                &self.folder.join(page::FUNCTIONS),
+                reach.listing().as_bytes(),
+            )?;
+        }
+        let page = page::render(state, &search.gaps(&state.corpus), has_ended);
+        files::write_atomically(&self.folder.join(INDEX), page.as_bytes())
+    }
+
+    /// Searches simulated clusters of the store on one core until the search ends.
+    #[cfg(feature = "simulation")]
+    fn simulate(&self) -> anyhow::Result<()> {
+        let shared = self.lock();
+        let state = &shared.state;
+        let bug = state.bug.as_deref().and_then(planted_bugs::Bug::from_name);
+        // A continued search must not make the same runs again.
+        let seed = state.seed.wrapping_add(state.simulated_ever());
+        let mut retries = match self
+            .origin
+            .as_ref()
+            .filter(|_| state.simulated == 0 && self.retries_finding(0))
+        {
+            Some(origin) => super::archive::plans(origin)?,
+            None => Vec::new(),
+        };
+        drop(shared);
+        let mut search = crate::simulation::Search::new(seed, bug);
+        while !self.has_ended.load(Ordering::Relaxed) {
+            let found = match retries
+                .pop()
+                .map(|plan| crate::simulation::Found::of_file(&plan, bug))
+            {
+                None => search.step(),
+                Some(Ok(found)) => found,
+                Some(Err(reason)) => {
+                    output::note(&format!("warning: an earlier finding is not tried: {reason}"));
+                    continue;
+                }
+            };
+            self.lock().state.simulated += 1;
+            let Some(found) = found else { continue };
+            let earlier = |finding: &Finding| self.lock().state.findings.runs_like(finding);
+            let finding = Finding::simulated(found, &self.folder, earlier)?;
+            let state = &mut self.lock().state;
+            if let Novelty::Finding(text) = state.findings.add(finding, state.seconds) {
+                status::clear();
+                output::result(&text);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds the violations of a run, and prints the new ones. Returns whether its folder is needed.
+fn add_findings(state: &mut State, root: &Path, found: Vec<Finding>) -> bool {
+    let mut is_needed = false;
+    for mut found in found {
+        let run = root.join(found.folder.as_deref().unwrap_or_default());
+        let report = run.join("report.html");
+        if found.trial().is_some_and(|trial| !trial.spec.steps.is_empty()) {
+            // The steps would fill the screen.
+            let scenario = command_line::quoted(run.join(crate::scenario::FILE).as_os_str());
+            found.command = command_line::with_arguments(&[format!("--scenario {scenario}")]);
+        }
+        let novelty = state.findings.add(found, state.seconds);
+        if let Novelty::Finding(text) | Novelty::Symptom(text) = &novelty {
+            status::clear();
+            output::result(&format!("{text}  report  {}\n", report.display()));
+        }
+        is_needed |= novelty != Novelty::None;
+    }
+    is_needed
+}

@@ -1,0 +1,73 @@
+//! The result of a search, for its caller.
+
+use std::path::{Path, PathBuf};
+
+use report::exit_code::{Exit, Tally};
+use serde::{Deserialize, Serialize};
+
+use super::bug_report;
+use super::state::State;
+
+/// A search that has ended.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Hunted {
+    /// The exit code of the command line. No findings are a pass only if this is 0.
+    pub exit_code: i32,
+    /// The folder with `index.html`, from which the search can be continued.
+    pub folder: PathBuf,
+    /// Number of runs, with those of earlier commands in this folder.
+    pub runs: u64,
+    /// One for each kind of violation.
+    pub findings: Vec<Found>,
+    /// The last lines that the command line prints.
+    pub summary: String,
+    #[serde(skip)]
+    pub(crate) tally: Tally,
+}
+
+/// A finding of a search.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Found {
+    /// The violation, in a line.
+    pub summary: String,
+    /// The shell command that repeats it.
+    pub command: String,
+    /// The folder of its smallest run; none if it was found in a simulated cluster.
+    pub run: Option<PathBuf>,
+    /// Its page.
+    pub page: PathBuf,
+}
+
+impl Hunted {
+    /// Passes if the search has used its budget, has judged its runs, and has found nothing.
+    ///
+    /// # Panics
+    /// Otherwise, with its summary.
+    #[track_caller]
+    pub fn assert_valid(&self) {
+        assert!(
+            self.exit_code == Exit::Valid.code(),
+            "the search has not passed\n{}",
+            self.summary
+        );
+    }
+
+    pub(super) fn new(folder: &Path, state: &State, tally: Tally, summary: String) -> Hunted {
+        let findings = (1..).zip(&state.findings.0).map(|(number, finding)| Found {
+            summary: finding.summary.clone(),
+            command: finding.command.clone(),
+            run: finding.smallest().folder.as_ref().map(|run| folder.join(run)),
+            page: folder.join(bug_report::file(number, "html")),
+        });
+        Hunted {
+            exit_code: tally.exit_code(),
+            folder: folder.to_owned(),
+            runs: state.runs,
+            findings: findings.collect(),
+            summary,
+            tally,
+        }
+    }
+}

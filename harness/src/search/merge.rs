@@ -1,0 +1,137 @@
+//! Joins the shards of a search to one, from which the shards of the next night start.
+//!
+//! Shards that began with the same knowledge all have its counts. So counts are joined by their maximum:
+//! a sum would multiply them night after night.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::path::Path;
+
+use nemesis::fault::fault_kind;
+use report::{files, recorded_run};
+
+use super::archive::{plans, searches};
+
+use super::bug_report::BugReport;
+use super::state::State;
+use super::{junit, page, summary, terminal};
+use crate::campaign::file_tree::copy_file;
+use crate::campaign::folder::{INDEX, JUNIT, Nights};
+use crate::campaign::shards::{Merged, MergedNight, Part};
+
+use crate::run::process::command_line;
+use crate::run::records::recorded_images;
+
+/// Adds the entries of one map to another. `join` is called for a key that both have.
+pub(super) fn join_maps<K: Ord, V>(
+    own: &mut BTreeMap<K, V>,
+    other: BTreeMap<K, V>,
+    join: impl Fn(&mut V, V),
+) {
+    for (key, value) in other {
+        match own.entry(key) {
+            Entry::Occupied(mut known) => join(known.get_mut(), value),
+            Entry::Vacant(new) => {
+                new.insert(value);
+            }
+        }
+    }
+}
+
+/// Writes the state and the pages of `night`, with the runs of its findings.
+pub(crate) fn merge(
+    parts: &[Part],
+    mut merged: Merged,
+    folder: &Nights,
+    night: &Path,
+) -> anyhow::Result<MergedNight> {
+    let mut whole: Option<State> = None;
+    for part in parts {
+        let mut state = match State::read_file(&part.folder) {
+            Ok(state) => state,
+            Err(error) => {
+                merged.problems.push(format!("{} cannot be read: {error}", part.name()));
+                continue;
+            }
+        };
+        if !state.has_verdicts() {
+            merged.problems.push(format!("{} has judged no run: {}", part.name(), state.word()));
+        }
+        for finding in &mut state.findings.0 {
+            finding.move_runs(&|run| part.merged_folder(run), &|command| {
+                part.merged_command(command, night)
+            });
+        }
+        for plan in plans(&part.folder)? {
+            copy_file(&plan, &part.folder, night)?;
+        }
+        match &mut whole {
+            None => whole = Some(state),
+            Some(whole) => whole.join(state),
+        }
+    }
+    let mut whole = whole.unwrap_or_else(|| State::new(String::new(), None, 0));
+    whole.findings.0.sort_by(|one, other| one.after.total_cmp(&other.after));
+    whole.merged = Some(merged.clone());
+    take_over_runs(&mut whole, parts, night)?;
+    // This machine may lack the programs.
+    if let Some(listing) = parts
+        .iter()
+        .find_map(|part| std::fs::read_to_string(part.folder.join(page::FUNCTIONS)).ok())
+    {
+        whole.corpus.reach.learn_names(&listing);
+    }
+
+    let known = searches(folder.dated())
+        .map(|earlier| earlier.state)
+        .find(|earlier| earlier.has_system_of(&whole));
+    write(&whole, night)?;
+    let known = known.map(|earlier| earlier.findings.0).unwrap_or_default();
+    summary::render(&whole, &known, &std::env::current_dir()?).publish(night)?;
+    let text = format!(
+        "runs        {}\n{}findings    {}\n{}",
+        whole.effort(),
+        terminal::unjudged_lines(&whole),
+        whole.findings.0.len(),
+        whole.findings.summary(night)
+    );
+    Ok(MergedNight { merged, tally: whole.tally(), headline: None, text })
+}
+
+fn take_over_runs(whole: &mut State, parts: &[Part], night: &Path) -> anyhow::Result<()> {
+    for finding in &mut whole.findings.0 {
+        for (run, part) in finding.runs().flat_map(|run| parts.iter().map(move |part| (run, part)))
+        {
+            part.take_over(run, night)?;
+        }
+        let run = finding.smallest().folder.as_ref().map(|run| night.join(run));
+        if let Some(run) = run.filter(|run| {
+            recorded_run::info(run).is_ok_and(|info| recorded_images::has_harness_image(&info))
+        }) {
+            finding.command = command_line::with_arguments(&[
+                "replay".to_owned(),
+                command_line::quoted(run.as_os_str()),
+            ]);
+        }
+    }
+    Ok(())
+}
+
+fn write(whole: &State, night: &Path) -> anyhow::Result<()> {
+    for (number, finding) in (1..).zip(&whole.findings.0) {
+        BugReport::new(night, number, finding, whole).write(night)?;
+    }
+    let faults =
+        Vec::from_iter(whole.faults.iter().filter_map(|name| Some(fault_kind(name).ok()?.name)));
+    let workloads = Vec::from_iter(whole.workloads.iter().map(String::as_str));
+    let page = page::render(whole, &whole.corpus.coverage.gaps(&faults, &workloads), true);
+    files::write_atomically(&night.join(INDEX), page.as_bytes())?;
+    files::write_atomically(&night.join(JUNIT), junit::render(whole)?.as_bytes())?;
+    if whole.corpus.reach.totals().is_some() {
+        files::write_atomically(
+            &night.join(page::FUNCTIONS),
+            whole.corpus.reach.listing().as_bytes(),
+        )?;
+    }
+    Ok(whole.write(night)?)
+}

@@ -1,0 +1,54 @@
+//! The search of `hunt`: looks for violations until the time is up.
+//!
+//! ```text
+//! Search ── next ──> a run with random workload, faults, settings ──> behaviour, reach, sites ──┐
+//!   ^           └──> an earlier run again, with a strike at one of its sites ──┘                │
+//!   └──────────── new behaviour is varied, rare sites are struck ─── learn ─────────────────────┤
+//! simulated clusters of the store, one after the other ─────> Findings <────────────────────────┘
+//!                                                                └── explain ──> a bug report for each
+//! ```
+//!
+//! The description of the system gives all choices (`space`); no name of a system matters.
+//! Runs that show nothing new are forgotten. Combinations that no run has reached are preferred
+//! (`coverage`). Violations of one kind are one finding. The `State` is written every few seconds, and
+//! a later command can continue from it.
+
+pub(crate) mod archive;
+mod behaviour;
+
+mod bug_report;
+mod costs;
+mod coverage;
+mod driver;
+mod explain;
+mod finding;
+mod findings;
+mod goals;
+mod hunted;
+mod junit;
+pub(crate) mod merge;
+mod page;
+mod preflight;
+mod reach;
+mod routes;
+mod severity;
+mod sites;
+mod space;
+mod spec;
+mod start;
+mod state;
+mod status;
+mod strategy;
+mod strikes;
+mod summary;
+mod sweep;
+mod terminal;
+mod trial;
+mod unjudged;
+
+pub use self::hunted::{Found, Hunted};
+pub use self::spec::HuntSpec;
+pub(crate) use self::start::hunt;
+
+/// Name of the folder with all searches, in that of the results.
+pub(crate) const GROUP: &str = "hunt";

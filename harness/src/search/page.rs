@@ -1,0 +1,180 @@
+//! `index.html`: the findings of a search, its progress, and the code and combinations that it never
+//! reached.
+
+use maud::{Markup, html};
+use report::words;
+use workloads::checker::Verdict;
+
+use super::bug_report;
+use super::coverage::Gap;
+use super::finding::Finding;
+use super::reach::Reach;
+use super::state::State;
+use crate::campaign::page::{page, report_link};
+
+/// The file with all functions.
+pub(super) const FUNCTIONS: &str = "functions.txt";
+/// Most functions that are named for one module, and for all together.
+const NAMES_MAX: (usize, usize) = (60, 8_000);
+
+/// Renders the page. The functions and the pages of findings are there once the search `has_ended`.
+pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String {
+    let State { system, findings, .. } = state;
+    let runs = state.effort();
+    let news = state.curve();
+    let mut title = format!("{} in {system}", words::counted(findings.0.len() as u64, "finding"));
+    if state.tally().exit().verdict() == Verdict::Unknown {
+        title = format!("{}: {title}", words::sentence(state.word()));
+    }
+    let most = news.iter().max().unwrap_or(&0);
+    let body = html! {
+        header.hero { p.run { "Breakwater hunt" } h1 { (title) } p.summary { "Runs: " (runs) "." } }
+        @if let Some(merged) = &state.merged { (merged.section()) }
+        @for (number, found) in (1..).zip(&findings.0) { (finding(number, found, has_ended)) }
+        @if let Some(lack) = state.lack_of_verdicts() {
+            section #unjudged {
+                h2 { "Runs without a verdict" }
+                p { (lack) "." }
+                ul { @for reason in state.unjudged.reasons() {
+                    li { (reason.sentence) br; code { (reason.command) } }
+                } }
+            }
+        }
+        @if let Some(totals) = state.goals.totals() {
+            section #assertions {
+                h2 { "Assertions " span.muted { (totals) } }
+                @let never_reached = state.goals.never_reached();
+                @if !never_reached.is_empty() {
+                    p { "No run reached these, or made their condition true:" }
+                    ul { @for assertion in &never_reached { li { (assertion) } } }
+                }
+            }
+        }
+        section #progress {
+            h2 { "New behaviours over time" }
+            p { "If the last parts have none, more time will hardly help." }
+            table { tbody { @for (part, new) in (1..).zip(news) {
+                tr {
+                    th scope="row" { "up to " (100 * part / news.len()) " %" }
+                    td { meter value=(new) max=(most) {} " " (new) }
+                }
+            } } }
+        }
+        @if has_ended { (functions(&state.corpus.reach)) }
+        section #coverage {
+            h2 { "Combinations that no run reached" }
+            div.scroll tabindex="0" role="region" aria-label="coverage" { table {
+                thead { tr { th { "fault" } th { "never with the workload" } th { "never during" } } }
+                tbody { @for it in gaps { (gap(it)) } }
+            } }
+        }
+    };
+    page(&title, body, &format!("Breakwater {}", crate::host::version()))
+}
+
+fn functions(reach: &Reach) -> Markup {
+    let Some(totals) = reach.totals() else { return html! {} };
+    let (entered, never): (Vec<_>, Vec<_>) =
+        reach.modules().into_iter().partition(|(_, module)| module.reached > 0);
+    let mut partly = Vec::from_iter(entered.iter().filter(|(_, module)| !module.missed.is_empty()));
+    partly.sort_by_key(|(_, module)| std::cmp::Reverse(module.reached));
+    let names = (NAMES_MAX.1 / partly.len().max(1)).min(NAMES_MAX.0);
+    html! {
+        section #functions {
+            h2 { "Code that no run reached " span.muted { "functions: " (totals) } }
+            p {
+                "Sealed runs watch the functions of the nodes' programs, without the standard libraries. "
+                a href=(FUNCTIONS) { (FUNCTIONS) } " has each with the number of runs that called it."
+            }
+            div.scroll tabindex="0" role="region" aria-label="modules" { table {
+                thead { tr { th { "module" } th { "reached" } th { "not reached" } } }
+                tbody { @for (name, module) in partly {
+                    @let all = module.reached + module.missed.len();
+                    tr {
+                        th scope="row" { code { (name) } }
+                        td.time { meter value=(module.reached) max=(all) {} " " (module.reached) " of " (all) }
+                        td { details {
+                            summary { (words::counted(module.missed.len() as u64, "function")) }
+                            @for name in module.missed.iter().take(names) { div { code { (words::shorten(name, 200)) } } }
+                            @if module.missed.len() > names { "and more" }
+                        } }
+                    }
+                } }
+            } }
+            details {
+                summary { (words::counted(never.len() as u64, "module")) " that no run entered" }
+                p { @for (name, module) in never.iter().take(NAMES_MAX.1) { code { (name) } " (" (module.missed.len()) ") " } }
+            }
+        }
+    }
+}
+
+fn finding(number: usize, finding: &Finding, has_page: bool) -> Markup {
+    html! {
+        section #{ "finding-" (number) } {
+            h2 { (number) ". " (finding.summary) }
+            p { "First seen after " (words::duration((finding.after * 1e9) as u64)) "; seen " (finding.frequency()) "." }
+            @if has_page {
+                p {
+                    a href=(bug_report::file(number, "html")) { "Its page" } " has the cause, and "
+                    a href=(bug_report::file(number, "md")) { "its text" } " is ready for a maintainer."
+                }
+            }
+            h3 { "Promise" }
+            p { (finding.promise) }
+            @if !finding.explanation.is_empty() || !finding.operations.is_empty() {
+                h3 { "Observation" }
+                ul.plain { @for operation in &finding.operations { li { code { (operation) } } } }
+                ol { @for step in &finding.explanation { li { (step) } } }
+            }
+            @if !finding.conditions().is_empty() {
+                h3 { "Conditions" }
+                p { "All its runs had these. With few runs, some are there by chance." }
+                ul { @for condition in finding.conditions() { li { code { (condition) } } } }
+            }
+            @if !finding.also.is_empty() {
+                h3 { "Other violations in its runs" }
+                p { "They may have the same cause. One that occurs alone is a finding of its own." }
+                ul { @for (symptom, folder) in finding.others() {
+                    li { a href=(report_link(folder)) { (symptom) } }
+                } }
+            }
+            h3 { "Reproduction" }
+            p { (command(&finding.command)) }
+            @if !finding.further_plans.is_empty() {
+                p { "These runs broke the same check, perhaps for another reason." }
+                ul { @for (further, summary) in &finding.further_plans {
+                    li { (summary) br; (command(further)) }
+                } }
+            }
+            @if let Some(folder) = &finding.folder {
+                p { a href=(report_link(folder)) { "The report" } " has the faults and the logs." }
+            }
+        }
+    }
+}
+
+/// A command, with a link to its plan if it repeats a simulated run.
+fn command(text: &str) -> Markup {
+    let path = text.rsplit_once(".toml").filter(|_| text.contains(" explore --plan "));
+    html! {
+        code { (text) }
+        @if let Some((_, name)) = path.and_then(|(path, _)| path.rsplit_once('/')) {
+            " " a href={ "./" (name) ".toml" } { "The plan" }
+        }
+    }
+}
+
+fn gap(gap: &Gap<'_>) -> Markup {
+    html! {
+        tr {
+            th scope="row" { (gap.fault) }
+            @if let Some(reason) = &gap.never_acted {
+                td colspan="2" { strong { "never acted" } " " (reason) }
+            } @else {
+                td { (gap.workloads.join(", ")) }
+                td { (gap.events.join(", ")) }
+            }
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Short runs without faults that precede the search of a user's system.
+//!
+//! A system that does not start, or does not work in a sealed world, would otherwise fail in every
+//! run, and its failures there would look like findings.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+use platform::output;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::SeedableRng;
+use record::program;
+use report::words;
+use systems::setup::SetupSpec;
+
+use super::finding::{Finding, JudgedRun};
+use super::strategy::Plan;
+use super::trial::{INTERVAL_MIN, Trial};
+use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::folder::RUNS;
+use crate::campaign::run_record::relative;
+use crate::run::prepare::fit::refusal;
+use crate::run::sealed_world::{repetition, spin};
+use crate::run::{RunSpec, World};
+
+use crate::campaign::outcome::{CRASH, Faults, Outcome, RECOVERY};
+use crate::campaign::pool::{ChildRun, Pool, Request};
+use crate::run::random_seed;
+use crate::usage::BadUsage;
+
+const TIME_LIMIT: Duration = Duration::from_secs(2);
+/// Operations per second, unless the description has rates.
+const RATE: f64 = 40.0;
+/// A cluster that needs so long to start gets longer runs, and none in a sealed world.
+const SLOW_START: Duration = Duration::from_secs(10);
+/// Real time after which the sealed run is killed, if the search can do without that world.
+const SEALED_TIMEOUT: Duration = Duration::from_secs(40);
+/// Number of lines of stderr that explain a run without results.
+const STDERR_LINES: usize = 12;
+
+/// Refuses a plan whose runs would all be refused.
+pub(super) fn check(plan: &Plan) -> Result<(), BadUsage> {
+    let world = plan.world.unwrap_or(World::Real);
+    let needed = INTERVAL_MIN + nemesis::plan::MARGIN;
+    let too_short = plan.space.time_limits().find(|limit| *limit < needed);
+    if let Some(limit) = too_short.filter(|_| !plan.space.faults(world).is_empty()) {
+        let [limit, needed] = [limit, needed].map(humantime::format_duration);
+        return Err(BadUsage(format!(
+            "runs of {limit} leave no time for a fault\nhint: a time limit of {needed} or more"
+        )));
+    }
+    refusal(&spec(plan, &trial(plan, world))).map_or(Ok(()), |reason| Err(BadUsage(reason)))
+}
+
+/// Makes a run in each world of the plan, and adapts the plan to what they show. Returns their
+/// violations, also if the user stops the command.
+///
+/// # Errors
+/// Fails if the system does not work in the world that the search cannot do without.
+pub(super) fn run(
+    runs: &ChildRuns,
+    folder: &Path,
+    plan: &mut Plan,
+) -> anyhow::Result<Vec<Finding>> {
+    let world = plan.world.unwrap_or(World::Real);
+    let Some(first) = attempt(runs, folder, plan, world, None)? else {
+        return Ok(Vec::new());
+    };
+    if !first.works {
+        let reason = &first.summary;
+        let message = format!(
+            "the system does not work in a short {world} run without faults: {reason}\n\
+             hint: `{} doctor --adapter FILE` names the part that fails; the run was\n{}",
+            program::command(),
+            first.command
+        );
+        return Err(BadUsage(message).into());
+    }
+    if world == World::Real && first.start >= SLOW_START {
+        output::note(&format!(
+            "the cluster needs {} to start, so all runs are real, and longer",
+            words::duration(first.start.as_nanos() as u64)
+        ));
+        plan.space.slow_start = Some(first.start);
+        plan.world = Some(World::Real);
+    }
+    if plan.world.is_some() {
+        return Ok(first.found);
+    }
+    let Some(sealed) = attempt(runs, folder, plan, World::Sealed, Some(SEALED_TIMEOUT))? else {
+        return Ok(first.found);
+    };
+    if sealed.is_spoilt_by_its_world(&first) {
+        let reason = &sealed.summary;
+        output::note(&format!(
+            "the system does not work in a sealed world, so all runs are real: {reason}\n\
+             hint: `sealed = \"REASON\"` in [node] skips this test; the run was\n{}",
+            sealed.command
+        ));
+        plan.world = Some(World::Real);
+        return Ok(first.found);
+    }
+    Ok([first.found, sealed.found].concat())
+}
+
+fn trial(plan: &Plan, world: World) -> Trial {
+    let spec = RunSpec::default().workload(plan.space.workloads[0]).faults("none").rate(RATE);
+    let mut rng = ChaCha8Rng::seed_from_u64(0);
+    let spec = plan.space.draw(&mut rng, &spec, |spec| spec.setup(SetupSpec::plain()));
+    Trial::new(spec.duration(TIME_LIMIT).world(world))
+}
+
+fn spec(plan: &Plan, trial: &Trial) -> RunSpec {
+    plan.common.run(trial).duration(TIME_LIMIT)
+}
+
+/// The result of a short run.
+struct Attempt {
+    outcome: Outcome,
+    /// Whether it tested anything.
+    works: bool,
+    has_met_limits: bool,
+    summary: String,
+    command: String,
+    /// Time until the nodes served and the clients were open.
+    start: Duration,
+    found: Vec<Finding>,
+}
+
+impl Attempt {
+    fn new(command: String, run: &ChildRun, started: jiff::Timestamp) -> Attempt {
+        let outcome = run.outcome(Faults::Optional);
+        let results = run.results.as_ref();
+        let mut operations = results.iter().flat_map(|results| &results.operations);
+        let has_success = operations.any(|counts| counts.ok > 0);
+        let began = results.and_then(|results| results.facts.began_at).map_or(0, i128::from);
+
+        Attempt {
+            works: matches!(outcome, Outcome::Invalid(_)) || has_success && !outcome.is_not_made(),
+            outcome,
+            summary: results.map_or_else(
+                || format!("\n{}", run.stderr_tail(STDERR_LINES).trim_end()),
+                |results| report::shown::line(&results.summary),
+            ),
+            command,
+            has_met_limits: run.folder.as_deref().is_some_and(repetition::has_met_limits),
+            start: Duration::from_nanos((began - started.as_nanosecond()).try_into().unwrap_or(0)),
+            found: Vec::new(),
+        }
+    }
+
+    /// Whether this sealed run shows that the system needs something that a sealed world lacks. A
+    /// violated history or assertion never does: it is the system's own. A node that fails only here
+    /// does if it was refused something, or spins.
+    fn is_spoilt_by_its_world(&self, real: &Attempt) -> bool {
+        let failed = self.outcome.failed_checks();
+        let is_of_nodes = |check: &String| [CRASH, RECOVERY, spin::CHECK].contains(&check.as_str());
+        if !failed.iter().all(is_of_nodes) {
+            return false;
+        }
+        let is_new = failed.chunks(1).any(|check| !real.outcome.fails_any(check));
+        let spins = failed.iter().any(|check| check == spin::CHECK);
+        !self.works || is_new && (self.has_met_limits || spins)
+    }
+}
+
+/// Makes the run, and keeps its files unless it is valid. None if the user stopped it before it
+/// showed a violation.
+fn attempt(
+    runs: &ChildRuns,
+    root: &Path,
+    plan: &Plan,
+    world: World,
+    timeout: Option<Duration>,
+) -> anyhow::Result<Option<Attempt>> {
+    if runs.is_stopped() {
+        return Ok(None);
+    }
+    let trial = trial(plan, world);
+    // A continued search keeps the folders of its earlier findings.
+    let seed = random_seed();
+    let spec = spec(plan, &trial).seed(seed);
+    let command = spec.shell_command()?;
+    let out = root.join(RUNS).join(format!("preflight-{world}-{seed}"));
+    let started = jiff::Timestamp::now();
+    let mut deadline = timeout.map(|timeout| Instant::now() + timeout);
+    let mut pool = Pool::new(runs, 1);
+    pool.start((), Request::new(spec, &out))?;
+    let run = loop {
+        pool.wait(deadline)?;
+        if let Some(((), run)) = pool.take_ended() {
+            break run;
+        }
+        if deadline.take_if(|deadline| *deadline <= Instant::now()).is_some() {
+            pool.signal(Signal::SIGKILL);
+        }
+    };
+    let mut attempt = Attempt::new(command, &run, started);
+    if let Some(folder) = run.folder.as_ref().and_then(|folder| relative(root, folder))
+        && let Some(results) = &run.results
+    {
+        let judged = JudgedRun { root, folder: &folder, results, command: &attempt.command, seed };
+        let found = Finding::from_run(&judged, &attempt.outcome);
+        attempt.found = found.into_iter().map(|one| one.of_trial(trial.clone(), false)).collect();
+    }
+    if let Some(timeout) = timeout.filter(|_| deadline.is_none()) {
+        attempt.summary = format!("a short run did not end within {} s", timeout.as_secs());
+    }
+    if attempt.outcome == Outcome::Valid {
+        run.remove();
+    }
+    Ok(Some(attempt)
+        .filter(|attempt| !pool.is_stopped() || attempt.works && !attempt.found.is_empty()))
+}

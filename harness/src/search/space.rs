@@ -1,0 +1,258 @@
+//! The choices that a system's description allows a search: workloads, faults, options and settings.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nemesis::fault::{FAULTS, FaultKind, parse_faults};
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::SeedableRng;
+use systems::{Adapter, Settings};
+
+use super::trial::{Preset, Trial};
+use crate::run::{RunSpec, World};
+
+use crate::run::prepare::fit::missing_fault;
+use crate::run::prepare::subject::Subject;
+use crate::usage::{BadUsage, duration, unknown};
+
+/// Number of nodes of a built-in system whose description names none.
+const RUN_NODES: u16 = 5;
+/// Number of nodes of a user's system whose description names none.
+const FEW_NODES: u16 = 3;
+/// Numbers that are tried if the description refuses the usual one.
+const OTHER_NODES: [u16; 9] = [3, 5, 4, 6, 7, 8, 9, 2, 1];
+/// Most combinations of options and settings that are drawn until the description accepts one.
+const ATTEMPTS_MAX: usize = 200;
+const TIME_LIMIT: &str = "time-limit";
+
+/// One value of each option, by its long name, as the description has it. The settings are one option.
+type Options = BTreeMap<String, String>;
+
+/// The choices for the runs of one system.
+#[derive(Clone)]
+pub(super) struct Space {
+    pub(super) description: Arc<Adapter>,
+    pub(super) workloads: Vec<&'static str>,
+    faults: Vec<&'static FaultKind>,
+    /// The values of each option. One that stands twice is drawn twice as often.
+    options: BTreeMap<String, Vec<String>>,
+    /// For each setting that is drawn or fixed, its choices as `NAME=VALUE`.
+    settings: Vec<Vec<String>>,
+    /// A combination that the description accepts.
+    accepted: Options,
+    /// The time that a cluster needs to start, if that is unusually long.
+    pub(super) slow_start: Option<Duration>,
+}
+
+impl Space {
+    /// The choices for this system, with these settings fixed.
+    pub(super) fn new(subject: &Subject, fixed: &str) -> Result<Space, BadUsage> {
+        let description = subject.description.clone();
+        let in_file = |BadUsage(reason)| {
+            let origin = subject.adapter.as_ref().map(|path| path.display().to_string());
+            BadUsage(format!("{}: [hunt]: {reason}", origin.as_deref().unwrap_or(subject.name())))
+        };
+        let mut options = description.hunt().options.clone();
+        let workloads = workloads(&description, options.remove("workload")).map_err(in_file)?;
+        let faults = faults(&description, options.remove("faults")).map_err(in_file)?;
+        check_options(&options).map_err(in_file)?;
+        let settings = settings(&description, fixed)?;
+        let mut space = Space {
+            description,
+            workloads,
+            faults,
+            options,
+            settings,
+            accepted: Options::new(),
+            slow_start: None,
+        };
+        if space.description.external.is_none() && !space.names("nodes") {
+            space.choose_nodes(if subject.adapter.is_some() { FEW_NODES } else { RUN_NODES });
+        }
+        space.accepted = space.accepted_options()?;
+        let nodes = space.options.get("nodes").into_iter().flatten();
+        let nodes_max = nodes.filter_map(|nodes| nodes.parse().ok()).max();
+        let nodes_max =
+            nodes_max.unwrap_or(space.nodes(&applied(RunSpec::default(), &space.accepted)));
+        space.faults.retain(|kind| kind.nodes_min <= nodes_max);
+        Ok(space)
+    }
+
+    /// Gives all runs so many nodes, or else a number that the description accepts.
+    fn choose_nodes(&mut self, preferred: u16) {
+        for nodes in [preferred].into_iter().chain(OTHER_NODES) {
+            self.options.insert("nodes".to_owned(), vec![nodes.to_string()]);
+            if self.accepted_options().is_ok() {
+                return;
+            }
+        }
+        self.options.insert("nodes".to_owned(), vec![preferred.to_string()]);
+    }
+
+    /// The kinds of fault in a world. The commands of a `[[fault]]` are written for the real one.
+    pub(super) fn faults(&self, world: World) -> Vec<&'static str> {
+        let exists = |kind: &&&FaultKind| world == World::Real || !kind.needs_adapter();
+        self.faults.iter().filter(exists).map(|kind| kind.name).collect()
+    }
+
+    /// Whether the description has values for this option.
+    pub(super) fn names(&self, option: &str) -> bool {
+        self.options.contains_key(option)
+    }
+
+    /// The long names of the options for which it has values.
+    pub(super) fn described_options(&self) -> impl Iterator<Item = &str> {
+        self.options.keys().map(String::as_str)
+    }
+
+    /// The time limits that it has; none if the search draws them.
+    pub(super) fn time_limits(&self) -> impl Iterator<Item = Duration> {
+        self.options.get(TIME_LIMIT).into_iter().flatten().filter_map(|text| duration(text).ok())
+    }
+
+    /// Whether a trial has a time limit that a new one could have.
+    pub(super) fn allows_time_limit(&self, trial: &Trial) -> bool {
+        !self.names(TIME_LIMIT) || self.time_limits().any(|limit| limit == trial.spec.time_limit)
+    }
+
+    /// Gives all runs this time limit.
+    pub(super) fn fix_time_limit(&mut self, limit: Duration) {
+        let value = humantime::format_duration(limit).to_string();
+        self.accepted.insert(TIME_LIMIT.to_owned(), value.clone());
+        self.options.insert(TIME_LIMIT.to_owned(), vec![value]);
+    }
+
+    /// Draws options and settings for a run. An option gets the value that `wanted` gives it, if the
+    /// description allows that.
+    pub(super) fn draw(&self, rng: &mut ChaCha8Rng, spec: &RunSpec, wanted: Preset) -> RunSpec {
+        let mut drawn =
+            (0..ATTEMPTS_MAX).map(|_| applied(spec.clone(), &self.draw_any(rng, wanted)));
+        drawn
+            .find(|spec| self.check(spec).is_ok())
+            .unwrap_or_else(|| applied(spec.clone(), &self.accepted))
+    }
+
+    fn draw_any(&self, rng: &mut ChaCha8Rng, wanted: Preset) -> Options {
+        let mut options = Options::new();
+        for (name, values) in &self.options {
+            let is_kept = |value: &&String| {
+                let mut spec = RunSpec::default();
+                spec.set_from_text(name, value).is_ok()
+                    && wanted(spec.clone()).text(name) == spec.text(name)
+            };
+            let drawn = values.choose(rng);
+            let value = drawn.into_iter().chain(values).find(is_kept).or(drawn);
+            options.extend(value.map(|value| (name.clone(), value.clone())));
+        }
+        let settings = self.settings.iter().filter_map(|choices| choices.choose(rng));
+        let settings = settings.map(String::as_str).collect::<Vec<_>>().join(",");
+        options.extend((!settings.is_empty()).then(|| ("settings".to_owned(), settings)));
+        options
+    }
+
+    /// A combination that the description accepts, or its reason for refusing the last one.
+    fn accepted_options(&self) -> Result<Options, BadUsage> {
+        let mut rng = ChaCha8Rng::seed_from_u64(0);
+        let mut attempt = || {
+            let options = self.draw_any(&mut rng, |spec| spec);
+            self.check(&applied(RunSpec::default(), &options)).map(|()| options)
+        };
+        (1..ATTEMPTS_MAX).fold(attempt(), |last, _| last.or_else(|_| attempt()))
+    }
+
+    fn check(&self, spec: &RunSpec) -> Result<(), BadUsage> {
+        let settings = spec.settings.as_deref().unwrap_or_default();
+        let settings = Settings::parse(settings, self.description.settings())
+            .map_err(|error| BadUsage(error.to_string()))?;
+        let checked = self.description.check_run(&settings, self.nodes(spec));
+        checked.map_err(|error| BadUsage(error.to_string()))
+    }
+
+    /// The number of nodes of a run. A cluster that runs already has its own.
+    pub(super) fn nodes(&self, spec: &RunSpec) -> u16 {
+        let external = self.description.external.as_ref();
+        external.and_then(|external| external.addresses.len().try_into().ok()).unwrap_or(spec.nodes)
+    }
+
+    /// Whether an earlier trial is still possible. The description may have changed since.
+    pub(super) fn allows(&self, trial: &Trial) -> bool {
+        self.workloads.contains(&trial.spec.workload.as_str())
+            && trial
+                .faults()
+                .into_iter()
+                .all(|name| self.faults.iter().any(|kind| kind.name == name))
+            && self.check(&trial.spec).is_ok()
+    }
+}
+
+fn applied(mut spec: RunSpec, options: &Options) -> RunSpec {
+    for (name, value) in options {
+        spec.set_from_text(name, value).expect("`check_options` has accepted every value");
+    }
+    spec
+}
+
+/// The offered workloads, or those of them that the description names for a search.
+fn workloads(
+    description: &Adapter,
+    named: Option<Vec<String>>,
+) -> Result<Vec<&'static str>, BadUsage> {
+    let offered = description.offered_workloads();
+    let mut offered: Vec<&str> = offered.iter().map(|workload| workload.name).collect();
+    if let Some(named) = named {
+        if let Some(name) = named.iter().find(|name| !offered.contains(&name.as_str())) {
+            return Err(unknown("workload", name, offered.iter().copied()));
+        }
+        offered.retain(|offered| named.iter().any(|name| name == offered));
+    }
+    if offered.is_empty() {
+        return Err(BadUsage("there is no workload to search with".to_owned()));
+    }
+    Ok(offered)
+}
+
+/// The faults that the system can have, or those of them that the description names for a search.
+fn faults(
+    description: &Adapter,
+    named: Option<Vec<String>>,
+) -> Result<Vec<&'static FaultKind>, BadUsage> {
+    let mut kinds = match &named {
+        Some(named) => {
+            parse_faults(&named.join(",")).map_err(|error| BadUsage(error.to_string()))?
+        }
+        None => FAULTS.to_vec(),
+    };
+    for kind in kinds.iter().filter(|kind| named.iter().flatten().any(|name| name == kind.name)) {
+        if let Some(reason) = missing_fault(description, kind) {
+            return Err(BadUsage(format!("the fault {}: {reason}", kind.name)));
+        }
+    }
+    kinds.retain(|kind| missing_fault(description, kind).is_none());
+    Ok(kinds)
+}
+
+/// Refuses values that a run does not take.
+fn check_options(options: &BTreeMap<String, Vec<String>>) -> Result<(), BadUsage> {
+    for (name, values) in options {
+        for value in values {
+            RunSpec::from_words([format!("--{name}={value}")]).map(drop)?;
+        }
+    }
+    Ok(())
+}
+
+/// The choices for each setting that is fixed or has values for a search.
+fn settings(description: &Adapter, fixed: &str) -> Result<Vec<Vec<String>>, BadUsage> {
+    let chosen = Settings::parse(fixed, description.settings())
+        .map_err(|error| BadUsage(format!("--settings: {error}")))?;
+    let mut choices: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (name, values) in description.drawn_settings() {
+        choices.insert(name, values.iter().map(|value| format!("{name}={value}")).collect());
+    }
+    for (name, _) in fixed.split(',').filter_map(|part| part.trim().split_once('=')) {
+        choices.insert(name, vec![format!("{name}={}", chosen.get(name))]);
+    }
+    Ok(choices.into_values().collect())
+}

@@ -1,0 +1,85 @@
+//! The options of a search.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+
+use crate::campaign::shards::ShardArgs;
+use crate::run::World;
+use crate::run::prepare::subject::DEFAULT_SYSTEM;
+use crate::usage::{duration, with_defaults};
+
+/// The specification of a search: the options of `hunt`.
+#[derive(Debug, Clone, Args, Serialize, Deserialize)]
+#[command(group = clap::ArgGroup::new("part").args(["shard"]).conflicts_with("continued"))]
+#[non_exhaustive]
+pub struct HuntSpec {
+    /// The system under test; see `list systems`
+    #[arg(long, default_value = DEFAULT_SYSTEM, value_name = "NAME")]
+    pub system: String,
+    /// Time for the search
+    #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
+    pub budget: Duration,
+    /// Start no further runs after so many findings
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
+    pub findings: Option<u16>,
+    /// Continue the search in this folder, with its system, its findings and all that it has learned
+    #[arg(long = "continue", value_name = "FOLDER", conflicts_with_all = ["system", "seed", "bug", "out"])]
+    pub continued: Option<PathBuf>,
+    /// Duration of each run; 0s draws one of 9 to 30 s
+    #[arg(long, default_value = "0s", value_parser = duration, value_name = "TIME")]
+    pub time_limit: Duration,
+    /// Make all runs in this world [default: both, if the system works in a sealed world]
+    #[arg(long, value_enum)]
+    pub world: Option<World>,
+    /// Number of runs at the same time; 0 for about one on each core in each world
+    #[arg(long = "jobs", alias = "side-by-side", value_name = "JOBS", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=64))]
+    pub jobs: u8,
+    /// Seed of the search [default: random]
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// Plant a defect in the store; see `list bugs`
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// Folder for results
+    #[arg(long, default_value = "results", value_name = "FOLDER")]
+    pub out: PathBuf,
+    /// TOML file that describes your system; see docs/adapters.md
+    #[arg(long, value_name = "FILE")]
+    pub adapter: Option<PathBuf>,
+    /// Settings that all runs have, NAME=VALUE separated by commas; the search draws the others
+    #[arg(long, value_name = "SETTINGS", conflicts_with = "continued")]
+    pub settings: Option<String>,
+    /// Start with all that the latest search of this system in --out has learned, if there is one,
+    /// and try its findings first; they count only if they occur again
+    #[arg(long, conflicts_with_all = ["continued", "seed"])]
+    pub from_latest: bool,
+    /// Stop runs this long after the budget, and kill them after four times as long [default: 30s]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub grace: Option<Duration>,
+    /// Time after the search for shrinking its findings and gathering their causes [default: a
+    /// quarter of the budget, at least 1m]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub explain_budget: Option<Duration>,
+    /// Draw every run at random, and only measure what it reaches; for comparisons
+    #[arg(long, hide = true)]
+    pub(crate) unguided: bool,
+    #[command(flatten)]
+    #[serde(skip)]
+    pub(crate) shard: ShardArgs,
+}
+
+impl Default for HuntSpec {
+    fn default() -> HuntSpec {
+        with_defaults(&[])
+    }
+}
+
+impl HuntSpec {
+    /// A search of the system that this file describes, with the defaults of the command line.
+    pub fn new(adapter: impl Into<PathBuf>) -> HuntSpec {
+        HuntSpec { adapter: Some(adapter.into()), ..HuntSpec::default() }
+    }
+}

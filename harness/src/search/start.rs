@@ -1,0 +1,214 @@
+//! The start of a search: its folder, its state, and the plan that follows from its options.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nemesis::fault::fault_kind;
+use platform::output;
+
+use systems::seed::stream;
+
+use super::archive::{StoredSearch, searches};
+use super::driver::{Budget, Hunt};
+use super::space::Space;
+use super::state::State;
+use super::strategy::{Common, Plan};
+use super::{GROUP, HuntSpec, Hunted, preflight};
+use crate::campaign::shards::privileges::Needs;
+use crate::campaign::shards::{ShardRecord, ShardRun};
+use crate::run::World;
+
+use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::folder::{FolderLock, Nights};
+use crate::campaign::pool::cores;
+use crate::run::prepare::subject::Subject;
+use crate::run::process::command_line;
+use crate::run::random_seed;
+use crate::usage::{BadUsage, check_bug};
+
+/// Time after the budget at which runs are stopped.
+const GRACE: Duration = Duration::from_secs(30);
+/// Least time for explaining the findings, unless another is given.
+const EXPLAINING_MIN: Duration = Duration::from_secs(60);
+
+/// The folder and the state with which a command searches.
+struct Open {
+    folder: PathBuf,
+    state: State,
+    lock: FolderLock,
+}
+
+/// Looks for violations until the time is up. Must be called while the process has one thread.
+pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
+    let earlier = Nights::new(spec.shard.earlier(&spec.out), GROUP)?;
+    // Before its state is read. Without a folder, the error of that is the better one.
+    let mut lock = spec
+        .continued
+        .as_deref()
+        .filter(|folder| folder.is_dir())
+        .map(FolderLock::take)
+        .transpose()?;
+    let (subject, mut state) = match &spec.continued {
+        Some(folder) => continued(folder, spec.adapter.as_deref(), &spec.out)?,
+        None => begin(spec, &earlier)?,
+    };
+    let mut existing = spec.continued.as_deref().map(std::path::absolute).transpose()?;
+    let shard = spec.shard.shard.map(|shard| {
+        let plan = format!("{} {} {:?} {:?}", state.system, state.settings, state.bug, spec.world);
+        ShardRecord::new(GROUP, shard, plan, Some(&subject.description))
+    });
+    let home = shard.as_ref().map_or_else(|| Ok(earlier.clone()), |shard| shard.home(&spec.out))?;
+    if let Some(shard) = &shard {
+        state.seed = stream(state.seed, &format!("shard {}", shard.shard));
+        if let Some(open) = unfinished_shard(shard, &home)? {
+            existing = Some(open.folder);
+            state = open.state;
+            lock = Some(open.lock);
+        }
+    }
+    let mut plan = plan(spec, &subject, &state)?;
+    preflight::check(&plan)?;
+    if shard.is_some() && subject.description.external.is_none() {
+        needs(&plan).check(&spec.out)?;
+    }
+    let folder = existing.map_or_else(|| home.create().map(|night| night.path), Ok)?;
+    let _lock = lock.map_or_else(|| FolderLock::take(&folder), Ok)?;
+    if shard.is_some() && state.runs == 0 {
+        state.write(&folder)?;
+    }
+    let shard = shard.map(|shard| ShardRun::begin(&folder, shard)).transpose()?;
+    let runs = ChildRuns::prepare()?;
+    // The descriptions of built-in systems state what these runs would show.
+    let found = match subject.adapter {
+        Some(_) => preflight::run(&runs, &folder, &mut plan)?,
+        None => Vec::new(),
+    };
+    if plan.jobs == 0 {
+        plan.jobs = plan.jobs_on(cores());
+    }
+    let budget = Budget {
+        search: shard.as_ref().map_or(spec.budget, |shard| shard.left_of(spec.budget)),
+        grace: spec.grace.unwrap_or(GRACE),
+        explaining: spec.explain_budget.unwrap_or((spec.budget / 4).max(EXPLAINING_MIN)),
+        findings: spec.findings.map(usize::from),
+    };
+    let origin = state.origin.as_ref().map(|origin| match &spec.continued {
+        Some(_) => folder.with_file_name(&origin.name),
+        None => earlier.night(&origin.name).path,
+    });
+    let is_shard = shard.is_some();
+    let mut hunted = Hunt::new(folder, state, plan, shard, origin).run(&runs, found, budget)?;
+    if !is_shard {
+        hunted.summary += &format!("continue    {}\n", continuation(spec, &hunted.folder));
+    }
+    // Shards may share their --out.
+    let first_run = hunted.findings.iter().find_map(|found| found.run.as_ref());
+    if let Some(run) = first_run.filter(|_| spec.continued.is_none() && !is_shard) {
+        report::files::link_latest(&std::path::absolute(&spec.out)?, run)?;
+    }
+    Ok(hunted)
+}
+
+/// The command that continues a search, with the options that its state does not keep.
+fn continuation(spec: &HuntSpec, folder: &Path) -> String {
+    let mut words = vec!["hunt".to_owned()];
+    words.extend(spec.world.map(|world| format!("--world {world}")));
+    if !spec.time_limit.is_zero() {
+        let limit = humantime::format_duration(spec.time_limit).to_string();
+        words.push(format!("--time-limit {}", command_line::quoted(limit.as_ref())));
+    }
+    words.extend((spec.jobs > 0).then(|| format!("--jobs {}", spec.jobs)));
+    words.push(format!("--continue {}", command_line::quoted(folder.as_os_str())));
+    command_line::with_arguments(&words)
+}
+
+/// The search of this shard that an earlier command has left unfinished.
+fn unfinished_shard(shard: &ShardRecord, home: &Nights) -> Result<Option<Open>, BadUsage> {
+    let Some(night) = shard.unfinished(home) else { return Ok(None) };
+    let lock = FolderLock::take(&night.path)?;
+    output::note(&format!("continuing {}", night.path.display()));
+    Ok(Some(Open { state: State::read(&night.path)?, folder: night.path, lock }))
+}
+
+/// The parts of the machine that the runs of a plan use.
+fn needs(plan: &Plan) -> Needs {
+    let mut needs = Needs::default();
+    if plan.world != Some(World::Real) {
+        needs.add_sealed_runs();
+    }
+    if plan.world != Some(World::Sealed) {
+        needs.add_real_runs(plan.space.faults(World::Real).into_iter().flat_map(fault_kind));
+    }
+    needs
+}
+
+/// The system and the state of a new search.
+fn begin(spec: &HuntSpec, results: &Nights) -> Result<(Subject, State), BadUsage> {
+    let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), &spec.out)?;
+    let seed = spec.seed.unwrap_or_else(random_seed);
+    let mut state = State::new(subject.name().to_owned(), spec.bug.clone(), seed);
+    state.adapter = subject.adapter.as_deref().map(canonical);
+    state.settings = spec.settings.clone().unwrap_or_default();
+    if spec.from_latest
+        && let Some(StoredSearch { night, state: latest }) = searches(results.dated())
+            .find(|earlier| earlier.state.has_system_of(&state) && earlier.state.has_verdicts())
+    {
+        let name = night.name().to_owned();
+        output::note(&format!("starting from the search {name}"));
+        state = latest.successor(name, spec.bug.clone());
+    }
+    Ok((subject, state))
+}
+
+/// The system and the state of the search in this folder. `given` may be the new place of its
+/// description.
+fn continued(
+    folder: &Path,
+    given: Option<&Path>,
+    out: &Path,
+) -> Result<(Subject, State), BadUsage> {
+    let mut state = State::read(folder)?;
+    let subject = match given.or(state.adapter.as_deref()) {
+        Some(path) => Subject::from_file(path, out)?,
+        None => Subject::resolve(&state.system, None, out)?,
+    };
+    let adapter = subject.adapter.as_deref().map(canonical);
+    let has_moved = state.adapter.as_ref().is_some_and(|path| !path.exists());
+    if subject.name() != state.system || adapter != state.adapter && !has_moved {
+        let source = |path: &Option<PathBuf>| {
+            path.as_ref().map_or("built in".to_owned(), |path| path.display().to_string())
+        };
+        return Err(BadUsage(format!(
+            "{} is a search of {} ({}), not of {} ({})\n\
+             hint: leave out --continue to start a new search",
+            folder.display(),
+            state.system,
+            source(&state.adapter),
+            subject.name(),
+            source(&adapter),
+        )));
+    }
+    state.adapter = adapter;
+    Ok((subject, state))
+}
+
+/// The one path of a file, whichever way leads to it.
+fn canonical(path: &Path) -> PathBuf {
+    std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
+}
+
+fn plan(spec: &HuntSpec, subject: &Subject, state: &State) -> Result<Plan, BadUsage> {
+    check_bug(state.bug.as_deref())?;
+    let mut space = Space::new(subject, &state.settings)?;
+    let only_real = subject.description.sealed_refusal().map(|_| World::Real);
+    let time_limit = Some(spec.time_limit).filter(|limit| !limit.is_zero());
+    time_limit.into_iter().for_each(|limit| space.fix_time_limit(limit));
+    Ok(Plan {
+        seed: state.seed,
+        space,
+        world: spec.world.or(only_real),
+        jobs: spec.jobs.into(),
+        common: Common { subject: Some(subject.clone()), bug: state.bug.clone(), time_limit },
+        is_guided: !spec.unguided,
+    })
+}

@@ -1,0 +1,272 @@
+//! `hunt.json`: everything that a later command needs to continue a search.
+
+use std::path::{Path, PathBuf};
+
+use platform::output;
+use report::exit_code::{Exit, Tally};
+use report::{files, words};
+use serde::{Deserialize, Serialize};
+
+use super::finding::Finding;
+use super::findings::Findings;
+use super::goals::Goals;
+use super::strategy::Corpus;
+use super::unjudged::Unjudged;
+use crate::campaign::shards::Merged;
+use crate::usage::BadUsage;
+
+pub(super) const FILE: &str = "hunt.json";
+pub(super) const FINDINGS: &str = "findings.json";
+/// Version of the file.
+const FORMAT: u32 = 1;
+/// Parts of the time for which new behaviours are counted.
+const PARTS: usize = 10;
+
+/// The state of a search.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct State {
+    format: u32,
+    /// The name of the system.
+    pub(super) system: String,
+    /// The description of a user's system, as an absolute path.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) adapter: Option<PathBuf>,
+    /// The settings that all runs have, as on the command line.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) settings: String,
+    pub(super) bug: Option<String>,
+    pub(super) seed: u64,
+    /// Time of the search so far, in seconds.
+    pub(super) seconds: f64,
+    /// Number of runs, and of those that could not be made.
+    pub(super) runs: u64,
+    pub(super) failed: u64,
+    /// Number of runs that ended `unknown`.
+    #[serde(default)]
+    pub(super) unknown: u64,
+    /// The reasons of both.
+    #[serde(default)]
+    pub(super) unjudged: Unjudged,
+    /// Whether the last command is running, or ended before it had used its budget.
+    #[serde(default)]
+    pub(super) is_unfinished: bool,
+    /// Number of simulated clusters.
+    pub(super) simulated: u64,
+    /// For each run with new behaviours: its time in the search, and their number.
+    pub(super) novelties: Vec<(f64, usize)>,
+    pub(super) findings: Findings,
+    pub(super) corpus: Corpus,
+    #[serde(default)]
+    pub(super) goals: Goals,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) origin: Option<Origin>,
+    /// The kinds of fault and the workloads from which it draws.
+    #[serde(default)]
+    pub(super) faults: Vec<String>,
+    #[serde(default)]
+    pub(super) workloads: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) merged: Option<Merged>,
+}
+
+/// The search from which this one started.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Origin {
+    /// The name of its folder, among the searches in a folder of results.
+    pub(super) name: String,
+    /// Number of simulated clusters in it and in its own origins.
+    simulated: u64,
+    pub(super) findings: Vec<Finding>,
+}
+
+impl State {
+    pub(super) fn new(system: String, bug: Option<String>, seed: u64) -> State {
+        State { format: FORMAT, system, bug, seed, ..State::default() }
+    }
+
+    /// A new search with the knowledge of this one, whose folder has this name.
+    pub(super) fn successor(mut self, name: String, bug: Option<String>) -> State {
+        // The next machine may have the faults that this one lacked.
+        self.corpus.coverage.forget_skips();
+        let origin = Origin { name, simulated: self.simulated_ever(), findings: self.findings.0 };
+        State {
+            adapter: self.adapter,
+            settings: self.settings,
+            corpus: self.corpus,
+            origin: Some(origin),
+            ..State::new(self.system, bug, self.seed)
+        }
+    }
+
+    /// Whether both searches have the same system with the same fixed settings.
+    pub(super) fn has_system_of(&self, other: &State) -> bool {
+        self.system == other.system
+            && self.adapter == other.adapter
+            && self.settings == other.settings
+    }
+
+    /// Number of simulated clusters, with those of earlier searches.
+    pub(super) fn simulated_ever(&self) -> u64 {
+        self.simulated + self.origin.as_ref().map_or(0, |origin| origin.simulated)
+    }
+
+    /// The findings of the origin.
+    pub(super) fn inherited_findings(&self) -> &[Finding] {
+        self.origin.as_ref().map_or(&[], |origin| &origin.findings)
+    }
+
+    /// Adds another shard, which ran at the same time.
+    pub(super) fn join(&mut self, other: State) {
+        self.seconds = self.seconds.max(other.seconds);
+        self.runs += other.runs;
+        self.failed += other.failed;
+        self.unknown += other.unknown;
+        self.unjudged.join(other.unjudged);
+        self.simulated += other.simulated;
+        self.novelties.extend(other.novelties);
+        self.findings.join(other.findings);
+        self.corpus.join(other.corpus);
+        self.goals.join(other.goals);
+    }
+
+    fn tally_of_runs(&self) -> Tally {
+        let mut tally = Tally::search();
+        tally.add_many(Exit::Valid, self.runs.saturating_sub(self.failed + self.unknown));
+        tally.add_many(Exit::Unknown, self.unknown);
+        tally.add_many(Exit::HarnessFailure, self.failed);
+        tally
+    }
+
+    /// The same with its end and its shards, but without its findings.
+    pub(super) fn tally_of_work(&self) -> Tally {
+        let mut tally = self.tally_of_runs();
+        tally.add_gaps(self.merged.as_ref().map_or(0, |merged| merged.problems.len()));
+        if self.is_unfinished {
+            tally.stop();
+        }
+        tally
+    }
+
+    pub(super) fn tally(&self) -> Tally {
+        let mut tally = self.tally_of_work();
+        tally.add_many(Exit::Invalid, self.findings.0.len() as u64);
+        tally
+    }
+
+    /// Whether any run was judged.
+    pub(super) fn has_verdicts(&self) -> bool {
+        self.tally_of_runs().count(Exit::Valid) > 0 || !self.findings.0.is_empty()
+    }
+
+    /// A sentence if too many runs have no verdict. [`State::unjudged`] has the reasons.
+    pub(super) fn lack_of_verdicts(&self) -> Option<String> {
+        self.tally_of_runs().lacks_verdicts().then(|| {
+            let runs = words::counted(self.runs, "run");
+            format!(
+                "{} of {runs} had no verdict, which is more than a tenth",
+                words::count(self.failed + self.unknown)
+            )
+        })
+    }
+
+    /// Its result in a few words.
+    pub(super) fn word(&self) -> &'static str {
+        match self.tally().exit() {
+            Exit::Valid => "no findings",
+            Exit::Unknown if self.is_unfinished => "not finished",
+            exit => exit.word(),
+        }
+    }
+
+    /// Reads the state of the search in this folder.
+    pub(super) fn read(folder: &Path) -> Result<State, BadUsage> {
+        let path = folder.join(FILE);
+        State::read_file(folder).map_err(|reason| {
+            BadUsage(format!(
+                "read {}: {reason}\nhint: --continue needs the folder of a search, such as \
+                results/hunt/<date>",
+                path.display()
+            ))
+        })
+    }
+
+    /// Reads the state if the folder has one. An unreadable state gives a warning.
+    pub(super) fn read_if_present(folder: &Path) -> Option<State> {
+        let path = Some(folder.join(FILE)).filter(|path| path.exists())?;
+        let warn =
+            |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
+        State::read_file(folder).map_err(warn).ok()
+    }
+
+    pub(super) fn read_file(folder: &Path) -> anyhow::Result<State> {
+        let state: State = serde_json::from_slice(&std::fs::read(folder.join(FILE))?)?;
+        anyhow::ensure!(state.format == FORMAT, "its format {} is not known", state.format);
+        Ok(state)
+    }
+
+    pub(super) fn write(&self, folder: &Path) -> Result<(), files::WriteError> {
+        files::write_json(&folder.join(FILE), self)?;
+        files::write_json(&folder.join(FINDINGS), &self.findings)
+    }
+
+    /// The number of new behaviours in each part of the time.
+    pub(super) fn curve(&self) -> [usize; PARTS] {
+        let mut parts = [0; PARTS];
+        for (time, new) in &self.novelties {
+            parts[((time / self.seconds * PARTS as f64) as usize).min(PARTS - 1)] += new;
+        }
+        parts
+    }
+
+    /// Such as `40 in 5 min, of which 1 unknown and 0 could not be made; 900 simulated clusters`.
+    pub(super) fn effort(&self) -> String {
+        let time = words::duration((self.seconds * 1e9) as u64);
+        let [runs, unknown, failed] = [self.runs, self.unknown, self.failed].map(words::count);
+        let runs =
+            format!("{runs} in {time}, of which {unknown} unknown and {failed} could not be made");
+        match self.simulated {
+            0 => runs,
+            count => format!("{runs}; {}", words::counted(count, "simulated cluster")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_curve_covers_the_time_of_all_commands() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut state = State::new("etcd".to_owned(), None, 7);
+        (state.seconds, state.novelties) = (50.0, vec![(1.0, 30), (4.0, 2), (50.0, 1)]);
+        assert_eq!(state.curve(), [32, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+        state.write(folder.path()).unwrap();
+        let continued = State { seconds: 100.0, ..State::read(folder.path()).unwrap() };
+        assert_eq!(continued.curve(), [32, 0, 0, 0, 0, 1, 0, 0, 0, 0]);
+    }
+
+    #[test]
+    fn a_search_passes_only_if_nine_of_ten_runs_were_decided() {
+        let code = |runs, failed, unknown| {
+            State { runs, failed, unknown, ..State::default() }.tally().exit_code()
+        };
+        assert_eq!(
+            [code(0, 0, 0), code(3, 1, 2), code(3, 3, 0), code(19, 1, 1), code(20, 1, 1)],
+            [2, 2, 255, 2, 0]
+        );
+        assert_eq!(
+            State { runs: 20, is_unfinished: true, ..State::default() }.word(),
+            "not finished"
+        );
+    }
+
+    #[test]
+    fn a_folder_without_a_known_state_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let reason = || State::read(folder.path()).unwrap_err().0;
+        assert!(reason().contains("hunt.json: No such file"), "{}", reason());
+        State { format: 2, ..State::default() }.write(folder.path()).unwrap();
+        assert!(reason().contains("format 2"), "{}", reason());
+    }
+}

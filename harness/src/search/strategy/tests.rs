@@ -1,0 +1,416 @@
+use std::collections::VecDeque;
+use std::path::Path;
+use std::time::Duration;
+
+use sealed::events::{Event, Kind};
+
+use super::*;
+use crate::run::prepare::fit::refusal;
+use crate::search::finding::Finding;
+use crate::search::trial::STRONG;
+
+static NONE: Findings = Findings(Vec::new());
+
+fn built_in(name: &str) -> Space {
+    Space::new(&Subject::resolve(name, None, Path::new("results")).unwrap(), "").unwrap()
+}
+
+/// The choices for a user's file with this text, with these settings fixed.
+fn described(text: &str, fixed: &str) -> Result<Space, String> {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("mine.toml");
+    std::fs::write(&path, text).unwrap();
+    let subject = Subject::resolve("command", Some(&path), folder.path());
+    subject.and_then(|subject| Space::new(&subject, fixed)).map_err(|error| error.0)
+}
+
+/// The choices for etcd, also on a machine without it.
+fn etcd() -> Space {
+    let text = systems::description_text("etcd").unwrap();
+    let text = text.replace("{{ program('etcd') }}", "echo");
+    described(&text.replace("--version", "etcd Version: 3.5.0"), "").unwrap()
+}
+
+/// A description with two workloads, followed by these tables.
+fn mine(more: &str) -> String {
+    let start = "format = 2\nworkloads = ['register', 'set']\n[node]\nstart = ['true']\n";
+    format!("{start}[client]\nrun = ['true']\n{more}")
+}
+
+fn search(world: Option<World>, jobs: usize) -> Search {
+    let space = etcd();
+    Search::new(Plan { seed: 1, space, world, jobs, common: Common::default(), is_guided: true })
+}
+
+/// The first runs of a search in both worlds, each of which shows a new behaviour.
+fn jobs(space: Space) -> Vec<Job> {
+    let plan =
+        Plan { seed: 1, space, world: None, jobs: 1, common: Common::default(), is_guided: true };
+    let mut search = Search::new(plan);
+    let mut corpus = Corpus::default();
+    let next = |number: u32| {
+        let job = search.next(&mut corpus, &NONE);
+        corpus.learn(
+            search.ended(&job.name).unwrap().trial,
+            BTreeSet::from([number.to_string()]),
+            0,
+            1.0,
+        );
+        job
+    };
+    (0..200).map(next).collect()
+}
+
+fn values(jobs: &[Job], option: &str) -> Vec<String> {
+    let values: BTreeSet<String> = jobs.iter().filter_map(|job| job.spec.text(option)).collect();
+    values.into_iter().collect()
+}
+
+fn kinds(jobs: &[Job]) -> BTreeSet<&str> {
+    jobs.iter().flat_map(|job| job.spec.faults.split(',')).collect()
+}
+
+fn faults(world: World) -> Vec<&'static str> {
+    built_in("store").faults(world)
+}
+
+fn has(job: &Job, argument: &str) -> bool {
+    let (name, value) = argument[2..].split_once('=').unwrap();
+    job.spec.text(name).is_some_and(|own| own == value)
+}
+
+#[test]
+fn every_workload_comes_once_and_then_variations_of_new_behaviour() {
+    let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+    let workloads = search.workloads.clone();
+    let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus, &NONE)).collect();
+    assert!(first.iter().map(|job| &job.spec.workload).eq(&workloads));
+    assert!(first.iter().all(|job| has(job, "--time-limit=9s")));
+
+    for (job, new) in first.iter().zip([1, 0]) {
+        let trial = search.ended(&job.name).unwrap().trial;
+        assert_eq!(corpus.learn(trial, BTreeSet::from(["a".to_owned()]), 0, 5.0), new);
+    }
+    let later: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &NONE)).collect();
+    let like = |old: &Job| later.iter().filter(|job| job.spec.faults == old.spec.faults).count();
+    assert!((8..60).contains(&like(&first[0])));
+    assert_eq!(like(&first[1]), 0);
+}
+
+#[test]
+fn the_first_runs_have_every_kind_of_fault() {
+    for seed in 0..50 {
+        let space = built_in("store");
+        let mut search = Search::new(Plan { seed, space, ..search(None, 4).plan });
+        let (mut corpus, mut missing) = (Corpus::default(), faults(World::Real));
+        let mut running = VecDeque::new();
+        for _ in 0..30 {
+            let job = search.next(&mut corpus, &NONE);
+            missing.retain(|kind| !job.spec.faults.split(',').any(|it| it == *kind));
+            running.push_back(job.name);
+            if running.len() == 4 {
+                search.ended(&running.pop_front().unwrap());
+            }
+        }
+        assert_eq!(missing, [""; 0], "seed {seed}");
+    }
+}
+
+#[test]
+fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
+    let space = built_in("store");
+    let mut search = Search::new(Plan { space, ..search(Some(World::Real), 3).plan });
+    let (mut corpus, mut running) = (Corpus::default(), VecDeque::new());
+    let (mut pairs, mut alone) = (BTreeSet::new(), BTreeSet::new());
+    for _ in 0..55 {
+        let Job { spec: case, name, .. } = search.next(&mut corpus, &NONE);
+        pairs.extend(case.faults.split(',').map(|kind| format!("{} {kind}", case.workload)));
+        alone.insert(case.faults.clone());
+        assert!(search.sweeping.len() <= 2);
+        running.push_back(name);
+        if running.len() == 3 {
+            search.ended(&running.pop_front().unwrap());
+        }
+    }
+    for kind in faults(World::Real).iter().filter(|kind| !STRONG.contains(kind)) {
+        assert!(pairs.contains(&format!("kv-append {kind}")), "{kind}");
+        assert!(pairs.contains(&format!("mixed-sizes {kind}")), "{kind}");
+    }
+    assert!(STRONG.iter().all(|&kind| kind == "command" || alone.contains(kind)));
+    for workload in &search.workloads {
+        assert!(pairs.iter().any(|it| it.starts_with(&format!("{workload} "))), "{workload}");
+    }
+}
+
+#[test]
+fn the_first_runs_have_the_staged_variants() {
+    for seed in 0..10 {
+        let space = built_in("store");
+        let plan = Plan { seed, space, ..search(Some(World::Real), 6).plan };
+        let mut search = Search::new(plan);
+        let mut corpus = Corpus::default();
+        for kind in ["corrupt-file", "membership", "corrupt-file"] {
+            let Job { spec: case, seed, .. } = search.next(&mut corpus, &NONE);
+            assert_eq!(case.faults, kind);
+            assert_eq!(staged_seed(&case, seed), Some(seed));
+        }
+    }
+}
+
+#[test]
+fn only_the_store_is_searched_with_local_reads() {
+    for (space, expected) in [(built_in("store"), 3), (etcd(), 0)] {
+        let mut search = Search::new(Plan { space, ..search(None, 1).plan });
+        let mut corpus = Corpus::default();
+        let first = (0..search.workloads.len()).map(|_| search.next(&mut corpus, &NONE));
+        assert_eq!(first.filter(|job| has(job, "--read-mode=local")).count(), expected);
+    }
+}
+
+#[test]
+fn both_worlds_have_faults_of_packets() {
+    let (mut search, mut corpus) = (search(None, 1), Corpus::default());
+    let jobs = (0..400).map(|_| search.next(&mut corpus, &NONE));
+    let of_packets: Vec<_> = jobs.filter(|job| job.spec.faults.contains("reset")).collect();
+    for world in ["--world=real", "--world=sealed"] {
+        assert!(of_packets.iter().any(|job| has(job, world)), "{world}");
+    }
+}
+
+#[test]
+fn runs_near_a_finding_avoid_its_condition() {
+    let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+    let (mut findings, mut of_bank, mut with_finding) = (Findings::default(), 0, 0);
+    for _ in 0..1_000 {
+        let job = search.next(&mut corpus, &findings);
+        let trial = search.ended(&job.name).unwrap().trial;
+        of_bank += u32::from(trial.spec.workload == "bank");
+        if trial.spec.workload == "bank" && has(&job, "--keys=1") {
+            with_finding += 1;
+            findings.add(Finding::default().of_trial(trial, false), 1.0);
+        }
+    }
+    assert!(of_bank > 250, "{of_bank}");
+    assert!(with_finding < of_bank / 3, "{with_finding} of {of_bank}");
+    assert_eq!(
+        findings.0[0].conditions(),
+        [
+            "--disk-model=ext4",
+            "--keys=1",
+            "--recovery-limit=45s",
+            "--workload=bank",
+            "--world=sealed"
+        ]
+    );
+}
+
+#[test]
+fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
+    let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+    let real =
+        Trial::new(RunSpec::default().workload("bank").faults("reset,slow-disk,client-pause"));
+    let mut findings = Findings::default();
+    findings.add(Finding::default().of_trial(real.clone(), false), 1.0);
+    findings.add_repetition(&real, 0, &[]);
+    let jobs: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &findings)).collect();
+    assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
+    assert!(
+        jobs.iter().filter(|job| job.spec.faults == "reset,slow-disk,client-pause").count() > 15
+    );
+}
+
+#[test]
+fn a_strike_repeats_its_run_and_the_search_builds_on_it() {
+    let mut search = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
+    let mut drawn = BTreeMap::new();
+    let mut most_steps = 0;
+    for number in 0..120_i64 {
+        let job = search.next(&mut corpus, &NONE);
+        let started = search.ended(&job.name).unwrap();
+        let first = drawn.entry(job.seed).or_insert(started.trial.clone());
+        let timed = |trial: &Trial| {
+            (trial.spec.workload.clone(), trial.spec.faults.clone(), trial.spec.rate)
+        };
+        assert_eq!(timed(first), timed(&started.trial));
+        for step in &started.trial.spec.steps {
+            let Step { fault, variant, .. } = step.clone();
+            let kind = nemesis::fault::fault_kind(&fault).unwrap();
+            assert!(nemesis::faults::trigger(kind, &variant.unwrap(), 5).is_ok(), "{step}");
+        }
+        most_steps = most_steps.max(started.trial.spec.steps.len());
+        // Each run has one site, which no other has; so only a strike of a strike gives two steps.
+        let mut observed = Observed::default();
+        let name = "x".repeat(1 + number as usize);
+        let time = number * 50_000_000;
+        observed.events = vec![Event {
+            time,
+            node: 1,
+            kind: Kind::Rename,
+            name,
+            stack: Vec::new(),
+            is_struck: false,
+        }];
+        corpus.observe(&started, (job.seed, 1.0), &observed, false);
+    }
+    assert!(drawn.len() < 70 && most_steps > 1, "{} runs, {most_steps} steps", drawn.len());
+}
+
+#[test]
+fn a_sealed_search_makes_no_simulated_runs() {
+    let plan = |world| Plan { space: built_in("store"), ..search(world, 1).plan };
+    assert_eq!(plan(None).simulates(), cfg!(feature = "simulation"));
+    assert!(!plan(Some(World::Sealed)).simulates());
+}
+
+#[test]
+fn half_of_the_places_have_real_runs() {
+    let (mut search, mut corpus) = (search(None, 4), Corpus::default());
+    let jobs: Vec<Job> = (0..4).map(|_| search.next(&mut corpus, &NONE)).collect();
+    assert_eq!(jobs.iter().filter(|job| has(job, "--world=real")).count(), 2);
+    for job in jobs {
+        search.ended(&job.name);
+        let next = search.next(&mut corpus, &NONE);
+        assert_eq!(has(&next, "--world=real"), has(&job, "--world=real"));
+    }
+}
+
+#[test]
+fn a_machine_without_sealed_worlds_makes_real_runs() {
+    let (mut search, mut corpus) = (search(None, 2), Corpus::default());
+    let [sealed, real] = [(); 2].map(|()| search.next(&mut corpus, &NONE));
+    let [sealed, real] = [sealed, real].map(|job| search.ended(&job.name).unwrap().trial);
+    assert!(!search.gives_up_sealed_world(&real, true));
+    assert!(search.gives_up_sealed_world(&sealed, true));
+    assert!((0..5).all(|_| has(&search.next(&mut corpus, &NONE), "--world=real")));
+}
+
+#[test]
+fn a_continued_search_goes_on_as_if_it_had_not_ended() {
+    let (mut whole, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+    for number in 0..40 {
+        let job = whole.next(&mut corpus, &NONE);
+        corpus.learn(
+            whole.ended(&job.name).unwrap().trial,
+            BTreeSet::from([number.to_string()]),
+            0,
+            1.0,
+        );
+    }
+    let mut read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
+    let mut continued = search(Some(World::Sealed), 1);
+    for _ in 0..20 {
+        let (one, other) = (whole.next(&mut corpus, &NONE), continued.next(&mut read, &NONE));
+        assert_eq!(one, other);
+    }
+}
+
+#[test]
+fn a_sealed_world_that_has_worked_is_given_up_after_three_failures_in_a_row() {
+    let mut search = search(None, 2);
+    let job = search.next(&mut Corpus::default(), &NONE);
+    let sealed = search.ended(&job.name).unwrap().trial;
+    let failures = [false, true, true, false, true, true, true, true];
+    let given_up = failures.map(|has_failed| search.gives_up_sealed_world(&sealed, has_failed));
+    assert_eq!(given_up, [false, false, false, false, false, false, true, false]);
+}
+
+#[test]
+fn a_copy_of_a_built_in_description_gives_the_same_runs() {
+    let copy = described(systems::description_text("store").unwrap(), "").unwrap();
+    assert_eq!(jobs(copy), jobs(built_in("store")));
+}
+
+#[test]
+fn a_plain_description_gets_three_nodes_and_no_faults_of_operators() {
+    let jobs = jobs(described(&mine(""), "").unwrap());
+    assert_eq!(values(&jobs, "nodes"), ["3"]);
+    assert_eq!(values(&jobs, "settings"), [""; 0]);
+    let kinds = kinds(&jobs);
+    assert!(kinds.contains("kill") && kinds.contains("disk-full"));
+    let lacking = ["membership", "wipe", "transfer", "snapshot", "command"];
+    assert!(lacking.iter().all(|kind| !kinds.contains(kind)), "{kinds:?}");
+}
+
+#[test]
+fn a_description_that_refuses_three_nodes_gets_as_many_as_it_needs() {
+    let space = described(&mine("[[refuse]]\nif = 'nodes < 6'\nreason = 'too few'"), "");
+    assert_eq!(values(&jobs(space.unwrap()), "nodes"), ["6"]);
+}
+
+#[test]
+fn operators_and_own_faults_are_drawn() {
+    let more = "[operators]\ntransfer = ['true']\n\
+                [[fault]]\nname = 'own'\ninstall = ['true']\nheal = ['true']";
+    let jobs = jobs(described(&mine(more), "").unwrap());
+    let kinds = kinds(&jobs);
+    assert!(kinds.contains("transfer") && kinds.contains("command") && !kinds.contains("wipe"));
+    assert!(
+        jobs.iter().all(|job| !job.spec.faults.contains("command") || has(job, "--world=real"))
+    );
+}
+
+const SETTINGS: &str = "[settings.w]\nabout = 'w'\nvalues = ['all', '1', '0']\nhunt = ['all', '1']\n\
+    [settings.j]\nabout = 'j'\nvalues = ['on', 'off']\n\
+    [[refuse]]\nif = \"settings.w == 'all' and nodes == 1\"\nreason = 'it needs a second node'\n";
+
+#[test]
+fn settings_are_drawn_from_their_values_for_a_search_unless_they_are_fixed() {
+    let drawn =
+        |fixed| values(&jobs(described(&mine(SETTINGS), fixed).unwrap()), "settings").join(" ");
+    assert_eq!(drawn(""), "w=1 w=all");
+    assert_eq!(drawn("j=off"), "j=off,w=1 j=off,w=all");
+    assert_eq!(drawn("w=0"), "w=0");
+    assert!(described(&mine(SETTINGS), "w=2").err().unwrap().contains("w cannot be"));
+}
+
+#[test]
+fn every_run_is_one_that_the_description_accepts() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("mine.toml");
+    let options = "nodes = [1, 2], time-limit = ['9s'], faults = ['kill', 'partition', 'partial']";
+    let text = mine(&format!("{SETTINGS}[hunt]\noptions = {{ {options} }}"));
+    std::fs::write(&path, &text).unwrap();
+    let jobs = jobs(described(&text, "").unwrap());
+    assert_eq!(values(&jobs, "nodes"), ["1", "2"]);
+    assert!(kinds(&jobs).is_subset(&["kill", "partition", "none"].into()));
+    for Job { spec, .. } in jobs {
+        let spec = spec.adapter(&path);
+        assert_eq!(refusal(&spec), None, "{spec:?}");
+    }
+}
+
+#[test]
+fn options_that_no_run_takes_are_refused_before_the_search() {
+    for (options, reason) in [
+        ("nodes = [3, 0]", "invalid value '0'"),
+        ("world = ['real']", "unknown name"),
+        ("faults = ['transfer']", "it needs operators.transfer"),
+        ("workload = ['bank']", "unknown workload"),
+    ] {
+        let refused = described(&mine(&format!("[hunt]\noptions = {{ {options} }}")), "");
+        let message = refused.err().unwrap();
+        assert!(message.contains("mine.toml") && message.contains(reason), "{message}");
+    }
+    let one_node = mine(&format!("{SETTINGS}[hunt]\noptions = {{ nodes = [1] }}"));
+    assert!(described(&one_node, "w=all").err().unwrap().contains("it needs a second node"));
+}
+
+#[test]
+fn a_slow_system_gets_longer_runs_and_time_to_recover() {
+    let mut space = described(&mine(""), "").unwrap();
+    space.slow_start = Some(Duration::from_secs(20));
+    let jobs = jobs(space);
+    assert_eq!(values(&jobs, "recovery-limit"), ["1m"]);
+    assert_eq!(values(&jobs, "time-limit")[0], "18s");
+}
+
+#[test]
+fn a_run_that_reached_an_assertion_is_varied_more_than_one_with_a_new_log_line() {
+    let mut corpus = Corpus::default();
+    for text in ["log a".to_owned(), format!("{REACHED}sometimes")] {
+        let trial = Trial::new(RunSpec::default().workload(&text));
+        assert_eq!(corpus.learn(trial, BTreeSet::from([text]), 0, 1.0), 1);
+    }
+    assert!(corpus.parents[1].weight > 4.0 * corpus.parents[0].weight);
+}

@@ -1,0 +1,95 @@
+//! The Markdown summary of a search: new findings first. Pure.
+
+use std::path::Path;
+
+use super::finding::Finding;
+use super::state::State;
+use crate::campaign::job_summary::{Failure, JobSummary};
+use crate::campaign::page::sign;
+
+/// Renders the summary. `known` are the findings from before this command. Paths in commands are
+/// made relative to `working_folder`, because readers have the results on another machine.
+pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) -> JobSummary {
+    let sign = sign(state.tally().exit().verdict());
+    let mut summary =
+        JobSummary::new(&format!("{sign} Search of {}: {}", state.system, state.word()));
+    summary.paragraph(&format!("Runs: {}.", state.effort()));
+    state.merged.iter().for_each(|merged| merged.add_to(&mut summary));
+
+    let prefix = format!("{}/", working_folder.display());
+    let mut new = Vec::new();
+    let mut again = Vec::new();
+    for finding in &state.findings.0 {
+        let is_known = known.iter().any(|earlier| earlier.is_like(finding));
+        if is_known { &mut again } else { &mut new }.push(Failure {
+            title: finding.summary.clone(),
+            details: format!("Seen {}. Broken promise: {}", finding.frequency(), finding.promise),
+            command: finding.command.replacen(&prefix, "", 1),
+        });
+    }
+    summary.failures("New findings", &new);
+    summary.failures("Known findings", &again);
+    if let Some(lack) = state.lack_of_verdicts() {
+        summary.paragraph(&format!("{lack}."));
+        let reasons = state.unjudged.reasons();
+        let sentences: Vec<&str> = reasons.iter().map(|reason| reason.sentence.as_str()).collect();
+        summary.list("Reasons", &sentences);
+    }
+
+    let unseen: Vec<&str> = known
+        .iter()
+        .filter(|earlier| !state.findings.0.iter().any(|finding| finding.is_like(earlier)))
+        .map(|earlier| earlier.summary.as_str())
+        .collect();
+    summary.list("Found by the search before, and not seen now", &unseen);
+    let never_reached = state.goals.never_reached();
+    let never_reached: Vec<&str> = never_reached.iter().map(String::as_str).collect();
+    summary.list("Assertions that no run reached", &never_reached);
+    let new_behaviours: usize = state.curve().iter().sum();
+    let behaviours = state.corpus.behaviours.len();
+    summary.paragraph(&match &state.origin {
+        Some(origin) => format!(
+            "Behaviours: {behaviours}, of which {new_behaviours} are new since the search {}.",
+            origin.name
+        ),
+        None => format!("Behaviours: {behaviours}."),
+    });
+    summary
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn finding(kind: &str) -> Finding {
+        let mut finding = Finding::default();
+        finding.kind = kind.to_owned();
+        finding.summary = kind.to_owned();
+        finding.command = format!("harness explore --plan /job/results/{kind}.toml");
+        finding
+    }
+
+    #[test]
+    fn new_findings_come_first_with_commands_for_another_machine() {
+        let mut state = State::new("store".to_owned(), None, 1);
+        state.findings.0 = vec![finding("old"), finding("fresh")];
+        let summary = render(&state, &[finding("old"), finding("gone")], Path::new("/job"));
+        let mut lines = summary.text().lines();
+        for expected in [
+            "## ✕ Search of store: invalid",
+            "### New findings (1)",
+            "    harness explore --plan results/fresh.toml",
+            "### Known findings (1)",
+            "#### old",
+            "- gone",
+        ] {
+            assert!(lines.any(|line| line == expected), "{expected} in {}", summary.text());
+        }
+    }
+
+    #[test]
+    fn a_search_without_runs_is_unknown() {
+        let summary = render(&State::new("etcd".to_owned(), None, 1), &[], Path::new("/job"));
+        assert!(summary.text().starts_with("## ? Search of etcd: unknown"));
+    }
+}

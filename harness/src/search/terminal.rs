@@ -1,0 +1,62 @@
+//! The last lines of a search on the terminal. Pure.
+
+use std::path::Path;
+
+use report::words;
+
+use super::coverage::Gap;
+use super::state::State;
+use crate::campaign::folder::INDEX;
+
+/// Most assertions that the last lines name; the page has all.
+const GOALS_SHOWN: usize = 10;
+
+pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String {
+    let never_acted = gaps.iter().filter(|gap| gap.never_acted.is_some()).count();
+    let acted = gaps.iter().filter(|gap| gap.never_acted.is_none());
+    let missing: usize = acted.map(|gap| gap.workloads.len() + gap.events.len()).sum();
+    let mut text = format!("\nruns        {}\n{}", state.effort(), unjudged_lines(state));
+    text += &format!(
+        "behaviours  {}, new in each tenth of the time: {}\n\
+         not reached {never_acted} of {} kinds of fault, and {missing} combinations of the others\n",
+        words::count(state.corpus.behaviours.len() as u64),
+        state.curve().map(|new| new.to_string()).join(" "),
+        gaps.len(),
+    );
+    text.extend(state.corpus.reach.totals().map(|totals| format!("functions   {totals}\n")));
+    text.extend(state.corpus.sites.totals().map(|totals| format!("sites       {totals}\n")));
+    text += &goal_lines(state);
+    text += &format!("findings    {}\n{}", state.findings.0.len(), state.findings.summary(folder));
+    if state.is_unfinished {
+        text += "unfinished  the search ended before it had used its budget\n";
+    }
+    text + &format!(
+        "results     {}\nindex       {}\n",
+        folder.display(),
+        folder.join(INDEX).display()
+    )
+}
+
+/// The reasons, if too many runs have no verdict.
+pub(super) fn unjudged_lines(state: &State) -> String {
+    let Some(lack) = state.lack_of_verdicts() else { return String::new() };
+    let mut text = format!("unknown     {lack}\n");
+    for reason in state.unjudged.reasons() {
+        text += &format!("  {}\n    repeat {}\n", reason.sentence, reason.command);
+    }
+    text
+}
+
+/// The lines about assertions; empty if the programs have none.
+fn goal_lines(state: &State) -> String {
+    let Some(totals) = state.goals.totals() else { return String::new() };
+    let mut text = format!("assertions  {totals}\n");
+    let never_reached = state.goals.never_reached();
+    text.extend(
+        never_reached.iter().take(GOALS_SHOWN).map(|goal| format!("  not reached: {goal}\n")),
+    );
+    if never_reached.len() > GOALS_SHOWN {
+        text += &format!("  and {} more in the index\n", never_reached.len() - GOALS_SHOWN);
+    }
+    text
+}

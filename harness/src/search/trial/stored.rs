@@ -1,0 +1,76 @@
+//! A trial in `hunt.json`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+use super::Trial;
+use crate::run::RunSpec;
+use crate::usage::BadUsage;
+
+#[derive(Serialize, Deserialize)]
+struct StoredTrial {
+    workload: String,
+    faults: Vec<String>,
+    /// Values by the long names of their options.
+    options: BTreeMap<String, String>,
+    /// As `--step` takes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    steps: Vec<String>,
+}
+
+impl StoredTrial {
+    fn into_trial(self) -> Result<Trial, BadUsage> {
+        let mut spec = RunSpec::default().workload(&self.workload);
+        self.options.iter().try_for_each(|(name, value)| spec.set_from_text(name, value))?;
+        self.steps.iter().try_for_each(|step| spec.set_from_text("step", step))?;
+        let mut trial = Trial { spec, drawn: self.options.into_keys().collect() };
+        trial.set_faults(&self.faults);
+        Ok(trial)
+    }
+}
+
+impl Serialize for Trial {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let stored = StoredTrial {
+            workload: self.spec.workload.clone(),
+            faults: self.faults().into_iter().map(str::to_owned).collect(),
+            options: self.chosen_options().map(|(name, value)| (name.to_owned(), value)).collect(),
+            steps: self.spec.steps.iter().map(ToString::to_string).collect(),
+        };
+        stored.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Trial {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Trial, D::Error> {
+        StoredTrial::deserialize(deserializer)?.into_trial().map_err(de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_trial_of_an_earlier_release_is_read_and_written_unchanged() {
+        let stored = json!({
+            "workload": "set",
+            "faults": ["kill", "pause"],
+            "options": {
+                "compare-every": "500ms", "ending": "restart", "fault-order": "mix", "keys": "3",
+                "rate": "20", "settings": "j=off,w=1", "setup": "drawn,sessions=60/200",
+                "time-limit": "9s", "world": "sealed",
+            },
+            "steps": ["3s 5ms for 100ms: kill one, after sync"],
+        });
+        let trial = Trial::deserialize(&stored).unwrap();
+        assert!(trial.spec.is_sealed() && trial.spec.rate == 20.0 && trial.spec.steps.len() == 1);
+        assert!(
+            ["--keys=3", "--settings=w=1"].iter().all(|choice| trial.choices().contains(*choice))
+        );
+        assert_eq!(serde_json::to_value(&trial).unwrap(), stored);
+    }
+}

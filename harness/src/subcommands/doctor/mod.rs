@@ -1,0 +1,208 @@
+//! The subcommand `doctor`: tests the machine, or each part of the description of a system.
+//!
+//! ```text
+//! file, version ──> for each workload a new cluster: trial (start) ──> operations
+//!                                     on the last one: nodes, operators
+//! ```
+//!
+//! Workloads do not share a cluster, because they use the same keys for different objects. A part
+//! that fails ends the attempts at the parts that depend on it.
+
+mod checklist;
+mod nodes;
+mod operations;
+mod operators;
+mod trial;
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::{ArgGroup, Args};
+use platform::{PlatformChoice, output};
+use report::exit_code::{Exit, Tally};
+use report::words;
+use systems::{Adapter, Settings, Unsupported};
+use workloads::checker::Verdict;
+
+use self::checklist::{Checklist, Failure, Halted};
+use self::trial::Trial;
+use crate::run::RunSpec;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::prepare::subject::{DEFAULT_SYSTEM, Subject};
+use crate::run::process::start;
+use crate::run::process::stop::Stop;
+use crate::run::records::run_folder::RunFolder;
+use crate::usage::BadUsage;
+
+/// Name of the folder in the results directory.
+const GROUP: &str = "doctor";
+
+/// Options of `doctor`.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("subject").multiple(true))]
+pub(crate) struct DoctorArgs {
+    /// Try the description in this file
+    #[arg(long, value_name = "FILE", group = "subject")]
+    adapter: Option<PathBuf>,
+    /// Try a built-in system; see `list systems`
+    #[arg(long, value_name = "NAME", group = "subject")]
+    system: Option<String>,
+    /// Settings of the system, NAME=VALUE separated by commas
+    #[arg(long, requires = "subject")]
+    settings: Option<String>,
+    /// Folder with the programs of the system [default: the installed ones]
+    #[arg(long, value_name = "FOLDER", requires = "subject")]
+    programs: Option<PathBuf>,
+    /// Try only this workload [default: all that the system offers]
+    #[arg(long, requires = "subject")]
+    workload: Option<String>,
+    /// Number of nodes
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=50), requires = "subject")]
+    nodes: u16,
+    /// Network and processes of the nodes
+    #[arg(long, value_enum, default_value_t = PlatformChoice::Auto, requires = "subject")]
+    platform: PlatformChoice,
+    /// Folder for the logs, which are kept if a part fails
+    #[arg(long, default_value = "results", value_name = "FOLDER", requires = "subject")]
+    out: PathBuf,
+}
+
+impl DoctorArgs {
+    fn system(&self) -> &str {
+        self.system.as_deref().unwrap_or(DEFAULT_SYSTEM)
+    }
+
+    /// The options of a run of this workload, without faults.
+    fn run_options(&self, workload: &str) -> Result<ResolvedRun, BadUsage> {
+        let spec = RunSpec::default().workload(workload).faults("none").nodes(self.nodes).seed(1);
+        // Fewer keys need fewer clients.
+        let mut spec = spec.out(&self.out).system(self.system()).platform(self.platform).keys(1);
+        spec.adapter.clone_from(&self.adapter);
+        spec.settings.clone_from(&self.settings);
+        spec.programs.clone_from(&self.programs);
+        ResolvedRun::resolve(spec)
+    }
+}
+
+/// A part that fails counts as a violation. Must be called while the process has one thread.
+pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
+    if args.adapter.is_none() && args.system.is_none() {
+        output::result(&platform::doctor(&platform::probe()?));
+        return Ok(Tally::done());
+    }
+    let mut checklist = Checklist::default();
+    if let Some(folder) = &args.programs {
+        systems::use_programs(folder);
+    }
+    let description = match Subject::resolve(args.system(), args.adapter.as_deref(), &args.out) {
+        Ok(subject) => subject.description,
+        Err(BadUsage(reason)) if args.adapter.is_some() => {
+            checklist.fail("file", Failure::new(reason));
+            return Ok(Exit::BadUsage.into());
+        }
+        Err(unknown_system) => return Err(unknown_system.into()),
+    };
+    let workloads = words::counted(description.offered_workloads().len() as u64, "workload");
+    checklist.pass("file", &format!("the system {} with {workloads}", description.name()));
+    let folder = match check_version(&mut checklist, &description, args.nodes) {
+        Ok(()) => Some(try_clusters(args, &description, &mut checklist)?),
+        Err(Halted) => None,
+    };
+    let (verdict, summary) = checklist.summary();
+    output::result(&format!("\n{summary}\n"));
+    match folder {
+        Some(folder) if verdict == Verdict::Valid => {
+            // The user may delete what cannot be deleted here.
+            let _ = std::fs::remove_dir_all(folder);
+            let _ = std::fs::remove_dir(args.out.join(GROUP));
+        }
+        Some(folder) => output::result(&format!("logs: {}\n", folder.display())),
+        None => {}
+    }
+    Ok(verdict.into())
+}
+
+fn check_version(
+    checklist: &mut Checklist,
+    description: &Adapter,
+    nodes: u16,
+) -> Result<(), Halted> {
+    let defaults = Settings::parse("", description.settings()).unwrap_or_default();
+    // The options of a run report the refusal of settings.
+    if let Err(error @ (Unsupported::NotInstalled { .. } | Unsupported::TooOld { .. })) =
+        description.check_run(&defaults, nodes)
+    {
+        return Err(checklist.fail("version", Failure::new(error)));
+    }
+    match description.version().unwrap_or_default().as_str() {
+        "" if description.is_built_in() || description.external.is_some() => {}
+        "" => checklist.absent("version", "would be recorded with every run"),
+        version => checklist.pass("version", version),
+    }
+    Ok(())
+}
+
+/// Returns the folder with the logs.
+fn try_clusters(
+    args: &DoctorArgs,
+    description: &Adapter,
+    checklist: &mut Checklist,
+) -> anyhow::Result<PathBuf> {
+    let offered = || description.offered_workloads().iter().map(|workload| workload.name).collect();
+    let workloads: Vec<&str> = args.workload.as_deref().map_or_else(offered, |name| vec![name]);
+    let runs = workloads.iter().map(|workload| args.run_options(workload));
+    let runs = runs.collect::<Result<Vec<_>, _>>()?;
+    let first = runs.first().context("the system offers no workload")?;
+    let chosen = start::enter_platform(first)?;
+    let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
+    let folder = RunFolder::create(&args.out, GROUP, &time, first.seed)?.path();
+    start::log_to_stderr();
+    let runtime = start::runtime()?;
+    let _entered = runtime.enter();
+    let stop = Stop::listen()?;
+    checklist.end_on(stop.clone());
+    checklist.capture_stderr(&folder.join("stderr.log"))?;
+    let mut findings = Vec::new();
+    let last = runs.len() - 1;
+    let mut tried = Ok(());
+    for (index, options) in runs.into_iter().enumerate() {
+        let trial = Trial::new(options, &chosen, &folder, stop.clone())?;
+        tried = trial.start(checklist, index == 0).and_then(|()| {
+            let part = format!("workload {}", trial.options.workload.name);
+            // No other part depends on a workload.
+            let _ = checklist.check(&part, || operations::check(&trial));
+            if index == last { try_running_cluster(checklist, &trial) } else { Ok(()) }
+        });
+        findings.extend(trial.finish());
+        if tried.is_err() || checklist.is_stopped() {
+            break;
+        }
+    }
+    // After a failure, the logs would only repeat it.
+    if tried.is_ok() && description.external.is_none() {
+        let _ = checklist.check("logs", || check_logs(&findings));
+    }
+    checklist.release_stderr();
+    Ok(folder)
+}
+
+fn try_running_cluster(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
+    if !trial.is_external() {
+        nodes::check_digest(checklist, trial);
+        nodes::check_running_version(checklist, trial);
+        checklist.check("node.restart", || nodes::restart(trial))?;
+        checklist.check("exits.shutdown", || nodes::shutdown(trial))?;
+    }
+    nodes::check_own_faults(checklist, trial)?;
+    if trial.is_external() { Ok(()) } else { operators::check(checklist, trial) }
+}
+
+fn check_logs(findings: &[String]) -> Result<String, Failure> {
+    if findings.is_empty() {
+        return Ok("no node ended by itself or logged a fatal line".to_owned());
+    }
+    let shown = &findings[..findings.len().min(checklist::TAIL_LINES)];
+    Err(Failure::new(shown.join("\n")).hint(
+        "every run would be invalid. `logs.expected` and `exits.expected` allow harmless ones",
+    ))
+}

@@ -1,0 +1,143 @@
+//! Tries the parts that concern single nodes: their digest, restart and shutdown, and own faults.
+
+use std::time::Duration;
+
+use nemesis::NodeControl;
+use platform::{NodeId, ProcessState};
+use systems::short_command;
+use workloads::checker::Verdict;
+
+use super::checklist::{Checklist, Failure, Halted};
+use super::trial::Trial;
+use crate::run::phases::replicas;
+
+/// Time for a node to end after SIGTERM, as in the fault `restart`.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
+/// The status of a process that does not handle SIGTERM, and of one that was killed.
+const TERMINATED: i32 = 128 + libc::SIGTERM;
+const KILLED: i32 = 128 + libc::SIGKILL;
+/// Time limit of a command of an own fault, as in the fault `command`.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for the replicas to reach the same position.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
+    let addresses = trial.cluster.addresses();
+    let tells_state = || trial.block_on(trial.system.replica(addresses[&NodeId(1)])).is_some();
+    if !trial.description.has_digest() && !tells_state() {
+        return checklist.absent("replica.digest", "would let every run compare the replicas");
+    }
+    if addresses.len() == 1 {
+        return checklist.untried("replica.digest", "needs --nodes 2");
+    }
+    let compare = || {
+        let silent = addresses
+            .iter()
+            .find(|&(_, &address)| trial.block_on(trial.system.replica(address)).is_none());
+        if let Some((node, _)) = silent {
+            let reason = trial.system.replica_failure();
+            return Err(format!("{node}: {}", reason.as_deref().unwrap_or("no answer")));
+        }
+        match trial.block_on(replicas::check(trial.system.as_ref(), &addresses)) {
+            Some(check) if check.verdict == Verdict::Valid => Ok(check.summary),
+            Some(check) => Err(check.reason.unwrap_or(check.summary)),
+            None => Err("no node tells its position and digest".to_owned()),
+        }
+    };
+    // No other part depends on this one.
+    let _ = checklist.check("replica.digest", || {
+        trial.retry(CATCH_UP_TIMEOUT, compare).map_err(|reason| {
+            Failure::new(reason).hint(
+                "the command must print `POSITION DIGEST`, such as `1847 9f2c`, and nodes at one \
+                 position must have the same digest",
+            )
+        })
+    });
+}
+
+/// A run confirms an upgrade by the versions that the nodes report, or else by their programs.
+pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
+    if trial.description.upgrade_program().is_none() && !trial.description.has_node_image() {
+        return checklist.absent("upgrade", "would allow --upgrade-to");
+    }
+    match trial.block_on(trial.system.running_version(trial.cluster.address(NodeId(1)))) {
+        Some(version) => checklist.pass("version.running", &format!("n1 runs {version}")),
+        None if trial.description.has_running_version() => {
+            let failure = Failure::new("the command gives no version for n1")
+                .hint("it must exit with 0, and print text that `version.pattern` matches");
+            checklist.fail("version.running", failure);
+        }
+        None => checklist.absent("version.running", "would confirm an upgrade by the version"),
+    }
+}
+
+/// Kills the leader, and starts it again.
+pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
+    let node = trial.control.leader().unwrap_or(NodeId(1));
+    trial.platform.process().kill(node).map_err(Failure::new)?;
+    start_again(trial, node)?;
+    Ok(format!("{node} serves again after SIGKILL"))
+}
+
+/// Ends a node by SIGTERM, and starts it again.
+pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
+    let node = trial.cluster.nodes().last().copied().unwrap_or(NodeId(1));
+    trial.control.excuse_end(node);
+    let ended = trial.platform.process().terminate(node, SHUTDOWN_TIMEOUT).map_err(Failure::new)?;
+    let status = match ended {
+        ProcessState::Gone { status: Some(status) } => status,
+        _ => KILLED,
+    };
+    let failure = if status == KILLED {
+        Failure::new(format!("{node} did not end within {SHUTDOWN_TIMEOUT:?} after SIGTERM"))
+            .hint("a script must start the server with `exec`, so that it gets the signal")
+    } else {
+        Failure::new(format!("{node} ended with status {status} after SIGTERM"))
+            .hint(format!("if that is its orderly shutdown: `shutdown = {status}` in [exits]"))
+    };
+    if ![0, TERMINATED, trial.control.shutdown_status()].contains(&status) {
+        return Err(trial.with_log(failure, node));
+    }
+    start_again(trial, node)?;
+    Ok(format!("{node} ends with status {status} after SIGTERM"))
+}
+
+fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
+    let started = trial.control.restart(node).map_err(|error| Failure::of_error(&error));
+    started.and_then(|_| trial.await_service(node)).map_err(|failure| {
+        trial.with_log(failure, node).hint(
+            "a node must start on its old data. If that needs other arguments, set `node.restart`, \
+             or use `first` in `node.start`",
+        )
+    })
+}
+
+/// Installs and heals each fault of the description.
+pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
+    let faults = trial.system.fault_commands();
+    if faults.is_empty() {
+        checklist.absent("fault", "would allow the fault command");
+    }
+    for fault in faults {
+        checklist.check(&format!("fault {}", fault.name), || {
+            let installed = run_command("install", &fault.install);
+            // A command that failed may have broken something all the same.
+            installed.and(run_command("heal", &fault.heal))?;
+            for &node in trial.cluster.nodes() {
+                trial.await_service(node).map_err(|failure| {
+                    trial.with_log(failure, node).hint("`heal` must undo all that `install` did")
+                })?;
+            }
+            Ok("installed and healed".to_owned())
+        })?;
+    }
+    Ok(())
+}
+
+fn run_command(field: &str, argv: &[String]) -> Result<(), Failure> {
+    let finished = short_command::run(argv, COMMAND_TIMEOUT).map_err(|error| error.to_string());
+    finished.and_then(short_command::Finished::success).map(drop).map_err(|reason| {
+        Failure::new(format!("fault.{field}: `{}`: {reason}", argv.join(" ")))
+            .hint("`install` and `heal` must exit with 0 once they have acted")
+    })
+}

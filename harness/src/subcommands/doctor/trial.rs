@@ -1,0 +1,274 @@
+//! A small cluster for one workload, and the search for the part that keeps it from serving.
+
+use std::net::TcpStream;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use nemesis::NodeControl;
+use nemesis::pausable::PausableClients;
+use platform::{NodeId, Platform, ProcessState};
+use report::words;
+use systems::{Adapter, Client, System};
+use tokio::runtime::Handle;
+
+use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
+use super::operations;
+use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError};
+
+use crate::run::logs::node_logs;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::stop::Stop;
+use crate::run::records::run_folder::RunFolder;
+use crate::run::{self, ChosenPlatform};
+
+/// Time after which a slow start is reported.
+const SLOW_START: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The parts of a start, in the order in which they depend on each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Start,
+    Init,
+    Open,
+    Status,
+    Leader,
+}
+
+impl Stage {
+    const ALL: [Stage; 5] = [Stage::Start, Stage::Init, Stage::Open, Stage::Status, Stage::Leader];
+
+    fn part(self) -> &'static str {
+        match self {
+            Stage::Start => "node.start",
+            Stage::Init => "cluster.init",
+            Stage::Open => "client open",
+            Stage::Status => "client status",
+            Stage::Leader => "leader",
+        }
+    }
+}
+
+/// A cluster with the options of a run. Its methods block, unless they are `async`.
+pub(super) struct Trial {
+    pub(super) options: ResolvedRun,
+    pub(super) description: Arc<Adapter>,
+    pub(super) platform: Arc<dyn Platform>,
+    pub(super) system: Arc<dyn System>,
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) control: ClusterControl,
+    pub(super) stop: Stop,
+    folder: RunFolder,
+}
+
+impl Trial {
+    /// Prepares a cluster whose files are below `root`. The thread must have entered a runtime.
+    pub(super) fn new(
+        options: ResolvedRun,
+        chosen: &ChosenPlatform,
+        root: &Path,
+        stop: Stop,
+    ) -> anyhow::Result<Trial> {
+        let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
+        let folder = RunFolder::create(root, options.workload.name, &time, options.seed)?;
+        let (system, cluster) = run::assemble(&options, chosen, &folder)?;
+        Ok(Trial {
+            description: options.description(),
+            options,
+            platform: chosen.platform.clone(),
+            system,
+            control: ClusterControl {
+                cluster: cluster.clone(),
+                clients: PausableClients::default(),
+            },
+            cluster,
+            stop,
+            folder,
+        })
+    }
+
+    pub(super) fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
+        Handle::current().block_on(future)
+    }
+
+    pub(super) fn is_external(&self) -> bool {
+        self.description.external.is_some()
+    }
+
+    pub(super) fn client(&self, node: NodeId) -> Box<dyn Client> {
+        self.system.client(node, self.cluster.address(node), self.options.workload.interface)
+    }
+
+    /// Starts the cluster. Only the first cluster lists the parts of a start that work.
+    pub(super) fn start(&self, checklist: &mut Checklist, is_first: bool) -> Result<(), Halted> {
+        let mut stop = self.stop.clone();
+        let report_delay = async {
+            tokio::time::sleep(SLOW_START).await;
+            let reason = self.system.status_failure().map(|reason| format!("; {reason}"));
+            let limit = self.system.start_limit();
+            checklist
+                .waiting(&format!("up to {limit:?} for the cluster{}", reason.unwrap_or_default()));
+            std::future::pending().await
+        };
+        let started = self.block_on(async {
+            tokio::select! {
+                started = self.cluster.start() => Ok(started),
+                () = stop.wait() => Err(Halted),
+                halted = report_delay, if is_first => halted,
+            }
+        })?;
+        let failed = match started {
+            Ok(()) => self.open_clients().err(),
+            Err(error) => Some(self.diagnose(&error)),
+        };
+        let works = |stage: &Stage| failed.as_ref().is_none_or(|(failed, _)| failed != stage);
+        for stage in Stage::ALL.into_iter().take_while(works).filter(|_| is_first) {
+            if let Some(seen) = self.success(stage) {
+                checklist.pass(stage.part(), &seen);
+            }
+        }
+        failed.map_or(Ok(()), |(stage, failure)| Err(checklist.fail(stage.part(), failure)))
+    }
+
+    /// Describes a stage that works; none if the system does not have it.
+    fn success(&self, stage: Stage) -> Option<String> {
+        match stage {
+            Stage::Start => {
+                let nodes = words::counted(self.cluster.nodes().len() as u64, "node");
+                let seen = format!("{nodes} on the platform {}", self.platform.name());
+                (!self.is_external()).then_some(seen)
+            }
+            Stage::Init => self.description.has_init().then(|| "ended with status 0".to_owned()),
+            Stage::Open => Some("for every node".to_owned()),
+            Stage::Status => Some("every node answers".to_owned()),
+            Stage::Leader => {
+                let leader = self.control.leader();
+                Some(leader.map_or("a node led".to_owned(), |leader| format!("{leader} leads")))
+            }
+        }
+    }
+
+    fn open_clients(&self) -> Result<(), (Stage, Failure)> {
+        self.cluster.nodes().iter().try_for_each(|&node| {
+            self.block_on(operations::open(self.client(node).as_mut())).map_err(|reason| {
+                let silence = self.silence(node).map(|silence| format!("\n{silence}"));
+                let reason = format!("client of {node}: {reason}{}", silence.unwrap_or_default());
+                let hint = "`client.run` must answer `open` with the line {\"type\":\"ok\"} and \
+                    flush it; other output belongs on stderr";
+                (Stage::Open, self.with_log(Failure::new(reason), node).hint(hint))
+            })
+        })
+    }
+
+    /// Says so if a node accepts no connection at the address that clients get.
+    fn silence(&self, node: NodeId) -> Option<String> {
+        let address = self.cluster.address(node);
+        let error = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).err()?;
+        Some(format!("nothing listens on {address}, the address of {node}: {error}"))
+    }
+
+    /// Finds the first stage that does not work, while the nodes still run.
+    fn diagnose(&self, error: &ClusterError) -> (Stage, Failure) {
+        let first = NodeId(1);
+        match error {
+            ClusterError::Platform(error) => (Stage::Start, Failure::of_error(error)),
+            ClusterError::NodeDied { node, status, .. } => {
+                let failure = Failure::new(format!("{node} ended with status {status}"));
+                let hint = "the program must stay in the foreground; check its arguments and files";
+                (Stage::Start, self.with_log(failure, *node).hint(hint))
+            }
+            ClusterError::NotFormed { .. } => {
+                let hint = "the nodes answer, but `client.protocol` cannot set them up";
+                (Stage::Leader, self.with_log(Failure::of_error(error), first).hint(hint))
+            }
+            ClusterError::NotReady { limit, detail, .. } => {
+                if let Err(reason) =
+                    self.block_on(self.system.initialize(&self.cluster.addresses()))
+                {
+                    let hint = "it is repeated until it exits with 0, within `node.start-timeout`";
+                    return (Stage::Init, self.with_log(Failure::new(reason), first).hint(hint));
+                }
+                let failed = self.open_clients().and_then(|()| self.ask_statuses());
+                failed.err().unwrap_or_else(|| {
+                    let failure = Failure::new(format!("not ready after {limit:?}: {detail}"));
+                    let hint = "the status of one node must have \"leads\":true, or that of all in a \
+                        system without a leader. A slow election needs a longer `node.start-timeout`";
+                    (Stage::Leader, self.with_log(failure, first).hint(hint))
+                })
+            }
+        }
+    }
+
+    fn ask_statuses(&self) -> Result<(), (Stage, Failure)> {
+        let Some(&node) = self.cluster.nodes().iter().find(|&&node| !self.control.serves(node))
+        else {
+            return Ok(());
+        };
+        let reason =
+            self.system.status_failure().unwrap_or_else(|| format!("{node} does not answer"));
+        Err(match self.silence(node).filter(|_| !self.is_external()) {
+            Some(silence) => {
+                let failure = Failure::new(format!("{silence}\n{reason}"));
+                let hint = "a node must listen on {{ address }}, which is {{ ip }}:{{ port }}. A slow \
+                    start needs a longer `node.start-timeout`";
+                (Stage::Start, self.with_log(failure, node).hint(hint))
+            }
+            None => {
+                let hint =
+                    "a node that serves has a status such as {\"type\":\"ok\",\"leads\":false}";
+                (Stage::Status, self.with_log(Failure::new(reason), node).hint(hint))
+            }
+        })
+    }
+
+    /// Adds the end of a node's log.
+    pub(super) fn with_log(&self, failure: Failure, node: NodeId) -> Failure {
+        let log = self.folder.file("nodes").join(node.to_string()).join("log");
+        if !log.exists() {
+            return failure;
+        }
+        failure.quote(&format!("the end of the log of {node}"), &node_logs::tail(&log, TAIL_LINES))
+    }
+
+    /// Waits until a node answers and the cluster has a leader. A node that has ended fails at once.
+    pub(super) fn await_service(&self, node: NodeId) -> Result<(), Failure> {
+        let limit = self.system.start_limit();
+        let ended = self.retry(limit, || match self.platform.process().state(node) {
+            ProcessState::Gone { status } if !self.is_external() => Ok(Some(status.unwrap_or(-1))),
+            _ if !self.control.serves(node) => {
+                Err(format!("{node} does not answer after {limit:?}"))
+            }
+            _ if self.control.leader().is_none() => Err(format!("no node leads after {limit:?}")),
+            _ => Ok(None),
+        });
+        match ended.map_err(Failure::new)? {
+            Some(status) => Err(Failure::new(format!("{node} ended with status {status}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Repeats an attempt until it succeeds. Returns the last error after the time limit.
+    pub(super) fn retry<T>(
+        &self,
+        limit: Duration,
+        mut attempt: impl FnMut() -> Result<T, String>,
+    ) -> Result<T, String> {
+        let deadline = Instant::now() + limit;
+        loop {
+            match attempt() {
+                Err(_) if Instant::now() < deadline && !self.stop.requested() => {
+                    std::thread::sleep(RETRY_INTERVAL);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Stops the nodes. Describes each node that ended by itself or logged a fatal line.
+    pub(super) fn finish(&self) -> Vec<String> {
+        self.block_on(run::release(&self.options, &self.system, &self.cluster));
+        self.cluster.stop()
+    }
+}

@@ -1,0 +1,65 @@
+//! `index.html`: the table, with links to the runs.
+
+use maud::{Markup, html};
+use report::exit_code::Exit;
+
+use super::command::{SCENARIOS, Table};
+use super::measure::Cell;
+
+use crate::campaign::page::{page, report_link};
+
+/// Renders the page.
+pub(super) fn render(table: &Table) -> String {
+    let cells = |scenario| table.cells.iter().filter(move |cell| cell.scenario == scenario);
+    page(
+        "Partial partitions",
+        html! {
+            header.hero {
+                p.run { "Breakwater" }
+                h1 { "Partial partitions" }
+                p.summary {
+                    "Nodes that reach each other only in part, with the leader on the wrong side. \
+                    Median of the runs with a result, with the least and the most; lost writes are \
+                    their sum."
+                }
+            }
+            @for scenario in SCENARIOS.into_iter().filter(|&it| cells(it).next().is_some()) {
+                section #(scenario) {
+                    h2 { (scenario) }
+                    p { (about(scenario)) }
+                    div.scroll tabindex="0" role="region" aria-label=(scenario) {
+                        table {
+                            thead { tr {
+                                th { "system" } th { "time without service" } th { "new leaders" }
+                                th { "lost writes" } th { "runs" }
+                            } }
+                            tbody { @for cell in cells(scenario) { (row(cell)) } }
+                        }
+                    }
+                }
+            }
+        },
+        &format!("Breakwater {}, seed {}", table.version, table.seed),
+    )
+}
+
+fn about(scenario: &str) -> String {
+    let text = crate::bundled::scenario(std::path::Path::new(scenario)).unwrap_or_default();
+    let about = text.lines().find_map(|line| line.strip_prefix("about = "));
+    about.unwrap_or_default().trim_matches('"').to_owned()
+}
+
+fn row(cell: &Cell) -> Markup {
+    html! {
+        tr {
+            th scope="row" { (cell.system) }
+            td { (cell.without_service()) } td { (cell.leader_changes()) } td { (cell.lost()) }
+            td {
+                @for effect in &cell.effects {
+                    a href=(report_link(&effect.folder)) { (Exit::from_code(effect.exit_code).word()) } " "
+                }
+                @for failure in &cell.failures { span.small { (failure) } }
+            }
+        }
+    }
+}

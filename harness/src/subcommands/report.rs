@@ -1,0 +1,44 @@
+//! `report`: judges a recorded run again, and rewrites its report.
+
+use std::path::PathBuf;
+
+use check::budget::CheckBudget;
+use check::promise::{self, Promise};
+use platform::output;
+use report::exit_code::Tally;
+use report::recorded_run::{self, RecordedRun};
+use report::{analysis, files, terminal};
+
+/// Options of `report`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ReportArgs {
+    /// The run's folder.
+    pub(crate) run: PathBuf,
+}
+
+pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tally> {
+    let run = RecordedRun::read(folder)?;
+    let workload = recorded_run::workload(folder, &run.info)?;
+    let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
+    let mut checks =
+        promise::checks(workload, Promise::of_run(&run.info, workload)?, &run.events, &budget);
+    checks.extend(recorded_run::node_checks(folder)?);
+    let results = analysis::analyze_with_logs(
+        Some(folder),
+        &run.info,
+        &run.facts,
+        &run.events,
+        &run.faults,
+        checks,
+    );
+    files::write_results(folder, &run.info, &run.facts, &results, &run.events, &run.faults)?;
+    if let Some(line) = run.truncated {
+        output::note(&format!("history.jsonl: line {line} is truncated and was left out"));
+    }
+    let colour = terminal::Colour::for_stream(&std::io::stdout());
+    let path = folder.join("report.html").display().to_string();
+    let summary =
+        terminal::summary_with_faults(&run.info, &run.facts, &results, &run.faults, &path, colour);
+    output::result(&format!("{summary}\n"));
+    Ok(results.exit().into())
+}

@@ -1,0 +1,25 @@
+//! The subcommand `run`.
+
+use platform::output;
+use report::exit_code::Tally;
+
+use crate::campaign::series;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::prepare::warnings::{options_without_effect, warning};
+use crate::run::process::start;
+use crate::run::{RunSpec, sealed_world, tally_of};
+
+/// Makes one run, or several. Must be called while the process has one thread.
+pub(crate) fn run(spec: RunSpec) -> anyhow::Result<Tally> {
+    let run = ResolvedRun::resolve_own(spec)?;
+    if run.spec.is_sealed() && run.spec.runs == 1 && sealed_world::is_inside() {
+        return start::run_inside(run);
+    }
+    for option in options_without_effect(&run) {
+        output::note(&format!("warning: {}", warning(&run, option)));
+    }
+    match run.spec.runs {
+        1 => Ok(tally_of(start::run(run)?.as_ref())),
+        _ => Ok(series::run(&run)?),
+    }
+}

@@ -1,0 +1,21 @@
+//! The subcommand `shrink`.
+
+use platform::output;
+use report::exit_code::Tally;
+use report::files::WriteError;
+
+use crate::campaign::child_runs::ChildRuns;
+use crate::explain::Progress;
+use crate::explain::shrink::{ShrinkSpec, shrink};
+use crate::usage::bad_usage;
+
+/// Must be called while the process has one thread.
+pub(crate) fn run(spec: &ShrinkSpec) -> anyhow::Result<Tally> {
+    spec.rerun.enter_image(&spec.run)?;
+    // The only file that it writes itself is that of `--output`.
+    let of_output =
+        |error: anyhow::Error| if error.is::<WriteError>() { bad_usage(error) } else { error };
+    let shrunk = shrink(&ChildRuns::prepare()?, spec, Progress::Shown).map_err(of_output)?;
+    output::result(&shrunk.summary);
+    Ok(shrunk.tally)
+}

@@ -1,0 +1,81 @@
+//! The start page of a site: every night with its failures.
+
+use maud::{Markup, html};
+use report::html::verdict_class;
+use report::words;
+
+use crate::campaign::archive::ExportedNight;
+use crate::campaign::page::encode_path;
+use crate::campaign::page::{page, sign};
+
+/// Most failures of a night on the start page.
+const FAILURES_MAX: usize = 5;
+
+/// The page in place of a report that is not in the site.
+pub(super) const NO_REPORT: &str = "<!DOCTYPE html><html lang=\"en\"><title>No report</title>\
+    <p>This run did not fit into the size limit of the site, or it has no report. \
+    The page that links here has the command that repeats it.";
+
+/// The nights in one folder of the results, newest first.
+pub(super) struct Group {
+    pub(super) name: String,
+    pub(super) is_suite: bool,
+    pub(super) nights: Vec<ExportedNight>,
+}
+
+/// Renders the page of a site that lacks so many failed runs.
+pub(super) fn index(groups: &[Group], left_out: usize) -> String {
+    let body = html! {
+        header.hero {
+            p.run { "Breakwater" }
+            h1 { "Results" }
+            p.summary { "Failed runs are here with their reports, histories and logs; valid runs with their figures." }
+            @if left_out > 0 {
+                p.badges { span.badge.bad {
+                    (words::counted(left_out as u64, "failed run")) " left out: too large, or missing"
+                } }
+            }
+        }
+        @for group in groups { (section(group)) }
+    };
+    page("Breakwater results", body, &format!("Breakwater {}", crate::host::version()))
+}
+
+fn section(group: &Group) -> Markup {
+    let folder = encode_path(&group.name);
+    html! {
+        section {
+            @if group.is_suite {
+                h2 { "Suite " (group.name) }
+                p { a href={ (folder) "/index.html" } { "Trend of operations, availability and recovery" } }
+            } @else {
+                h2 { "Searches" }
+            }
+            div.scroll tabindex="0" role="region" aria-label=(group.name) { table {
+                thead { tr { th { "date" } th { "verdict" } th { "runs and failures" } } }
+                tbody { @for night in &group.nights { (row(&folder, night)) } }
+            } }
+        }
+    }
+}
+
+fn row(folder: &str, night: &ExportedNight) -> Markup {
+    let verdict = night.exit.verdict();
+    html! {
+        tr {
+            th scope="row" { a href={ (folder) "/" (encode_path(&night.name)) "/index.html" } { (night.name) } }
+            td class=(verdict_class(verdict)) { span.cell-verdict { (sign(verdict)) " " (night.word) } }
+            td {
+                (night.totals)
+                @if !night.failures.is_empty() {
+                    ul {
+                        @for failure in night.failures.iter().take(FAILURES_MAX) { li { (failure) } }
+                        @if night.failures.len() > FAILURES_MAX {
+                            li { "and " (night.failures.len() - FAILURES_MAX) " more" }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

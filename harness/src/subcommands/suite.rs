@@ -1,0 +1,25 @@
+//! The subcommand `suite`.
+
+use platform::output;
+use report::exit_code::Tally;
+
+use crate::suites::definition::{self, BUILT_IN};
+use crate::suites::night::{Selection, SuiteSpec};
+
+/// Must be called while the process has one thread.
+pub(crate) fn run(spec: &SuiteSpec) -> anyhow::Result<Tally> {
+    let Some(name) = &spec.suite else {
+        for (name, _) in BUILT_IN {
+            output::result(&format!("{name:<10} {}\n", definition::load(name)?.about));
+        }
+        return Ok(Tally::done());
+    };
+    let selection = Selection::new(name, spec)?;
+    if spec.list {
+        output::result(&selection.listing());
+        return Ok(Tally::done());
+    }
+    let ended = selection.run(spec)?;
+    output::result(&ended.summary);
+    Ok(ended.tally)
+}

@@ -1,0 +1,106 @@
+//! Prunes and exports the results of one suite.
+
+use std::path::{Path, PathBuf};
+
+use report::exit_code::Exit;
+
+use super::files::{RECORD, records};
+use super::record::Record;
+use crate::campaign::archive::{ExportedNight, Pruned, Retention};
+use crate::campaign::file_tree::{create_folder, is_below, remove_folder};
+use crate::campaign::folder::{FolderLock, Night, Nights, RUNS};
+use crate::campaign::run_record::RunRecord;
+
+/// Removes the oldest nights, and the valid runs of all but the newest ones. Folders that the user
+/// has named stay as they are.
+pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pruned> {
+    let mut pruned = Pruned::default();
+    let mut left = Vec::new();
+    for (name, mut record) in records(nights.all()) {
+        let night = nights.night(&name);
+        if night.is_dated() && record.suite == nights.group() {
+            let age = pruned.kept;
+            if age >= retention.keep.get()
+                && pruned.remove(&night, |file| file == Path::new(RECORD))?
+            {
+                continue;
+            }
+            pruned.kept += 1;
+            let may_be_continued = age == 0 && record.finished.is_none();
+            if age >= retention.keep_valid && !may_be_continued {
+                pruned.runs += remove_valid_runs(&night, &mut record)?;
+            }
+        }
+        left.push((name, record));
+    }
+    if pruned.kept > 0 {
+        write_all_pages(nights, &left, Night::is_dated)?;
+    }
+    Ok(pruned)
+}
+
+/// Returns their number. A night in which a process works keeps them.
+fn remove_valid_runs(night: &Night, record: &mut Record) -> anyhow::Result<u64> {
+    let Ok(_lock) = FolderLock::take(&night.path) else { return Ok(0) };
+    let valid = take_valid_folders(record);
+    let slots: Vec<PathBuf> = valid.iter().filter_map(|run| slot_of(run)).collect();
+    slots.iter().try_for_each(|slot| remove_folder(&night.path.join(slot)))?;
+    if !valid.is_empty() {
+        record.save(night)?;
+    }
+    Ok(slots.len() as u64)
+}
+
+/// Writes the pages of all nights to `site`, without links to valid runs. Returns the nights,
+/// newest first.
+pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<ExportedNight>> {
+    let mut records = records(folder.all());
+    for (name, record) in &mut records {
+        take_valid_folders(record);
+        create_folder(&site.night(name).path)?;
+    }
+    write_all_pages(site, &records, |_| true)?;
+    Ok(records.into_iter().map(|(name, record)| exported(&folder.night(&name), &record)).collect())
+}
+
+fn exported(night: &Night, record: &Record) -> ExportedNight {
+    let failures = record.failures();
+    let alike = failures.iter().flat_map(|failure| failure.alike.iter().copied());
+    let further = alike.chain(record.runs.iter().filter(|run| run.repetition));
+    ExportedNight {
+        name: night.name().to_owned(),
+        age: night.age(),
+        exit: record.tally().exit(),
+        word: record.word(),
+        totals: record.totals(),
+        failures: failures.iter().map(|failure| failure.run.title()).collect(),
+        runs: failures.iter().filter_map(|failure| failure.run.folder.clone()).collect(),
+        further_runs: further.filter_map(|run| run.folder.clone()).collect(),
+    }
+}
+
+fn take_valid_folders(record: &mut Record) -> Vec<String> {
+    let is_valid = |run: &&mut RunRecord| run.exit() == Exit::Valid;
+    record.runs.iter_mut().filter(is_valid).filter_map(|run| run.folder.take()).collect()
+}
+
+/// The folder `runs/<slot>` that holds a run and its output.
+fn slot_of(run: &str) -> Option<PathBuf> {
+    let slot = Path::new(run).strip_prefix(RUNS).ok()?.iter().next()?;
+    is_below(run).then(|| Path::new(RUNS).join(slot))
+}
+
+/// Oldest first, so that the suite's own page ends up with all nights.
+fn write_all_pages(
+    folder: &Nights,
+    records: &[(String, Record)],
+    is_written: fn(&Night) -> bool,
+) -> anyhow::Result<()> {
+    for (age, (name, record)) in records.iter().enumerate().rev() {
+        let night = folder.night(name);
+        if is_written(&night) {
+            record.write_pages(folder, &night, &records[age + 1..])?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,235 @@
+//! The definition of a suite: a TOML file.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use toml::Value;
+
+use super::record::CaseRecord;
+use crate::run::RunSpec;
+use crate::scenario::table_arguments;
+use crate::usage::BadUsage;
+
+/// Built-in suites, by name.
+pub(crate) const BUILT_IN: [(&str, &str); 2] =
+    [("smoke", include_str!("smoke.toml")), ("nightly", include_str!("nightly.toml"))];
+
+/// Most cases of a suite; more are a mistake in the file.
+const CASES_MAX: usize = 10_000;
+
+/// A suite file that cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum DefinitionError {
+    /// There is no such suite.
+    #[error("unknown suite {name:?}\nhint: smoke, nightly, or a TOML file")]
+    Unknown {
+        /// The given name.
+        name: String,
+    },
+    /// The file cannot be read.
+    #[error("read {path}: {source}")]
+    Read {
+        /// The path of the file.
+        path: String,
+        /// The error of the operating system.
+        source: std::io::Error,
+    },
+    /// The file has invalid content.
+    #[error("{path}: {reason}")]
+    Malformed {
+        /// The path of the file.
+        path: String,
+        /// The mistake, with line and column.
+        reason: String,
+    },
+}
+
+/// A suite.
+#[derive(Debug)]
+pub(crate) struct Suite {
+    /// Its name, which is also the name of its results folder.
+    pub(super) name: String,
+    pub(crate) about: String,
+    /// Number of times that an invalid run is repeated with the same inputs.
+    pub(super) reruns: u32,
+    /// All cases, in the order of the file.
+    pub(super) cases: Vec<Case>,
+}
+
+/// One cell of the matrix.
+#[derive(Debug, Clone)]
+pub(super) struct Case {
+    /// The form in which nights store it, and by which they know whether it has changed.
+    pub(super) record: CaseRecord,
+    pub(super) spec: RunSpec,
+}
+
+impl Case {
+    /// Fails if its arguments are not those of a run.
+    pub(super) fn new(record: CaseRecord) -> Result<Case, BadUsage> {
+        let has_scenario = record.has_option("scenario");
+        let workload = format!("--workload={}", record.workload);
+        let faults = (!has_scenario).then(|| format!("--faults={}", record.faults));
+        let words = [workload].into_iter().chain(faults).chain(record.arguments.iter().cloned());
+        Ok(Case { spec: RunSpec::from_words(words)?, record })
+    }
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct File {
+    #[serde(default)]
+    about: String,
+    #[serde(default = "default_reruns")]
+    reruns: u32,
+    #[serde(default)]
+    options: BTreeMap<String, Value>,
+    matrix: Vec<Matrix>,
+}
+
+/// All combinations of workloads, entries of faults, and sets of options.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct Matrix {
+    workloads: Vec<String>,
+    faults: Vec<String>,
+    #[serde(default = "default_seeds")]
+    seeds: u32,
+    #[serde(default = "default_options")]
+    options: Vec<BTreeMap<String, Value>>,
+}
+
+fn default_reruns() -> u32 {
+    2
+}
+
+fn default_seeds() -> u32 {
+    1
+}
+
+fn default_options() -> Vec<BTreeMap<String, Value>> {
+    vec![BTreeMap::new()]
+}
+
+/// Loads a built-in suite by its name, or reads a file.
+pub(crate) fn load(name: &str) -> Result<Suite, DefinitionError> {
+    if let Some((_, text)) = BUILT_IN.iter().find(|(built_in, _)| *built_in == name) {
+        return parse(name, name, text);
+    }
+    let path = Path::new(name);
+    if path.extension().is_none() && !path.exists() {
+        return Err(DefinitionError::Unknown { name: name.to_owned() });
+    }
+    let text = std::fs::read_to_string(path)
+        .map_err(|source| DefinitionError::Read { path: name.to_owned(), source })?;
+    let stem = path.file_stem().map_or("suite".into(), |stem| stem.to_string_lossy());
+    parse(&stem, name, &text)
+}
+
+/// The absolute path of a file that a suite names, if it exists relative to the suite's file.
+fn beside(suite: &Path, file: &str) -> Option<PathBuf> {
+    std::path::absolute(suite.parent()?.join(file)).ok().filter(|path| path.is_file())
+}
+
+fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
+    let malformed = |reason: String| DefinitionError::Malformed { path: path.to_owned(), reason };
+    let file: File = toml::from_str(text).map_err(|error| malformed(error.to_string()))?;
+    let mut cases: Vec<CaseRecord> = Vec::new();
+    for matrix in &file.matrix {
+        for workload in &matrix.workloads {
+            for faults in &matrix.faults {
+                for own in &matrix.options {
+                    let mut options = file.options.clone();
+                    options.extend(own.clone());
+                    if let Some(Value::String(adapter)) = options.get_mut("adapter")
+                        && let Some(found) = beside(Path::new(path), adapter)
+                    {
+                        *adapter = found.display().to_string();
+                    }
+                    let arguments = table_arguments(&options).map_err(malformed)?;
+                    let own = table_arguments(own).map_err(malformed)?;
+                    let case = CaseRecord::new(workload, faults, &own, arguments, matrix.seeds);
+                    if cases.iter().any(|other| other.id == case.id) {
+                        return Err(malformed(format!("the case {} occurs twice", case.id)));
+                    }
+                    cases.push(case);
+                }
+            }
+        }
+    }
+    if cases.is_empty() || cases.len() > CASES_MAX {
+        return Err(malformed(format!("expected 1 to {CASES_MAX} cases, got {}", cases.len())));
+    }
+    let case = |record: CaseRecord| {
+        let id = record.id.clone();
+        Case::new(record).map_err(|BadUsage(reason)| malformed(format!("the case {id}: {reason}")))
+    };
+    let cases = cases.into_iter().map(case).collect::<Result<_, _>>()?;
+    Ok(Suite { name: name.to_owned(), about: file.about, reruns: file.reruns, cases })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_matrix_is_multiplied_out() {
+        let text = r#"
+            [options]
+            nodes = 3
+            [[matrix]]
+            workloads = ["register", "set"]
+            faults = ["kill", "partition,pause"]
+            options = [{}, { shards = 2, keep-quorum = true, hold = false }]
+            seeds = 4
+        "#;
+        let suite = parse("try", "try.toml", text).unwrap();
+        let ids: Vec<&str> = suite.cases.iter().map(|case| case.record.id.as_str()).collect();
+        assert_eq!(ids.len(), 8);
+        assert_eq!(ids[0], "register kill");
+        assert_eq!(ids[3], "register partition,pause --keep-quorum --shards=2");
+        let last = &suite.cases[7].record;
+        assert_eq!(last.arguments, ["--keep-quorum", "--nodes=3", "--shards=2"]);
+        assert_eq!((last.seeds, suite.reruns), (4, 2));
+    }
+
+    #[test]
+    fn an_adapter_is_found_beside_the_suite_before_the_working_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("try.toml");
+        let text = "options = { adapter = 'mine.toml' }\n\
+                    [[matrix]]\nworkloads = ['set']\nfaults = ['kill']";
+        std::fs::write(&file, text).unwrap();
+        let case = || load(file.to_str().unwrap()).unwrap().cases.remove(0);
+        assert_eq!(case().spec.adapter, Some("mine.toml".into()));
+        let adapter = folder.path().join("mine.toml");
+        std::fs::write(&adapter, "").unwrap();
+        assert_eq!(case().spec.adapter, Some(adapter));
+    }
+
+    #[test]
+    fn what_makes_no_sense_is_refused_with_its_place() {
+        let refused = |text: &str| parse("try", "try.toml", text).unwrap_err().to_string();
+        assert!(refused("matrix = []").contains("expected 1 to"), "{}", refused("matrix = []"));
+        assert!(refused("[[matrix]]\nworkload = []").contains("line 2"));
+        let twice = "[[matrix]]\nworkloads = ['a', 'a']\nfaults = ['kill']";
+        let typo = "options = { nodez = 3 }\n[[matrix]]\nworkloads = ['set']\nfaults = ['kill']";
+        assert!(refused(typo).contains("set kill: unexpected argument '--nodez'"));
+        assert!(refused(twice).contains("a kill occurs twice"));
+        assert!(load("nosuch").unwrap_err().to_string().contains("unknown suite"));
+        assert!(load("nosuch.toml").unwrap_err().to_string().starts_with("read nosuch.toml"));
+    }
+
+    #[cfg(feature = "store")]
+    #[test]
+    fn every_case_of_the_built_in_suites_is_a_run_that_can_be_made() {
+        for (name, _) in BUILT_IN {
+            for case in load(name).unwrap().cases {
+                if let Err(error) = crate::run::prepare::resolved::ResolvedRun::resolve(case.spec) {
+                    panic!("{}: {}", case.record.id, error.0);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The files of a suite's nights.
+
+use platform::output;
+use report::files;
+
+use super::record::{FORMAT, Record};
+use super::{index, junit};
+use crate::campaign::folder::{INDEX, JUNIT, Night, Nights};
+
+pub(super) const RECORD: &str = "record.json";
+
+impl Record {
+    pub(super) fn read(night: &Night) -> anyhow::Result<Record> {
+        let record: Record = serde_json::from_slice(&std::fs::read(night.path.join(RECORD))?)?;
+        anyhow::ensure!(record.format == FORMAT, "its format {} is not known", record.format);
+        Ok(record)
+    }
+
+    /// Writes the record atomically.
+    pub(super) fn save(&self, night: &Night) -> Result<(), files::WriteError> {
+        files::write_json(&night.path.join(RECORD), self)
+    }
+
+    /// Writes the page and the JUnit file of this night, which is the newest, and the page of all.
+    pub(super) fn write_pages(
+        &self,
+        nights: &Nights,
+        night: &Night,
+        earlier: &[(String, Record)],
+    ) -> anyhow::Result<()> {
+        files::write_atomically(&night.path.join(INDEX), index::render(self, earlier).as_bytes())?;
+        let earlier = earlier.iter().map(|(name, record)| (name.as_str(), record));
+        let page = index::render_suite_runs(
+            &self.suite,
+            [(night.name(), self)].into_iter().chain(earlier),
+        );
+        files::write_atomically(&nights.path().join(INDEX), page.as_bytes())?;
+        Ok(files::write_atomically(&night.path.join(JUNIT), junit::render(self)?.as_bytes())?)
+    }
+}
+
+/// The records of these nights with the names of their folders, newest first. Unreadable records, and
+/// those of another format, are left out with a warning.
+pub(super) fn records(nights: impl IntoIterator<Item = Night>) -> Vec<(String, Record)> {
+    let read = |night: Night| {
+        let path = Some(night.path.join(RECORD)).filter(|path| path.exists())?;
+        let warn =
+            |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
+        Some((night.name().to_owned(), Record::read(&night).map_err(warn).ok()?))
+    };
+    let mut records: Vec<(String, Record)> = nights.into_iter().filter_map(read).collect();
+    records.sort_by(|(_, one), (_, other)| other.started.cmp(&one.started));
+    records
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::fixtures::{case, record};
+    use super::*;
+
+    #[test]
+    fn nights_are_found_again_in_the_order_of_their_starts() {
+        let out = tempfile::tempdir().unwrap();
+        let nights = Nights::new(out.path(), "nightly").unwrap();
+        for (name, started) in
+            [("2026-11-23", "21T02"), ("2026-11-22", "22T02"), ("2026-11-22.2", "22T20")]
+        {
+            let mut record = record(vec![case("register", "kill")], Vec::new());
+            record.started = format!("2026-11-{started}");
+            std::fs::create_dir_all(nights.night(name).path).unwrap();
+            record.save(&nights.night(name)).unwrap();
+        }
+        std::fs::create_dir(out.path().join("nightly/broken")).unwrap();
+        std::fs::write(out.path().join("nightly/broken/record.json"), "{").unwrap();
+        let names: Vec<String> = records(nights.all()).into_iter().map(|(name, _)| name).collect();
+        assert_eq!(names, ["2026-11-22.2", "2026-11-22", "2026-11-23"]);
+    }
+}

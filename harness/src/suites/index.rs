@@ -1,0 +1,370 @@
+//! `index.html`: an overview of one run of a suite.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use report::html::{verdict_class, verdict_mark};
+
+use report::exit_code::{Exit, Tally};
+use report::words;
+
+use super::coverage;
+use super::record::{Failure, Record};
+use crate::campaign::page::{page, report_link, sign};
+use crate::campaign::run_record::RunRecord;
+
+/// Number of suite runs in the trend.
+const TREND_MAX: usize = 14;
+/// Most failures, further runs of a failure, and rows of a table. `junit.xml` has all runs.
+const FAILURES_MAX: usize = 200;
+const ALIKE_MAX: usize = 10;
+const ROWS_MAX: usize = 1_000;
+
+/// The page with all runs of a suite, newest first, with the names of their folders.
+pub(super) fn render_suite_runs<'a>(
+    suite: &str,
+    suite_runs: impl Iterator<Item = (&'a str, &'a Record)>,
+) -> String {
+    page(
+        &format!("Suite {suite}"),
+        html! {
+            section #nights {
+                h2 { "Suite " (suite) }
+                (suite_runs_table(suite_runs.map(|(name, suite_run)| (suite_run, Some(format!("{name}/index.html"))))))
+            }
+        },
+        "Breakwater",
+    )
+}
+
+/// Renders the page. `earlier` are other runs of the suite, newest first, with the names of their
+/// folders.
+pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> String {
+    let title = format!(
+        "{}: {} of {}",
+        words::sentence(&record.headline()),
+        record.suite,
+        &record.started[..10.min(record.started.len())]
+    );
+    page(
+        &title,
+        html! {
+            (hero(record))
+            @if let Some(merged) = &record.merged { (merged.section()) }
+            (failures(record))
+            (matrix(record))
+            (coverage::section(record))
+            (not_run(record))
+            (trend(record, earlier))
+            (all_runs(record))
+        },
+        &format!("Breakwater {}, suite seed {}", record.version, record.seed),
+    )
+}
+
+fn hero(record: &Record) -> Markup {
+    let verdict = record.tally().exit().verdict();
+    let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
+    let faults: u64 = record.runs.iter().map(|run| run.faults_installed).sum();
+    let time: f64 = record.runs.iter().map(|run| run.seconds).sum();
+    html! {
+        header class={ "hero " (verdict_class(verdict)) } {
+            p.run { "Breakwater suite " (record.suite) }
+            div.verdict {
+                (verdict_mark(verdict))
+                h1 {
+                    (words::sentence(&record.headline()))
+                    span.what { (record.started.replace('T', " ").replace('Z', " UTC")) }
+                }
+            }
+            p.summary {
+                (record.totals()) ". "
+                (words::counted(operations, "operation")) " under "
+                (words::counted(faults, "fault")) " whose effect was confirmed, in "
+                (words::duration((time * 1e9) as u64)) "."
+            }
+            p.note { (record.about) }
+            @if record.finished.is_none() {
+                p.badges { span.badge.bad { "not finished" } }
+            }
+        }
+    }
+}
+
+fn failures(record: &Record) -> Markup {
+    let failed = record.failures();
+    html! {
+        @if !failed.is_empty() {
+            section #failures {
+                h2 { "Runs that were not valid" }
+                @for Failure { run, repetitions: (again, times), alike } in failed.iter().take(FAILURES_MAX) {
+                    article class={ "failure " (verdict_class(run.exit().verdict())) } {
+                        h3 { span.word { (run.exit().word()) } ": " (run.case) ", seed " (run.seed) }
+                        p { (run.summary) }
+                        @if run.exit() == Exit::Invalid && *times > 0 {
+                            p { "With the same inputs again: invalid " (again) " of " (times) " times." }
+                        }
+                        p.command { code { (run.command) } }
+                        @if let Some(folder) = &run.folder {
+                            p { a href=(report_link(folder)) { "Report" } }
+                        }
+                        @if !alike.is_empty() { (further_runs(alike)) }
+                    }
+                }
+                (left_out(failed.len(), FAILURES_MAX, "failure"))
+            }
+        }
+    }
+}
+
+fn further_runs(runs: &[&RunRecord]) -> Markup {
+    html! {
+        p { (words::counted(runs.len() as u64, "further run")) " with this kind of violation:" }
+        ul.plain { @for run in runs.iter().take(ALIKE_MAX) {
+            li { @match &run.folder {
+                Some(folder) => a href=(report_link(folder)) { (run.title()) },
+                None => (run.title()),
+            } }
+        } }
+        (left_out(runs.len(), ALIKE_MAX, "run"))
+    }
+}
+
+fn left_out(count: usize, shown: usize, noun: &str) -> Markup {
+    html! {
+        @if count > shown {
+            p.note { "junit.xml has " (words::counted((count - shown) as u64, &format!("further {noun}"))) "." }
+        }
+    }
+}
+
+/// The matrix: rows are workloads with their variants, columns are faults.
+fn matrix(record: &Record) -> Markup {
+    let mut columns: Vec<&str> = Vec::new();
+    let mut rows: Vec<(&str, &str)> = Vec::new();
+    let mut cells: BTreeMap<(&str, &str), BTreeMap<&str, &str>> = BTreeMap::new();
+    for case in &record.cases {
+        if !columns.contains(&case.faults.as_str()) {
+            columns.push(&case.faults);
+        }
+        let row = (case.workload.as_str(), case.variant.as_str());
+        rows.extend((!cells.contains_key(&row)).then_some(row));
+        cells.entry(row).or_default().insert(&case.faults, &case.id);
+    }
+    let by_case = record.by_case();
+    html! {
+        section #matrix {
+            h2 { "Matrix" }
+            div.scroll tabindex="0" role="region" aria-label="matrix of workloads and faults" {
+                table.matrix {
+                    thead { tr {
+                        th { "workload" }
+                        @for faults in &columns { th scope="col" { (faults.replace(',', ", ")) } }
+                    } }
+                    tbody {
+                        @for &(workload, variant) in rows.iter().take(ROWS_MAX) {
+                            tr {
+                                th scope="row" {
+                                    (workload)
+                                    @if !variant.is_empty() { span.variant { (variant) } }
+                                }
+                                @for faults in &columns {
+                                    @match cells[&(workload, variant)].get(faults) {
+                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice))),
+                                        None => td.none {},
+                                    }
+                                }
+                            }
+                        }
+                    }
+                }
+            }
+            (left_out(rows.len(), ROWS_MAX, "row"))
+            p.note {
+                "A cell: the worst verdict, how many seeds were run, the share of time in which \
+                the system served, the 99th percentile of latency, and the longest time from a \
+                heal until every node had served again."
+            }
+        }
+    }
+}
+
+fn cell(runs: &[&RunRecord]) -> Markup {
+    if runs.is_empty() {
+        return html! { td.none { "not run" } };
+    }
+    let worst = runs.iter().map(|run| run.exit()).collect::<Tally>().exit();
+    let verdict = worst.verdict();
+    let word = worst.word();
+    let shown =
+        runs.iter().rev().find(|run| run.exit() == worst).and_then(|it| it.folder.as_deref());
+    let seeds = runs.iter().filter(|run| !run.repetition).count();
+    let served: Vec<f64> = runs.iter().filter_map(|run| run.availability).collect();
+    let p99 = runs.iter().filter_map(|run| run.p99).max();
+    let recovery = runs.iter().filter_map(|run| run.recovery).max();
+    html! {
+        td class=(verdict_class(verdict)) {
+            span.cell-verdict {
+                (sign(verdict)) " "
+                @match shown {
+                    Some(folder) => a href=(report_link(folder)) { (word) },
+                    None => (word),
+                }
+            }
+            span.small { (words::counted(seeds as u64, "seed")) }
+            @if !served.is_empty() {
+                span.small {
+                    "served " (format!("{:.1} %", 100.0 * served.iter().sum::<f64>() / served.len() as f64))
+                }
+            }
+            @if let Some(p99) = p99 { span.small { "p99 " (words::duration(p99)) } }
+            @if let Some(recovery) = recovery { span.small { "back in " (words::duration(recovery)) } }
+        }
+    }
+}
+
+fn not_run(record: &Record) -> Markup {
+    let missing = record.not_run();
+    html! {
+        @if !missing.is_empty() {
+            section #not-run {
+                h2 { "Not run, out of time " span.muted { (missing.len()) " of " (record.cases.len()) } }
+                ul.plain { @for case in missing.iter().take(ROWS_MAX) { li { (case.id) } } }
+                (left_out(missing.len(), ROWS_MAX, "case"))
+            }
+        }
+        @if !record.skipped.is_empty() {
+            section #skipped {
+                h2 { "Skipped" }
+                ul.plain { @for skipped in &record.skipped { li { (skipped) } } }
+            }
+        }
+    }
+}
+
+fn trend(record: &Record, earlier: &[(String, Record)]) -> Markup {
+    let others = earlier
+        .iter()
+        .take(TREND_MAX)
+        .map(|(name, suite_run)| (suite_run, Some(format!("../{name}/index.html"))));
+    html! {
+        @if !earlier.is_empty() {
+            section #nights {
+                h2 { "Earlier results" }
+                (suite_runs_table(std::iter::once((record, None)).chain(others)))
+            }
+        }
+    }
+}
+
+/// A row for each record, with a link to its page.
+fn suite_runs_table<'a>(suite_runs: impl Iterator<Item = (&'a Record, Option<String>)>) -> Markup {
+    html! {
+        div.scroll tabindex="0" role="region" aria-label="other times" {
+            table.numbers {
+                thead { tr {
+                    th { "started" } th { "valid" } th { "invalid" } th { "neither" }
+                    th { "not run" } th { "operations" } th { "served" } th { "longest recovery" }
+                } }
+                tbody { @for (suite_run, link) in suite_runs { (trend_row(suite_run, link)) } }
+            }
+        }
+    }
+}
+
+fn trend_row(record: &Record, link: Option<String>) -> Markup {
+    let [valid, invalid, other] = record.counts();
+    let served: Vec<f64> = record.runs.iter().filter_map(|run| run.availability).collect();
+    let recovery = record.runs.iter().filter_map(|run| run.recovery).max();
+    let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
+    let started = record.started.replace('T', " ").replace('Z', " UTC");
+    html! {
+        tr class=[link.is_none().then_some("total")] {
+            td.word {
+                @match link {
+                    Some(link) => a href=(link) { (started) },
+                    None => { (started) " (this)" },
+                }
+            }
+            td { (valid) } td { (invalid) } td { (other) } td { (record.not_run().len()) }
+            td { (words::count(operations)) }
+            td {
+                @if !served.is_empty() {
+                    (format!("{:.1} %", 100.0 * served.iter().sum::<f64>() / served.len() as f64))
+                }
+            }
+            td { @if let Some(recovery) = recovery { (words::duration(recovery)) } }
+        }
+    }
+}
+
+fn all_runs(record: &Record) -> Markup {
+    let mut runs = Vec::from_iter(&record.runs);
+    if runs.len() > ROWS_MAX {
+        runs.sort_by_key(|run| run.exit() == Exit::Valid);
+    }
+    html! {
+        section #runs {
+            h2 { "All runs" }
+            div.scroll tabindex="0" role="region" aria-label="all runs" {
+                table {
+                    thead { tr {
+                        th { "case" } th { "seed" } th { "verdict" } th { "operations" }
+                        th { "served" } th { "p99" } th { "recovery" } th { "took" }
+                    } }
+                    tbody {
+                        @for run in runs.iter().take(ROWS_MAX) {
+                            tr {
+                                th scope="row" { (run.case) @if run.repetition { span.variant { "again" } } }
+                                td { (run.seed) }
+                                td class=(verdict_class(run.exit().verdict())) {
+                                    span.cell-verdict {
+                                        (sign(run.exit().verdict())) " "
+                                        @match &run.folder {
+                                            Some(folder) => a href=(report_link(folder)) { (run.exit().word()) },
+                                            None => (run.exit().word()),
+                                        }
+                                    }
+                                }
+                                td { (words::count(run.operations)) }
+                                td { @if let Some(share) = run.availability { (format!("{:.1} %", share * 100.0)) } }
+                                td { @if let Some(p99) = run.p99 { (words::duration(p99)) } }
+                                td { @if let Some(recovery) = run.recovery { (words::duration(recovery)) } }
+                                td { (words::duration((run.seconds * 1e9) as u64)) }
+                            }
+                        }
+                    }
+                }
+            }
+            (left_out(runs.len(), ROWS_MAX, "run"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::suites::record::fixtures::{case, record, run};
+
+    #[test]
+    fn the_page_shows_what_failed_what_was_not_run_and_other_nights() {
+        let cases = vec![case("register", "kill"), case("register", "pause"), case("set", "kill")];
+        let mut broken = run(&cases[0], 5, Exit::Invalid.code());
+        broken.summary = "lost <b>7</b>".to_owned();
+        let again = RunRecord { repetition: true, ..broken.clone() };
+        let now = record(cases.clone(), vec![broken, again, run(&cases[1], 6, 0)]);
+        let before = record(cases.clone(), vec![run(&cases[2], 1, 0)]);
+        let page = render(&now, &[("2026-11-21".to_owned(), before)]);
+        for part in [
+            "lost &lt;b&gt;7&lt;/b&gt;",
+            "invalid 1 of 1 times",
+            "./runs/5/report.html",
+            "Not run, out of time",
+            "../2026-11-21/index.html",
+            "served 97.0 %",
+        ] {
+            assert!(page.contains(part), "{part} is not in {page}");
+        }
+        assert!(!page.contains("<b>7"));
+    }
+}

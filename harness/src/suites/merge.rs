@@ -1,0 +1,85 @@
+//! Joins the shards of a suite to one night. It holds one shard's coverage in memory at a time.
+
+use std::collections::BTreeSet;
+
+use report::exit_code::Exit;
+
+use super::coverage::sum;
+use super::files::records;
+use super::record::{FORMAT, Record};
+use super::summary;
+use super::terminal::failure_lines;
+use crate::campaign::folder::{Night, Nights, now};
+use crate::campaign::shards::{Merged, MergedNight, Part};
+
+/// Writes the record and the pages of `night`. It gets the files of all runs that were not valid, and of
+/// one valid run of each case.
+pub(crate) fn merge(
+    parts: &[Part],
+    mut merged: Merged,
+    folder: &Nights,
+    night: &Night,
+) -> anyhow::Result<MergedNight> {
+    let mut whole: Option<Record> = None;
+    for part in parts {
+        let read = Record::read(&Night { path: part.folder.clone() });
+        let mut record = match read {
+            Ok(record) => record,
+            Err(error) => {
+                merged.problems.push(format!("{} cannot be read: {error}", part.name()));
+                continue;
+            }
+        };
+        if record.runs.is_empty() {
+            merged.problems.push(format!("{} has made no run", part.name()));
+        }
+        move_runs(&mut record, part, night)?;
+        whole = Some(match whole {
+            None => record,
+            Some(whole) => joined(whole, record),
+        });
+    }
+    let now = now();
+    let mut whole = whole.unwrap_or_else(|| Record {
+        format: FORMAT,
+        suite: parts.first().map(|part| part.record.group.clone()).unwrap_or_default(),
+        started: now.clone(),
+        ..Record::default()
+    });
+    whole.finished = Some(now);
+    whole.cases.sort_by(|one, other| one.id.cmp(&other.id));
+    whole.cases.dedup_by(|one, other| one.id == other.id);
+    whole.merged = Some(merged.clone());
+
+    let earlier = records(folder.all());
+    whole.save(night)?;
+    whole.write_pages(folder, night, &earlier)?;
+    summary::render(&whole, &earlier).publish(&night.path)?;
+    let text = format!("{}{}\n", failure_lines(&whole), whole.totals());
+    Ok(MergedNight { headline: Some(whole.cases_run()), merged, tally: whole.tally(), text })
+}
+
+fn move_runs(record: &mut Record, part: &Part, night: &Night) -> anyhow::Result<()> {
+    record.coverage = sum(record.runs.iter_mut().flat_map(|run| std::mem::take(&mut run.coverage)));
+    let mut shown_cases = BTreeSet::new();
+    for run in record.runs.iter_mut().rev() {
+        let is_kept = run.exit() != Exit::Valid || shown_cases.insert(run.case.clone());
+        run.command = part.merged_command(&run.command, &night.path);
+        run.folder =
+            run.folder.as_deref().filter(|_| is_kept).and_then(|folder| part.merged_folder(folder));
+        if let Some(folder) = &run.folder
+            && !part.take_over(folder, &night.path)?
+        {
+            run.folder = None;
+        }
+    }
+    Ok(())
+}
+
+fn joined(mut whole: Record, mut other: Record) -> Record {
+    whole.started = whole.started.min(other.started);
+    whole.cases.append(&mut other.cases);
+    whole.runs.append(&mut other.runs);
+    whole.coverage = sum(whole.coverage.into_iter().chain(other.coverage));
+    whole
+}

@@ -1,0 +1,28 @@
+//! Suites: a list of runs from a file, and one page about all of them.
+//!
+//! ```text
+//! NAME.toml ── definition ──> cases ── select, split, order ──> rounds ──> jobs
+//!                                                                           │
+//! index.html, junit.xml, summary.md <── record.json, after every run <── night
+//! ```
+//!
+//! Each run is a separate process, so a failure never hides another one. An invalid run is repeated
+//! with the same inputs, and the page shows how often it was invalid again; no result is ever
+//! dropped. A suite that was stopped continues where it was.
+
+pub(crate) mod archive;
+mod coverage;
+pub(crate) mod definition;
+mod files;
+mod index;
+mod junit;
+pub(crate) mod merge;
+mod names;
+pub(crate) mod night;
+mod order;
+mod record;
+mod rounds;
+mod select;
+mod split;
+mod summary;
+mod terminal;

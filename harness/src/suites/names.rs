@@ -1,0 +1,115 @@
+//! Refuses a suite with a name that exists nowhere. Its case would otherwise be skipped as one that
+//! the system cannot have, or be refused only when its turn comes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use check::promise;
+use nemesis::fault::{fault_kind, parse_faults};
+use systems::{Adapter, MISSING_SYSTEMS, SYSTEMS, Settings};
+use workloads::registry::WORKLOADS;
+
+use super::definition::Suite;
+use crate::run::RunSpec;
+use crate::run::prepare::subject::Subject;
+use crate::usage::{BadUsage, check_bug, unknown};
+
+/// Checks the names in all cases. `target` is the system of `--adapter`.
+pub(super) fn check(suite: &Suite, target: Option<&Subject>, out: &Path) -> Result<(), BadUsage> {
+    let mut files: BTreeMap<&Path, Option<Arc<Adapter>>> = BTreeMap::new();
+    for case in &suite.cases {
+        let spec = &case.spec;
+        // A faulty description is reported by the runs that use it.
+        let read = |path| Subject::from_file(path, out).ok().map(|subject| subject.description);
+        let own = match spec.adapter.as_deref() {
+            Some(path) => files.entry(path).or_insert_with(|| read(path)).clone(),
+            None => systems::description(&spec.system),
+        };
+        let descriptions: Vec<&Adapter> =
+            own.iter().chain(target.map(|subject| &subject.description)).map(Arc::as_ref).collect();
+        let checked = check_common(spec).and_then(|()| check_described(spec, &descriptions));
+        checked.map_err(|BadUsage(reason)| {
+            BadUsage(format!("the case {}: {reason}", case.record.id))
+        })?;
+    }
+    Ok(())
+}
+
+/// The names that are the same for all systems.
+fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
+    parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
+    for step in &spec.steps {
+        fault_kind(&step.fault).map_err(|error| BadUsage(error.to_string()))?;
+    }
+    let systems = SYSTEMS.iter().map(|entry| entry.name);
+    let mut missing = MISSING_SYSTEMS.iter().map(|(name, _)| *name);
+    if systems::system(&spec.system).is_none() && !missing.any(|name| name == spec.system) {
+        return Err(unknown("system", &spec.system, systems));
+    }
+    check_bug(spec.bug.as_deref())
+}
+
+/// The names that one of these descriptions must know, if they are not built in.
+fn check_described(spec: &RunSpec, descriptions: &[&Adapter]) -> Result<(), BadUsage> {
+    let Some(last) = descriptions.last() else { return Ok(()) };
+    let offered = descriptions.iter().flat_map(|description| description.offered_workloads());
+    let mut workloads = offered.chain(workloads::registry::workload(&spec.workload));
+    let Some(workload) = workloads.find(|workload| workload.name == spec.workload) else {
+        let own = last.offered_workloads().into_iter().map(|workload| workload.name);
+        let names: BTreeSet<&str> =
+            own.chain(WORKLOADS.iter().map(|workload| workload.name)).collect();
+        return Err(unknown("workload", &spec.workload, names.into_iter()));
+    };
+    if let Some(name) = spec.property.as_deref()
+        && !promise::offered(workload).any(|offered| offered == name)
+    {
+        return Err(unknown("property", name, promise::offered(workload)));
+    }
+    let settings = spec.settings.as_deref().unwrap_or_default();
+    let parse = |description: &Adapter| Settings::parse(settings, description.settings());
+    if !descriptions.iter().any(|description| parse(description).is_ok()) {
+        parse(last).map_err(|error| BadUsage(format!("--settings: {error}")))?;
+    }
+    let check_setup = |description: &Adapter| spec.setup.check(description.parameters());
+    if !descriptions.iter().any(|description| check_setup(description).is_ok()) {
+        check_setup(last).map_err(|error| BadUsage(format!("--setup: {error}")))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::definition::load;
+    use super::*;
+
+    #[test]
+    fn a_name_that_exists_nowhere_is_refused_and_one_of_another_system_is_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let adapter = folder.path().join("mine.toml");
+        let mine = "format = 2\nworkloads = ['set']\nsettings.w.values = ['1', '2']\n\
+                    [node]\nstart = ['true']\n[client]\nrun = ['true']";
+        std::fs::write(&adapter, mine).unwrap();
+        let subject = Subject::from_file(&adapter, folder.path()).unwrap();
+        let checked = |workload: &str, faults: &str, options: &str| {
+            let file = folder.path().join("try.toml");
+            let matrix =
+                format!("[[matrix]]\nworkloads = ['{workload}']\nfaults = ['none', '{faults}']");
+            std::fs::write(&file, format!("options = {{ {options} }}\n{matrix}")).unwrap();
+            check(&load(file.to_str().unwrap()).unwrap(), Some(&subject), folder.path())
+        };
+        assert!(checked("bank", "wipe", "settings = 'w=2'").is_ok());
+        for (refused, name) in [
+            (checked("set", "partiton", ""), "partiton"),
+            (checked("sett", "kill", ""), "sett"),
+            (checked("set", "kill", "property = 'linearisable'"), "linearisable"),
+            (checked("set", "kill", "settings = 'ww=2'"), "ww"),
+            (checked("set", "kill", "setup = 'plain,sesions=5'"), "sesions"),
+            (checked("set", "kill", "system = 'etdc'"), "etdc"),
+            (checked("set", "kill", "step = '1s for 1s: kil'"), "kil"),
+        ] {
+            let BadUsage(message) = refused.unwrap_err();
+            assert!(message.starts_with("the case ") && message.contains(name), "{message}");
+        }
+    }
+}

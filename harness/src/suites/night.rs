@@ -1,0 +1,350 @@
+//! One night of a suite: from its options to its runs, its record and its pages.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use nemesis::fault::parse_faults;
+use platform::{PlatformChoice, output};
+use report::exit_code::Tally;
+use report::words;
+
+use super::definition::{self, Case, Suite};
+use super::files::records;
+use super::record::{CaseRecord, FORMAT, Record, Skipped};
+use super::rounds::{Rounds, failed_seeds};
+use super::{names, order, select, split, summary, terminal};
+use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::folder::{FolderLock, Night, Nights, now};
+use crate::campaign::jobs::{Job, Limits, execute};
+use crate::campaign::pool::cores;
+use crate::campaign::shards::privileges::Needs;
+use crate::campaign::shards::{ShardArgs, ShardRecord, ShardRun};
+use crate::run::prepare::subject::Subject;
+use crate::run::random_seed;
+use crate::usage::{BadUsage, check_bug, duration};
+
+/// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
+const SMALL_MACHINE: usize = 8;
+
+/// Options of `suite`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct SuiteSpec {
+    /// `smoke`, `nightly`, or a TOML file
+    #[arg(required_unless_present = "list")]
+    pub(crate) suite: Option<String>,
+    /// Continue with further seeds for this time [default: every case once]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub(crate) budget: Option<Duration>,
+    /// Number of concurrent runs; 0 for about one on each core
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
+    pub(crate) jobs: u16,
+    /// Seed from which all others are derived [default: random]
+    #[arg(long)]
+    pub(crate) seed: Option<u64>,
+    /// Start a new suite, even if the last one was stopped
+    #[arg(long)]
+    pub(crate) fresh: bool,
+    /// Folder for results
+    #[arg(long, default_value = "results", value_name = "FOLDER")]
+    pub(crate) out: PathBuf,
+    /// List the runs without making them
+    #[arg(long)]
+    pub(crate) list: bool,
+    /// Run all cases on the system that this file describes, and skip those that it cannot have
+    #[arg(long, value_name = "FILE")]
+    pub(crate) adapter: Option<PathBuf>,
+    /// Plant a defect in the store in every run; see `list bugs`
+    #[arg(long, value_name = "NAME")]
+    pub(crate) bug: Option<String>,
+    #[command(flatten)]
+    pub(crate) shard: ShardArgs,
+}
+
+/// The cases that one command makes.
+pub(crate) struct Selection {
+    suite: Suite,
+    skipped: Vec<Skipped>,
+    /// The record of a new shard, with `--shard`.
+    shard: Option<ShardRecord>,
+}
+
+/// A night that has ended.
+pub(crate) struct Ended {
+    pub(crate) tally: Tally,
+    /// The final lines for the terminal.
+    pub(crate) summary: String,
+}
+
+/// The folder and the record of the night in which a command works.
+struct Open {
+    night: Night,
+    record: Record,
+    /// The other nights beside it, newest first.
+    earlier: Vec<(String, Record)>,
+    _lock: FolderLock,
+}
+
+impl Selection {
+    /// Loads and checks the suite of this name.
+    pub(crate) fn new(name: &str, spec: &SuiteSpec) -> Result<Selection, BadUsage> {
+        check_bug(spec.bug.as_deref())?;
+        let mut suite = definition::load(name).map_err(|error| BadUsage(error.to_string()))?;
+        if let Some(bug) = &spec.bug {
+            suite.about = format!("With the planted bug {bug}. {}", suite.about);
+            for case in &mut suite.cases {
+                case.record.arguments.push(format!("--bug={bug}"));
+                case.spec.bug = Some(bug.clone());
+            }
+        }
+        let subject =
+            spec.adapter.as_deref().map(|path| Subject::from_file(path, &spec.out)).transpose()?;
+        names::check(&suite, subject.as_ref(), &spec.out)?;
+        let skipped = match &subject {
+            Some(subject) => select::for_system(&mut suite, subject)?,
+            None => Vec::new(),
+        };
+        let Some(shard) = spec.shard.shard else {
+            return Ok(Selection { suite, skipped, shard: None });
+        };
+        let system = subject.as_ref().map(|subject| subject.description.as_ref());
+        let record = ShardRecord::new(&suite.name, shard, split::plan(&suite.cases), system);
+        suite.cases = split::cases_of(shard, &suite.cases)?;
+        Ok(Selection { suite, skipped, shard: Some(record) })
+    }
+
+    pub(crate) fn listing(&self) -> String {
+        terminal::listing(&self.suite, &self.skipped)
+    }
+
+    /// Makes the runs, and writes their pages. Must be called while the process has one thread.
+    pub(crate) fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
+        let Selection { suite, skipped, shard } = self;
+        let has_external = has_external_cluster(&suite.cases, &spec.out)?;
+        let nights = Nights::new(spec.shard.earlier(&spec.out), &suite.name)?;
+        if shard.is_some() && !has_external {
+            needs(&suite.cases).check(&spec.out)?;
+        }
+        let home =
+            shard.as_ref().map_or_else(|| Ok(nights.clone()), |shard| shard.home(&spec.out))?;
+        let is_fresh =
+            spec.fresh || shard.as_ref().is_some_and(|shard| shard.unfinished(&home).is_none());
+        let Open { night, mut record, earlier, _lock } = open(spec, is_fresh, &suite, &home)?;
+        record.skipped = skipped;
+        let shard = shard.map(|shard| ShardRun::begin(&night.path, shard)).transpose()?;
+        // A shard learns from merged nights, and its page links to its own earlier runs.
+        let merged_nights = shard.as_ref().map(|_| records(nights.all()));
+        let history = merged_nights.as_ref().unwrap_or(&earlier);
+
+        let budget =
+            spec.budget.map(|budget| shard.as_ref().map_or(budget, |shard| shard.left_of(budget)));
+        let limits = Limits {
+            jobs: match spec.jobs {
+                // Its runs would meet in one cluster.
+                0 if has_external => 1,
+                0 => default_jobs(&suite.cases, cores()),
+                given => usize::from(given),
+            },
+            deadline: budget.map(|budget| Instant::now() + budget),
+            grace: None,
+            reruns: suite.reruns,
+        };
+        announce(&suite, &record, limits.jobs);
+        let mut due = DueJobs::new(&suite, &record, history);
+        // With a given seed, or without a budget, the runs must not depend on earlier results.
+        let retries = spec.budget.is_some() && spec.seed.is_none();
+        let first = due.first_round(if retries { history } else { &[] });
+
+        let runs = ChildRuns::prepare()?;
+        execute(
+            &runs,
+            &night.path,
+            first,
+            limits,
+            || due.next_round(),
+            |ended| {
+                ended.record.announce();
+                record.runs.push(ended.record);
+                record.save(&night)?;
+                shard.iter().try_for_each(|shard| shard.save(false))?;
+                record.write_pages(&home, &night, &earlier)
+            },
+        )?;
+        record.finished = (!runs.is_stopped()).then(now);
+        record.save(&night)?;
+        record.write_pages(&home, &night, &earlier)?;
+        summary::render(&record, history).publish(&night.path)?;
+        let mut tally = record.tally();
+        shard.iter().try_for_each(|shard| shard.end(&runs, &mut tally))?;
+        Ok(Ended { summary: terminal::last_lines(&record, &night, tally.exit()), tally })
+    }
+}
+
+/// The jobs that a night has not made. A continued suite makes no run twice, in any round: the two
+/// would share a folder.
+struct DueJobs {
+    cases: Vec<Case>,
+    rounds: Rounds,
+    done: Record,
+}
+
+impl DueJobs {
+    fn new(suite: &Suite, record: &Record, history: &[(String, Record)]) -> DueJobs {
+        let order = order::order(&record.cases, history.iter().map(|(_, record)| record));
+        let cases: Vec<Case> =
+            order.into_iter().map(|position| suite.cases[position].clone()).collect();
+        DueJobs { rounds: Rounds::new(cases.clone(), record.seed), cases, done: record.clone() }
+    }
+
+    fn is_due(&self, job: &Job) -> bool {
+        self.done.runs_of(&job.name).all(|run| run.seed != job.seed)
+    }
+
+    /// The seeds that failed in these nights, and then one round.
+    fn first_round(&mut self, nights: &[(String, Record)]) -> Vec<Job> {
+        let mut jobs = failed_seeds(&self.cases, nights);
+        jobs.extend(self.rounds.next_round());
+        jobs.retain(|job| self.is_due(job));
+        jobs
+    }
+
+    fn next_round(&mut self) -> Vec<Job> {
+        loop {
+            let round = self.rounds.next_round();
+            if round.is_empty() || round.iter().any(|job| self.is_due(job)) {
+                return round.into_iter().filter(|job| self.is_due(job)).collect();
+            }
+        }
+    }
+}
+
+fn announce(suite: &Suite, record: &Record, jobs: usize) {
+    output::note(&format!(
+        "suite {}: {}, {} done already, {jobs} at a time, about {} a round",
+        suite.name,
+        words::counted(suite.cases.len() as u64, "case"),
+        words::counted(record.runs.len() as u64, "run"),
+        words::duration(terminal::round(&suite.cases).as_nanos() as u64 / jobs as u64),
+    ));
+}
+
+/// The parts of the machine that these cases use.
+fn needs(cases: &[Case]) -> Needs {
+    let mut needs = Needs::default();
+    for Case { record, spec } in cases {
+        if spec.is_sealed() {
+            needs.add_sealed_runs();
+        } else if spec.platform != PlatformChoice::Loopback {
+            // With a scenario, the faults of a case are only its label.
+            needs.add_real_runs(parse_faults(&record.faults).unwrap_or_default());
+        }
+    }
+    needs
+}
+
+/// Continues the latest night of the suite if it was stopped and has the same cases, or begins a new
+/// one.
+fn open(spec: &SuiteSpec, is_fresh: bool, suite: &Suite, home: &Nights) -> anyhow::Result<Open> {
+    let mut earlier = records(home.all());
+    let cases: Vec<CaseRecord> = suite.cases.iter().map(|case| case.record.clone()).collect();
+    let newest = earlier.iter().position(|(name, _)| home.night(name).is_dated());
+    let continued = newest.filter(|position| {
+        let (_, newest) = &earlier[*position];
+        !is_fresh
+            && newest.finished.is_none()
+            && newest.cases == cases
+            && spec.seed.is_none_or(|seed| seed == newest.seed)
+    });
+    if let Some(position) = continued {
+        let (name, _) = earlier.remove(position);
+        let night = home.night(&name);
+        let lock = FolderLock::take(&night.path).map_err(|BadUsage(reason)| {
+            BadUsage(format!("{reason}\nhint: --fresh starts another suite beside it"))
+        })?;
+        output::note(&format!("continuing {name}; --fresh starts a new one"));
+        // It may have changed before the lock was taken.
+        return Ok(Open { record: Record::read(&night)?, night, earlier, _lock: lock });
+    }
+    let night = home.create()?;
+    let lock = FolderLock::take(&night.path)?;
+    let record = Record {
+        format: FORMAT,
+        suite: suite.name.clone(),
+        about: suite.about.clone(),
+        started: now(),
+        version: crate::host::version(),
+        seed: spec.seed.unwrap_or_else(random_seed),
+        cases,
+        ..Record::default()
+    };
+    record.save(&night)?;
+    Ok(Open { night, record, earlier, _lock: lock })
+}
+
+/// Whether a case runs on a cluster that the harness does not start. Fails for a faulty description.
+fn has_external_cluster(cases: &[Case], out: &Path) -> Result<bool, BadUsage> {
+    let files: BTreeSet<&Path> =
+        cases.iter().filter_map(|case| case.spec.adapter.as_deref()).collect();
+    let mut has_external = false;
+    for file in files {
+        has_external |= Subject::from_file(file, out)?.description.external.is_some();
+    }
+    Ok(has_external)
+}
+
+/// The default number of concurrent runs.
+fn default_jobs(cases: &[Case], cores: usize) -> usize {
+    let limit = |case: &Case| {
+        if case.spec.rate == 0.0 || case.spec.scenario.is_some() {
+            // A run at full speed keeps about four cores busy, and a scenario may ask for that.
+            cores / 4
+        } else {
+            cores.min(SMALL_MACHINE).max(cores / 4)
+        }
+    };
+    cases.iter().map(limit).min().unwrap_or(1).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    fn with_argument(argument: String) -> Case {
+        Case::new(CaseRecord::new("kv", "kill", &[], vec![argument], 1)).unwrap()
+    }
+
+    #[test]
+    fn each_core_gets_a_run_unless_runs_would_disturb_each_other() {
+        let with = |argument: &str| {
+            let cases = ["--nodes=3", argument].map(|argument| with_argument(argument.to_owned()));
+            [2, 8, 64].map(|cores| default_jobs(&cases, cores))
+        };
+        assert_eq!(with("--system=etcd"), [2, 8, 16]);
+        assert_eq!(with("--rate=0"), [1, 2, 16]);
+    }
+
+    #[test]
+    fn an_external_cluster_is_known_by_its_description() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("cluster.toml");
+        let is_external = |nodes: &str| {
+            let text = format!("workloads = ['set']\n{nodes}\n[client]\nrun = ['true']");
+            std::fs::write(&path, text).unwrap();
+            let case = with_argument(format!("--adapter={}", path.display()));
+            has_external_cluster(&[case], folder.path()).ok()
+        };
+        assert_eq!(is_external("[external]\naddresses = ['127.0.0.1:1']"), Some(true));
+        assert_eq!(is_external("[node]\nstart = ['true']"), Some(false));
+        assert_eq!(is_external("[nodes]"), None);
+    }
+
+    #[test]
+    fn the_nightly_suite_fits_into_an_hour_on_two_cores() {
+        let cases = definition::load("nightly").unwrap().cases;
+        assert!(
+            terminal::round(&cases) / default_jobs(&cases, 2) as u32 <= Duration::from_secs(3600)
+        );
+    }
+}

@@ -1,0 +1,104 @@
+//! Chooses the seeds of a suite's runs. Pure.
+
+use report::exit_code::Exit;
+use systems::seed::stream;
+
+use super::definition::Case;
+use super::record::{Record, last_results};
+use crate::campaign::jobs::Job;
+use crate::campaign::seeds::{SEEDS, conclusive_seed};
+
+fn job(case: &Case, seed: u64) -> Job {
+    let id = &case.record.id;
+    let name = id.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-', "_");
+    let mut job = Job::new(id, case.spec.clone(), seed, format!("{name}-{seed}"));
+    if case.record.has_option("seed") {
+        job.spec.seed = case.spec.seed;
+    }
+    job
+}
+
+/// For each case that showed a defect the last time, a run with the same seed.
+pub(super) fn failed_seeds(cases: &[Case], earlier: &[(String, Record)]) -> Vec<Job> {
+    let last = last_results(earlier);
+    let retry = |case: &Case| {
+        let run = last.get(case.record.id.as_str())?;
+        matches!(run.exit(), Exit::Invalid | Exit::NotRecovered).then(|| job(case, run.seed))
+    };
+    cases.iter().filter_map(retry).collect()
+}
+
+/// The seeds of each round, derived from the seed of the suite.
+pub(super) struct Rounds {
+    cases: Vec<Case>,
+    seed: u64,
+    next: u64,
+}
+
+impl Rounds {
+    pub(super) fn new(cases: Vec<Case>, seed: u64) -> Rounds {
+        Rounds { cases, seed, next: 0 }
+    }
+
+    pub(super) fn next_round(&mut self) -> Vec<Job> {
+        let round = self.next;
+        self.next += 1;
+        let mut jobs = Vec::new();
+        for case in &self.cases {
+            for number in 0..u64::from(case.record.seeds) {
+                let which = round * u64::from(case.record.seeds) + number;
+                let seed = stream(self.seed, &format!("{} {which}", case.record.id)) % SEEDS;
+                jobs.push(job(case, conclusive_seed(&case.spec, seed)));
+            }
+        }
+        jobs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::CaseRecord;
+    use super::super::record::fixtures::case;
+    use super::*;
+
+    #[cfg(feature = "store")]
+    #[test]
+    fn every_fault_of_a_built_in_suite_acts_alone_once() {
+        use crate::campaign::seeds::acts_alone;
+        use crate::run::prepare::resolved::ResolvedRun;
+
+        let is_conclusive = |job: &Job, seed| {
+            let run = ResolvedRun::resolve(job.spec.clone().seed(seed)).unwrap();
+            run.all_faults || run.faults.iter().all(|kind| acts_alone(kind.name, &run.plan))
+        };
+        for name in ["smoke", "nightly"] {
+            let mut rounds = Rounds::new(super::super::definition::load(name).unwrap().cases, 7);
+            let jobs: Vec<Job> = (0..5).flat_map(|_| rounds.next_round()).collect();
+            for job in &jobs {
+                assert!(is_conclusive(job, job.seed), "{}", job.slot);
+            }
+            assert!(
+                (0..).zip(&jobs).any(|(seed, job)| !is_conclusive(job, seed)),
+                "not every seed would do"
+            );
+        }
+    }
+
+    #[test]
+    fn rounds_have_seeds_of_their_own_and_repeat() {
+        let cases =
+            [CaseRecord { seeds: 2, ..case("register", "kill,pause") }, case("set", "kill")]
+                .map(|record| Case::new(record).unwrap())
+                .to_vec();
+        let rounds = || Rounds { cases: cases.clone(), seed: 7, next: 0 };
+        let mut first = rounds();
+        let jobs: Vec<Job> = (0..3).flat_map(|_| first.next_round()).collect();
+        let mut slots: Vec<String> = jobs.iter().map(|job| job.slot.clone()).collect();
+        assert!(slots[0].starts_with("register_kill_pause-"), "{}", slots[0]);
+        let again: Vec<String> = rounds().next_round().into_iter().map(|job| job.slot).collect();
+        assert_eq!(slots[..3], again);
+        slots.sort();
+        slots.dedup();
+        assert_eq!(slots.len(), 9);
+    }
+}

@@ -1,0 +1,105 @@
+//! Moves the cases of a suite to the system of `--adapter`.
+
+use super::definition::{Case, Suite};
+use super::record::Skipped;
+use crate::run::prepare::fit::refusal;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::prepare::subject::Subject;
+use crate::run::prepare::warnings::{options_without_effect, warning};
+use crate::usage::BadUsage;
+
+/// Gives all cases this system, and takes out those that it cannot have.
+///
+/// # Errors
+/// Fails if no case is left.
+pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Skipped>, BadUsage> {
+    // Earlier results decide the order of cases and what is new, so each system has its own.
+    suite.name = format!("{}-{}", suite.name, subject.name().replace('/', "-"));
+    suite.about = format!("On {}. {}", subject.name(), suite.about);
+    let mut skipped = Vec::new();
+    for mut case in std::mem::take(&mut suite.cases) {
+        case.spec = subject.applied_to(case.spec);
+        let stored = |name: &&str| Some(format!("--{name}={}", case.spec.text(name)?));
+        case.record.arguments.retain(|argument| !names_system(argument));
+        case.record.arguments.extend(["system", "adapter"].iter().filter_map(stored));
+        match reason_to_skip(&case)? {
+            Some(reason) => skipped.push(Skipped { case: case.record.id, reason }),
+            None => suite.cases.push(case),
+        }
+    }
+    if let Some(first) = skipped.first().filter(|_| suite.cases.is_empty()) {
+        let name = subject.name();
+        return Err(BadUsage(format!("{name} can have no case of this suite; {first}")));
+    }
+    Ok(skipped)
+}
+
+fn names_system(argument: &str) -> bool {
+    argument.starts_with("--system=") || argument.starts_with("--adapter=")
+}
+
+fn reason_to_skip(case: &Case) -> Result<Option<String>, BadUsage> {
+    if case.record.variant.split(' ').any(names_system) {
+        return Ok(Some("it names its own system".to_owned()));
+    }
+    if let Some(reason) = refusal(&case.spec) {
+        return Ok(Some(reason));
+    }
+    // The options of its variant are the purpose of a case.
+    let is_of_variant = |option: &&str| {
+        case.record.variant.split([' ', '=']).any(|word| word.strip_prefix("--") == Some(option))
+    };
+    let run = ResolvedRun::resolve(case.spec.clone())?;
+    Ok(options_without_effect(&run)
+        .into_iter()
+        .find(is_of_variant)
+        .map(|option| warning(&run, option)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::suites::definition::load;
+
+    const MINE: &str = "format = 2\nworkloads = ['register', 'set']\n\
+                        [node]\nstart = ['true']\n[client]\nrun = ['true']\n";
+
+    fn select(matrices: &str) -> Result<(Suite, Vec<String>), String> {
+        let folder = tempfile::tempdir().unwrap();
+        let adapter = folder.path().join("mine.toml");
+        let file = folder.path().join("try.toml");
+        std::fs::write(&adapter, MINE).unwrap();
+        std::fs::write(&file, format!("options = {{ system = 'etcd' }}\n{matrices}")).unwrap();
+        let mut suite = load(file.to_str().unwrap()).unwrap();
+        let subject = Subject::resolve("command", Some(&adapter), folder.path()).unwrap();
+        let skipped = for_system(&mut suite, &subject).map_err(|error| error.0)?;
+        Ok((suite, skipped.iter().map(ToString::to_string).collect()))
+    }
+
+    #[test]
+    fn cases_that_the_system_cannot_have_are_skipped_with_the_reason() {
+        let (suite, skipped) = select(
+            "[[matrix]]\nworkloads = ['set']\nfaults = ['all', 'kill,wipe']\n\
+             [[matrix]]\nworkloads = ['bank']\nfaults = ['kill']\n\
+             [[matrix]]\nworkloads = ['register']\nfaults = ['kill']\n\
+             options = [{ nodes = 3 }, { shards = 4 }, { system = 'nats' }]",
+        )
+        .unwrap();
+        let kept: Vec<&str> = suite.cases.iter().map(|case| case.record.id.as_str()).collect();
+        assert_eq!(kept, ["set all", "register kill --nodes=3"]);
+        assert_eq!(suite.name, "try-mine");
+        assert!(suite.cases.iter().all(|case| case.spec.system == "command"));
+        let reasons =
+            ["operators.members", "workload bank", "--shards has no effect", "own system"];
+        assert_eq!(skipped.len(), reasons.len());
+        for (line, reason) in skipped.iter().zip(reasons) {
+            assert!(line.contains(reason), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_suite_without_a_possible_case_is_refused() {
+        let refused = select("[[matrix]]\nworkloads = ['bank']\nfaults = ['kill']").unwrap_err();
+        assert!(refused.starts_with("mine can have no case of this suite; bank kill: "));
+    }
+}

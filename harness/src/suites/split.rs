@@ -1,0 +1,71 @@
+//! Divides the cases of a suite among shards. Pure.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use systems::seed::stream;
+
+use super::definition::Case;
+use crate::campaign::jobs::expected;
+use crate::campaign::shards::Shard;
+use crate::usage::BadUsage;
+
+pub(super) fn planned(case: &Case) -> Duration {
+    expected(&case.spec) * case.record.seeds
+}
+
+/// The cases of a shard, in the order of the suite. The longest case goes to the shard with the least
+/// work, then the next. Earlier results play no part, because machines may have different ones.
+pub(super) fn cases_of(shard: Shard, cases: &[Case]) -> Result<Vec<Case>, BadUsage> {
+    if shard.count() > cases.len() {
+        let cases = report::words::counted(cases.len() as u64, "case");
+        return Err(BadUsage(format!(
+            "--shard {shard}: the suite has only {cases}\nhint: use fewer shards"
+        )));
+    }
+    let mut longest_first = Vec::from_iter(0..cases.len());
+    longest_first.sort_by_key(|&position| Reverse(planned(&cases[position])));
+    let mut loads = vec![Duration::ZERO; shard.count()];
+    let mut own = Vec::new();
+    for position in longest_first {
+        let least = (0..loads.len()).min_by_key(|&taker| loads[taker]).unwrap_or(0);
+        loads[least] += planned(&cases[position]);
+        own.extend((least == shard.position()).then_some(position));
+    }
+    own.sort_unstable();
+    Ok(own.into_iter().map(|position| cases[position].clone()).collect())
+}
+
+/// A text that is the same for shards of the same cases, wherever their description is.
+pub(super) fn plan(cases: &[Case]) -> String {
+    let text = |Case { record: case, .. }: &Case| {
+        let arguments =
+            case.arguments.iter().filter(|argument| !argument.starts_with("--adapter="));
+        format!("{} {} {:?}", case.id, case.seeds, Vec::from_iter(arguments))
+    };
+    format!("{} cases, {:016x}", cases.len(), stream(0, &String::from_iter(cases.iter().map(text))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::suites::definition::load;
+
+    #[test]
+    fn the_shards_of_nightly_are_its_list_in_nearly_equal_parts() {
+        let all = load("nightly").unwrap().cases;
+        let shards = [1, 2, 3, 4]
+            .map(|index| cases_of(format!("{index}/4").parse().unwrap(), &all).unwrap());
+        let mut times = shards.each_ref().map(|cases| cases.iter().map(planned).sum::<Duration>());
+        times.sort();
+        assert!(times[3] < times[0].mul_f64(1.2), "{times:?}");
+        assert_ne!(plan(&all), plan(&all[1..]));
+        assert!(cases_of("1/3".parse().unwrap(), &all[..2]).is_err());
+        let ids = |cases: &[Case]| {
+            let mut ids: Vec<String> = cases.iter().map(|case| case.record.id.clone()).collect();
+            ids.sort();
+            ids
+        };
+        assert_eq!(ids(&shards.concat()), ids(&all));
+    }
+}

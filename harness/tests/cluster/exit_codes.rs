@@ -1,0 +1,173 @@
+//! Work that must not end with exit code 0: it saw a defect, was stopped, or judged too little.
+
+use std::fs;
+use std::path::PathBuf;
+
+use nix::sys::signal::{Signal, kill};
+use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Test;
+
+use crate::binary::{Ended, Running, TestFolder};
+use crate::common::witness;
+use crate::nights::{json, text};
+
+pub(crate) fn tests() -> Vec<Test> {
+    let sealed = |name: &str, test: fn()| {
+        Test::new(&format!("exit_codes::{name}"), &[Python, SealedWorld], test)
+    };
+    vec![
+        sealed("a_violation_of_the_sealed_test_run_is_a_finding", violation_of_the_test_run),
+        sealed("a_node_that_spins_is_a_finding", a_node_that_spins),
+        sealed("a_cluster_that_stays_down_did_not_recover", a_cluster_that_stays_down),
+        sealed("a_search_without_verdicts_gives_the_reasons", a_search_without_verdicts),
+        sealed("a_stopped_search_is_not_finished", a_stopped_search),
+        Test::new("exit_codes::a_stopped_suite_repeats_the_cut_run", &[Python], a_stopped_suite),
+        Test::new("exit_codes::a_hangup_heals_the_faults", &[Python], a_hangup_heals_the_faults),
+    ]
+}
+
+const RUN: &str = "--adapter=mine.toml --nodes=1 --keys=1 --rate=30";
+const HUNT: &str = "hunt --adapter=mine.toml --jobs=1 --seed=1 --explain-budget=0s";
+
+/// A folder with `mine.toml`, whose server has this defect.
+fn folder_with(switch: &str) -> TestFolder {
+    let dir = TestFolder::new();
+    let description = format!(
+        r#"
+        format = 2
+        workloads = ["register"]
+        node.start = ["python3", "-S", "{{{{ here }}}}/flawed.py", "{{{{ ip }}}}", "{{{{ port }}}}", "{{{{ data }}}}", "{switch}"]
+        node.own-ports = false
+        client.run = ["python3", "-S", "{{{{ here }}}}/flawed.py"]
+        exits.shutdown = 143
+        hunt.options = {{ nodes = [1], faults = ["kill"], rate = [30], keys = [1] }}
+        fault = [{{ name = "mark", install = ["touch", "{mark}"], heal = ["rm", "{mark}"] }}]
+        "#,
+        mark = dir.path().join("in-force").display()
+    );
+    fs::write(dir.path().join("mine.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("flawed.py"), include_str!("flawed.py")).expect("it is ours");
+    dir
+}
+
+fn start<'a>(dir: &'a TestFolder, line: &str) -> Running<'a> {
+    dir.start(&line.split(' ').collect::<Vec<_>>())
+}
+
+#[track_caller]
+fn expect(dir: &TestFolder, code: i32, line: &str, said: &str) -> Ended {
+    let ended = start(dir, line).wait();
+    ended.assert_code(code);
+    assert!(ended.stdout.contains(said) || ended.stderr.contains(said), "{said:?} in {ended:?}");
+    ended
+}
+
+/// The only night of a suite or a search, once it has this file.
+fn night(dir: &TestFolder, group: &str, file: &str) -> PathBuf {
+    let find = || {
+        let nights = fs::read_dir(dir.path().join("results").join(group)).ok()?;
+        nights.flatten().map(|night| night.path()).find(|night| night.join(file).exists())
+    };
+    witness::eventually("the night has begun", || find().is_some());
+    find().expect("it was seen")
+}
+
+/// Runs a command beside one that is running, whose output stays in the files of the folder.
+fn beside(dir: &TestFolder, line: &str) -> String {
+    let output = dir.command(&line.split(' ').collect::<Vec<_>>()).output().expect("it starts");
+    assert_eq!(output.status.code(), Some(254), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+fn violation_of_the_test_run() {
+    let dir = folder_with("forgets-if-sealed");
+    let ended = expect(&dir, 1, &format!("{HUNT} --budget=0s"), "finding 1 after");
+    assert!(ended.stdout.contains("--world=sealed"), "{}", ended.stdout);
+    assert!(!ended.stderr.contains("all runs are real"), "{}", ended.stderr);
+}
+
+fn a_node_that_spins() {
+    let dir = folder_with("spins");
+    let line = "hunt --adapter=mine.toml --jobs=1 --world=sealed --budget=4s --grace=10s";
+    expect(&dir, 1, line, "progress: n1 spins in python3");
+    assert!(text(&night(&dir, "hunt", "hunt.json").join("findings/1.md")).contains("kill"));
+    dir.assert_nothing_runs();
+}
+
+fn a_cluster_that_stays_down() {
+    let dir = folder_with("stays-down");
+    let line = format!("{RUN} --world=sealed --faults=kill --interval=2s --time-limit=7s --seed=1");
+    let ended = expect(&dir, 3, &line, "verdict     Did not recover (exit code 3)");
+    assert!(ended.stdout.contains("Unknown  exercised-under-fault"), "{}", ended.stdout);
+}
+
+fn a_search_without_verdicts() {
+    let dir = folder_with("no-cas");
+    let reason = "unknown by the check exercised";
+    expect(&dir, 2, &format!("{HUNT} --world=sealed --budget=4s"), reason);
+    let night = night(&dir, "hunt", "hunt.json");
+    for file in ["index.html", "summary.md", "junit.xml"] {
+        assert!(text(&night.join(file)).contains(reason), "{file}");
+    }
+    expect(&dir, 254, &format!("{HUNT} --time-limit=3s"), "leave no time for a fault");
+}
+
+fn a_stopped_search() {
+    let dir = folder_with("correct");
+    let running = start(&dir, &format!("{HUNT} --world=sealed --budget=1h"));
+    let night = night(&dir, "hunt", "hunt.json");
+    let again = format!("hunt --continue={} --world=sealed --jobs=1", night.display());
+    assert!(beside(&dir, &again).contains("another process is running in"));
+    kill(running.pid(), Signal::SIGTERM).expect("it runs");
+    let stopped = running.wait();
+    stopped.assert_code(2);
+    assert!(stopped.stdout.contains("hunt --world sealed --jobs 1 --continue"), "{stopped:?}");
+    assert!(text(&night.join("summary.md")).contains("not finished"));
+
+    expect(&dir, 2, &format!("{again} --budget=0s"), "unfinished");
+    expect(&dir, 0, &format!("{again} --budget=4s"), "findings    0");
+    expect(&dir, 0, &format!("{again} --budget=0s"), "findings    0");
+    expect(&dir, 2, &format!("{again} --budget=1s"), "no run fits into the budget");
+}
+
+fn a_stopped_suite() {
+    let dir = folder_with("correct");
+    let suite = "options = { adapter = 'mine.toml', nodes = 1, keys = 1, rate = 30 }\n\
+                 [[matrix]]\nworkloads = ['register']\nfaults = ['none']\n\
+                 options = [{ time-limit = '3s' }, { time-limit = '10s' }]";
+    fs::write(dir.path().join("two.toml"), suite).expect("the folder is ours");
+    let line = "suite two.toml --jobs=1";
+    let mut running = start(&dir, line);
+    running.await_stderr("valid  ");
+    assert!(beside(&dir, line).contains("another process is running in"));
+    kill(running.pid(), Signal::SIGTERM).expect("it runs");
+    let stopped = running.wait();
+    stopped.assert_code(2);
+    assert!(stopped.stdout.starts_with("suite two: 1 of 2 cases ran\n"), "{}", stopped.stdout);
+    let night = night(&dir, "two", "record.json");
+    assert!(text(&night.join("junit.xml")).contains("<error"));
+
+    expect(&dir, 0, line, "suite two: 2 of 2 cases ran");
+    let seconds = json(&night.join("record.json"))["runs"][1]["seconds"].as_f64();
+    assert!(seconds > Some(10.0), "the second case ran to its end: {seconds:?}");
+    // A run is started only if 12 s are left behind its time limit.
+    let short = expect(&dir, 0, &format!("{line} --budget=17s"), "not run, out of time: 1 case");
+    assert!(short.stdout.starts_with("suite two: 1 of 2 cases ran\n"), "{}", short.stdout);
+}
+
+fn a_hangup_heals_the_faults() {
+    let dir = folder_with("correct");
+    let line = format!("{RUN} --faults=none --time-limit=10m");
+    let arguments: Vec<&str> = line.split(' ').chain(["--step=500ms for 9m: command"]).collect();
+    let mut running = dir.start(&arguments);
+    let mark = dir.path().join("in-force");
+    witness::eventually("the fault is in force", || mark.exists());
+    kill(running.pid(), Signal::SIGHUP).expect("it runs");
+    running.await_stderr("stopping: healing faults");
+    // The shell of a closed terminal sends it again. The run may have ended meanwhile.
+    let _ = kill(running.pid(), Signal::SIGHUP);
+    let ended = running.wait();
+    ended.assert_code(2);
+    assert!(!mark.exists() && ended.stdout.contains("the run was stopped early"), "{ended:?}");
+    assert_eq!(dir.only_run().json("run.json")["options"]["step"][0], "500ms for 9m: command");
+}

@@ -1,0 +1,66 @@
+"""A register on one node, with a defect that a switch chooses. Without arguments it is the client."""
+
+import json
+import os
+import socket
+import sys
+
+
+def serve(ip, port, data, switch):
+    path = os.path.join(data, "registers")
+    is_restarted = os.path.exists(path)
+    with open(path, "a+") as log:
+        log.seek(0)
+        registers = dict(json.loads(line) for line in log)
+        server = socket.create_server((ip, int(port)))
+        while True:
+            with server.accept()[0] as client:
+                try:
+                    request = json.loads(client.makefile().readline())
+                    reply = answer(request, registers, log, switch, is_restarted)
+                    client.sendall(json.dumps(reply).encode() + b"\n")
+                except (OSError, ValueError):
+                    pass
+
+
+def answer(request, registers, log, switch, is_restarted):
+    function, key, value = (request.get(name) for name in ("f", "key", "value"))
+    count = 0
+    while is_restarted and switch == "spins":
+        count += 1
+    if is_restarted and switch == "stays-down":
+        return {"type": "fail", "error": "still starting"}
+    if function is None:
+        return {"type": "ok", "leads": True}
+    if function == "read":
+        # The programs of a sealed world lack the variables of the test.
+        forgets = switch == "forgets-if-sealed" and "BREAKWATER_TEST" not in os.environ
+        return {"type": "ok", "value": None if forgets else registers.get(key)}
+    if function == "cas" and (switch == "no-cas" or registers.get(key) != value[0]):
+        return {"type": "fail", "error": "another value"}
+    registers[key] = value[1] if function == "cas" else value
+    print(json.dumps([key, registers[key]]), file=log, flush=True)
+    return {"type": "ok", "value": value}
+
+
+def relay():
+    for line in sys.stdin:
+        request = json.loads(line)
+        if request["op"] == "open":
+            ip, port = request["address"].rsplit(":", 1)
+            reply = {"type": "ok"}
+        else:
+            try:
+                with socket.create_connection((ip, int(port))) as server:
+                    server.sendall(line.encode())
+                    reply = json.loads(server.makefile().readline())
+            except (OSError, ValueError):
+                changes = request.get("f") in ("write", "cas")
+                reply = {"type": "info" if changes else "fail", "error": "no answer"}
+        print(json.dumps(reply), flush=True)
+
+
+if len(sys.argv) > 1:
+    serve(*sys.argv[1:])
+else:
+    relay()
