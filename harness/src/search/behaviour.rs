@@ -27,7 +27,7 @@ pub(super) fn behaviour(folder: &Path, run: &RecordedRun) -> BTreeSet<String> {
         });
         let fault = active.map_or("no fault", |fault| fault.kind.as_str());
         for (node, now) in &pair[1].nodes {
-            if let Some(before) = pair[0].nodes.get(node).filter(|it| it.role != now.role) {
+            if let Some(before) = pair[0].nodes.get(node).filter(|before| before.role != now.role) {
                 seen.insert(format!("role {} to {} under {fault}", before.role, now.role));
             }
         }

@@ -19,8 +19,10 @@ use crate::scenario::{self, Scenario};
 
 /// The folder with the files, in that of the search.
 pub(super) const FOLDER: &str = "findings";
-/// Most rare functions that are named, and the greatest share of the runs that has called one.
-const RARE: (usize, f64) = (12, 0.1);
+/// Most rare functions that are named.
+const RARE_MAX: usize = 12;
+/// The greatest share of the runs that has called a rare function.
+const RARE_SHARE: f64 = 0.1;
 /// Number of callers in a line of the text.
 const CALLERS: usize = 3;
 /// The options of a run that concern the system.
@@ -35,8 +37,7 @@ pub(super) struct BugReport<'a> {
     system: String,
     facts: Vec<(&'static str, String)>,
     faults: Vec<String>,
-    /// A heading, and the lines of a node's log around its failure.
-    log: Option<(String, Vec<String>)>,
+    log: Option<LogExcerpt>,
     scenario: Option<Scenario>,
     /// Whether its run was made in a container, in whose image `replay` repeats it.
     has_harness_image: bool,
@@ -45,31 +46,37 @@ pub(super) struct BugReport<'a> {
     rare: Vec<Row>,
 }
 
+/// The lines of a node's log around its failure.
+struct LogExcerpt {
+    heading: String,
+    lines: Vec<String>,
+}
+
 /// The name of a finding's file, below the folder of the search.
 pub(super) fn file(number: usize, extension: &str) -> String {
     format!("{FOLDER}/{number}.{extension}")
 }
 
 fn rare_calls(trace: &Trace, state: &State) -> Vec<Row> {
-    let reach = &state.corpus.reach;
-    let counted = trace.calls.iter().map(|call| (reach.count(functions::id(&call.text)), call));
-    let mut rare = Vec::from_iter(
-        counted.filter(|(count, _)| f64::from(*count) <= RARE.1 * f64::from(reach.runs)),
-    );
+    let coverage = &state.corpus.function_coverage;
+    let counted = trace.calls.iter().map(|call| (coverage.count(functions::id(&call.text)), call));
+    let mut rare: Vec<_> = counted
+        .filter(|(count, _)| f64::from(*count) <= RARE_SHARE * f64::from(coverage.runs))
+        .collect();
     rare.sort_by_key(|(count, call)| (call.text.contains(['{', '<']), *count));
-    rare.truncate(if reach.runs == 0 { 0 } else { RARE.0 });
+    rare.truncate(if coverage.runs == 0 { 0 } else { RARE_MAX });
     rare.sort_by_key(|(_, call)| call.time);
     let row = |(count, call): (u32, &Row)| Row {
-        text: format!("{} ({count} of {} runs)", call.text, reach.runs),
+        text: format!("{} ({count} of {} runs)", call.text, coverage.runs),
         ..call.clone()
     };
     rare.into_iter().map(row).collect()
 }
 
-fn failure_in_log(run: &Path) -> Option<(String, Vec<String>)> {
+fn failure_in_log(run: &Path) -> Option<LogExcerpt> {
     let facts = RecordedRun::read(run).ok()?.facts;
     let (node, lines) = node_logs::excerpt(run, facts.node_findings.first()?)?;
-    Some((format!("The log of {node} at its failure"), lines))
+    Some(LogExcerpt { heading: format!("The log of {node} at its failure"), lines })
 }
 
 impl BugReport<'_> {
@@ -95,18 +102,14 @@ impl BugReport<'_> {
             let is_used = |name: &&&str| !info.ignores(&str::replace(name, '-', "_"));
             let settings =
                 SETTINGS.iter().filter(is_used).filter_map(option).chain(info.setup.clone());
+            let nodes = words::counted(u64::from(info.nodes), "node");
+            let settings: Vec<String> = [nodes].into_iter().chain(settings).collect();
             facts.push(("Version", info.system_with_version()));
             facts.extend(
                 recorded_images::of_run(info)
                     .map(|(source, digest)| ("Image", format!("{source}, {digest}"))),
             );
-            facts.push((
-                "Settings",
-                Vec::from_iter(
-                    [words::counted(u64::from(info.nodes), "node")].into_iter().chain(settings),
-                )
-                .join("; "),
-            ));
+            facts.push(("Settings", settings.join("; ")));
             facts.push((
                 "Workload",
                 format!(
@@ -129,8 +132,8 @@ impl BugReport<'_> {
             ),
         ));
 
-        let mut began =
-            Vec::from_iter(records.iter().filter_map(|fault| Some((fault.installed_time?, fault))));
+        let mut began: Vec<_> =
+            records.iter().filter_map(|fault| Some((fault.installed_time?, fault))).collect();
         began.sort_by_key(|(time, _)| *time);
         let faults = began.into_iter().map(|(time, fault)| {
             let end = fault.healed_time.map_or("the end".to_owned(), words::moment);
@@ -228,8 +231,8 @@ impl BugReport<'_> {
                 }
                 dl.values { @for (name, value) in &self.facts { div { dt { (name) } dd { (value) } } } }
             }
-            @if let Some((heading, lines)) = &self.log {
-                section { h2 { (heading) } div.scroll { pre { (lines.join("\n")) } } }
+            @if let Some(log) = &self.log {
+                section { h2 { (log.heading) } div.scroll { pre { (log.lines.join("\n")) } } }
             }
             (report_html::cause(&self.trace))
             @if !self.rare.is_empty() {
@@ -255,7 +258,7 @@ impl BugReport<'_> {
                 text.code(&lines.join("\n"));
             }
         };
-        let lines = |rows: &[Row]| Vec::from_iter(rows.iter().map(|row| row.line(CALLERS)));
+        let lines = |rows: &[Row]| rows.iter().map(|row| row.line(CALLERS)).collect::<Vec<_>>();
         block("Promise", vec![self.finding.promise.clone()]);
         block("Observation", [vec![self.shown.summary.clone()], self.observation()].concat());
         block(
@@ -263,15 +266,15 @@ impl BugReport<'_> {
             self.facts.iter().map(|(name, value)| format!("{name:<9} {value}")).collect(),
         );
         block("Faults", self.faults.clone());
-        if let Some((heading, lines)) = &self.log {
+        if let Some(LogExcerpt { heading, lines }) = &self.log {
             block(heading, lines.clone());
         }
-        for strike in &self.trace.strikes {
+        for triggered in &self.trace.strikes {
             block(
-                &format!("The stack at the fault of {}", words::moment(strike.fault.time)),
-                strike.fault.stack.clone(),
+                &format!("The stack at the fault of {}", words::moment(triggered.fault.time)),
+                triggered.fault.stack.clone(),
             );
-            if let Some((outcome, next)) = &strike.without {
+            if let Some((outcome, next)) = &triggered.without {
                 block(
                     &format!("Without that fault the run is {outcome}, and the node goes on"),
                     lines(next),

@@ -16,7 +16,7 @@ const PRIOR_RUNS: f64 = 3.0;
 pub(super) struct Costs(BTreeMap<String, (f64, f64)>);
 
 impl Costs {
-    /// Counts a run, unless it is real or has strikes.
+    /// Counts a run, unless it is real or has triggered faults.
     pub(super) fn add(&mut self, trial: &Trial, seconds: f64) {
         if trial.is_in(World::Sealed) && trial.spec.steps.is_empty() {
             for choice in trial.choices() {
@@ -29,8 +29,11 @@ impl Costs {
 
     /// Keeps the measurement with more runs for each choice.
     pub(super) fn join(&mut self, other: Costs) {
-        join_maps(&mut self.0, other.0, |own, other| {
-            *own = if other.0 > own.0 { other } else { *own }
+        join_maps(&mut self.0, other.0, |(runs, sum), (other_runs, other_sum)| {
+            if other_runs > *runs {
+                *runs = other_runs;
+                *sum = other_sum;
+            }
         });
     }
 

@@ -47,25 +47,34 @@ impl Coverage {
         let skipped: BTreeMap<_, _> = unconfirmed.map(|fault| (&fault.kind, fault)).collect();
         for (kind, fault) in skipped {
             let (runs, reason) = self.skipped.entry(kind.clone()).or_default();
-            (*runs, *reason) = (*runs + 1, fault.reason.clone().unwrap_or_default());
+            *runs += 1;
+            *reason = fault.reason.clone().unwrap_or_default();
         }
-        let span =
-            |it: &FaultRecord| it.installed_time.unwrap_or(0)..it.healed_time.unwrap_or(u64::MAX);
+        let span = |fault: &FaultRecord| {
+            fault.installed_time.unwrap_or(0)..fault.healed_time.unwrap_or(u64::MAX)
+        };
         let elections = elections(roles).into_iter().map(|time| (time, ELECTION));
         let installations = installed.iter().map(|&(time, _)| (time, INSTALLATION));
         let events: Vec<(u64, &str)> = elections.chain(installations).collect();
         for fault in with(FaultOutcome::Installed) {
-            let (met, own) = (self.met.entry(fault.kind.clone()).or_default(), span(fault));
+            let met = self.met.entry(fault.kind.clone()).or_default();
+            let own = span(fault);
             met.insert(workload.to_owned());
-            let overlaps = |it: &&FaultRecord| span(it).start < own.end && own.start < span(it).end;
-            met.extend(with(FaultOutcome::Installed).filter(overlaps).map(|it| it.kind.clone()));
-            met.extend(events.iter().filter(|it| own.contains(&it.0)).map(|it| it.1.to_owned()));
+            let overlaps =
+                |other: &&FaultRecord| span(other).start < own.end && own.start < span(other).end;
+            met.extend(
+                with(FaultOutcome::Installed).filter(overlaps).map(|other| other.kind.clone()),
+            );
+            let during = events.iter().filter(|(time, _)| own.contains(time));
+            met.extend(during.map(|&(_, event)| event.to_owned()));
         }
     }
 
     pub(super) fn join(&mut self, other: Coverage) {
         join_maps(&mut self.met, other.met, Extend::extend);
-        join_maps(&mut self.skipped, other.skipped, |own, other| own.0 = own.0.max(other.0));
+        join_maps(&mut self.skipped, other.skipped, |(runs, _), (other_runs, _)| {
+            *runs = other_runs.max(*runs);
+        });
     }
 
     pub(super) fn forget_skips(&mut self) {
@@ -95,7 +104,7 @@ impl Coverage {
     pub(super) fn gaps<'a>(&self, kinds: &[&'static str], workloads: &[&'a str]) -> Vec<Gap<'a>> {
         let gap = |&kind: &&'static str| {
             let is_missing = |other: &&str| !self.has_met(kind, other);
-            let others = kinds.iter().filter(|&&it| it != kind && self.is_usable(it));
+            let others = kinds.iter().filter(|&&other| other != kind && self.is_usable(other));
             let reason = self.skipped.get(kind).map_or("", |(_, reason)| reason);
             Gap {
                 fault: kind,

@@ -84,7 +84,7 @@ impl Hunt {
         shard: Option<ShardRun>,
         origin: Option<PathBuf>,
     ) -> Hunt {
-        state.corpus.reach.read_names();
+        state.corpus.function_coverage.read_names();
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
         Hunt {
@@ -143,7 +143,7 @@ impl Hunt {
         match &self.shard {
             // It stays unfinished, and a scheduler may try another machine.
             Some(_) if self.has_given_up() => {
-                tally = Tally::from_iter([tally.exit(), Exit::HarnessFailure])
+                tally = [tally.exit(), Exit::HarnessFailure].into_iter().collect::<Tally>()
             }
             Some(shard) => shard.end(runs, &mut tally)?,
             None => {}
@@ -244,7 +244,7 @@ impl Hunt {
     fn learn(&self, EndedJob { run: child, record: run }: &EndedJob) {
         let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
         let started = self.lock().search.ended(&run.case).unwrap_or_default();
-        // A strike may prevent other faults, and the events of further strikes.
+        // A triggered fault may prevent timed faults, and the events of further triggered ones.
         let faults =
             if started.trial.spec.steps.is_empty() { Faults::Required } else { Faults::Optional };
         let outcome = child.outcome(faults);
@@ -285,8 +285,8 @@ impl Hunt {
         }
         if outcome.is_not_made() {
             state.failed += 1;
-            // Strikes at other sites of the same run would most likely fail too.
-            state.corpus.sites.forget(run.seed);
+            // Faults at other injection points of the same run would most likely fail too.
+            state.corpus.injection_points.forget(run.seed);
             status::clear();
             output::note(&format!("the run {} could not be made: {}", run.case, run.summary));
             if self.failures.fetch_add(1, Ordering::Relaxed) + 1 == FAILURES_MAX {
@@ -315,7 +315,9 @@ impl Hunt {
     ) -> bool {
         let Ok(read) = RecordedRun::read(folder) else { return true };
         let mut seen = behaviour(folder, &read);
-        seen.extend(found.iter().flat_map(Finding::symptoms).map(|it| format!("violation {it}")));
+        seen.extend(
+            found.iter().flat_map(Finding::symptoms).map(|symptom| format!("violation {symptom}")),
+        );
         let assertions = Assertions::read(folder);
         let installed = node_log::snapshots_installed(folder, &read.facts);
         // Variations have other seeds, and keep the setup that this one drew.
@@ -329,15 +331,15 @@ impl Hunt {
         let state = &mut self.lock().state;
         state.corpus.note_misses(started, &read.faults);
         let further = observed.map_or(0, |observed| {
-            state.corpus.observe(started, (run.seed, run.seconds), &observed, !found.is_empty())
+            state.corpus.observe(started, run.seed, run.seconds, &observed, !found.is_empty())
         });
         seen.extend(state.goals.add(&assertions).iter().map(|name| format!("{REACHED}{name}")));
         state.corpus.coverage.add(&read.info.workload, &read.faults, &read.facts.roles, &installed);
         let new = state.corpus.learn(parent, seen, further, run.seconds);
         state.novelties.extend((new > 0).then_some((state.seconds, new)));
-        let of_trial =
-            |found: Finding| found.of_trial(started.trial.clone(), !installed.is_empty());
-        add_findings(state, &self.folder, found.into_iter().map(of_trial).collect())
+        let with_trial =
+            |found: Finding| found.with_trial(started.trial.clone(), !installed.is_empty());
+        add_findings(state, &self.folder, found.into_iter().map(with_trial).collect())
     }
 
     /// Writes the files of the search, so that an interrupted one loses only its last runs.
@@ -348,14 +350,17 @@ impl Hunt {
     ) -> Result<(), files::WriteError> {
         state.write(&self.folder)?;
         self.shard.iter().try_for_each(|shard| shard.save(false))?;
-        let reach = &state.corpus.reach;
-        if !reach.ordinary.is_empty() {
-            files::write_json(search.skipped.insert(self.folder.join(SKIPPED)), &reach.ordinary)?;
+        let coverage = &state.corpus.function_coverage;
+        if !coverage.ordinary.is_empty() {
+            files::write_json(
+                search.skipped.insert(self.folder.join(SKIPPED)),
+                &coverage.ordinary,
+            )?;
         }
-        if has_ended && reach.totals().is_some() {
+        if has_ended && coverage.totals().is_some() {
             files::write_atomically(
                 &self.folder.join(page::FUNCTIONS),
-                reach.listing().as_bytes(),
+                coverage.listing().as_bytes(),
             )?;
         }
         let page = page::render(state, &search.gaps(&state.corpus), has_ended);

@@ -116,7 +116,7 @@ impl Finding {
             command: run.command.to_owned(),
             folder: Some(run.folder.to_owned()),
             seed: run.seed,
-            severity: Severity::of(&faults),
+            severity: Severity::from_faults(&faults),
             ..Finding::default()
         };
         let asserted = run.results.checks.iter().filter(|check| check.name == assertions::NAME);
@@ -154,25 +154,29 @@ impl Finding {
                 .filter(|check| check.verdict == Verdict::Invalid && check.name != assertions::NAME)
         };
         let check = invalid().next()?;
-        let rank = |kind: &str| CAUSES.iter().position(|it| *it == kind).unwrap_or(CAUSES.len());
-        let cause = check.anomalies.iter().min_by_key(|it| rank(&it.kind));
-        let anomaly = cause.map(|it| (&it.operations[..], &it.explanation[..]));
-        let other =
-            check.counterexamples.first().map(|it| (&it.operations[..], &it.explanation[..]));
+        let rank =
+            |kind: &str| CAUSES.iter().position(|cause| *cause == kind).unwrap_or(CAUSES.len());
+        let cause = check.anomalies.iter().min_by_key(|anomaly| rank(&anomaly.kind));
+        let anomaly = cause.map(|anomaly| (&anomaly.operations[..], &anomaly.explanation[..]));
+        let other = check
+            .counterexamples
+            .first()
+            .map(|example| (&example.operations[..], &example.explanation[..]));
         let (operations, explanation) = anomaly.or(other).unwrap_or_default();
         let expected = ::check::promise::expectations_of_run(folder).unwrap_or_default();
-        let expected = expected.iter().find(|it| it.property == check.name);
-        let cause = cause.filter(|_| expected.is_some_and(|it| it.model == "watch"));
-        let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
+        let expected = expected.iter().find(|expected| expected.property == check.name);
+        let cause = cause.filter(|_| expected.is_some_and(|expected| expected.model == "watch"));
+        let checker =
+            expected.and_then(|expected| checker(expected.model, Some(expected.property)));
         let unnamed = if expected.is_some() { OWN_MODEL } else { HEALTHY_NODES };
         let mut finding = Finding {
             kind: Violation::new(check, results).kind(),
             is_spin: check.name == spin::CHECK,
             anomalies: match cause {
                 Some(cause) => BTreeSet::from([cause.kind.clone()]),
-                None => check.anomalies.iter().map(|it| it.kind.clone()).collect(),
+                None => check.anomalies.iter().map(|anomaly| anomaly.kind.clone()).collect(),
             },
-            promise: checker.map_or(unnamed, |it| it.about).to_owned(),
+            promise: checker.map_or(unnamed, |checker| checker.about).to_owned(),
             summary: format!(
                 "{}: {}",
                 check.name,
@@ -205,7 +209,7 @@ impl Finding {
     }
 
     /// Adds the choices for its run, and whether a node installed a snapshot in it.
-    pub(super) fn of_trial(self, trial: Trial, had_installation: bool) -> Finding {
+    pub(super) fn with_trial(self, trial: Trial, had_installation: bool) -> Finding {
         let mut common = trial.choices();
         common.extend(had_installation.then(|| INSTALLATION.to_owned()));
         Finding { trial: Some(trial), common, ..self }
@@ -271,7 +275,7 @@ impl Finding {
         self.also.append(&mut other.also);
         self.also_in_words.append(&mut other.also_in_words);
         self.further_plans.append(&mut other.further_plans);
-        self.common.retain(|it| other.common.contains(it));
+        self.common.retain(|choice| other.common.contains(choice));
         let is_better = other.is_better_than(self);
         if is_better {
             self.name_run_if_more_severe(other.severity);
@@ -294,8 +298,8 @@ impl Finding {
         self.common.retain(|choice| other.common.contains(choice));
         join_maps(&mut self.also, other.also, |_, _| {});
         self.also_in_words.append(&mut other.also_in_words);
-        let room = (FEW_RUNS as usize).saturating_sub(self.further_plans.len());
-        self.further_plans.extend(other.further_plans.into_iter().take(room));
+        let free = (FEW_RUNS as usize).saturating_sub(self.further_plans.len());
+        self.further_plans.extend(other.further_plans.into_iter().take(free));
     }
 
     /// The folders of all runs that it names.
@@ -326,9 +330,12 @@ impl Finding {
 
     /// Whether this trial has all choices that its runs had in common.
     pub(super) fn is_expected_in(&self, trial: &Trial) -> bool {
-        let (conditions, choices) = (self.conditions(), trial.choices());
+        let conditions = self.conditions();
+        let choices = trial.choices();
         !conditions.is_empty()
-            && conditions.iter().all(|&it| it == INSTALLATION || choices.contains(it))
+            && conditions
+                .iter()
+                .all(|&condition| condition == INSTALLATION || choices.contains(condition))
     }
 
     /// The number of its next repetition, if one is due.
@@ -471,14 +478,14 @@ mod tests {
     #[cfg(feature = "simulation")]
     #[test]
     fn an_outage_does_not_hide_a_task_that_does_not_end() {
-        let of = |text: &str| {
+        let kind = |text: &str| {
             simulated_kind(&simulation::Violation::Liveness {
                 summary: format!("5 ms after the heal {text}"),
             })
         };
-        let outage = of("these processes were not served: p0 p1");
-        assert_eq!(of("these processes were not served: p4"), outage);
-        assert_ne!(of("this is not over: node 3 is not replaced"), outage);
+        let outage = kind("these processes were not served: p0 p1");
+        assert_eq!(kind("these processes were not served: p4"), outage);
+        assert_ne!(kind("this is not over: node 3 is not replaced"), outage);
     }
 
     #[cfg(feature = "simulation")]
@@ -488,7 +495,8 @@ mod tests {
         let mut findings = crate::search::findings::Findings::default();
         for run in 1..=5 {
             let found = Found::example(run);
-            let finding = Finding::simulated(found, folder.path(), |it| findings.runs_like(it));
+            let finding =
+                Finding::simulated(found, folder.path(), |finding| findings.runs_like(finding));
             findings.add(finding.unwrap(), 1.0);
         }
         let [finding] = &findings.0[..] else { panic!("they are of one kind") };

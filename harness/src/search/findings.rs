@@ -24,6 +24,14 @@ pub(super) enum Novelty {
     None,
 }
 
+/// A run that is made again, to confirm a finding.
+pub(super) struct Repetition<'a> {
+    pub(super) trial: &'a Trial,
+    pub(super) seed: u64,
+    /// A name that no other repetition has.
+    pub(super) name: String,
+}
+
 /// All findings.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Findings(pub(super) Vec<Finding>);
@@ -34,8 +42,10 @@ impl Findings {
         let took = words::duration((after * 1e9) as u64);
         let seen: BTreeSet<String> = self.0.iter().flat_map(Finding::symptoms).collect();
         finding.also.retain(|symptom, _| !seen.contains(symptom));
-        let also = Vec::from_iter(finding.others().map(|(text, _)| text)).join("; ");
-        if let Some((number, known)) = (1..).zip(&mut self.0).find(|(_, it)| it.is_like(&finding)) {
+        let also = finding.others().map(|(text, _)| text).collect::<Vec<_>>().join("; ");
+        if let Some((number, known)) =
+            (1..).zip(&mut self.0).find(|(_, known)| known.is_like(&finding))
+        {
             let is_milder = finding.is_better_than(known) && finding.severity < known.severity;
             let milder = is_milder.then(|| {
                 let faults = finding.severity.words();
@@ -61,7 +71,8 @@ impl Findings {
         for known in &mut self.0 {
             known.also.retain(|symptom, _| !own.contains(symptom));
         }
-        (finding.after, finding.times) = (after, 1);
+        finding.after = after;
+        finding.times = 1;
         self.0.push(finding);
         Novelty::Finding(text)
     }
@@ -77,7 +88,7 @@ impl Findings {
                 None => self.0.push(finding),
             }
         }
-        let own = BTreeSet::from_iter(self.0.iter().flat_map(Finding::own_symptoms));
+        let own: BTreeSet<_> = self.0.iter().flat_map(Finding::own_symptoms).collect();
         self.0
             .iter_mut()
             .for_each(|finding| finding.also.retain(|symptom, _| !own.contains(symptom)));
@@ -91,11 +102,11 @@ impl Findings {
 
     /// Number of runs with the findings whose choices this trial has too.
     pub(super) fn expected_in(&self, trial: &Trial) -> u64 {
-        self.0.iter().filter(|it| it.is_expected_in(trial)).map(|it| it.times).sum()
+        self.0.iter().filter(|known| known.is_expected_in(trial)).map(|known| known.times).sum()
     }
 
-    /// The trial and the seed of a repetition that is due, with a name that no other one has.
-    pub(super) fn start_repetition(&mut self) -> Option<(&Trial, u64, String)> {
+    /// A repetition that is due.
+    pub(super) fn start_repetition(&mut self) -> Option<Repetition<'_>> {
         let (position, number) = (0..)
             .zip(&mut self.0)
             .find_map(|(position, known)| Some((position, known.start_repetition()?)))?;
@@ -104,7 +115,8 @@ impl Findings {
         for known in self.0.iter_mut().filter(|known| known.has_run(&trial, seed)) {
             known.start_repetition();
         }
-        Some((self.0[position].trial()?, seed, format!("{}-{number}", position + 1)))
+        let name = format!("{}-{number}", position + 1);
+        Some(Repetition { trial: self.0[position].trial()?, seed, name })
     }
 
     /// Counts a repetition of a run, with the violations that it had.
@@ -150,11 +162,13 @@ mod tests {
 
     fn finding(kind: &str, anomalies: &[&str], also: &[&str]) -> Finding {
         let mut finding = Finding::default();
-        (finding.kind, finding.summary) = (kind.to_owned(), kind.to_owned());
-        finding.anomalies = anomalies.iter().map(|&it| it.to_owned()).collect();
-        finding.also = also.iter().map(|&it| (it.to_owned(), "runs/1".to_owned())).collect();
+        finding.kind = kind.to_owned();
+        finding.summary = kind.to_owned();
+        finding.anomalies = anomalies.iter().map(|&anomaly| anomaly.to_owned()).collect();
+        finding.also =
+            also.iter().map(|&symptom| (symptom.to_owned(), "runs/1".to_owned())).collect();
         finding.explanation = vec!["A was lost.".to_owned()];
-        finding.of_trial(Trial::default(), false)
+        finding.with_trial(Trial::default(), false)
     }
 
     #[test]
@@ -172,9 +186,9 @@ mod tests {
         };
         assert!(told.contains("finding 1 also occurs with restarts"), "{told}");
         findings.add(under(Severity::Disks, "powerless"), 3.0);
-        assert_eq!(Vec::from_iter(findings.0[0].runs()), ["killed", "damaged"]);
+        assert_eq!(findings.0[0].runs().collect::<Vec<_>>(), ["killed", "damaged"]);
         findings.join(Findings(vec![under(Severity::NoFaults, "quiet")]));
-        assert_eq!(Vec::from_iter(findings.0[0].runs()), ["quiet", "damaged", "killed"]);
+        assert_eq!(findings.0[0].runs().collect::<Vec<_>>(), ["quiet", "damaged", "killed"]);
     }
 
     #[test]
@@ -204,7 +218,7 @@ mod tests {
     /// A violation in a run with this seed in this world.
     fn in_world(world: World, seed: u64) -> Finding {
         let trial = Trial::new(RunSpec::default().workload("set").world(world));
-        let mut found = finding("set", &[], &[]).of_trial(trial, false);
+        let mut found = finding("set", &[], &[]).with_trial(trial, false);
         found.seed = seed;
         found
     }
@@ -216,7 +230,7 @@ mod tests {
         assert!(findings.start_repetition().is_some() && findings.start_repetition().is_none());
         findings = serde_json::from_str(&serde_json::to_string(&findings).unwrap()).unwrap();
         let repeat = |findings: &mut Findings, found: Option<Finding>| {
-            while let Some((trial, seed, _)) = findings.start_repetition() {
+            while let Some(Repetition { trial, seed, .. }) = findings.start_repetition() {
                 let trial = trial.clone();
                 findings.add_repetition(&trial, seed, found.as_slice());
             }
@@ -248,7 +262,7 @@ mod tests {
             .iter()
             .map(|found| (found.kind.as_str(), found.seed, found.times, found.also.len()));
         assert_eq!(
-            Vec::from_iter(shown),
+            shown.collect::<Vec<_>>(),
             [("set", 2, 3, 0), ("watch", 0, 1, 0), ("crash", 0, 1, 0)]
         );
     }

@@ -25,8 +25,10 @@ impl Goals {
     pub(super) fn add<'a>(&mut self, assertions: &'a Assertions) -> Vec<&'a str> {
         let mut reached = Vec::new();
         for assertion in assertions.iter() {
-            let has_room = self.0.len() < GOALS_MAX || self.0.contains_key(assertion.name());
-            let Some(is_reached) = assertion.is_reached().filter(|_| has_room) else { continue };
+            let has_capacity = self.0.len() < GOALS_MAX || self.0.contains_key(assertion.name());
+            let Some(is_reached) = assertion.is_reached().filter(|_| has_capacity) else {
+                continue;
+            };
             let goal = self.0.entry(assertion.name().to_owned()).or_default();
             assertion.location().clone_into(&mut goal.location);
             goal.is_reached |= is_reached;

@@ -79,7 +79,7 @@ pub(crate) fn merge(
         .iter()
         .find_map(|part| std::fs::read_to_string(part.folder.join(page::FUNCTIONS)).ok())
     {
-        whole.corpus.reach.learn_names(&listing);
+        whole.corpus.function_coverage.learn_names(&listing);
     }
 
     let known = searches(folder.dated())
@@ -121,16 +121,16 @@ fn write(whole: &State, night: &Path) -> anyhow::Result<()> {
     for (number, finding) in (1..).zip(&whole.findings.0) {
         BugReport::new(night, number, finding, whole).write(night)?;
     }
-    let faults =
-        Vec::from_iter(whole.faults.iter().filter_map(|name| Some(fault_kind(name).ok()?.name)));
-    let workloads = Vec::from_iter(whole.workloads.iter().map(String::as_str));
+    let faults: Vec<_> =
+        whole.faults.iter().filter_map(|name| Some(fault_kind(name).ok()?.name)).collect();
+    let workloads: Vec<_> = whole.workloads.iter().map(String::as_str).collect();
     let page = page::render(whole, &whole.corpus.coverage.gaps(&faults, &workloads), true);
     files::write_atomically(&night.join(INDEX), page.as_bytes())?;
     files::write_atomically(&night.join(JUNIT), junit::render(whole)?.as_bytes())?;
-    if whole.corpus.reach.totals().is_some() {
+    if whole.corpus.function_coverage.totals().is_some() {
         files::write_atomically(
             &night.join(page::FUNCTIONS),
-            whole.corpus.reach.listing().as_bytes(),
+            whole.corpus.function_coverage.listing().as_bytes(),
         )?;
     }
     Ok(whole.write(night)?)

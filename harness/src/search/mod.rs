@@ -1,10 +1,10 @@
 //! The search of `hunt`: looks for violations until the time is up.
 //!
 //! ```text
-//! Search ── next ──> a run with random workload, faults, settings ──> behaviour, reach, sites ──┐
-//!   ^           └──> an earlier run again, with a strike at one of its sites ──┘                │
-//!   └──────────── new behaviour is varied, rare sites are struck ─── learn ─────────────────────┤
-//! simulated clusters of the store, one after the other ─────> Findings <────────────────────────┘
+//! Search ── next ──> a run with random workload, faults, settings ──┬──> behaviour, coverage, ───┐
+//!   ^           └──> an earlier run again, with triggered faults ───┘    injection points        │
+//!   └──────────── new behaviour is varied, rare injection points get faults ─── learn ───────────┤
+//! simulated clusters of the store, one after the other ─────> Findings <─────────────────────────┘
 //!                                                                └── explain ──> a bug report for each
 //! ```
 //!
@@ -15,35 +15,34 @@
 
 pub(crate) mod archive;
 mod behaviour;
-
 mod bug_report;
 mod costs;
 mod coverage;
 mod driver;
 mod explain;
+mod file_crashes;
 mod finding;
 mod findings;
+mod function_coverage;
 mod goals;
 mod hunted;
+mod injection_points;
 mod junit;
 pub(crate) mod merge;
 mod page;
 mod preflight;
-mod reach;
-mod routes;
 mod severity;
-mod sites;
 mod space;
 mod spec;
 mod start;
 mod state;
 mod status;
 mod strategy;
-mod strikes;
 mod summary;
 mod sweep;
 mod terminal;
 mod trial;
+mod triggered_faults;
 mod unjudged;
 
 pub use self::hunted::{Found, Hunted};

@@ -8,14 +8,15 @@ use workloads::checker::Verdict;
 use super::bug_report;
 use super::coverage::Gap;
 use super::finding::Finding;
-use super::reach::Reach;
+use super::function_coverage::FunctionCoverage;
 use super::state::State;
 use crate::campaign::page::{page, report_link};
 
 /// The file with all functions.
 pub(super) const FUNCTIONS: &str = "functions.txt";
 /// Most functions that are named for one module, and for all together.
-const NAMES_MAX: (usize, usize) = (60, 8_000);
+const NAMES_IN_MODULE_MAX: usize = 60;
+const NAMES_MAX: usize = 8_000;
 
 /// Renders the page. The functions and the pages of findings are there once the search `has_ended`.
 pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String {
@@ -60,25 +61,26 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
                 }
             } } }
         }
-        @if has_ended { (functions(&state.corpus.reach)) }
+        @if has_ended { (functions(&state.corpus.function_coverage)) }
         section #coverage {
             h2 { "Combinations that no run reached" }
             div.scroll tabindex="0" role="region" aria-label="coverage" { table {
                 thead { tr { th { "fault" } th { "never with the workload" } th { "never during" } } }
-                tbody { @for it in gaps { (gap(it)) } }
+                tbody { @for missing in gaps { (gap(missing)) } }
             } }
         }
     };
     page(&title, body, &format!("Breakwater {}", crate::host::version()))
 }
 
-fn functions(reach: &Reach) -> Markup {
-    let Some(totals) = reach.totals() else { return html! {} };
+fn functions(coverage: &FunctionCoverage) -> Markup {
+    let Some(totals) = coverage.totals() else { return html! {} };
     let (entered, never): (Vec<_>, Vec<_>) =
-        reach.modules().into_iter().partition(|(_, module)| module.reached > 0);
-    let mut partly = Vec::from_iter(entered.iter().filter(|(_, module)| !module.missed.is_empty()));
+        coverage.modules().into_iter().partition(|(_, module)| module.reached > 0);
+    let mut partly: Vec<_> =
+        entered.iter().filter(|(_, module)| !module.missed.is_empty()).collect();
     partly.sort_by_key(|(_, module)| std::cmp::Reverse(module.reached));
-    let names = (NAMES_MAX.1 / partly.len().max(1)).min(NAMES_MAX.0);
+    let names = (NAMES_MAX / partly.len().max(1)).min(NAMES_IN_MODULE_MAX);
     html! {
         section #functions {
             h2 { "Code that no run reached " span.muted { "functions: " (totals) } }
@@ -103,7 +105,7 @@ fn functions(reach: &Reach) -> Markup {
             } }
             details {
                 summary { (words::counted(never.len() as u64, "module")) " that no run entered" }
-                p { @for (name, module) in never.iter().take(NAMES_MAX.1) { code { (name) } " (" (module.missed.len()) ") " } }
+                p { @for (name, module) in never.iter().take(NAMES_MAX) { code { (name) } " (" (module.missed.len()) ") " } }
             }
         }
     }

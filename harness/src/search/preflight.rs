@@ -202,7 +202,8 @@ fn attempt(
     {
         let judged = JudgedRun { root, folder: &folder, results, command: &attempt.command, seed };
         let found = Finding::from_run(&judged, &attempt.outcome);
-        attempt.found = found.into_iter().map(|one| one.of_trial(trial.clone(), false)).collect();
+        attempt.found =
+            found.into_iter().map(|found| found.with_trial(trial.clone(), false)).collect();
     }
     if let Some(timeout) = timeout.filter(|_| deadline.is_none()) {
         attempt.summary = format!("a short run did not end within {} s", timeout.as_secs());

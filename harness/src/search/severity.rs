@@ -18,12 +18,12 @@ pub(super) enum Severity {
 }
 
 impl Severity {
-    pub(super) fn of(faults: &[FaultRecord]) -> Severity {
+    pub(super) fn from_faults(faults: &[FaultRecord]) -> Severity {
         let began = faults.iter().filter(|fault| fault.installed_time.is_some());
-        began.map(|fault| Severity::of_kind(&fault.kind)).max().unwrap_or_default()
+        began.map(|fault| Severity::from_kind(&fault.kind)).max().unwrap_or_default()
     }
 
-    fn of_kind(kind: &str) -> Severity {
+    fn from_kind(kind: &str) -> Severity {
         match kind {
             "corrupt-file" => Severity::DamagedFiles,
             "power-loss" | "disk-error" | "disk-full" => Severity::Disks,

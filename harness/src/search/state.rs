@@ -239,7 +239,8 @@ mod tests {
     fn the_curve_covers_the_time_of_all_commands() {
         let folder = tempfile::tempdir().unwrap();
         let mut state = State::new("etcd".to_owned(), None, 7);
-        (state.seconds, state.novelties) = (50.0, vec![(1.0, 30), (4.0, 2), (50.0, 1)]);
+        state.seconds = 50.0;
+        state.novelties = vec![(1.0, 30), (4.0, 2), (50.0, 1)];
         assert_eq!(state.curve(), [32, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
         state.write(folder.path()).unwrap();
         let continued = State { seconds: 100.0, ..State::read(folder.path()).unwrap() };

@@ -30,7 +30,7 @@ impl Status {
         let line = || {
             let [used, budget] = [self.began.elapsed(), self.budget]
                 .map(|time| duration(time.as_secs() * 1_000_000_000));
-            let reached = match state.corpus.reach.totals() {
+            let reached = match state.corpus.function_coverage.totals() {
                 Some(totals) => format!("functions: {totals}"),
                 None => format!("{} behaviours", count(state.corpus.behaviours.len() as u64)),
             };

@@ -1,7 +1,7 @@
 //! Chooses the runs: first a short one of each workload, then variations of runs that behaved in a
 //! new way, mixed with runs that can reach new combinations. Most sealed runs repeat an earlier one,
-//! with strikes at a few of its sites. Workloads with findings get more runs, which avoid the choices
-//! that lead to the known findings. A sweep of all faults runs beside them.
+//! with faults at a few of its injection points. Workloads with findings get more runs, which avoid
+//! the choices that lead to the known findings. A sweep of all faults runs beside them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,14 +20,14 @@ use systems::setup::SetupSpec;
 use super::costs::Costs;
 use super::coverage::{Coverage, Gap};
 use super::finding::Finding;
-use super::findings::Findings;
+use super::findings::{Findings, Repetition};
+use super::function_coverage::FunctionCoverage;
+use super::injection_points::{InjectionPoints, Source};
 use super::merge::join_maps;
-use super::reach::Reach;
-use super::sites::{Sites, Source};
 use super::space::Space;
-use super::strikes;
 use super::sweep::{SweepRun, sweep};
 use super::trial::{Course, INTERVAL_MIN, Ranges, Trial};
+use super::triggered_faults::{self, Drawn};
 use crate::campaign::jobs::Job;
 use crate::campaign::seeds::{SEEDS, complete_seed, staged_seed};
 use crate::run::prepare::subject::Subject;
@@ -35,10 +35,12 @@ use crate::run::sealed_world::Observation;
 use crate::run::{RunSpec, World};
 use crate::scenario::Step;
 
-/// Share of the sealed runs that are strikes, after so many runs have shown which sites are rare.
-const STRIKES: (f64, u32) = (0.65, 6);
-/// A strike that missed its event counts as so much less than one that was made, and one in a run with
-/// a violation as so much more, because a repetition would find the same.
+/// Share of the sealed runs that repeat an earlier one with triggered faults.
+const TRIGGERED_SHARE: f64 = 0.65;
+/// They begin after so many runs have shown which injection points are rare.
+const RUNS_BEFORE_TRIGGERS: u32 = 6;
+/// A triggered fault that missed its event counts as so much less than one that began, and one in a
+/// run with a violation as so much more, because a repetition would find the same.
 const MISSED: f64 = 0.7;
 const VIOLATED: f64 = 1.0;
 /// One of so many sealed runs has its functions watched from the start of its cluster.
@@ -171,38 +173,46 @@ pub(super) struct Corpus {
     repeated: usize,
     #[serde(default)]
     costs: Costs,
-    #[serde(default)]
-    pub(super) reach: Reach,
-    #[serde(default)]
-    pub(super) sites: Sites,
+    #[serde(default, rename = "reach")]
+    pub(super) function_coverage: FunctionCoverage,
+    #[serde(default, rename = "sites")]
+    pub(super) injection_points: InjectionPoints,
 }
 
 /// A run that was started.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Started {
     pub(super) trial: Trial,
-    /// For a run with new strikes: the time up to which it repeats another run.
+    /// For a run with new triggered faults: the time up to which it repeats another run.
     pub(super) repeats_until: Option<u64>,
-    /// The key of the site and the trigger of each new strike.
-    pub(super) strikes: Vec<(String, String)>,
+    /// Those faults.
+    pub(super) triggered: Vec<TriggeredFault>,
     pub(super) aim: Aim,
 }
 
-/// The source of a run's new strikes.
+/// A fault that waits for an event.
+#[derive(Debug, Clone)]
+pub(super) struct TriggeredFault {
+    /// The key of its injection point.
+    key: String,
+    trigger: String,
+}
+
+/// The source of a run's new triggered faults.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Aim {
     #[default]
     Nothing,
-    Sites,
+    InjectionPoints,
     /// Its functions are not watched, because that would double the cost of its many restarts.
-    Route,
+    FileCrashes,
 }
 
 impl Started {
-    /// Adds a strike at the site with this key.
+    /// Adds a fault at the injection point with this key.
     pub(super) fn add(&mut self, key: String, step: &Step) {
         self.trial.spec.steps.push(step.clone());
-        self.strikes.extend(step.variant.clone().map(|trigger| (key, trigger)));
+        self.triggered.extend(step.variant.clone().map(|trigger| TriggeredFault { key, trigger }));
     }
 }
 
@@ -225,8 +235,15 @@ impl Search {
     pub(super) fn new(plan: Plan) -> Search {
         let workloads = plan.space.workloads.clone();
         let sweep = sweep(plan.seed, &workloads, &plan.space.faults(World::Real));
-        let (started, sweeping) = Default::default();
-        Search { plan, workloads, started, skipped: None, sweep, sweeping, sealed_attempts: 1 }
+        Search {
+            plan,
+            workloads,
+            started: BTreeMap::new(),
+            skipped: None,
+            sweep,
+            sweeping: BTreeSet::new(),
+            sealed_attempts: 1,
+        }
     }
 
     /// The next run that confirms a finding, if one is due.
@@ -235,8 +252,8 @@ impl Search {
         corpus: &Corpus,
         findings: &mut Findings,
     ) -> Option<Job> {
-        let (trial, seed, position) = findings.start_repetition()?;
-        let job = self.job(corpus, trial, seed, &format!("-again-{position}"));
+        let Repetition { trial, seed, name } = findings.start_repetition()?;
+        let job = self.job(corpus, trial, seed, &format!("-again-{name}"));
         self.started
             .insert(job.name.clone(), Started { trial: trial.clone(), ..Started::default() });
         Some(Job { is_repetition: true, ..job })
@@ -267,12 +284,17 @@ impl Search {
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
         rng.set_stream(corpus.trials);
         let world = self.world(corpus.trials);
-        let may_strike =
-            self.plan.is_guided && world == World::Sealed && corpus.reach.runs >= STRIKES.1;
-        if may_strike
-            && rng.random_bool(STRIKES.0)
-            && let Some((started, seed)) =
-                strikes::draw(&mut corpus.sites, &corpus.reach, &self.plan.space, &mut rng)
+        let may_trigger = self.plan.is_guided
+            && world == World::Sealed
+            && corpus.function_coverage.runs >= RUNS_BEFORE_TRIGGERS;
+        if may_trigger
+            && rng.random_bool(TRIGGERED_SHARE)
+            && let Some(Drawn { started, seed }) = triggered_faults::draw(
+                &mut corpus.injection_points,
+                &corpus.function_coverage,
+                &self.plan.space,
+                &mut rng,
+            )
         {
             corpus.repeated += 1;
             return self.start(corpus, started, seed);
@@ -317,12 +339,12 @@ impl Search {
     /// The job of a new run. A sealed one is observed.
     fn start(&mut self, corpus: &Corpus, started: Started, seed: u64) -> Job {
         let mut job = self.job(corpus, &started.trial, seed, "");
-        let watches_start = corpus.reach.runs.is_multiple_of(WATCHED_FROM_START);
+        let watches_start = corpus.function_coverage.runs.is_multiple_of(WATCHED_FROM_START);
         let observation = Observation {
             functions_from: match started.aim {
                 Aim::Nothing => (!watches_start).then_some(0),
-                Aim::Sites => started.repeats_until,
-                Aim::Route => Some(u64::MAX),
+                Aim::InjectionPoints => started.repeats_until,
+                Aim::FileCrashes => Some(u64::MAX),
             },
             skipped: self.skipped.clone(),
             has_details: false,
@@ -344,7 +366,7 @@ impl Search {
         let space = &self.plan.space;
         let mut faults = space.faults(world);
         faults.retain(|kind| corpus.coverage.is_usable(kind));
-        let near = findings.0.iter().filter_map(|it| Some((it, it.trial()?)));
+        let near = findings.0.iter().filter_map(|finding| Some((finding, finding.trial()?)));
         let near = near.filter(|(_, trial)| space.allows(trial)).choose(rng);
         let near = near.filter(|_| untried.is_none() && rng.random_bool(NEAR_FINDINGS));
         let given = untried.or(near.map(|(_, trial)| trial.spec.workload.as_str()));
@@ -364,7 +386,7 @@ impl Search {
         let avoids = rng.random_bool(AVOIDING);
         let candidate = |_| {
             let drawn = Trial::draw(rng, &ranges);
-            parent.iter().fold(drawn, |drawn, it| it.clone().mixed_with(drawn, rng))
+            parent.iter().fold(drawn, |drawn, parent| parent.clone().mixed_with(drawn, rng))
         };
         let merit = |trial: &Trial| {
             let known = if avoids { findings.expected_in(trial) } else { 0 };
@@ -385,7 +407,7 @@ impl Search {
 
     fn job(&self, corpus: &Corpus, trial: &Trial, seed: u64, suffix: &str) -> Job {
         let slot = format!("{:04}-{}-{seed}{suffix}", corpus.trials, trial.spec.workload);
-        // Its name is its slot, because strikes share the seed of the run that they repeat.
+        // Its name is its slot, because a run with triggered faults has the seed of an earlier one.
         let job = Job::new(&slot, self.plan.common.run(trial), seed, slot.clone());
         Job { is_short: job.spec.is_sealed(), ..job }
     }
@@ -436,8 +458,8 @@ impl Corpus {
         }
         join_maps(&mut self.trials_with, other.trials_with, |own, other| *own = other.max(*own));
         self.costs.join(other.costs);
-        self.reach.join(other.reach);
-        self.sites.join(other.sites);
+        self.function_coverage.join(other.function_coverage);
+        self.injection_points.join(other.injection_points);
         for parent in other.parents {
             match self.parents.iter_mut().find(|known| known.trial == parent.trial) {
                 Some(known) => known.weight = known.weight.min(parent.weight),
@@ -448,50 +470,51 @@ impl Corpus {
         self.parents.truncate(MERGED_PARENTS_MAX);
     }
 
-    /// Learns the functions and the sites of a sealed run, given its seed and seconds. One with a violation gives no sites, because
-    /// strikes would repeat it. Returns the worth of what was new, in behaviours.
+    /// Learns the functions and the injection points of a sealed run that took so many seconds. One
+    /// with a violation gives no points, because runs that build on it would repeat the violation.
+    /// Returns the worth of what was new, in behaviours.
     pub(super) fn observe(
         &mut self,
         started: &Started,
-        (seed, took): (u64, f64),
+        seed: u64,
+        took: f64,
         observed: &Observed,
         has_violation: bool,
     ) -> usize {
         let mut new = 0;
-        if started.aim != Aim::Route {
-            new += self.reach.add(observed).div_ceil(FUNCTIONS_IN_BEHAVIOUR);
+        if started.aim != Aim::FileCrashes {
+            new += self.function_coverage.add(observed).div_ceil(FUNCTIONS_IN_BEHAVIOUR);
         }
         if has_violation {
-            started
-                .strikes
-                .iter()
-                .for_each(|(key, _)| self.count_strike(started.aim, key, VIOLATED));
+            for fault in &started.triggered {
+                self.count_tries(started.aim, &fault.key, VIOLATED);
+            }
         } else {
             let from = started.repeats_until.unwrap_or(0);
             let source = Source { trial: &started.trial, seed, took, from };
-            let mut rng = ChaCha8Rng::seed_from_u64(self.reach.runs.into());
-            new += self.sites.add(&source, observed, &self.reach, &mut rng);
+            let mut rng = ChaCha8Rng::seed_from_u64(self.function_coverage.runs.into());
+            new += self.injection_points.add(&source, observed, &self.function_coverage, &mut rng);
         }
         new
     }
 
-    /// Notes the strikes of a run whose events did not come.
+    /// Notes the triggered faults of a run whose events did not come.
     pub(super) fn note_misses(&mut self, started: &Started, faults: &[FaultRecord]) {
-        for (key, trigger) in &started.strikes {
+        for TriggeredFault { key, trigger } in &started.triggered {
             if !faults
                 .iter()
                 .any(|fault| fault.parameters[EVENT] == *trigger && fault.installed_time.is_some())
             {
-                self.count_strike(started.aim, key, -MISSED);
+                self.count_tries(started.aim, key, -MISSED);
             }
         }
     }
 
-    fn count_strike(&mut self, aim: Aim, key: &str, strikes: f64) {
-        if aim == Aim::Route {
-            self.sites.routes.count(key, strikes)
+    fn count_tries(&mut self, aim: Aim, key: &str, tries: f64) {
+        if aim == Aim::FileCrashes {
+            self.injection_points.file_crashes.count(key, tries)
         } else {
-            self.sites.count(key, strikes)
+            self.injection_points.count(key, tries)
         }
     }
 
@@ -510,7 +533,7 @@ impl Corpus {
         let worth = (new.iter().map(worth).sum::<usize>() + further).min(WORTH_MAX);
         self.behaviours.extend(new);
         self.costs.add(&trial, took);
-        // What a strike reached is built upon at its sites.
+        // A run with triggered faults is built upon at its injection points.
         if novelty > 0 && trial.spec.steps.is_empty() {
             self.parents.push(Parent { trial, weight: (worth as f64 / took.max(1.0)).sqrt() });
         }
@@ -520,7 +543,7 @@ impl Corpus {
     /// Those of the kinds that the fewest trials had, until each has had its turns.
     fn due(&self, kinds: &[&'static str]) -> Vec<&'static str> {
         let trials = |kind: &str| self.trials_with.get(kind).copied().unwrap_or(0);
-        let fewest = kinds.iter().map(|kind| trials(kind)).min().filter(|&it| it < TURNS);
+        let fewest = kinds.iter().map(|kind| trials(kind)).min().filter(|&fewest| fewest < TURNS);
         kinds.iter().copied().filter(|kind| Some(trials(kind)) == fewest).collect()
     }
 
@@ -531,9 +554,10 @@ impl Corpus {
                 && trial.faults().iter().all(|kind| ranges.faults.contains(kind))
                 && ranges.space.allows(trial)
         };
-        let all: f64 = self.parents.iter().filter(|it| fits(it)).map(|it| it.weight).sum();
+        let all: f64 =
+            self.parents.iter().filter(|parent| fits(parent)).map(|parent| parent.weight).sum();
         let mut left = rng.random::<f64>() * all;
-        let parent = self.parents.iter_mut().filter(|it| fits(it)).find(|parent| {
+        let parent = self.parents.iter_mut().filter(|parent| fits(parent)).find(|parent| {
             left -= parent.weight;
             left <= 0.0
         })?;

@@ -13,7 +13,7 @@ use super::trial::{Course, STRONG};
 /// The workload with the most kinds of operation.
 const MOST_OPERATIONS: &str = "kv-append";
 const LARGE_VALUES: &str = "mixed-sizes";
-/// The workload and the kind of each run with staged variants. Short intervals have no room for them.
+/// The workload and the kind of each run with staged variants. They need long intervals.
 const STAGED: [(&str, &str); 3] =
     [(MOST_OPERATIONS, "corrupt-file"), (MOST_OPERATIONS, "membership"), ("kv", "corrupt-file")];
 /// With so few kinds, each occurs about twice in a run.
@@ -44,7 +44,8 @@ pub(super) fn sweep(
     let mut runs: Vec<SweepRun> = staged
         .map(|&(workload, kind)| SweepRun { workload, faults: vec![kind], course: Course::Staged })
         .collect();
-    for (workload, mut kinds, in_run) in parts.into_iter().filter(|it| workloads.contains(&it.0)) {
+    let offered = parts.into_iter().filter(|(workload, ..)| workloads.contains(workload));
+    for (workload, mut kinds, in_run) in offered {
         kinds.shuffle(&mut rng);
         let run = |kinds: &[&'static str]| SweepRun {
             workload,

@@ -23,8 +23,12 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
         state.curve().map(|new| new.to_string()).join(" "),
         gaps.len(),
     );
-    text.extend(state.corpus.reach.totals().map(|totals| format!("functions   {totals}\n")));
-    text.extend(state.corpus.sites.totals().map(|totals| format!("sites       {totals}\n")));
+    text.extend(
+        state.corpus.function_coverage.totals().map(|totals| format!("functions   {totals}\n")),
+    );
+    text.extend(
+        state.corpus.injection_points.totals().map(|totals| format!("sites       {totals}\n")),
+    );
     text += &goal_lines(state);
     text += &format!("findings    {}\n{}", state.findings.0.len(), state.findings.summary(folder));
     if state.is_unfinished {

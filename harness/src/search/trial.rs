@@ -32,7 +32,7 @@ const RECOVERY_STARTS: u32 = 3;
 /// Intervals between faults, each with a time limit. The first 3 s and the last 2 s of a run have no
 /// faults, so only the first runs of a search take the shortest.
 const REAL_PACES: [Pace; 5] = [pace(2, 11), pace(2, 17), pace(2, 17), pace(3, 20), pace(7, 30)];
-/// The same for sealed runs. They are short, because strikes repeat them.
+/// The same for sealed runs. They are short, because runs with triggered faults repeat them.
 const SEALED_PACES: [Pace; 7] =
     [pace(2, 9), pace(2, 9), pace(2, 11), pace(4, 9), pace(4, 12), pace(4, 12), pace(8, 12)];
 /// The shortest interval between faults.
@@ -214,7 +214,7 @@ impl Ranges<'_> {
                 None => KINDS_MAX,
             },
         };
-        let mut faults = Vec::from_iter(self.one_of(STRONG, &[], rng));
+        let mut faults: Vec<String> = self.one_of(STRONG, &[], rng).into_iter().collect();
         if rng.random_bool(SECOND_SHARE) {
             faults.extend(self.one_of(STRONG, &faults, rng));
         }
@@ -246,7 +246,7 @@ impl Ranges<'_> {
     /// One of these kinds that is in the ranges and not yet taken.
     fn one_of(&self, kinds: &[&str], taken: &[String], rng: &mut ChaCha8Rng) -> Option<String> {
         let is_free =
-            |kind: &&&str| self.faults.contains(kind) && !taken.iter().any(|it| it == *kind);
+            |kind: &&&str| self.faults.contains(kind) && !taken.iter().any(|other| other == *kind);
         kinds.iter().filter(is_free).choose(rng).map(|&kind| kind.to_owned())
     }
 }
@@ -287,7 +287,7 @@ impl Trial {
             spec = possible.choose(rng).map_or(UNCHANGED, |exposure| exposure.preset)(spec);
         }
         if ranges.world == World::Sealed && kinds.contains(&"power-loss") {
-            // With disks that can fail, a strike can take the power.
+            // With disks that can fail, a triggered fault can take the power.
             spec.disk_model = Some(DiskModel::Ext4);
         }
         Trial {

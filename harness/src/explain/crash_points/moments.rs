@@ -7,24 +7,43 @@ use sealed::triggers::{Scope, Trigger};
 
 use super::CrashKind;
 
-/// The kinds of moment: the event, whether the crash follows it, and whether it tears writes. Data
-/// that was acknowledged too early is lost after an answer; most data can be torn before a sync.
-const KINDS: [(Kind, bool, bool); 10] = [
-    (Kind::Answer, true, false),
-    (Kind::Sync, false, false),
-    (Kind::Sync, false, true),
-    (Kind::Sync, true, false),
-    (Kind::Answer, false, false),
-    (Kind::Rename, true, false),
-    (Kind::Unlink, true, false),
-    (Kind::Truncate, true, false),
-    (Kind::Create, true, false),
-    (Kind::Message, true, false),
+/// A kind of moment.
+struct MomentKind {
+    /// The kind of its event.
+    kind: Kind,
+    /// Whether the crash follows the event.
+    is_after: bool,
+    /// Whether the crash tears writes.
+    is_torn: bool,
+}
+
+impl MomentKind {
+    const fn before(kind: Kind) -> MomentKind {
+        MomentKind { kind, is_after: false, is_torn: false }
+    }
+
+    const fn after(kind: Kind) -> MomentKind {
+        MomentKind { kind, is_after: true, is_torn: false }
+    }
+}
+
+/// Data that was acknowledged too early is lost after an answer; most data can be torn before a sync.
+const KINDS: [MomentKind; 10] = [
+    MomentKind::after(Kind::Answer),
+    MomentKind::before(Kind::Sync),
+    MomentKind { is_torn: true, ..MomentKind::before(Kind::Sync) },
+    MomentKind::after(Kind::Sync),
+    MomentKind::before(Kind::Answer),
+    MomentKind::after(Kind::Rename),
+    MomentKind::after(Kind::Unlink),
+    MomentKind::after(Kind::Truncate),
+    MomentKind::after(Kind::Create),
+    MomentKind::after(Kind::Message),
 ];
 
 /// All moments around these events, the kinds in turn, each spread over the run.
 pub(super) fn all(events: &[Event], scope: Scope, crash: CrashKind) -> Vec<Trigger> {
-    let of_kind = |(kind, is_after, is_torn): (Kind, bool, bool)| {
+    let of_kind = |MomentKind { kind, is_after, is_torn }: MomentKind| {
         let mut counts: BTreeMap<u16, u64> = BTreeMap::new();
         let moment = |event: &Event| {
             let mut trigger = Trigger::after(kind);
@@ -37,7 +56,8 @@ pub(super) fn all(events: &[Event], scope: Scope, crash: CrashKind) -> Vec<Trigg
         };
         let is_wanted =
             |event: &&Event| event.kind == kind && (!is_torn || crash == CrashKind::PowerLoss);
-        spread(&Vec::from_iter(events.iter().filter(is_wanted).map(moment)))
+        let moments: Vec<Trigger> = events.iter().filter(is_wanted).map(moment).collect();
+        spread(&moments)
     };
     let kinds = KINDS.map(of_kind);
     let longest = kinds.iter().map(Vec::len).max().unwrap_or(0);

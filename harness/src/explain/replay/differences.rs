@@ -57,7 +57,8 @@ fn failed(results: &Results) -> String {
 
 fn faults(told: &RunOutcome<'_>) -> String {
     let counts = told.results.faults.iter();
-    let words: Vec<String> = counts.map(|it| format!("{} {}", it.installed, it.kind)).collect();
+    let words: Vec<String> =
+        counts.map(|count| format!("{} {}", count.installed, count.kind)).collect();
     if words.is_empty() { "none".to_owned() } else { words::list(&words) }
 }
 
@@ -65,7 +66,12 @@ fn operations(results: &Results) -> String {
     let sum = |of: fn(&report::numbers::FunctionCounts) -> u64| {
         words::count(results.operations.iter().map(of).sum())
     };
-    format!("{} ok, {} fail, {} info", sum(|it| it.ok), sum(|it| it.fail), sum(|it| it.info))
+    format!(
+        "{} ok, {} fail, {} info",
+        sum(|counts| counts.ok),
+        sum(|counts| counts.fail),
+        sum(|counts| counts.info)
+    )
 }
 
 fn served(results: &Results) -> String {

@@ -42,7 +42,7 @@ pub(super) fn minimise(
         let before: Vec<Step> =
             best.steps.iter().filter(|step| step.at <= failed_at).cloned().collect();
         let limit = (failed_at + MARGIN).max(end(&before));
-        try_it(&mut best, oracle, "nothing after the failure", |candidate| {
+        try_change(&mut best, oracle, "nothing after the failure", |candidate| {
             candidate.steps.clone_from(&before);
             set_limit(candidate, limit);
         });
@@ -52,7 +52,7 @@ pub(super) fn minimise(
         oracle.fails(&what, &with_steps(&best, steps))
     });
     best = with_steps(&best, &needed);
-    try_it(&mut best, oracle, "steps one after the other, from the start", closed_up);
+    try_change(&mut best, oracle, "steps one after the other, from the start", closed_up);
     shorter(&mut best, oracle);
     for nodes in NODES {
         if nodes < best.nodes {
@@ -70,7 +70,7 @@ pub(super) fn minimise(
     }
     while best.rate / 2.0 >= RATE_MIN {
         let what = format!("rate {}", best.rate / 2.0);
-        if !try_it(&mut best, oracle, &what, |candidate| candidate.rate /= 2.0) {
+        if !try_change(&mut best, oracle, &what, |candidate| candidate.rate /= 2.0) {
             break;
         }
     }
@@ -78,7 +78,7 @@ pub(super) fn minimise(
 }
 
 /// Applies a change, and keeps it if the scenario still fails.
-fn try_it(
+fn try_change(
     best: &mut RunSpec,
     oracle: &mut dyn Oracle,
     what: &str,
@@ -101,7 +101,7 @@ fn try_fewer(
     what: &str,
     change: impl FnOnce(&mut RunSpec),
 ) {
-    try_it(best, oracle, what, |candidate| {
+    try_change(best, oracle, what, |candidate| {
         change(candidate);
         candidate.concurrency = 0;
     });
@@ -138,7 +138,7 @@ fn shorter(best: &mut RunSpec, oracle: &mut dyn Oracle) {
     for position in 0..best.steps.len() {
         while best.steps[position].length / 2 >= LENGTH_MIN {
             let what = format!("step {} half as long", position + 1);
-            let kept = try_it(best, oracle, &what, |candidate| {
+            let kept = try_change(best, oracle, &what, |candidate| {
                 let step = &mut candidate.steps[position];
                 step.length = whole_milliseconds(step.length / 2);
             });
@@ -147,7 +147,7 @@ fn shorter(best: &mut RunSpec, oracle: &mut dyn Oracle) {
             }
         }
     }
-    try_it(best, oracle, "no waits", closed_up);
+    try_change(best, oracle, "no waits", closed_up);
 }
 
 fn end(steps: &[Step]) -> Duration {

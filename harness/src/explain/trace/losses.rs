@@ -22,7 +22,7 @@ pub(super) fn losses(run: &RecordedRun, observed: &Observed, violation: Option<u
         findings.any(|finding| finding.starts_with(&file.node) && finding.contains(&file.path))
     };
     let files = lost_files(&run.faults);
-    let mut files = Vec::from_iter(files.iter().filter_map(|file| Some((began(file)?, file))));
+    let mut files: Vec<_> = files.iter().filter_map(|file| Some((began(file)?, file))).collect();
     files.sort_by_key(|(time, file)| std::cmp::Reverse((is_named(file), *time)));
     files.into_iter().filter_map(|(time, file)| row(file, time, observed)).take(FILES_MAX).collect()
 }

@@ -20,7 +20,7 @@ use report::recorded_run::{self, RecordedRun};
 use report::trace::{self, Trace};
 use sealed::events::{Observed, PACKETS};
 
-use self::panels::Moment;
+use self::panels::WithoutLast;
 
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::FolderLock;
@@ -30,7 +30,7 @@ use crate::run::RunSpec;
 use crate::run::sealed_world::{self, Observation};
 use crate::scenario::triggered_at;
 
-pub(crate) use self::panels::{NO_RETURN, call_row, function_names, row};
+pub(crate) use self::panels::{Moment, NO_RETURN, call_row, function_names, row};
 
 /// Replays a sealed run, and adds its trace to its report. `asked` are further moments to draw. None if
 /// the user stopped the command.
@@ -40,9 +40,12 @@ pub(crate) fn trace(
     asked: &[Duration],
 ) -> anyhow::Result<Option<Trace>> {
     let contrast = Trace::read(folder).and_then(|earlier| earlier.contrast);
-    let asked = asked.iter().map(|at| (at.as_nanos() as u64, "The moment that was asked for"));
-    let moments: Vec<Moment> =
-        asked.chain(contrast.iter().map(|contrast| (contrast.moment, NO_RETURN))).collect();
+    let asked = asked
+        .iter()
+        .map(|at| Moment { time: at.as_nanos() as u64, title: "The moment that was asked for" });
+    let no_return =
+        contrast.iter().map(|contrast| Moment { time: contrast.moment, title: NO_RETURN });
+    let moments: Vec<Moment> = asked.chain(no_return).collect();
     let trace = gather(runs, folder, &moments)?.map(|trace| Trace { contrast, ..trace });
     trace.iter().try_for_each(|trace| publish(folder, trace))?;
     Ok(trace)
@@ -82,7 +85,8 @@ pub(crate) fn gather(
         fs::rename(same.join(PACKETS), folder.join(PACKETS)).context("keep the packets")?;
         let without = replays.get(1).and_then(|replay| {
             let outcome: Outcome = replay.outcome(Faults::Optional);
-            Some((outcome.to_string(), records(replay).ok()?.1))
+            let (_, observed) = records(replay).ok()?;
+            Some(WithoutLast { outcome: outcome.to_string(), observed })
         });
         Ok(panels::trace(&run, &results, &observed, without.as_ref(), moments))
     });

@@ -17,20 +17,37 @@ use super::losses::losses;
 use crate::run::logs::node_logs;
 
 /// A time of the run, and its meaning.
-pub(crate) type Moment = (u64, &'static str);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment {
+    pub(crate) time: u64,
+    pub(crate) title: &'static str,
+}
+
+/// The replay of a run without its last triggered fault.
+pub(super) struct WithoutLast {
+    pub(super) outcome: String,
+    pub(super) observed: Observed,
+}
+
+/// Limits the rows that are shown around a time.
+struct Window {
+    /// Most rows.
+    count: usize,
+    /// Their greatest distance from that time, in nanoseconds.
+    distance: u64,
+}
 
 pub(crate) const NO_RETURN: &str = "The last moment at which the violation could be avoided";
-/// Most log lines, operations on files and messages in a panel, and their greatest distance from its
-/// moment in nanoseconds.
-const LOGS: (usize, u64) = (14, 3_000_000_000);
-const FILES: (usize, u64) = (14, 1_000_000_000);
-const MESSAGES: (usize, u64) = (16, 1_000_000_000);
+/// The log lines, operations on files and messages in a panel.
+const LOGS: Window = Window { count: 14, distance: 3_000_000_000 };
+const FILES: Window = Window { count: 14, distance: 1_000_000_000 };
+const MESSAGES: Window = Window { count: 16, distance: 1_000_000_000 };
 /// Moments that are closer together share a panel.
 const SAME_MOMENT: u64 = 5_000_000;
 /// Number of the last faults that get a panel.
 const FAULT_PANELS: usize = 2;
-/// Number of a node's operations on files before and after a strike, and their greatest distance.
-const AROUND_STRIKE: (usize, u64) = (6, 500_000_000);
+/// A node's operations on files before and after a triggered fault.
+const AROUND_TRIGGER: Window = Window { count: 6, distance: 500_000_000 };
 /// Words in the names of the modules of logging libraries.
 const LOGGERS: [&str; 10] = [
     "capnslog", "glog", "hclog", "logger", "logging", "logrus", "slog", "spdlog", "tracing", "zap",
@@ -104,13 +121,13 @@ fn message_row(message: &Message) -> Option<Row> {
 }
 
 /// The event at which this fault began, if it began at one.
-fn struck<'a>(fault: &FaultRecord, observed: &'a Observed) -> Option<&'a Event> {
+fn triggering_event<'a>(fault: &FaultRecord, observed: &'a Observed) -> Option<&'a Event> {
     let began = fault.installed_time.filter(|_| fault.parameters.get(EVENT).is_some())?;
     observed.events.iter().rfind(|event| event.is_struck && event.time <= began.cast_signed())
 }
 
 fn fault_rows(fault: &FaultRecord, observed: &Observed) -> impl Iterator<Item = Row> {
-    let event = struck(fault, observed);
+    let event = triggering_event(fault, observed);
     let node =
         event.map(|event| event.node).or(fault.targets.first().map(|node| node.0)).unwrap_or(0);
     let row = move |time, text, stack| Row { time, node, kind: RowKind::Fault, text, stack };
@@ -143,7 +160,7 @@ fn operation_rows(operation: &CounterexampleOperation) -> impl Iterator<Item = R
 /// The moment at which the violation showed, if the run tells it.
 fn violation(run: &RecordedRun, results: &Results, observed: &Observed) -> Option<Moment> {
     if let Some((_, end)) = CounterexampleOperation::span(results.earliest_counterexample()) {
-        return Some((end, "The end of the counterexample"));
+        return Some(Moment { time: end, title: "The end of the counterexample" });
     }
     let finding = run.facts.node_findings.first().map_or("", String::as_str);
     let is_cause =
@@ -151,25 +168,30 @@ fn violation(run: &RecordedRun, results: &Results, observed: &Observed) -> Optio
     let logged = observed.events.iter().find(is_cause).and_then(|event| event.time.try_into().ok());
     let unrecovered = run.facts.final_heal.filter(|_| run.facts.recovery.is_none());
     logged
-        .map(|time| (time, "The failure of a node"))
-        .or(unrecovered.map(|time| (time, "The end of the faults")))
+        .map(|time| Moment { time, title: "The failure of a node" })
+        .or(unrecovered.map(|time| Moment { time, title: "The end of the faults" }))
 }
 
 /// The rows that are nearest to a time, in the order of their times.
 fn nearest<'a>(
     rows: impl Iterator<Item = &'a Row>,
     time: u64,
-    (count, distance): (usize, u64),
+    Window { count, distance }: Window,
 ) -> Vec<Row> {
-    let mut near =
-        Vec::from_iter(rows.enumerate().filter(|(_, row)| row.time.abs_diff(time) <= distance));
+    let mut near: Vec<_> =
+        rows.enumerate().filter(|(_, row)| row.time.abs_diff(time) <= distance).collect();
     near.sort_by_key(|(_, row)| row.time.abs_diff(time));
     near.truncate(count);
     near.sort_by_key(|(position, _)| *position);
     near.into_iter().map(|(_, row)| row.clone()).collect()
 }
 
-fn panel((time, title): Moment, events: &[Row], messages: &[Row], landmarks: &[Row]) -> Panel {
+fn panel(
+    Moment { time, title }: Moment,
+    events: &[Row],
+    messages: &[Row],
+    landmarks: &[Row],
+) -> Panel {
     let of_kind = |kind| events.iter().filter(move |row| row.kind == kind);
     let parts = [
         ("log lines", nearest(of_kind(RowKind::Log), time, LOGS)),
@@ -183,39 +205,38 @@ fn panel((time, title): Moment, events: &[Row], messages: &[Row], landmarks: &[R
             moment(rows.last()?.time)
         ))
     });
-    let note = format!("The diagram has {}.", words::list(&Vec::from_iter(spans)));
-    let mut rows = Vec::from_iter(parts.into_iter().flat_map(|(_, rows)| rows));
+    let spans: Vec<String> = spans.collect();
+    let note = format!("The diagram has {}.", words::list(&spans));
+    let mut rows: Vec<_> = parts.into_iter().flat_map(|(_, rows)| rows).collect();
     rows.extend(nearest(landmarks.iter(), time, LOGS));
     rows.sort_by_key(|row| row.time);
     Panel { title: format!("{title}, at {}", moment(time)), note, rows }
 }
 
-fn strikes(
+fn triggered_faults(
     run: &RecordedRun,
     observed: &Observed,
     events: &[Row],
-    without: Option<&(String, Observed)>,
+    without: Option<&WithoutLast>,
 ) -> Vec<Strike> {
     let of_node = |rows: &[Row], fault: &Row, is_later: bool| {
         let fits = |row: &&Row| {
             (row.kind, row.node) == (RowKind::File, fault.node)
                 && (row.time >= fault.time) == is_later
         };
-        nearest(rows.iter().filter(fits), fault.time, AROUND_STRIKE)
+        nearest(rows.iter().filter(fits), fault.time, AROUND_TRIGGER)
     };
-    let at_events = run.faults.iter().filter(|fault| struck(fault, observed).is_some());
+    let at_events = run.faults.iter().filter(|fault| triggering_event(fault, observed).is_some());
     let faults = at_events.filter_map(|fault| fault_rows(fault, observed).next());
-    let mut strikes = Vec::from_iter(faults.map(|fault| Strike {
-        before: of_node(events, &fault, false),
-        fault,
-        without: None,
-    }));
-    strikes.sort_by_key(|strike| strike.fault.time);
-    if let Some((last, (outcome, observed))) = strikes.last_mut().zip(without) {
-        let rows = Vec::from_iter(observed.events.iter().filter_map(row));
+    let mut triggered: Vec<_> = faults
+        .map(|fault| Strike { before: of_node(events, &fault, false), fault, without: None })
+        .collect();
+    triggered.sort_by_key(|triggered| triggered.fault.time);
+    if let Some((last, WithoutLast { outcome, observed })) = triggered.last_mut().zip(without) {
+        let rows: Vec<_> = observed.events.iter().filter_map(row).collect();
         last.without = Some((outcome.clone(), of_node(&rows, &last.fault, true)));
     }
-    strikes
+    triggered
 }
 
 fn calls(observed: &Observed) -> Vec<Row> {
@@ -225,41 +246,41 @@ fn calls(observed: &Observed) -> Vec<Row> {
     first.filter_map(|call| call_row(call, &names)).take(CALLS_MAX).collect()
 }
 
-/// The trace of a run. `without` has the outcome and the records of the run without its last strike.
+/// The trace of a run.
 pub(super) fn trace(
     run: &RecordedRun,
     results: &Results,
     observed: &Observed,
-    without: Option<&(String, Observed)>,
+    without: Option<&WithoutLast>,
     asked: &[Moment],
 ) -> Trace {
-    let events = Vec::from_iter(observed.events.iter().filter_map(row));
-    let messages = Vec::from_iter(observed.messages.iter().filter_map(message_row));
+    let events: Vec<_> = observed.events.iter().filter_map(row).collect();
+    let messages: Vec<_> = observed.messages.iter().filter_map(message_row).collect();
     let faults = run.faults.iter().flat_map(|fault| fault_rows(fault, observed));
-    let landmarks = Vec::from_iter(
-        faults.chain(results.earliest_counterexample().iter().flat_map(operation_rows)),
-    );
-    let strikes = strikes(run, observed, &events, without);
+    let landmarks: Vec<_> =
+        faults.chain(results.earliest_counterexample().iter().flat_map(operation_rows)).collect();
+    let triggered = triggered_faults(run, observed, &events, without);
 
     let violation = violation(run, results, observed);
-    let mut began: Vec<u64> = match strikes.as_slice() {
+    let mut began: Vec<u64> = match triggered.as_slice() {
         [] => run.faults.iter().filter_map(|fault| fault.installed_time).collect(),
-        strikes => strikes.iter().map(|strike| strike.fault.time).collect(),
+        triggered => triggered.iter().map(|triggered| triggered.fault.time).collect(),
     };
-    began.retain(|time| violation.is_none_or(|(end, _)| *time <= end));
+    began.retain(|time| violation.is_none_or(|violation| *time <= violation.time));
     began.sort_unstable();
-    let last_faults = began.into_iter().rev().take(FAULT_PANELS).map(|time| (time, "A fault"));
+    let last_faults =
+        began.into_iter().rev().take(FAULT_PANELS).map(|time| Moment { time, title: "A fault" });
     let mut moments: Vec<Moment> = Vec::new();
     for new in asked.iter().copied().chain(violation).chain(last_faults) {
-        if moments.iter().all(|(time, _)| time.abs_diff(new.0) > SAME_MOMENT) {
+        if moments.iter().all(|known| known.time.abs_diff(new.time) > SAME_MOMENT) {
             moments.push(new);
         }
     }
     moments.sort_unstable();
     Trace {
         nodes: run.info.nodes,
-        strikes,
-        losses: losses(run, observed, violation.map(|(time, _)| time)),
+        strikes: triggered,
+        losses: losses(run, observed, violation.map(|violation| violation.time)),
         panels: moments
             .into_iter()
             .map(|moment| panel(moment, &events, &messages, &landmarks))

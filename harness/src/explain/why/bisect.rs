@@ -21,7 +21,8 @@ pub(super) fn bisect(
     if !is_avoidable(0)? {
         return Some(Bounds { avoidable: None, certain: Some(0) });
     }
-    let (mut avoidable, mut certain) = (0, end);
+    let mut avoidable = 0;
+    let mut certain = end;
     while certain - avoidable > PRECISION {
         let middle = avoidable.midpoint(certain);
         match is_avoidable(middle) {

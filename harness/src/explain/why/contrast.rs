@@ -43,10 +43,11 @@ fn only(these: &[Traits], others: &[Traits]) -> Vec<Row> {
         these.iter().all(|future| future.contains_key(key))
             && !others.iter().any(|future| future.contains_key(key))
     };
-    let mut telling =
-        Vec::from_iter(these.first().into_iter().flatten().filter(|(key, _)| is_telling(key)));
+    let mut telling: Vec<_> =
+        these.first().into_iter().flatten().filter(|(key, _)| is_telling(key)).collect();
     // Futures often differ only in the node that leads or is hit.
-    let elsewhere = BTreeSet::from_iter(others.iter().flat_map(Traits::keys).map(|(_, text)| text));
+    let elsewhere: BTreeSet<_> =
+        others.iter().flat_map(Traits::keys).map(|(_, text)| text).collect();
     if telling.iter().any(|((_, text), _)| !elsewhere.contains(text)) {
         telling.retain(|((_, text), _)| !elsewhere.contains(text));
     }
@@ -54,9 +55,8 @@ fn only(these: &[Traits], others: &[Traits]) -> Vec<Row> {
     let mut seen = BTreeSet::new();
     telling.retain(|((_, text), _)| seen.insert(text));
     let first = |kind| telling.iter().filter(move |(_, row)| row.kind == kind).take(SHOWN);
-    let mut rows = Vec::from_iter(
-        first(RowKind::Call).chain(first(RowKind::Log)).map(|(_, row)| (*row).clone()),
-    );
+    let mut rows: Vec<_> =
+        first(RowKind::Call).chain(first(RowKind::Log)).map(|(_, row)| (*row).clone()).collect();
     rows.sort_by_key(|row| row.time);
     rows
 }

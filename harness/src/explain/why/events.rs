@@ -37,7 +37,8 @@ pub(super) fn explain(
     futures: u32,
 ) -> String {
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-    let mut text: String = invalid.map(|it| format!("{}: {}\n", it.name, it.summary)).collect();
+    let mut text: String =
+        invalid.map(|check| format!("{}: {}\n", check.name, check.summary)).collect();
     if text.is_empty() {
         text = format!("{}\n", results.recovery.summary);
     }
@@ -54,7 +55,8 @@ pub(super) fn explain(
     events.extend(log_lines(logs, certain));
     let is_between = |time: u64| (avoidable..=certain + SLACK).contains(&time);
     events.sort_by_key(|event| event.time);
-    let cause = events.iter().filter(|it| is_between(it.time)).min_by_key(|it| it.source);
+    let cause =
+        events.iter().filter(|event| is_between(event.time)).min_by_key(|event| event.source);
     let next = if certain - avoidable > PRECISION {
         "the search ended too early to name the cause".to_owned()
     } else {
@@ -71,7 +73,7 @@ pub(super) fn explain(
 
 /// Describes a moment of which the run has no record, such as the end of a timeout.
 fn without_event(run: &RecordedRun, time: u64) -> String {
-    let in_force = run.faults.iter().filter(|it| it.healed_time.is_none_or(|end| end > time));
+    let in_force = run.faults.iter().filter(|fault| fault.healed_time.is_none_or(|end| end > time));
     let lasted = in_force.filter_map(|fault| {
         let lasted = words::duration(time.checked_sub(fault.installed_time?)?);
         Some(format!("`{}` had lasted {lasted}", fault.description))
@@ -87,12 +89,13 @@ fn faults(run: &RecordedRun, from: u64, to: u64) -> Vec<Event> {
     let ends = run.faults.iter().filter_map(|fault| fault.healed_time);
     let since = ends.filter(|&end| end <= from).max().unwrap_or(from);
     let mut events = Vec::new();
-    for fault in run.faults.iter().filter(|it| it.installed_time.is_some()) {
+    for fault in run.faults.iter().filter(|fault| fault.installed_time.is_some()) {
         if fault.planned_time > to || fault.healed_time.is_some_and(|end| end < since) {
             continue;
         }
         let mut add = |time, text| events.push(Event { time, source: Source::Fault, text });
-        let evidence = fault.evidence["summary"].as_str().and_then(|it| it.split("; ").next());
+        let evidence =
+            fault.evidence["summary"].as_str().and_then(|summary| summary.split("; ").next());
         let evidence = words::shorten(evidence.unwrap_or_default(), 160);
         // A fault begins between its planned time and the time at which all of it is in force.
         let start = from.max(fault.planned_time).min(fault.installed_time.unwrap_or(to));
@@ -121,7 +124,8 @@ fn counterexample(results: &Results) -> Vec<Event> {
 
 /// The log lines that are closest to a time.
 fn log_lines(logs: &[LogLine], time: u64) -> impl Iterator<Item = Event> {
-    let mut near: Vec<_> = logs.iter().filter(|it| it.time.abs_diff(time) <= LOGS_AROUND).collect();
+    let mut near: Vec<_> =
+        logs.iter().filter(|line| line.time.abs_diff(time) <= LOGS_AROUND).collect();
     near.sort_by_key(|line| line.time.abs_diff(time));
     near.into_iter().take(LOGS_MAX).map(|line| Event {
         time: line.time,

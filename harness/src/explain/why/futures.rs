@@ -115,7 +115,7 @@ impl Futures<'_> {
             run.remove();
             let Some(names) = &names else {
                 let early = observed.calls.iter().filter(|call| call.time < 0);
-                let early = BTreeSet::from_iter(early.map(|call| call.function));
+                let early: BTreeSet<_> = early.map(|call| call.function).collect();
                 let mut all = trace::function_names(&observed);
                 all.retain(|function, _| !early.contains(function));
                 names = Some(all);

@@ -38,7 +38,7 @@ use self::bisect::Bounds;
 use self::futures::Futures;
 use super::Progress;
 use super::rerun::{self, Rerun, RerunOptions};
-use super::trace::{self, NO_RETURN};
+use super::trace::{self, Moment, NO_RETURN};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::FolderLock;
 use crate::campaign::outcome::{Faults, Outcome};
@@ -157,9 +157,9 @@ pub(crate) fn why(
         contrast = futures.contrast(avoidable, certain)?;
     }
     text.extend(contrast.iter().map(contrast_lines));
-    let moments: Vec<_> = bounds.avoidable.map(|moment| (moment, NO_RETURN)).into_iter().collect();
+    let no_return = bounds.avoidable.map(|time| Moment { time, title: NO_RETURN });
     let mut report = None;
-    if let Some(gathered) = trace::gather(runs, &folder, &moments)? {
+    if let Some(gathered) = trace::gather(runs, &folder, no_return.as_slice())? {
         trace::publish(&folder, &Trace { contrast, ..gathered })?;
         text += &format!("\ndiagrams: {}", report.insert(folder.join("report.html")).display());
         text.extend(futures.avoided.is_none().then_some('\n'));

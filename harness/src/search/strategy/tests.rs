@@ -81,7 +81,8 @@ fn has(job: &Job, argument: &str) -> bool {
 
 #[test]
 fn every_workload_comes_once_and_then_variations_of_new_behaviour() {
-    let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+    let mut search = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
     let workloads = search.workloads.clone();
     let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus, &NONE)).collect();
     assert!(first.iter().map(|job| &job.spec.workload).eq(&workloads));
@@ -102,11 +103,12 @@ fn the_first_runs_have_every_kind_of_fault() {
     for seed in 0..50 {
         let space = built_in("store");
         let mut search = Search::new(Plan { seed, space, ..search(None, 4).plan });
-        let (mut corpus, mut missing) = (Corpus::default(), faults(World::Real));
+        let mut corpus = Corpus::default();
+        let mut missing = faults(World::Real);
         let mut running = VecDeque::new();
         for _ in 0..30 {
             let job = search.next(&mut corpus, &NONE);
-            missing.retain(|kind| !job.spec.faults.split(',').any(|it| it == *kind));
+            missing.retain(|kind| !job.spec.faults.split(',').any(|drawn| drawn == *kind));
             running.push_back(job.name);
             if running.len() == 4 {
                 search.ended(&running.pop_front().unwrap());
@@ -120,8 +122,10 @@ fn the_first_runs_have_every_kind_of_fault() {
 fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
     let space = built_in("store");
     let mut search = Search::new(Plan { space, ..search(Some(World::Real), 3).plan });
-    let (mut corpus, mut running) = (Corpus::default(), VecDeque::new());
-    let (mut pairs, mut alone) = (BTreeSet::new(), BTreeSet::new());
+    let mut corpus = Corpus::default();
+    let mut running = VecDeque::new();
+    let mut pairs = BTreeSet::new();
+    let mut alone = BTreeSet::new();
     for _ in 0..55 {
         let Job { spec: case, name, .. } = search.next(&mut corpus, &NONE);
         pairs.extend(case.faults.split(',').map(|kind| format!("{} {kind}", case.workload)));
@@ -138,7 +142,7 @@ fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
     }
     assert!(STRONG.iter().all(|&kind| kind == "command" || alone.contains(kind)));
     for workload in &search.workloads {
-        assert!(pairs.iter().any(|it| it.starts_with(&format!("{workload} "))), "{workload}");
+        assert!(pairs.iter().any(|pair| pair.starts_with(&format!("{workload} "))), "{workload}");
     }
 }
 
@@ -169,7 +173,8 @@ fn only_the_store_is_searched_with_local_reads() {
 
 #[test]
 fn both_worlds_have_faults_of_packets() {
-    let (mut search, mut corpus) = (search(None, 1), Corpus::default());
+    let mut search = search(None, 1);
+    let mut corpus = Corpus::default();
     let jobs = (0..400).map(|_| search.next(&mut corpus, &NONE));
     let of_packets: Vec<_> = jobs.filter(|job| job.spec.faults.contains("reset")).collect();
     for world in ["--world=real", "--world=sealed"] {
@@ -179,15 +184,18 @@ fn both_worlds_have_faults_of_packets() {
 
 #[test]
 fn runs_near_a_finding_avoid_its_condition() {
-    let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
-    let (mut findings, mut of_bank, mut with_finding) = (Findings::default(), 0, 0);
+    let mut search = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
+    let mut findings = Findings::default();
+    let mut of_bank = 0;
+    let mut with_finding = 0;
     for _ in 0..1_000 {
         let job = search.next(&mut corpus, &findings);
         let trial = search.ended(&job.name).unwrap().trial;
         of_bank += u32::from(trial.spec.workload == "bank");
         if trial.spec.workload == "bank" && has(&job, "--keys=1") {
             with_finding += 1;
-            findings.add(Finding::default().of_trial(trial, false), 1.0);
+            findings.add(Finding::default().with_trial(trial, false), 1.0);
         }
     }
     assert!(of_bank > 250, "{of_bank}");
@@ -206,11 +214,12 @@ fn runs_near_a_finding_avoid_its_condition() {
 
 #[test]
 fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
-    let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+    let mut search = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
     let real =
         Trial::new(RunSpec::default().workload("bank").faults("reset,slow-disk,client-pause"));
     let mut findings = Findings::default();
-    findings.add(Finding::default().of_trial(real.clone(), false), 1.0);
+    findings.add(Finding::default().with_trial(real.clone(), false), 1.0);
     findings.add_repetition(&real, 0, &[]);
     let jobs: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &findings)).collect();
     assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
@@ -220,7 +229,7 @@ fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
 }
 
 #[test]
-fn a_strike_repeats_its_run_and_the_search_builds_on_it() {
+fn a_triggered_fault_repeats_its_run_and_the_search_builds_on_it() {
     let mut search = search(Some(World::Sealed), 1);
     let mut corpus = Corpus::default();
     let mut drawn = BTreeMap::new();
@@ -239,7 +248,8 @@ fn a_strike_repeats_its_run_and_the_search_builds_on_it() {
             assert!(nemesis::faults::trigger(kind, &variant.unwrap(), 5).is_ok(), "{step}");
         }
         most_steps = most_steps.max(started.trial.spec.steps.len());
-        // Each run has one site, which no other has; so only a strike of a strike gives two steps.
+        // Each run has one injection point, which no other has; so a run has two steps only if it
+        // builds on one with a triggered fault.
         let mut observed = Observed::default();
         let name = "x".repeat(1 + number as usize);
         let time = number * 50_000_000;
@@ -251,7 +261,7 @@ fn a_strike_repeats_its_run_and_the_search_builds_on_it() {
             stack: Vec::new(),
             is_struck: false,
         }];
-        corpus.observe(&started, (job.seed, 1.0), &observed, false);
+        corpus.observe(&started, job.seed, 1.0, &observed, false);
     }
     assert!(drawn.len() < 70 && most_steps > 1, "{} runs, {most_steps} steps", drawn.len());
 }
@@ -265,7 +275,8 @@ fn a_sealed_search_makes_no_simulated_runs() {
 
 #[test]
 fn half_of_the_places_have_real_runs() {
-    let (mut search, mut corpus) = (search(None, 4), Corpus::default());
+    let mut search = search(None, 4);
+    let mut corpus = Corpus::default();
     let jobs: Vec<Job> = (0..4).map(|_| search.next(&mut corpus, &NONE)).collect();
     assert_eq!(jobs.iter().filter(|job| has(job, "--world=real")).count(), 2);
     for job in jobs {
@@ -277,7 +288,8 @@ fn half_of_the_places_have_real_runs() {
 
 #[test]
 fn a_machine_without_sealed_worlds_makes_real_runs() {
-    let (mut search, mut corpus) = (search(None, 2), Corpus::default());
+    let mut search = search(None, 2);
+    let mut corpus = Corpus::default();
     let [sealed, real] = [(); 2].map(|()| search.next(&mut corpus, &NONE));
     let [sealed, real] = [sealed, real].map(|job| search.ended(&job.name).unwrap().trial);
     assert!(!search.gives_up_sealed_world(&real, true));
@@ -287,7 +299,8 @@ fn a_machine_without_sealed_worlds_makes_real_runs() {
 
 #[test]
 fn a_continued_search_goes_on_as_if_it_had_not_ended() {
-    let (mut whole, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+    let mut whole = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
     for number in 0..40 {
         let job = whole.next(&mut corpus, &NONE);
         corpus.learn(
@@ -300,7 +313,8 @@ fn a_continued_search_goes_on_as_if_it_had_not_ended() {
     let mut read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
     let mut continued = search(Some(World::Sealed), 1);
     for _ in 0..20 {
-        let (one, other) = (whole.next(&mut corpus, &NONE), continued.next(&mut read, &NONE));
+        let one = whole.next(&mut corpus, &NONE);
+        let other = continued.next(&mut read, &NONE);
         assert_eq!(one, other);
     }
 }

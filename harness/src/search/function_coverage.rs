@@ -10,12 +10,13 @@ use super::merge::join_maps;
 
 /// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
 /// and tell nothing.
-const ORDINARY: (f64, u32) = (0.6, 8);
+const ORDINARY_SHARE: f64 = 0.6;
+const ORDINARY_RUNS_MIN: u32 = 8;
 
 /// The functions that sealed runs have called, by their ids.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Reach {
+pub(super) struct FunctionCoverage {
     programs: BTreeSet<String>,
     /// Number of runs whose functions were watched.
     pub(super) runs: u32,
@@ -36,7 +37,7 @@ pub(super) struct Module<'a> {
     pub(super) missed: Vec<&'a str>,
 }
 
-impl Reach {
+impl FunctionCoverage {
     /// Counts the calls of a run. Returns the number of functions that no run had called before.
     pub(super) fn add(&mut self, observed: &Observed) -> usize {
         self.programs.extend(observed.programs.iter().cloned());
@@ -47,7 +48,9 @@ impl Reach {
         for call in &observed.calls {
             let count = self.counts.entry(call.function).or_default();
             *count += u32::from(call.time >= 0 && counted.insert(call.function));
-            if self.runs >= ORDINARY.1 && f64::from(*count) >= ORDINARY.0 * f64::from(self.runs) {
+            if self.runs >= ORDINARY_RUNS_MIN
+                && f64::from(*count) >= ORDINARY_SHARE * f64::from(self.runs)
+            {
                 self.ordinary.insert(call.function);
             }
         }
@@ -64,13 +67,13 @@ impl Reach {
         }
     }
 
-    /// Takes the names of functions from a [`Reach::listing`].
+    /// Takes the names of functions from a [`FunctionCoverage::listing`].
     pub(super) fn learn_names(&mut self, listing: &str) {
-        let names = listing.lines().filter_map(|line| Some(line.split_once('\t')?.1));
+        let names = listing.lines().filter_map(|line| line.split_once('\t')).map(|(_, name)| name);
         self.names.extend(names.map(|name| (functions::id(name), name.to_owned())));
     }
 
-    pub(super) fn join(&mut self, other: Reach) {
+    pub(super) fn join(&mut self, other: FunctionCoverage) {
         self.programs.extend(other.programs);
         self.runs = self.runs.max(other.runs);
         join_maps(&mut self.counts, other.counts, |own, other| *own = other.max(*own));
@@ -114,8 +117,8 @@ impl Reach {
 
     /// A line for each function: `never`, `start`, `often` or a number of runs, and its name.
     pub(super) fn listing(&self) -> String {
-        let by_name =
-            BTreeMap::from_iter(self.names.iter().map(|(function, name)| (name, function)));
+        let by_name: BTreeMap<_, _> =
+            self.names.iter().map(|(function, name)| (name, function)).collect();
         let line = |(name, function): (&String, &u64)| {
             let name = platform::output::one_line(name);
             match self.counts.get(function) {
@@ -135,10 +138,10 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// A reach that knows these functions.
-    pub(in super::super) fn knowing(names: &[&str]) -> Reach {
+    /// A coverage that knows these functions.
+    pub(in super::super) fn knowing(names: &[&str]) -> FunctionCoverage {
         let names = names.iter().map(|name| (functions::id(name), (*name).to_owned())).collect();
-        Reach { names, ..Reach::default() }
+        FunctionCoverage { names, ..FunctionCoverage::default() }
     }
 
     /// The records of a run whose node 1 called these, each at its time and after so many changes.
@@ -156,18 +159,20 @@ pub(super) mod tests {
 
     #[test]
     fn functions_are_counted_once_for_each_run_and_listed_by_module() {
-        let mut reach = knowing(&["wal.open", "wal.save", "wal.cut", "wal.repair", "lease.grant"]);
+        let mut coverage =
+            knowing(&["wal.open", "wal.save", "wal.cut", "wal.repair", "lease.grant"]);
         assert_eq!(
-            reach.add(&calling(&[("wal.open", -1, 0), ("wal.cut", 1, 0), ("wal.cut", 2, 0)])),
+            coverage.add(&calling(&[("wal.open", -1, 0), ("wal.cut", 1, 0), ("wal.cut", 2, 0)])),
             2
         );
-        let new: Vec<usize> = (0..7).map(|_| reach.add(&calling(&[("wal.save", 1, 0)]))).collect();
+        let new: Vec<usize> =
+            (0..7).map(|_| coverage.add(&calling(&[("wal.save", 1, 0)]))).collect();
         assert_eq!(new, [1, 0, 0, 0, 0, 0, 0]);
         assert_eq!(
-            reach.listing(),
+            coverage.listing(),
             "never\tlease.grant\n1\twal.cut\nstart\twal.open\nnever\twal.repair\noften\twal.save\n"
         );
-        assert_eq!(reach.modules()["wal"], Module { reached: 3, missed: vec!["wal.repair"] });
-        assert_eq!(reach.totals().unwrap(), "3 of 5 reached");
+        assert_eq!(coverage.modules()["wal"], Module { reached: 3, missed: vec!["wal.repair"] });
+        assert_eq!(coverage.totals().unwrap(), "3 of 5 reached");
     }
 }
