@@ -98,8 +98,9 @@ impl ChildRuns {
     /// Waits until a run may have ended, a signal arrives, or the deadline has passed.
     pub(crate) fn wait_until(&self, deadline: Option<Instant>) -> io::Result<WaitEnd> {
         loop {
-            let left = deadline.map(|it| TimeSpec::from(it.duration_since(Instant::now())));
-            let left = left.as_ref().map_or(ptr::null(), |it| ptr::from_ref(it.as_ref()));
+            let left =
+                deadline.map(|deadline| TimeSpec::from(deadline.duration_since(Instant::now())));
+            let left = left.as_ref().map_or(ptr::null(), |left| ptr::from_ref(left.as_ref()));
             // SAFETY: the set is initialized, and the other pointers are null or point to a local.
             let number = unsafe { libc::sigtimedwait(self.waited.as_ref(), ptr::null_mut(), left) };
             match Errno::result(number).and_then(Signal::try_from) {

@@ -43,11 +43,14 @@ fn has_time_to_act(kind: &str, plan: &[PlannedFault]) -> bool {
     let follows_a_heal = |fault: &PlannedFault| {
         plan.iter().any(|other| (other.stop..other.stop + AFTERMATH).contains(&fault.start))
     };
-    let turns = || of_kind(kind, plan).filter(|fault| fault.start + TURN_MIN <= fault.stop);
+    let turns = || faults_of_kind(kind, plan).filter(|fault| fault.start + TURN_MIN <= fault.stop);
     turns().count() > 1 || turns().any(|fault| !follows_a_heal(fault))
 }
 
-fn of_kind<'a>(kind: &'a str, plan: &'a [PlannedFault]) -> impl Iterator<Item = &'a PlannedFault> {
+fn faults_of_kind<'a>(
+    kind: &'a str,
+    plan: &'a [PlannedFault],
+) -> impl Iterator<Item = &'a PlannedFault> {
     plan.iter().filter(move |fault| fault.kind.name == kind)
 }
 
@@ -94,7 +97,7 @@ fn has_process_setup(spec: &RunSpec) -> bool {
 }
 
 pub(crate) fn acts_alone(kind: &str, plan: &[PlannedFault]) -> bool {
-    of_kind(kind, plan).any(|fault| {
+    faults_of_kind(kind, plan).any(|fault| {
         plan.iter().filter(|other| other.start < fault.stop && fault.start < other.stop).count()
             == 1
     })

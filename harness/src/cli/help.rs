@@ -113,20 +113,28 @@ const RUN_OPTIONS: &[Group] = &[
     },
 ];
 
-/// Each example has a comment and the arguments.
-const EXAMPLES: [(&str, &str); 3] = [
-    ("test etcd", "run --system etcd --faults partition,kill"),
-    ("describe your system", "init --language python"),
-    ("search it for bugs", "hunt --adapter adapter.toml"),
+/// A command line at the end of the help.
+struct Example {
+    comment: &'static str,
+    arguments: &'static str,
+}
+
+const EXAMPLES: [Example; 3] = [
+    Example { comment: "test etcd", arguments: "run --system etcd --faults partition,kill" },
+    Example { comment: "describe your system", arguments: "init --language python" },
+    Example { comment: "search it for bugs", arguments: "hunt --adapter adapter.toml" },
 ];
-const RUN_EXAMPLES: [(&str, &str); 3] = [
-    ("a built-in system", "run --system etcd --faults partition,kill"),
-    ("your own system", "run --adapter adapter.toml --world sealed"),
-    ("a result of `shrink`", "run --scenario shrunk.toml"),
+const RUN_EXAMPLES: [Example; 3] = [
+    Example {
+        comment: "a built-in system",
+        arguments: "run --system etcd --faults partition,kill",
+    },
+    Example { comment: "your own system", arguments: "run --adapter adapter.toml --world sealed" },
+    Example { comment: "a result of `shrink`", arguments: "run --scenario shrunk.toml" },
 ];
 
 /// Lays out the help of the program, which takes the options of a run too.
-pub(crate) fn of_program(program: Command) -> Command {
+pub(crate) fn lay_out_program(program: Command) -> Command {
     let examples = examples(&program, &EXAMPLES);
     with_grouped_options(program)
         .mut_args(|option| option.hide_short_help(true))
@@ -137,7 +145,7 @@ pub(crate) fn of_program(program: Command) -> Command {
 }
 
 /// Lays out the help of the command `run`.
-pub(crate) fn of_run(run: Command) -> Command {
+pub(crate) fn lay_out_run(run: Command) -> Command {
     let examples = examples(&run, &RUN_EXAMPLES);
     with_grouped_options(run)
         .about("Run a workload under faults, and judge the history")
@@ -230,10 +238,10 @@ fn command_list(program: &Command, length: Length) -> StyledStr {
     groups.join("\n\n").into()
 }
 
-fn examples(command: &Command, examples: &[(&str, &str)]) -> StyledStr {
+fn examples(command: &Command, examples: &[Example]) -> StyledStr {
     let header = command.get_styles().get_header();
     let mut text = format!("{header}Examples:{header:#}");
-    for (comment, arguments) in examples {
+    for Example { comment, arguments } in examples {
         let _ = write!(text, "\n  {} {arguments:<41}  # {comment}", program::name());
     }
     text.into()
@@ -269,16 +277,16 @@ mod tests {
             assert!(is_grouped(command), "{name} is missing in COMMANDS");
             assert!(short.contains(name) && long.contains(&format!("\n  {name} ")), "{name}");
         }
-        let of_run = help("run --help");
+        let run_help = help("run --help");
         for option in program.get_arguments().filter(|option| !option.is_hide_set()) {
             let name = format!("  --{}", option.get_long().unwrap());
-            assert!(long.contains(&name) && of_run.contains(&name), "{name}");
+            assert!(long.contains(&name) && run_help.contains(&name), "{name}");
         }
     }
 
     #[test]
     fn the_examples_are_valid_commands() {
-        for (_, arguments) in EXAMPLES.iter().chain(&RUN_EXAMPLES) {
+        for Example { arguments, .. } in EXAMPLES.iter().chain(&RUN_EXAMPLES) {
             let words = ["harness"].into_iter().chain(arguments.split(' '));
             if let Err(error) = parse(words.map(Into::into).collect()) {
                 panic!("{arguments}: {error}");

@@ -43,7 +43,7 @@ struct CommandLine {
 
 /// The definition of the whole command line.
 pub(crate) fn command() -> clap::Command {
-    help::of_program(CommandLine::command()).mut_subcommand("run", help::of_run)
+    help::lay_out_program(CommandLine::command()).mut_subcommand("run", help::lay_out_run)
 }
 
 fn parse(arguments: Vec<OsString>) -> Result<Subcommand, clap::Error> {
@@ -125,7 +125,8 @@ mod tests {
         let own = all.subcommand().map_or(&all, |(_, own)| own);
         let ids = own.ids().filter(|id| id.as_str().starts_with(char::is_lowercase));
         let value = |id: &clap::Id| {
-            format!("{id}={:?}", Vec::from_iter(own.get_raw(id.as_str()).into_iter().flatten()))
+            let raw: Vec<_> = own.get_raw(id.as_str()).into_iter().flatten().collect();
+            format!("{id}={raw:?}")
         };
         let mut values: Vec<String> = ids.map(value).collect();
         values.sort();

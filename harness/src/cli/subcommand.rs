@@ -114,7 +114,7 @@ pub(super) enum Subcommand {
     Completions(manual::CompletionsArgs),
     /// Write the man pages
     Man(manual::ManArgs),
-    // `help::of_run` has its help.
+    // `help::lay_out_run` has its help.
     Run(Box<RunSpec>),
 }
 

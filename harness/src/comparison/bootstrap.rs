@@ -70,7 +70,9 @@ pub(super) fn interval(
 /// way: twice the share of the repetitions on its other side (Efron and Tibshirani 1993, section
 /// 15.4).
 pub(super) fn chance(unchanged: f64, repetitions: impl Iterator<Item = Option<f64>>) -> f64 {
-    let (mut all, mut at_most, mut at_least) = (1_usize, 1_usize, 1_usize);
+    let mut all = 1_usize;
+    let mut at_most = 1_usize;
+    let mut at_least = 1_usize;
     for value in repetitions.flatten() {
         all += 1;
         at_most += usize::from(value <= unchanged);
@@ -134,7 +136,7 @@ mod tests {
 
     #[test]
     fn the_chance_is_twice_the_smaller_side() {
-        let repetitions = || (0..99).map(|it| Some(f64::from(it)));
+        let repetitions = || (0..99).map(|number| Some(f64::from(number)));
         assert!((chance(4.5, repetitions()) - 0.12).abs() < 1e-9);
         assert!((chance(-1.0, repetitions()) - 0.02).abs() < 1e-9);
         assert!(chance(49.0, repetitions()) >= 1.0);

@@ -118,7 +118,7 @@ impl Difference {
 /// Compares B to A.
 pub fn compare_groups(a: &Group, b: &Group) -> Comparison {
     let mut rows: Vec<Row> =
-        Measure::of_groups([a, b]).iter().map(|measure| row(measure, a, b)).collect();
+        Measure::with_data([a, b]).iter().map(|measure| row(measure, a, b)).collect();
     let chances: Vec<f64> = rows.iter().filter_map(|row| row.chance).collect();
     let measured = rows.iter_mut().filter(|row| row.chance.is_some());
     for (row, is_seen) in measured.zip(bootstrap::discoveries(&chances, 1.0 - CONFIDENCE)) {
@@ -156,7 +156,7 @@ fn unlike(a: &Group, b: &Group) -> Vec<String> {
     let values = |group: &Group, name: &str| -> Vec<String> {
         let of_run = |run: &Sample| run.options.get(name).cloned();
         let values: BTreeSet<String> =
-            group.runs.iter().map(of_run).map(|it| it.unwrap_or("none".to_owned())).collect();
+            group.runs.iter().map(of_run).map(|value| value.unwrap_or("none".to_owned())).collect();
         values.into_iter().collect()
     };
     let runs = a.runs.iter().chain(&b.runs);
@@ -164,7 +164,8 @@ fn unlike(a: &Group, b: &Group) -> Vec<String> {
     names
         .into_iter()
         .filter_map(|name| {
-            let (in_a, in_b) = (values(a, name), values(b, name));
+            let in_a = values(a, name);
+            let in_b = values(b, name);
             let said = |values: Vec<String>| values.join(" and ");
             (in_a != in_b).then(|| format!("{name}: {} in A, {} in B", said(in_a), said(in_b)))
         })
@@ -266,7 +267,7 @@ pub(super) mod tests {
     pub(crate) fn run(name: &str, ms: u64, rate: &str) -> Sample {
         let block = |position: u64| {
             let latencies: Vec<u64> = (0..200)
-                .map(|it| (ms * 1_000_000) * (80 + (it * 7 + position) % 41) / 100)
+                .map(|number| (ms * 1_000_000) * (80 + (number * 7 + position) % 41) / 100)
                 .collect();
             Block {
                 length: BLOCK,
@@ -300,7 +301,8 @@ pub(super) mod tests {
 
     #[test]
     fn twice_the_latency_is_seen_and_the_same_is_not() {
-        let (a, b) = (group("a", &[10, 11, 10], "250"), group("b", &[20, 21, 22], "250"));
+        let a = group("a", &[10, 11, 10], "250");
+        let b = group("b", &[20, 21, 22], "250");
         let worse = compare_groups(&a, &b);
         assert_eq!(found(&worse, "latency p50, whole run"), Difference::Worse);
         assert_eq!(found(&worse, "recovery after kill"), Difference::Worse);

@@ -110,14 +110,16 @@ impl Measure {
     }
 
     /// All measures for which one of the groups has data.
-    pub(super) fn of_groups(groups: [&Group; 2]) -> BTreeSet<Measure> {
+    pub(super) fn with_data(groups: [&Group; 2]) -> BTreeSet<Measure> {
         let mut measures =
             BTreeSet::from([Measure::Throughput, Measure::Unanswered, Measure::LongestGap]);
         for run in groups.iter().flat_map(|group| &group.runs) {
             for block in &run.blocks {
                 for scope in block.latencies.keys() {
-                    measures
-                        .extend([500, 900, 990, 999].map(|it| Measure::Latency(scope.clone(), it)));
+                    measures.extend(
+                        [500, 900, 990, 999]
+                            .map(|thousandths| Measure::Latency(scope.clone(), thousandths)),
+                    );
                 }
                 measures.extend(block.served.keys().cloned().map(Measure::Availability));
             }
@@ -153,6 +155,14 @@ pub(super) fn scope_words(scope: &LatencyScope) -> String {
     }
 }
 
+/// A latency with the positions of its run and its block. Sorts by the latency first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BlockLatency {
+    latency: u64,
+    run: u32,
+    block: u32,
+}
+
 /// The data of a measure, prepared for many repetitions.
 pub(super) enum Prepared {
     /// Numerator and denominator for each unit of each run.
@@ -161,8 +171,7 @@ pub(super) enum Prepared {
     Quantile {
         /// The quantile, from 0 to 1.
         share: f64,
-        /// Latency, run, block.
-        sorted: Vec<(u64, u32, u32)>,
+        sorted: Vec<BlockLatency>,
         /// The number of latencies in each block of each run.
         counts: Vec<Vec<u64>>,
     },
@@ -219,7 +228,8 @@ impl Prepared {
     pub(super) fn value(&self, weights: &Weights) -> Option<f64> {
         match self {
             Prepared::Ratio(units) => {
-                let (mut above, mut below) = (0.0, 0.0);
+                let mut above = 0.0;
+                let mut below = 0.0;
                 for (units, weights) in units.iter().zip(weights) {
                     for (&(numerator, denominator), &times) in units.iter().zip(weights) {
                         above += numerator * f64::from(times);
@@ -229,8 +239,8 @@ impl Prepared {
                 (below > 0.0).then(|| above / below)
             }
             Prepared::Quantile { share, sorted, counts } => {
-                let times = |&(_, run, block): &(u64, u32, u32)| {
-                    u64::from(weights[run as usize][block as usize])
+                let times = |sample: &BlockLatency| {
+                    u64::from(weights[sample.run as usize][sample.block as usize])
                 };
                 let of_run = |(counts, weights): (&Vec<u64>, &Vec<u32>)| -> u64 {
                     counts.iter().zip(weights).map(|(count, &times)| count * u64::from(times)).sum()
@@ -244,19 +254,19 @@ impl Prepared {
                 // From the top, which is near for the quantiles of the tail.
                 sorted.iter().rev().find_map(|sample| {
                     passed += times(sample);
-                    (passed > total - wanted).then_some(sample.0 as f64)
+                    (passed > total - wanted).then_some(sample.latency as f64)
                 })
             }
         }
     }
 }
 
-fn sorted(group: &Group, scope: &LatencyScope) -> Vec<(u64, u32, u32)> {
+fn sorted(group: &Group, scope: &LatencyScope) -> Vec<BlockLatency> {
     let mut sorted = Vec::new();
     for (run, sample) in (0..).zip(&group.runs) {
         for (position, block) in (0..).zip(&sample.blocks) {
             let latencies = block.latencies.get(scope).into_iter().flatten();
-            sorted.extend(latencies.map(|&latency| (latency, run, position)));
+            sorted.extend(latencies.map(|&latency| BlockLatency { latency, run, block: position }));
         }
     }
     sorted.sort_unstable();

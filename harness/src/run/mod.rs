@@ -273,7 +273,8 @@ pub(crate) async fn conclude(
         let reason = output::chain(&error);
         output::note(&format!("error: {reason}"));
         recorded.facts.harness_failures.push(reason);
-        results.exit_code = Tally::from_iter([results.exit(), Exit::HarnessFailure]).exit_code();
+        let tally: Tally = [results.exit(), Exit::HarnessFailure].into_iter().collect();
+        results.exit_code = tally.exit_code();
     }
     print_results(options, info, &recorded, &results, run_folder);
     Finished { exit_code: results.exit_code, results, folder: run_folder.path() }

@@ -82,7 +82,8 @@ fn first_sentence(text: &str) -> &str {
 /// Wraps text at 100 characters, except in longer words.
 fn wrapped(text: &str) -> String {
     const WIDTH: usize = 100;
-    let (mut lines, mut width) = (String::new(), 0);
+    let mut lines = String::new();
+    let mut width = 0;
     for word in text.split(' ') {
         let length = word.chars().count();
         if width > 0 && width + 1 + length > WIDTH {
@@ -108,7 +109,7 @@ fn rows(table: Table) -> Vec<(String, String)> {
             FAULTS.iter().map(|kind| (kind.name.to_owned(), kind.about.to_owned())).collect()
         }
         Table::Systems => {
-            let here = SYSTEMS.iter().map(|it| (it.name.to_owned(), about_system(it)));
+            let here = SYSTEMS.iter().map(|system| (system.name.to_owned(), about_system(system)));
             let left_out = MISSING_SYSTEMS.iter().map(|(name, feature)| {
                 (name.to_string(), format!("[built without it; it needs --features {feature}]"))
             });
@@ -118,9 +119,10 @@ fn rows(table: Table) -> Vec<(String, String)> {
         Table::Properties => check::properties(),
         Table::Bugs => bugs(),
         Table::Setups => SYSTEMS.iter().flat_map(parameters).chain(simulated_parts()).collect(),
-        Table::Scenarios => {
-            SCENARIOS.iter().map(|it| (it.name.to_owned(), about_scenario(it))).collect()
-        }
+        Table::Scenarios => SCENARIOS
+            .iter()
+            .map(|bundled| (bundled.name.to_owned(), about_scenario(bundled)))
+            .collect(),
     }
 }
 
@@ -173,7 +175,9 @@ fn system_page(system: &SystemEntry) -> String {
     let settings: String = system
         .settings
         .iter()
-        .map(|it| format!("  {}={}  {}\n", it.name, it.values.join("|"), it.about))
+        .map(|setting| {
+            format!("  {}={}  {}\n", setting.name, setting.values.join("|"), setting.about)
+        })
         .collect();
     let mut page = format!("\nWorkloads: {offered}\n");
     if !system.least_version.is_empty() {

@@ -73,9 +73,9 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
         }
     }
     if found.parts.is_empty() {
-        let problems =
-            Vec::from_iter(found.problems.iter().map(|problem| output::one_line(problem)))
-                .join("\n");
+        let problems: Vec<_> =
+            found.problems.iter().map(|problem| output::one_line(problem)).collect();
+        let problems = problems.join("\n");
         return Err(BadUsage(format!(
             "{problems}\nhint: `suite --shard I/N` and `hunt --shard I/N` make shards"
         ))

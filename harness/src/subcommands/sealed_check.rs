@@ -148,7 +148,7 @@ pub(crate) fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
         let [first, second] = folders.map(|folder| folder.join("latest"));
         let found = repetition::compare(&first, &second)?;
         let undecided = outcomes.iter().find(|outcome| matches!(outcome, Outcome::Undecided(_)));
-        if let (true, Some(outcome)) = (found.is_exact, undecided) {
+        if let Some(outcome) = undecided.filter(|_| found.is_exact) {
             pairs.undecided += 1;
             output::result(&format!("seed {seed}: no difference, but a run is {outcome}\n"));
         } else if found.is_exact {

@@ -3,13 +3,13 @@
 use platform::output;
 use report::exit_code::Tally;
 
-use crate::suites::definition::{self, BUILT_IN};
+use crate::suites::definition::{self, BUILT_IN, BuiltInSuite};
 use crate::suites::night::{Selection, SuiteSpec};
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &SuiteSpec) -> anyhow::Result<Tally> {
     let Some(name) = &spec.suite else {
-        for (name, _) in BUILT_IN {
+        for BuiltInSuite { name, .. } in BUILT_IN {
             output::result(&format!("{name:<10} {}\n", definition::load(name)?.about));
         }
         return Ok(Tally::done());

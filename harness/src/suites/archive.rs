@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use report::exit_code::Exit;
 
 use super::files::{RECORD, records};
-use super::record::Record;
+use super::record::{NightRecord, Record};
 use crate::campaign::archive::{ExportedNight, Pruned, Retention};
 use crate::campaign::file_tree::{create_folder, is_below, remove_folder};
 use crate::campaign::folder::{FolderLock, Night, Nights, RUNS};
@@ -16,7 +16,7 @@ use crate::campaign::run_record::RunRecord;
 pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pruned> {
     let mut pruned = Pruned::default();
     let mut left = Vec::new();
-    for (name, mut record) in records(nights.all()) {
+    for NightRecord { name, mut record } in records(nights.all()) {
         let night = nights.night(&name);
         if night.is_dated() && record.suite == nights.group() {
             let age = pruned.kept;
@@ -31,7 +31,7 @@ pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pr
                 pruned.runs += remove_valid_runs(&night, &mut record)?;
             }
         }
-        left.push((name, record));
+        left.push(NightRecord { name, record });
     }
     if pruned.kept > 0 {
         write_all_pages(nights, &left, Night::is_dated)?;
@@ -55,12 +55,15 @@ fn remove_valid_runs(night: &Night, record: &mut Record) -> anyhow::Result<u64> 
 /// newest first.
 pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<ExportedNight>> {
     let mut records = records(folder.all());
-    for (name, record) in &mut records {
+    for NightRecord { name, record } in &mut records {
         take_valid_folders(record);
         create_folder(&site.night(name).path)?;
     }
     write_all_pages(site, &records, |_| true)?;
-    Ok(records.into_iter().map(|(name, record)| exported(&folder.night(&name), &record)).collect())
+    Ok(records
+        .into_iter()
+        .map(|NightRecord { name, record }| exported(&folder.night(&name), &record))
+        .collect())
 }
 
 fn exported(night: &Night, record: &Record) -> ExportedNight {
@@ -93,10 +96,10 @@ fn slot_of(run: &str) -> Option<PathBuf> {
 /// Oldest first, so that the suite's own page ends up with all nights.
 fn write_all_pages(
     folder: &Nights,
-    records: &[(String, Record)],
+    records: &[NightRecord],
     is_written: fn(&Night) -> bool,
 ) -> anyhow::Result<()> {
-    for (age, (name, record)) in records.iter().enumerate().rev() {
+    for (age, NightRecord { name, record }) in records.iter().enumerate().rev() {
         let night = folder.night(name);
         if is_written(&night) {
             record.write_pages(folder, &night, &records[age + 1..])?;

@@ -11,9 +11,16 @@ use crate::run::RunSpec;
 use crate::scenario::table_arguments;
 use crate::usage::BadUsage;
 
-/// Built-in suites, by name.
-pub(crate) const BUILT_IN: [(&str, &str); 2] =
-    [("smoke", include_str!("smoke.toml")), ("nightly", include_str!("nightly.toml"))];
+/// A suite file that is part of the program.
+pub(crate) struct BuiltInSuite {
+    pub(crate) name: &'static str,
+    text: &'static str,
+}
+
+pub(crate) const BUILT_IN: [BuiltInSuite; 2] = [
+    BuiltInSuite { name: "smoke", text: include_str!("smoke.toml") },
+    BuiltInSuite { name: "nightly", text: include_str!("nightly.toml") },
+];
 
 /// Most cases of a suite; more are a mistake in the file.
 const CASES_MAX: usize = 10_000;
@@ -114,8 +121,8 @@ fn default_options() -> Vec<BTreeMap<String, Value>> {
 
 /// Loads a built-in suite by its name, or reads a file.
 pub(crate) fn load(name: &str) -> Result<Suite, DefinitionError> {
-    if let Some((_, text)) = BUILT_IN.iter().find(|(built_in, _)| *built_in == name) {
-        return parse(name, name, text);
+    if let Some(built_in) = BUILT_IN.iter().find(|built_in| built_in.name == name) {
+        return parse(name, name, built_in.text);
     }
     let path = Path::new(name);
     if path.extension().is_none() && !path.exists() {
@@ -224,7 +231,7 @@ mod tests {
     #[cfg(feature = "store")]
     #[test]
     fn every_case_of_the_built_in_suites_is_a_run_that_can_be_made() {
-        for (name, _) in BUILT_IN {
+        for BuiltInSuite { name, .. } in BUILT_IN {
             for case in load(name).unwrap().cases {
                 if let Err(error) = crate::run::prepare::resolved::ResolvedRun::resolve(case.spec) {
                     panic!("{}: {}", case.record.id, error.0);

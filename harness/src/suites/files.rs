@@ -3,7 +3,7 @@
 use platform::output;
 use report::files;
 
-use super::record::{FORMAT, Record};
+use super::record::{FORMAT, NightRecord, Record};
 use super::{index, junit};
 use crate::campaign::folder::{INDEX, JUNIT, Night, Nights};
 
@@ -26,10 +26,10 @@ impl Record {
         &self,
         nights: &Nights,
         night: &Night,
-        earlier: &[(String, Record)],
+        earlier: &[NightRecord],
     ) -> anyhow::Result<()> {
         files::write_atomically(&night.path.join(INDEX), index::render(self, earlier).as_bytes())?;
-        let earlier = earlier.iter().map(|(name, record)| (name.as_str(), record));
+        let earlier = earlier.iter().map(|night| (night.name.as_str(), &night.record));
         let page = index::render_suite_runs(
             &self.suite,
             [(night.name(), self)].into_iter().chain(earlier),
@@ -41,15 +41,16 @@ impl Record {
 
 /// The records of these nights with the names of their folders, newest first. Unreadable records, and
 /// those of another format, are left out with a warning.
-pub(super) fn records(nights: impl IntoIterator<Item = Night>) -> Vec<(String, Record)> {
+pub(super) fn records(nights: impl IntoIterator<Item = Night>) -> Vec<NightRecord> {
     let read = |night: Night| {
         let path = Some(night.path.join(RECORD)).filter(|path| path.exists())?;
         let warn =
             |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
-        Some((night.name().to_owned(), Record::read(&night).map_err(warn).ok()?))
+        let record = Record::read(&night).map_err(warn).ok()?;
+        Some(NightRecord { name: night.name().to_owned(), record })
     };
-    let mut records: Vec<(String, Record)> = nights.into_iter().filter_map(read).collect();
-    records.sort_by(|(_, one), (_, other)| other.started.cmp(&one.started));
+    let mut records: Vec<NightRecord> = nights.into_iter().filter_map(read).collect();
+    records.sort_by(|one, other| other.record.started.cmp(&one.record.started));
     records
 }
 
@@ -72,7 +73,8 @@ mod tests {
         }
         std::fs::create_dir(out.path().join("nightly/broken")).unwrap();
         std::fs::write(out.path().join("nightly/broken/record.json"), "{").unwrap();
-        let names: Vec<String> = records(nights.all()).into_iter().map(|(name, _)| name).collect();
+        let names: Vec<String> =
+            records(nights.all()).into_iter().map(|night| night.name).collect();
         assert_eq!(names, ["2026-11-22.2", "2026-11-22", "2026-11-23"]);
     }
 }

@@ -9,7 +9,7 @@ use report::exit_code::{Exit, Tally};
 use report::words;
 
 use super::coverage;
-use super::record::{Failure, Record};
+use super::record::{Failure, NightRecord, Record};
 use crate::campaign::page::{page, report_link, sign};
 use crate::campaign::run_record::RunRecord;
 
@@ -39,7 +39,7 @@ pub(super) fn render_suite_runs<'a>(
 
 /// Renders the page. `earlier` are other runs of the suite, newest first, with the names of their
 /// folders.
-pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> String {
+pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
     let title = format!(
         "{}: {} of {}",
         words::sentence(&record.headline()),
@@ -197,7 +197,7 @@ fn cell(runs: &[&RunRecord]) -> Markup {
     let verdict = worst.verdict();
     let word = worst.word();
     let shown =
-        runs.iter().rev().find(|run| run.exit() == worst).and_then(|it| it.folder.as_deref());
+        runs.iter().rev().find(|run| run.exit() == worst).and_then(|run| run.folder.as_deref());
     let seeds = runs.iter().filter(|run| !run.repetition).count();
     let served: Vec<f64> = runs.iter().filter_map(|run| run.availability).collect();
     let p99 = runs.iter().filter_map(|run| run.p99).max();
@@ -242,11 +242,11 @@ fn not_run(record: &Record) -> Markup {
     }
 }
 
-fn trend(record: &Record, earlier: &[(String, Record)]) -> Markup {
+fn trend(record: &Record, earlier: &[NightRecord]) -> Markup {
     let others = earlier
         .iter()
         .take(TREND_MAX)
-        .map(|(name, suite_run)| (suite_run, Some(format!("../{name}/index.html"))));
+        .map(|night| (&night.record, Some(format!("../{}/index.html", night.name))));
     html! {
         @if !earlier.is_empty() {
             section #nights {
@@ -299,7 +299,7 @@ fn trend_row(record: &Record, link: Option<String>) -> Markup {
 }
 
 fn all_runs(record: &Record) -> Markup {
-    let mut runs = Vec::from_iter(&record.runs);
+    let mut runs: Vec<_> = record.runs.iter().collect();
     if runs.len() > ROWS_MAX {
         runs.sort_by_key(|run| run.exit() == Exit::Valid);
     }

@@ -79,7 +79,8 @@ mod tests {
 
     #[test]
     fn runs_are_cases_and_what_was_not_run_is_skipped() {
-        let (kill, pause) = (case("register", "kill"), case("register", "pause"));
+        let kill = case("register", "kill");
+        let pause = case("register", "pause");
         let runs = vec![run(&kill, 1, 0), run(&kill, 2, 1)];
         let xml = render(&record(vec![kill, pause], runs)).unwrap();
         expect![[r#"

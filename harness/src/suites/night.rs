@@ -12,7 +12,7 @@ use report::words;
 
 use super::definition::{self, Case, Suite};
 use super::files::records;
-use super::record::{CaseRecord, FORMAT, Record, Skipped};
+use super::record::{CaseRecord, FORMAT, NightRecord, Record, Skipped};
 use super::rounds::{Rounds, failed_seeds};
 use super::{names, order, select, split, summary, terminal};
 use crate::campaign::child_runs::ChildRuns;
@@ -82,7 +82,7 @@ struct Open {
     night: Night,
     record: Record,
     /// The other nights beside it, newest first.
-    earlier: Vec<(String, Record)>,
+    earlier: Vec<NightRecord>,
     _lock: FolderLock,
 }
 
@@ -190,8 +190,8 @@ struct DueJobs {
 }
 
 impl DueJobs {
-    fn new(suite: &Suite, record: &Record, history: &[(String, Record)]) -> DueJobs {
-        let order = order::order(&record.cases, history.iter().map(|(_, record)| record));
+    fn new(suite: &Suite, record: &Record, history: &[NightRecord]) -> DueJobs {
+        let order = order::order(&record.cases, history.iter().map(|night| &night.record));
         let cases: Vec<Case> =
             order.into_iter().map(|position| suite.cases[position].clone()).collect();
         DueJobs { rounds: Rounds::new(cases.clone(), record.seed), cases, done: record.clone() }
@@ -202,7 +202,7 @@ impl DueJobs {
     }
 
     /// The seeds that failed in these nights, and then one round.
-    fn first_round(&mut self, nights: &[(String, Record)]) -> Vec<Job> {
+    fn first_round(&mut self, nights: &[NightRecord]) -> Vec<Job> {
         let mut jobs = failed_seeds(&self.cases, nights);
         jobs.extend(self.rounds.next_round());
         jobs.retain(|job| self.is_due(job));
@@ -248,16 +248,16 @@ fn needs(cases: &[Case]) -> Needs {
 fn open(spec: &SuiteSpec, is_fresh: bool, suite: &Suite, home: &Nights) -> anyhow::Result<Open> {
     let mut earlier = records(home.all());
     let cases: Vec<CaseRecord> = suite.cases.iter().map(|case| case.record.clone()).collect();
-    let newest = earlier.iter().position(|(name, _)| home.night(name).is_dated());
+    let newest = earlier.iter().position(|night| home.night(&night.name).is_dated());
     let continued = newest.filter(|position| {
-        let (_, newest) = &earlier[*position];
+        let newest = &earlier[*position].record;
         !is_fresh
             && newest.finished.is_none()
             && newest.cases == cases
             && spec.seed.is_none_or(|seed| seed == newest.seed)
     });
     if let Some(position) = continued {
-        let (name, _) = earlier.remove(position);
+        let name = earlier.remove(position).name;
         let night = home.night(&name);
         let lock = FolderLock::take(&night.path).map_err(|BadUsage(reason)| {
             BadUsage(format!("{reason}\nhint: --fresh starts another suite beside it"))

@@ -22,7 +22,7 @@ pub(super) fn order<'a>(
     let mut failed: BTreeMap<&str, usize> = BTreeMap::new();
     for (age, suite_run) in suite_runs.into_iter().enumerate() {
         let unchanged = suite_run.cases.iter().filter(|case| cases.contains(case));
-        let unchanged = BTreeSet::from_iter(unchanged.map(|case| &case.id));
+        let unchanged: BTreeSet<_> = unchanged.map(|case| &case.id).collect();
         for run in &suite_run.runs {
             if unchanged.contains(&run.case) {
                 let newest = last_run.entry(&run.case).or_default();

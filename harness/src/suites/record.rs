@@ -104,10 +104,16 @@ pub(super) struct Failure<'a> {
     pub(super) alike: Vec<&'a RunRecord>,
 }
 
+/// The record of a night, with the name of its folder.
+pub(super) struct NightRecord {
+    pub(super) name: String,
+    pub(super) record: Record,
+}
+
 /// For each case, its worst run in the newest of these records that has a run of it.
-pub(super) fn last_results(earlier: &[(String, Record)]) -> BTreeMap<&str, &RunRecord> {
+pub(super) fn last_results(earlier: &[NightRecord]) -> BTreeMap<&str, &RunRecord> {
     let mut results = BTreeMap::new();
-    for (case, runs) in earlier.iter().rev().flat_map(|(_, record)| record.by_case()) {
+    for (case, runs) in earlier.iter().rev().flat_map(|night| night.record.by_case()) {
         let worst = runs.iter().map(|run| run.exit()).collect::<Tally>().exit();
         results.extend(runs.into_iter().find(|run| run.exit() == worst).map(|run| (case, run)));
     }
@@ -203,7 +209,7 @@ impl Record {
 
     /// Cases without a run.
     pub(super) fn not_run(&self) -> Vec<&CaseRecord> {
-        let made = BTreeSet::from_iter(self.runs.iter().map(|run| run.case.as_str()));
+        let made: BTreeSet<&str> = self.runs.iter().map(|run| run.case.as_str()).collect();
         self.cases.iter().filter(|case| !made.contains(case.id.as_str())).collect()
     }
 
@@ -309,7 +315,7 @@ mod tests {
             Some(Merged { problems: vec!["shard 2/2 is missing".to_owned()], ..Merged::default() });
         let failures =
             night.failures().into_iter().map(|failure| (failure.run.seed, failure.alike.len()));
-        assert_eq!(Vec::from_iter(failures), [(1, 1), (2, 0)]);
+        assert_eq!(failures.collect::<Vec<_>>(), [(1, 1), (2, 0)]);
         assert_eq!(night.tally().exit_code(), exit_code::INVALID);
         night.runs = vec![run(&kill, 1, 0)];
         assert_eq!(night.tally().exit_code(), exit_code::UNKNOWN);

@@ -4,7 +4,7 @@ use report::exit_code::Exit;
 use systems::seed::stream;
 
 use super::definition::Case;
-use super::record::{Record, last_results};
+use super::record::{NightRecord, last_results};
 use crate::campaign::jobs::Job;
 use crate::campaign::seeds::{SEEDS, conclusive_seed};
 
@@ -19,7 +19,7 @@ fn job(case: &Case, seed: u64) -> Job {
 }
 
 /// For each case that showed a defect the last time, a run with the same seed.
-pub(super) fn failed_seeds(cases: &[Case], earlier: &[(String, Record)]) -> Vec<Job> {
+pub(super) fn failed_seeds(cases: &[Case], earlier: &[NightRecord]) -> Vec<Job> {
     let last = last_results(earlier);
     let retry = |case: &Case| {
         let run = last.get(case.record.id.as_str())?;

@@ -23,7 +23,7 @@ pub(super) fn cases_of(shard: Shard, cases: &[Case]) -> Result<Vec<Case>, BadUsa
             "--shard {shard}: the suite has only {cases}\nhint: use fewer shards"
         )));
     }
-    let mut longest_first = Vec::from_iter(0..cases.len());
+    let mut longest_first: Vec<usize> = (0..cases.len()).collect();
     longest_first.sort_by_key(|&position| Reverse(planned(&cases[position])));
     let mut loads = vec![Duration::ZERO; shard.count()];
     let mut own = Vec::new();
@@ -39,11 +39,12 @@ pub(super) fn cases_of(shard: Shard, cases: &[Case]) -> Result<Vec<Case>, BadUsa
 /// A text that is the same for shards of the same cases, wherever their description is.
 pub(super) fn plan(cases: &[Case]) -> String {
     let text = |Case { record: case, .. }: &Case| {
-        let arguments =
-            case.arguments.iter().filter(|argument| !argument.starts_with("--adapter="));
-        format!("{} {} {:?}", case.id, case.seeds, Vec::from_iter(arguments))
+        let arguments: Vec<_> =
+            case.arguments.iter().filter(|argument| !argument.starts_with("--adapter=")).collect();
+        format!("{} {} {arguments:?}", case.id, case.seeds)
     };
-    format!("{} cases, {:016x}", cases.len(), stream(0, &String::from_iter(cases.iter().map(text))))
+    let texts: String = cases.iter().map(text).collect();
+    format!("{} cases, {:016x}", cases.len(), stream(0, &texts))
 }
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 
 use report::exit_code::Exit;
 
-use super::record::{self, Record, last_results};
+use super::record::{self, NightRecord, Record, last_results};
 use crate::campaign::job_summary::{Failure, JobSummary};
 use crate::campaign::page::sign;
 use crate::campaign::run_record::RunRecord;
 
 /// Renders the summary. `earlier` are the earlier runs of the suite, newest first.
-pub(super) fn render(record: &Record, earlier: &[(String, Record)]) -> JobSummary {
+pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> JobSummary {
     let sign = sign(record.tally().exit().verdict());
     let mut summary =
         JobSummary::new(&format!("{sign} Suite {}: {}", record.suite, record.headline()));
@@ -74,7 +74,10 @@ mod tests {
             });
             record(cases.to_vec(), runs.collect())
         };
-        let earlier = [("b".to_owned(), with(&[])), ("a".to_owned(), with(&[1, 2, 1, 1]))];
+        let earlier = [
+            NightRecord { name: "b".to_owned(), record: with(&[]) },
+            NightRecord { name: "a".to_owned(), record: with(&[1, 2, 1, 1]) },
+        ];
         expect![[r#"
             ## ✕ Suite nightly: invalid
 

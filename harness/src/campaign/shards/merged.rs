@@ -110,10 +110,8 @@ impl Merged {
     }
 
     pub(crate) fn add_to(&self, summary: &mut JobSummary) {
-        summary.list(
-            "This night is incomplete",
-            &Vec::from_iter(self.problems.iter().map(String::as_str)),
-        );
+        let problems: Vec<&str> = self.problems.iter().map(String::as_str).collect();
+        summary.list("This night is incomplete", &problems);
     }
 
     /// A test that fails for each problem, or one that passes.

@@ -101,9 +101,10 @@ fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
         folder: folder.clone(),
         program: own_process::own_binary(),
         arguments: vec!["harness".into(), "--version".into()],
-        environment: Vec::from_iter(
-            command_line::embedding().map(|(name, value)| (name.into(), value.into())),
-        ),
+        environment: command_line::embedding()
+            .into_iter()
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect(),
         seed: 0,
         limit: TIMEOUT,
         full_log: false,

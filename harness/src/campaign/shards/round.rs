@@ -74,11 +74,13 @@ impl Round {
         let version = most_common(&parts, |part| &part.record.version).cloned().unwrap_or_default();
         let mut problems = Vec::new();
         for shard in (1..=count).map(|index| Shard { index, count }) {
-            let is_it = |part: &&Part| part.record.shard == shard;
-            let folders = Vec::from_iter(
-                parts.iter().filter(is_it).map(|part| part.folder.display().to_string()),
-            );
-            match (folders.len(), all.iter().find(is_it)) {
+            let is_this_shard = |part: &&Part| part.record.shard == shard;
+            let folders: Vec<String> = parts
+                .iter()
+                .filter(is_this_shard)
+                .map(|part| part.folder.display().to_string())
+                .collect();
+            match (folders.len(), all.iter().find(is_this_shard)) {
                 (0, None) => problems.push(format!("shard {shard} is missing")),
                 (0, Some(other)) => problems
                     .push(format!("{} has other cases, settings or another system", other.name())),
@@ -188,9 +190,8 @@ mod tests {
             problems: problems.iter().map(ToString::to_string).collect(),
         };
         let kept = |parts: &[Part], night: Merged| {
-            Vec::from_iter(
-                without_earlier(parts.to_vec(), &[night]).parts.iter().map(|part| part.record.id),
-            )
+            let found = without_earlier(parts.to_vec(), &[night]);
+            found.parts.iter().map(|part| part.record.id).collect::<Vec<_>>()
         };
         let parts = [part("1/2", 1), part("2/2", 2), part("2/2", 3)];
         assert_eq!(kept(&parts, night(&parts[..2], &[])), [3]);

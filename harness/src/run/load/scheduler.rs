@@ -335,8 +335,12 @@ mod tests {
                     invoked += 1;
                     open.push_back((now + Duration::from_millis(50), worker, process));
                 }
-                Decision::WaitUntil(time) => now = open.front().map_or(time, |o| o.0.min(time)),
-                Decision::Pending => now = open.front().expect("an operation is open").0,
+                Decision::WaitUntil(time) => {
+                    now = open.front().map_or(time, |&(done, ..)| done.min(time));
+                }
+                Decision::Pending => {
+                    now = open.front().map(|&(done, ..)| done).expect("an operation is open");
+                }
                 Decision::Done => break,
                 Decision::Fault(_) => unreachable!("there is no plan"),
             }

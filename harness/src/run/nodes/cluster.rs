@@ -27,9 +27,9 @@ use crate::run::logs::node_logs::{cause_of_end, findings_in_log, tail};
 use crate::run::watchers::log_watch::QuietParts;
 
 /// Time for a node to exit by itself at the end of a run.
-const STOP_PATIENCE: Duration = Duration::from_secs(3);
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time limit of an operator command.
-pub(in crate::run) const OPERATOR_PATIENCE: Duration = Duration::from_secs(3);
+pub(in crate::run) const OPERATOR_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between checks of a starting cluster.
 pub(in crate::run) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause between two attempts to set it up, each of which starts a program.
@@ -118,7 +118,7 @@ pub struct Cluster {
     /// Whether they are still at those addresses.
     is_elsewhere: AtomicBool,
     /// Whether a fault has begun at an event.
-    pub(in crate::run) was_struck: AtomicBool,
+    pub(in crate::run) had_triggered_fault: AtomicBool,
     expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
@@ -148,7 +148,7 @@ impl Cluster {
             upgraded: Mutex::default(),
             moves: false,
             is_elsewhere: AtomicBool::new(false),
-            was_struck: AtomicBool::new(false),
+            had_triggered_fault: AtomicBool::new(false),
             expected_errors: Mutex::default(),
             known_leaders: Mutex::default(),
             runtime,
@@ -236,7 +236,7 @@ impl Cluster {
         self.start_here().await?;
         self.change_a_member().await.map_err(|reason| ClusterError::NotFormed { reason })?;
         for &node in &self.nodes {
-            self.platform.process().terminate(node, STOP_PATIENCE)?;
+            self.platform.process().terminate(node, STOP_TIMEOUT)?;
         }
         self.is_elsewhere.store(false, Ordering::Relaxed);
         match self.start_here().await {
@@ -261,7 +261,8 @@ impl Cluster {
         for &node in &self.nodes {
             self.start_node(node)?;
         }
-        let (began, limit) = (Instant::now(), self.system.start_limit());
+        let began = Instant::now();
+        let limit = self.system.start_limit();
         let mut formed = false;
         let mut initialized = Err(String::new());
         loop {
@@ -331,9 +332,9 @@ impl Cluster {
 
     /// Reads the status of all nodes at once; leaves out nodes that do not answer.
     pub async fn statuses(&self) -> BTreeMap<NodeId, NodeStatus> {
-        let patience = self.system.status_patience();
+        let timeout = self.system.status_patience();
         let asked = self.nodes.iter().map(|&node| async move {
-            (node, self.system.status(self.address(node), patience).await)
+            (node, self.system.status(self.address(node), timeout).await)
         });
         let answers = join_all(asked).await.into_iter();
         let statuses = answers.filter_map(|(node, status)| Some((node, status?))).collect();
@@ -396,7 +397,9 @@ impl Cluster {
         let process = self.platform.process();
         for &node in &self.nodes {
             let is_expected = self.killed().contains(&node) || self.has_expected_end(node);
-            if let (ProcessState::Gone { status }, false) = (process.state(node), is_expected) {
+            if let ProcessState::Gone { status } = process.state(node)
+                && !is_expected
+            {
                 let status = status.map_or("no status".to_owned(), |code| format!("status {code}"));
                 let cause = cause_of_end(&self.log(node)).map(|line| format!(": {line}"));
                 let cause = cause.unwrap_or_default();
@@ -411,7 +414,7 @@ impl Cluster {
         std::thread::scope(|scope| {
             for &node in &self.nodes {
                 // The platform reports nodes that it could not stop; they end with the harness.
-                scope.spawn(move || process.terminate(node, STOP_PATIENCE));
+                scope.spawn(move || process.terminate(node, STOP_TIMEOUT));
             }
         });
         let usual = LogRules::default();
@@ -516,7 +519,7 @@ impl Cluster {
 
 /// The nodes that believe that they lead, in the order of their terms.
 fn leaders(statuses: &BTreeMap<NodeId, NodeStatus>) -> Vec<NodeId> {
-    let mut leaders = Vec::from_iter(statuses.iter().filter(|(_, status)| status.leads));
+    let mut leaders: Vec<_> = statuses.iter().filter(|(_, status)| status.leads).collect();
     leaders.sort_by_key(|(_, status)| status.term);
     leaders.into_iter().map(|(&node, _)| node).collect()
 }

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use platform::NodeId;
 use systems::{Admin, AdminAction, AdminError, MemberChange, MemberRole};
 
-use super::cluster::{OPERATOR_PATIENCE, POLL_INTERVAL};
+use super::cluster::{OPERATOR_TIMEOUT, POLL_INTERVAL};
 
 /// Time limit of both steps together.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Takes the vote of a node in the first group, and gives it back.
 pub(in crate::run) async fn demote_and_promote(
@@ -25,13 +25,13 @@ pub(in crate::run) async fn demote_and_promote(
             _ => role.votes(),
         };
         let action = AdminAction::ChangeMembers(change);
-        while let Err(error) = admin.perform(nodes, 0, action, OPERATOR_PATIENCE).await {
+        while let Err(error) = admin.perform(nodes, 0, action, OPERATOR_TIMEOUT).await {
             // A command without an answer may have had its effect, and is then refused for ever.
-            let members = admin.members(nodes, 0, OPERATOR_PATIENCE).await;
+            let members = admin.members(nodes, 0, OPERATOR_TIMEOUT).await;
             if members.is_ok_and(|members| members.get(&node).is_some_and(is_done)) {
                 break;
             }
-            if began.elapsed() > PATIENCE {
+            if began.elapsed() > TIMEOUT {
                 return Err(error);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -83,9 +83,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_command_without_an_answer_is_repeated_only_until_it_has_had_its_effect() {
-        let (admin, node) = (Silent(Mutex::default()), NodeId(1));
+        let admin = Silent(Mutex::default());
+        let node = NodeId(1);
         demote_and_promote(&admin, &BTreeMap::new(), node).await.unwrap();
-        let (demote, promote) = (MemberChange::Demote { node }, MemberChange::Promote { node });
+        let demote = MemberChange::Demote { node };
+        let promote = MemberChange::Promote { node };
         let expected = [demote, demote, promote, promote].map(AdminAction::ChangeMembers);
         assert_eq!(*admin.0.lock().unwrap(), expected);
     }

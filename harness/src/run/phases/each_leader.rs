@@ -12,7 +12,7 @@ use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
 use crate::run::load::runner::{Dispatcher, RunnerError};
-use crate::run::nodes::cluster::{Cluster, OPERATOR_PATIENCE};
+use crate::run::nodes::cluster::{Cluster, OPERATOR_TIMEOUT};
 
 const NAME: &str = "leaders";
 /// Time in which a node must become the leader.
@@ -70,12 +70,11 @@ async fn make_leader(system: &dyn System, cluster: &Cluster, node: NodeId) -> Re
     let deadline = Instant::now() + TIMEOUT;
     let mut reason = "the transfer had no effect".to_owned();
     while Instant::now() < deadline {
-        let added = admin.added_groups(&addresses, OPERATOR_PATIENCE).await.unwrap_or_default();
+        let added = admin.added_groups(&addresses, OPERATOR_TIMEOUT).await.unwrap_or_default();
         for group in (0..admin.groups()).chain(added) {
             let transfer = AdminAction::Transfer { to: Some(node) };
             // A transfer to the leader itself may be refused.
-            if let Err(error) = admin.perform(&addresses, group, transfer, OPERATOR_PATIENCE).await
-            {
+            if let Err(error) = admin.perform(&addresses, group, transfer, OPERATOR_TIMEOUT).await {
                 reason = error.to_string();
             }
         }

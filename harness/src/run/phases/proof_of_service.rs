@@ -37,7 +37,7 @@ impl ProofOfService {
     }
 
     /// Asks each of these nodes for a function, if they all served it in the `healthy` events.
-    pub(in crate::run) fn of_each_node(
+    pub(in crate::run) fn on_each_node(
         mut self,
         nodes: &BTreeSet<String>,
         healthy: &[Event],
@@ -154,7 +154,7 @@ mod tests {
         let nodes = ["n1", "n2"].map(str::to_owned).into();
         let healthy = [("read", "n1"), ("read", "n2"), ("add", "n1")]
             .map(|(f, node)| completion(f, "1", node, None));
-        let mut proof = ProofOfService::new(&["add", "read"]).of_each_node(&nodes, &healthy);
+        let mut proof = ProofOfService::new(&["add", "read"]).on_each_node(&nodes, &healthy);
         proof.observe(&completion("add", "2", "n2", None));
         proof.observe(&completion("read", "[]", "n2", None));
         assert_eq!(proof.gaps(), ["no `read` succeeded on n1 (none was attempted)"]);

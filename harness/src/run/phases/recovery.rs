@@ -117,7 +117,7 @@ fn proof_of_service(options: &ResolvedRun, cluster: &Cluster, run: &Dispatcher) 
     let nodes: BTreeSet<String> = with_clients.map(NodeId::to_string).collect();
     let end = options.first_fault().min(LEAD_IN);
     let healthy = run.events().partition_point(|event| Duration::from_nanos(event.time) < end);
-    proof.of_each_node(&nodes, &run.events()[..healthy])
+    proof.on_each_node(&nodes, &run.events()[..healthy])
 }
 
 /// Waits until all replicas have come as far as the most advanced ones were at first. Describes those
@@ -144,7 +144,7 @@ pub(in crate::run) async fn has_caught_up(
     node: NodeId,
 ) -> bool {
     let mut others = cluster.addresses();
-    let own = BTreeMap::from_iter(others.remove_entry(&node));
+    let own: BTreeMap<_, _> = others.remove_entry(&node).into_iter().collect();
     let read = |nodes| systems::ask_all(nodes, STATUS_PATIENCE, |address| system.progress(address));
     let ahead = read(&others).await;
     let goals = most_advanced(&ahead);
@@ -225,8 +225,8 @@ mod tests {
     #[tokio::test]
     async fn only_a_node_without_free_sessions_gets_more_time() {
         let full = "10.77.0.3:7000: 60 sessions are open, and none has been silent for a minute";
-        let (more, refused) =
-            (Duration::from_secs(70), |it: &str| Outcome::Refused(Some(it.into())));
+        let more = Duration::from_secs(70);
+        let refused = |reason: &str| Outcome::Refused(Some(reason.into()));
         assert_eq!(outcome(full, more).await, Outcome::ServedLate);
         assert_eq!(outcome(full, Duration::ZERO).await, refused(full));
         assert_eq!(outcome("no leader", more).await, refused("no leader"));

@@ -14,7 +14,7 @@ use workloads::checker::{Check, Verdict};
 
 pub(crate) const NAME: &str = "replicas";
 /// Time limit for reading one state.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which nodes that have told no state are not asked again.
 const RETRY_TIME: Duration = Duration::from_secs(10);
 /// Attempts to find all nodes at one revision, and the pause between two.
@@ -70,14 +70,14 @@ fn left_out(nodes: impl Iterator<Item = NodeId>, states: &States) -> Vec<String>
 }
 
 async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> States {
-    systems::ask_all(nodes, PATIENCE, |address| system.replica(address)).await.into_iter().collect()
+    systems::ask_all(nodes, TIMEOUT, |address| system.replica(address)).await.into_iter().collect()
 }
 
 /// Describes a node whose latest revision is older than one that was read before.
 fn behind(earlier: &States, later: &States) -> Option<String> {
-    let (ahead, newest) = earlier.iter().max_by_key(|(_, it)| it.revision)?;
+    let (ahead, newest) = earlier.iter().max_by_key(|(_, state)| state.revision)?;
     let (node, state) =
-        later.iter().find(|(_, it)| it.is_latest && it.revision < newest.revision)?;
+        later.iter().find(|(_, state)| state.is_latest && state.revision < newest.revision)?;
     Some(format!(
         "{ahead} was at revision {}, and later {node} gave {} as the latest revision",
         newest.revision, state.revision
@@ -85,7 +85,7 @@ fn behind(earlier: &States, later: &States) -> Option<String> {
 }
 
 pub(in crate::run) fn compare(states: &States) -> Option<Check> {
-    let at = |revision| states.iter().filter(move |(_, it)| it.revision == revision);
+    let at = |revision| states.iter().filter(move |(_, state)| state.revision == revision);
     for (node, state) in states {
         let (first, expected) = at(state.revision).next()?;
         let mut keys = expected.keys.keys().chain(state.keys.keys());
@@ -113,8 +113,9 @@ pub(in crate::run) fn compare(states: &States) -> Option<Check> {
         );
         return Some(Check::new(NAME, Verdict::Invalid, summary));
     }
-    let (_, state) = states.iter().max_by_key(|(_, it)| at(it.revision).count())?;
-    let (nodes, keys) = (at(state.revision).count(), counted(state.keys.len() as u64, "key"));
+    let (_, state) = states.iter().max_by_key(|(_, state)| at(state.revision).count())?;
+    let nodes = at(state.revision).count();
+    let keys = counted(state.keys.len() as u64, "key");
     let same =
         if state.is_digest() { "digest at position".into() } else { format!("{keys} at revision") };
     let summary = format!("{nodes} nodes have the same {same} {}", state.revision);

@@ -8,12 +8,34 @@ use super::resolved::ResolvedRun;
 use crate::run::RunSpec;
 use crate::usage::BadUsage;
 
-/// The faults that need a command of `[operators]`, each with that command.
-const OF_OPERATORS: [(&FaultKind, Operator, &str); 4] = [
-    (&MEMBERSHIP, Operator::Members, "it needs operators.members"),
-    (&WIPE, Operator::Members, "it needs operators.members"),
-    (&TRANSFER, Operator::Transfer, "it needs operators.transfer"),
-    (&SNAPSHOT, Operator::Snapshot, "it needs operators.snapshot"),
+/// A fault that needs a command of `[operators]`.
+struct OperatorFault {
+    kind: &'static FaultKind,
+    operator: Operator,
+    reason: &'static str,
+}
+
+const OPERATOR_FAULTS: [OperatorFault; 4] = [
+    OperatorFault {
+        kind: &MEMBERSHIP,
+        operator: Operator::Members,
+        reason: "it needs operators.members",
+    },
+    OperatorFault {
+        kind: &WIPE,
+        operator: Operator::Members,
+        reason: "it needs operators.members",
+    },
+    OperatorFault {
+        kind: &TRANSFER,
+        operator: Operator::Transfer,
+        reason: "it needs operators.transfer",
+    },
+    OperatorFault {
+        kind: &SNAPSHOT,
+        operator: Operator::Snapshot,
+        reason: "it needs operators.snapshot",
+    },
 ];
 
 /// The reason why the system cannot have this fault, or none if it can.
@@ -24,8 +46,8 @@ pub(crate) fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&
     if kind.needs_adapter() && description.fault_commands().is_empty() {
         return Some("it needs a [[fault]]");
     }
-    let (_, operator, reason) = OF_OPERATORS.iter().find(|(known, ..)| *known == kind)?;
-    (!description.has_operator(*operator)).then_some(reason)
+    let fault = OPERATOR_FAULTS.iter().find(|fault| fault.kind == kind)?;
+    (!description.has_operator(fault.operator)).then_some(fault.reason)
 }
 
 /// The reason why the system of a run cannot have it, on one line; none if it can.

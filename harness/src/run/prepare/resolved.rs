@@ -158,7 +158,7 @@ BadUsage(message)
             .iter()
             .map(|kind| kind.name)
             .chain(added.iter().map(|step| step.fault.as_str()));
-        self.faults = parse_faults(&Vec::from_iter(names).join(","))
+        self.faults = parse_faults(&names.collect::<Vec<_>>().join(","))
             .map_err(|error| BadUsage(error.to_string()))?;
         check_faults(&self.faults, &self.spec, &self.description())?;
         let mut steps = [scenario::steps(&self.plan), added].concat();
@@ -556,7 +556,7 @@ mod tests {
     fn faults_make_a_name_that_a_folder_can_have() {
         let named = |faults: &str| {
             let given = RunSpec::try_parse_from(["--faults", faults]).unwrap();
-            ResolvedRun::resolve(given).map(|it| it.fault_names()).map_err(|error| error.0)
+            ResolvedRun::resolve(given).map(|run| run.fault_names()).map_err(|error| error.0)
         };
         let name = |name: &str| Ok(name.to_owned());
         assert_eq!(named("pause,kill"), name("kill+pause"));

@@ -12,16 +12,25 @@ use crate::usage::BadUsage;
 /// Stands for the store in this harness, in place of a path.
 const BUILT_IN: &str = "built-in";
 
-/// The names of the programs that contain the store, each with the subcommand that runs a node. A
-/// folder is searched in this order.
-const PROGRAMS: [(&str, &str); 4] =
-    [("breakwater-server", SERVE), ("server", SERVE), ("breakwater", NODE), ("harness", NODE)];
+/// A program that contains the store, with the subcommand that runs a node.
+struct StoreProgram {
+    name: &'static str,
+    subcommand: &'static str,
+}
+
+/// A folder is searched in this order.
+const PROGRAMS: [StoreProgram; 4] = [
+    StoreProgram { name: "breakwater-server", subcommand: SERVE },
+    StoreProgram { name: "server", subcommand: SERVE },
+    StoreProgram { name: "breakwater", subcommand: NODE },
+    StoreProgram { name: "harness", subcommand: NODE },
+];
 const SERVE: &str = "serve";
 const NODE: &str = "node";
 
 /// Whether the nodes of a system are builds of the store, by the program of its upgrades.
 pub(in crate::run) fn is_run_by(description: &Adapter) -> bool {
-    description.upgrade_program() == Some(PROGRAMS[0].0)
+    description.upgrade_program() == Some(PROGRAMS[0].name)
 }
 
 /// The program that the value of an option names: a file, a folder with one, or `built-in`.
@@ -59,13 +68,13 @@ fn file(given: &Path) -> Option<PathBuf> {
     if given.is_file() {
         return std::path::absolute(given).ok();
     }
-    PROGRAMS.iter().find_map(|(name, _)| systems::program_in(given, name))
+    PROGRAMS.iter().find_map(|program| systems::program_in(given, program.name))
 }
 
 /// The file may have been renamed, so the name is taken from a version such as `server 0.1.0`.
 fn subcommand(version: &str) -> Option<&'static str> {
     let reported = version.split_whitespace().next()?;
-    PROGRAMS.iter().find(|(name, _)| *name == reported).map(|(_, subcommand)| *subcommand)
+    PROGRAMS.iter().find(|program| program.name == reported).map(|program| program.subcommand)
 }
 
 #[cfg(test)]

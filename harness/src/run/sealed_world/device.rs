@@ -9,9 +9,9 @@ use platform::{NodeId, PlatformError};
 use sealed::orders::DiskOrder;
 use sealed::requests::{DiskRequest, Request, send};
 
-use super::platform::give_disk;
+use super::platform::send_disk_request;
 
-/// Every method is one order to the tracer.
+/// Every method is one request to the tracer.
 pub(super) struct SealedDevice {
     node: NodeId,
     root: PathBuf,
@@ -20,7 +20,7 @@ pub(super) struct SealedDevice {
 impl SealedDevice {
     /// Creates the disk of a node in its folder.
     pub(super) fn create(node: NodeId, folder: &Path) -> Result<Disk, PlatformError> {
-        let () = give_disk(node, DiskOrder::Create)?;
+        let () = send_disk_request(node, DiskOrder::Create)?;
         Disk::on(folder, Box::new(SealedDevice { node, root: folder.join("disk") }))
     }
 }
@@ -36,7 +36,7 @@ impl Device for SealedDevice {
     }
 
     fn check_mounted(&self) -> Result<(), PlatformError> {
-        give_disk::<DiskCounters>(self.node, DiskOrder::Counters).map(drop)
+        send_disk_request::<DiskCounters>(self.node, DiskOrder::Counters).map(drop)
     }
 
     fn content(&self) -> PathBuf {
@@ -45,19 +45,19 @@ impl Device for SealedDevice {
 
     fn set_conditions(&self, conditions: DiskConditions, seed: u64) {
         // The probe of the fault notices if they are not in force.
-        let _ = give_disk::<()>(self.node, DiskOrder::SetConditions(conditions, seed));
+        let _ = send_disk_request::<()>(self.node, DiskOrder::SetConditions(conditions, seed));
     }
 
     fn counters(&self) -> DiskCounters {
-        give_disk(self.node, DiskOrder::Counters).unwrap_or_default()
+        send_disk_request(self.node, DiskOrder::Counters).unwrap_or_default()
     }
 
     fn sync_all(&self) {
-        let _ = give_disk::<()>(self.node, DiskOrder::SyncAll);
+        let _ = send_disk_request::<()>(self.node, DiskOrder::SyncAll);
     }
 
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
-        give_disk(self.node, DiskOrder::LosePower(unsynced))
+        send_disk_request(self.node, DiskOrder::LosePower(unsynced))
     }
 
     fn last_loss(&self) -> Option<LossReport> {
@@ -74,6 +74,6 @@ impl Device for SealedDevice {
     }
 
     fn remove(&self) -> Result<(), PlatformError> {
-        give_disk(self.node, DiskOrder::Remove)
+        send_disk_request(self.node, DiskOrder::Remove)
     }
 }

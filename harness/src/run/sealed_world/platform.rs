@@ -1,5 +1,5 @@
-//! The platform `sealed`: nodes that the tracer of a sealed world runs. Every method is one order to
-//! it.
+//! The platform `sealed`: nodes that the tracer of a sealed world runs. Every method is one request
+//! to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -98,12 +98,12 @@ impl Platform for Sealed {
     }
 }
 
-/// Gives an order about the disk of a node.
-pub(super) fn give_disk<T: DeserializeOwned>(
+/// Sends a request about the disk of a node.
+pub(super) fn send_disk_request<T: DeserializeOwned>(
     node: NodeId,
-    order: DiskOrder,
+    request: DiskOrder,
 ) -> Result<T, PlatformError> {
-    give(&Order::Disk(node.0, order))
+    give(&Order::Disk(node.0, request))
 }
 
 impl ProcessControl for Sealed {
@@ -116,9 +116,10 @@ impl ProcessControl for Sealed {
             Ok(path) => path,
             Err(error) => return Err(unsupported(format!("find {}: {error}", name.display()))),
         };
-        let arguments = command.argv.iter().map(|it| it.clone().into_string());
+        let arguments = command.argv.iter().map(|argument| argument.clone().into_string());
         let arguments: Result<Vec<String>, _> = arguments.collect();
-        let arguments = arguments.map_err(|it| unsupported(format!("{it:?} is not UTF-8")))?;
+        let arguments =
+            arguments.map_err(|argument| unsupported(format!("{argument:?} is not UTF-8")))?;
         let log = command.log.clone();
         give(&Order::Start { node: node.0, program, arguments, log }).map(state)
     }
@@ -144,10 +145,10 @@ impl ProcessControl for Sealed {
         give(&Order::Resume(node.0)).map(state)
     }
 
-    fn terminate(&self, node: NodeId, patience: Duration) -> Result<ProcessState, PlatformError> {
+    fn terminate(&self, node: NodeId, timeout: Duration) -> Result<ProcessState, PlatformError> {
         let mut now = give(&Order::Terminate(node.0)).map(state)?;
         let mut waited = Duration::ZERO;
-        while waited < patience && matches!(now, ProcessState::Running { .. }) {
+        while waited < timeout && matches!(now, ProcessState::Running { .. }) {
             std::thread::sleep(LOOK_AGAIN);
             waited += LOOK_AGAIN;
             now = self.state(node);

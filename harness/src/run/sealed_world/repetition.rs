@@ -104,7 +104,8 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
     let mut lines = Vec::new();
     let mut is_exact = true;
     for name in REPEATED {
-        let (old, new) = (std::fs::read(before.join(name))?, std::fs::read(now.join(name))?);
+        let old = std::fs::read(before.join(name))?;
+        let new = std::fs::read(now.join(name))?;
         lines.push(if old == new {
             format!("{name:<14} the same, byte for byte: {} bytes", words::count(old.len() as u64))
         } else {

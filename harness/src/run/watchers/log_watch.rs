@@ -69,7 +69,7 @@ async fn watch(
                 recorder.append(&Arrival::new(node, time.as_nanos() as u64, length))?;
                 count += 1;
             }
-            if time < first_fault && !cluster.was_struck.load(Ordering::Relaxed) {
+            if time < first_fault && !cluster.had_triggered_fault.load(Ordering::Relaxed) {
                 quiet.entry(node).or_insert(length..length).end = length;
             }
         }

@@ -88,9 +88,10 @@ impl Compared {
     /// Compares new states with each other, and with the earlier ones of other nodes.
     fn add(&mut self, earlier: &mut States, states: States, now: Duration) {
         for new in states {
+            let (new_node, new_state) = &new;
             let other = earlier
                 .iter()
-                .find(|(node, state)| *node != new.0 && state.revision == new.1.revision);
+                .find(|(node, state)| node != new_node && state.revision == new_state.revision);
             match other.and_then(|other| compare(&vec![other.clone(), new.clone()])) {
                 Some(mut check) if check.verdict == Verdict::Invalid => {
                     check.summary +=

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use ::report::files::{self, WriteError};
 use ::report::latency::LatencyPercentiles;
-use platform::{cpu, output};
+use platform::{NodeId, cpu, output};
 
 use super::disk::{DiskProbe, FileSystem};
 use super::load::{Data, LoadPlan, Window};
@@ -56,6 +56,17 @@ struct Cell {
     clients: usize,
 }
 
+/// The resources that have been used up to one moment.
+struct UsageSample {
+    time: Instant,
+    /// The nodes of the measured system.
+    servers: Vec<(NodeId, cpu::ProcessUsage)>,
+    /// The nodes of the other systems.
+    idle: Vec<(NodeId, cpu::ProcessUsage)>,
+    /// CPU time of this process.
+    client: Duration,
+}
+
 struct Bench<'a> {
     args: &'a BenchArgs,
     subjects: Vec<Subject>,
@@ -81,7 +92,7 @@ pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tall
     let data_error = |source| BenchError::Data { path: nodes.clone(), source };
     std::fs::create_dir_all(&nodes).map_err(data_error)?;
     let disk = DiskProbe::create(&nodes).map_err(data_error)?;
-    let file_system = FileSystem::of(&nodes);
+    let file_system = FileSystem::containing(&nodes);
     let subjects = kinds
         .into_iter()
         .map(|(kind, version)| {
@@ -122,7 +133,7 @@ pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tall
         Err(error) if bench.rounds.is_empty() => return Err(error),
         Err(error) => vec![output::chain(&error)],
     };
-    let names: Vec<&'static str> = systems.iter().map(|it| it.name).collect();
+    let names: Vec<&'static str> = systems.iter().map(|system| system.name).collect();
     let loads = loads(&args);
     let ratio = match names[..] {
         [ours, other, ..] => report::ratios(&bench.rounds, &loads, [ours, other]),
@@ -220,8 +231,14 @@ impl Bench<'_> {
         let begin = Instant::now() + self.args.warm_up;
         let window = Window { begin, end: begin + self.args.duration };
         let usage = || -> Result<_, SubjectError> {
-            let others = others.iter().map(|(_, it)| it.usage()).collect::<Result<Vec<_>, _>>()?;
-            Ok((Instant::now(), subject.usage()?, others.concat(), cpu::of_self()))
+            let others =
+                others.iter().map(|(_, other)| other.usage()).collect::<Result<Vec<_>, _>>()?;
+            Ok(UsageSample {
+                time: Instant::now(),
+                servers: subject.usage()?,
+                idle: others.concat(),
+                client: cpu::of_self(),
+            })
         };
         let running = tokio::spawn(load.run(window));
         let sampled = async {
@@ -240,7 +257,7 @@ impl Bench<'_> {
             .unwrap_or(Err(super::load::LoadFailure::Panicked))
             .map_err(|source| subject.load_failed(source))?;
 
-        let seconds = after.0.duration_since(before.0).as_secs_f64();
+        let seconds = after.time.duration_since(before.time).as_secs_f64();
         let per_1000 = |cpu: Duration| {
             (tally.completed > 0).then(|| rounded(cpu.as_secs_f64() * 1e3 / tally.completed as f64))
         };
@@ -248,9 +265,10 @@ impl Bench<'_> {
             let pairs = after.iter().zip(before);
             pairs.map(|((_, after), (_, before))| after.since(before)).collect::<Vec<_>>()
         };
-        let cpu_of = |used: &[cpu::ProcessUsage]| used.iter().map(|it| it.cpu).sum::<Duration>();
-        let servers = used(&before.1, &after.1);
-        let client = after.3.saturating_sub(before.3);
+        let cpu_of =
+            |used: &[cpu::ProcessUsage]| used.iter().map(|usage| usage.cpu).sum::<Duration>();
+        let servers = used(&before.servers, &after.servers);
+        let client = after.client.saturating_sub(before.client);
         Ok(Some(Measurement {
             round: cell.round,
             operation: cell.operation,
@@ -264,10 +282,10 @@ impl Bench<'_> {
             server_cpu_per_1000: per_1000(cpu_of(&servers)),
             client_cpu_per_1000: per_1000(client),
             client_cores: rounded(client.as_secs_f64() / seconds),
-            idle_cores: rounded(cpu_of(&used(&before.2, &after.2)).as_secs_f64() / seconds),
+            idle_cores: rounded(cpu_of(&used(&before.idle, &after.idle)).as_secs_f64() / seconds),
             leader,
             servers: after
-                .1
+                .servers
                 .iter()
                 .zip(&servers)
                 .map(|((node, _), used)| ServerUsage::new(*node, used, tally.completed))
@@ -295,9 +313,9 @@ fn say_what_comes(args: &BenchArgs, rows: &[Row], file_system: Option<&FileSyste
         return;
     }
     let names: Vec<&str> = rows.iter().map(|row| row.name).collect();
-    let disk = file_system.map_or("an unknown file system".to_owned(), |it| {
-        let warning = if it.is_memory() { ", where a sync costs nothing" } else { "" };
-        format!("{} ({}){warning}", it.kind, it.device)
+    let disk = file_system.map_or("an unknown file system".to_owned(), |file_system| {
+        let warning = if file_system.is_memory() { ", where a sync costs nothing" } else { "" };
+        format!("{} ({}){warning}", file_system.kind, file_system.device)
     });
     output::note(&format!("measuring {}; data in {} on {disk}", names.join(", "), nodes.display()));
     let pairs = loads(args).len() * args.rounds as usize;

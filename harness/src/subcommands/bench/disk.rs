@@ -37,9 +37,9 @@ pub(super) struct DiskProbe {
 
 impl FileSystem {
     /// The file system of an existing folder. None if the kernel does not list it.
-    pub(super) fn of(folder: &Path) -> Option<FileSystem> {
+    pub(super) fn containing(folder: &Path) -> Option<FileSystem> {
         let folder = fs::canonicalize(folder).ok()?;
-        of_mounts(&folder, &fs::read_to_string("/proc/self/mountinfo").ok()?)
+        find_mount(&folder, &fs::read_to_string("/proc/self/mountinfo").ok()?)
     }
 
     /// Whether the file system is in memory, so that a sync costs nothing.
@@ -49,7 +49,7 @@ impl FileSystem {
 }
 
 /// Finds the last mount above the folder, which hides earlier ones.
-fn of_mounts(folder: &Path, mountinfo: &str) -> Option<FileSystem> {
+fn find_mount(folder: &Path, mountinfo: &str) -> Option<FileSystem> {
     let mounts = mountinfo.lines().filter_map(|line| {
         // 22 1 254:0 / /mnt rw,relatime shared:1 - ext4 /dev/vda rw
         let (before, after) = line.split_once(" - ")?;
@@ -58,7 +58,9 @@ fn of_mounts(folder: &Path, mountinfo: &str) -> Option<FileSystem> {
         let kind = after.next()?.to_owned();
         Some(FileSystem { kind, device: after.next()?.to_owned(), mount })
     });
-    mounts.filter(|it| folder.starts_with(&it.mount)).max_by_key(|it| it.mount.components().count())
+    mounts
+        .filter(|found| folder.starts_with(&found.mount))
+        .max_by_key(|found| found.mount.components().count())
 }
 
 impl DiskProbe {
@@ -106,11 +108,11 @@ mod tests {
         let mounts = "22 1 254:0 / / rw shared:1 - ext4 /dev/vda rw\n\
                       30 22 0:25 / /dev/shm rw - tmpfs tmpfs rw\n\
                       31 22 0:26 / /device rw - xfs /dev/vdb rw\n";
-        let kind = |folder: &str| of_mounts(Path::new(folder), mounts).map(|it| it.kind);
+        let kind = |folder: &str| find_mount(Path::new(folder), mounts).map(|found| found.kind);
         assert_eq!(kind("/dev/shm/x").as_deref(), Some("tmpfs"));
         assert_eq!(kind("/dev").as_deref(), Some("ext4"));
         assert_eq!(kind("/device").as_deref(), Some("xfs"));
-        assert!(of_mounts(Path::new("/dev/shm"), mounts).is_some_and(|it| it.is_memory()));
+        assert!(find_mount(Path::new("/dev/shm"), mounts).is_some_and(|found| found.is_memory()));
     }
 
     #[test]

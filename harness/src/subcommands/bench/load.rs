@@ -155,7 +155,9 @@ impl Load {
         let count = plan.threads.clamp(1, plan.clients);
         for thread in 0..count {
             let (start, window) = oneshot::channel();
-            let (plan, data, ready) = (plan.clone(), Arc::clone(data), ready.clone());
+            let plan = plan.clone();
+            let data = Arc::clone(data);
+            let ready = ready.clone();
             // If the clients cannot be distributed evenly, the first threads have one more.
             let clients = plan.clients / count + usize::from(thread < plan.clients % count);
             let body = move || {
@@ -203,6 +205,13 @@ impl Load {
     }
 }
 
+/// The progress of [`preload`].
+#[derive(Default)]
+struct Preloaded {
+    written: usize,
+    first_error: Option<LoadError>,
+}
+
 /// Writes every key once.
 pub(super) async fn preload<C: LoadClient>(
     address: SocketAddr,
@@ -215,30 +224,31 @@ pub(super) async fn preload<C: LoadClient>(
         on_own_runtime(async move {
             let clients = C::connect(address, clients).await?;
             let step = clients.len();
-            let written = Rc::new(RefCell::new((0, None)));
+            let progress = Rc::new(RefCell::new(Preloaded::default()));
             let tasks = clients.into_iter().enumerate().map(|(first, mut client)| {
-                let (data, written) = (Arc::clone(&data), Rc::clone(&written));
+                let data = Arc::clone(&data);
+                let progress = Rc::clone(&progress);
                 tokio::task::spawn_local(async move {
                     let mut random = ChaCha8Rng::seed_from_u64(first as u64);
                     for key in data.keys.iter().skip(first).step_by(step) {
                         let value = data.draw_value(&mut random);
                         while let Err(error) = client.put(key.clone(), value.clone()).await {
-                            written.borrow_mut().1.get_or_insert(error);
+                            progress.borrow_mut().first_error.get_or_insert(error);
                             tokio::time::sleep(ERROR_PAUSE).await;
                         }
-                        written.borrow_mut().0 += 1;
+                        progress.borrow_mut().written += 1;
                     }
                 })
             });
             let done = tokio::time::timeout(PRELOAD_LIMIT, join_all(tasks)).await;
-            let (written, error) = written.take();
+            let Preloaded { written, first_error } = progress.take();
             match done {
                 Ok(_) if written == keys => Ok(Tally::default()),
                 Ok(_) | Err(_) => Err(LoadFailure::Preload {
                     written,
                     keys,
                     limit: PRELOAD_LIMIT,
-                    why: error.map(|error| format!("; {error}")).unwrap_or_default(),
+                    why: first_error.map(|error| format!("; {error}")).unwrap_or_default(),
                 }),
             }
         })
@@ -271,7 +281,8 @@ async fn drive<C: LoadClient>(
         .enumerate()
         .map(|(number, client)| {
             let random = ChaCha8Rng::seed_from_u64(seed.wrapping_add(number as u64));
-            let (data, tally) = (Arc::clone(data), Rc::clone(&tally));
+            let data = Arc::clone(data);
+            let tally = Rc::clone(&tally);
             let operation = plan.operation;
             tokio::task::spawn_local(repeat(client, operation, window, data, random, tally))
         })

@@ -25,7 +25,7 @@
 //! halves of a pair.
 //!
 //! The load is a closed loop, since it measures throughput at a given concurrency. Latency at a
-//! given rate is measured by a run (see `runner`).
+//! given rate is measured by a run (see `run::load::runner`).
 //!
 //! Invariants: every wait has a limit, even if a system does not start or answer. Completed
 //! measurements are reported even if later ones fail.

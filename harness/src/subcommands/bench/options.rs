@@ -130,7 +130,9 @@ impl BenchArgs {
     pub fn check(&self) -> Result<(), BadUsage> {
         self.of_checkers.check()?;
         let refuse = |message: String| Err(BadUsage(message));
-        if self.clients.is_empty() || self.clients.iter().any(|it| !(1..=10_000).contains(it)) {
+        if self.clients.is_empty()
+            || self.clients.iter().any(|clients| !(1..=10_000).contains(clients))
+        {
             return refuse(
                 "--clients: between 1 and 10000\nhint: --clients 1,16,64,256".to_owned(),
             );

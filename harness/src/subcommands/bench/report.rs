@@ -121,12 +121,12 @@ impl ServerUsage {
     pub(super) fn new(node: NodeId, used: &ProcessUsage, completed: u64) -> ServerUsage {
         // At least one operation, to avoid a division by zero.
         let operations = completed.max(1) as f64;
-        let threads = used.threads.iter().filter(|(_, it)| !it.cpu.is_zero());
-        let threads = threads.map(|(name, it)| {
-            let cpu = it.cpu.as_secs_f64() * 1_000.0 / operations;
-            (name.clone(), [rounded(cpu), rounded(it.switches as f64 / operations)])
+        let threads = used.threads.iter().filter(|(_, thread)| !thread.cpu.is_zero());
+        let threads = threads.map(|(name, thread)| {
+            let cpu = thread.cpu.as_secs_f64() * 1_000.0 / operations;
+            (name.clone(), [rounded(cpu), rounded(thread.switches as f64 / operations)])
         });
-        let switches: u64 = used.threads.values().map(|it| it.switches).sum();
+        let switches: u64 = used.threads.values().map(|thread| thread.switches).sum();
         ServerUsage {
             node,
             cpu_per_1000: rounded(used.cpu.as_secs_f64() * 1_000.0 / operations),
@@ -159,23 +159,23 @@ pub(super) fn medians(
         for &system in systems {
             let of_load: Vec<&Measurement> = rounds
                 .iter()
-                .filter(|it| it.is_of(operation, clients) && it.system == system)
+                .filter(|round| round.is_of(operation, clients) && round.system == system)
                 .collect();
             let median_of = |value: fn(&Measurement) -> Option<f64>| {
-                median(of_load.iter().filter_map(|it| value(it)).collect())
+                median(of_load.iter().filter_map(|round| value(round)).collect())
             };
             all.push(Medians {
                 operation,
                 clients,
                 system,
-                throughput: median_of(|it| Some(it.throughput)),
+                throughput: median_of(|round| Some(round.throughput)),
                 p50: median_of(|round| round.if_served(round.latency.p50)),
                 p99: median_of(|round| round.if_served(round.latency.p99)),
                 p99_9: median_of(|round| round.if_served(round.latency.p99_9)),
-                server_cpu_per_1000: median_of(|it| it.server_cpu_per_1000),
-                client_cpu_per_1000: median_of(|it| it.client_cpu_per_1000),
-                idle_cores: median_of(|it| Some(it.idle_cores)),
-                errors: of_load.iter().map(|it| it.errors).sum(),
+                server_cpu_per_1000: median_of(|round| round.server_cpu_per_1000),
+                client_cpu_per_1000: median_of(|round| round.client_cpu_per_1000),
+                idle_cores: median_of(|round| Some(round.idle_cores)),
+                errors: of_load.iter().map(|round| round.errors).sum(),
             });
         }
     }
@@ -191,10 +191,12 @@ pub(super) fn ratios(
     let by_load = |value: fn(&Measurement) -> Option<f64>| {
         let mut by_operation = Map::new();
         for &(operation, clients) in loads {
-            let of_load = || rounds.iter().filter(|it| it.is_of(operation, clients));
-            let pairs = of_load().filter(|it| it.system == ours).filter_map(|mine| {
-                let theirs = of_load().find(|it| it.system == other && it.round == mine.round)?;
-                let (mine, theirs) = (value(mine)?, value(theirs)?);
+            let of_load = || rounds.iter().filter(|round| round.is_of(operation, clients));
+            let pairs = of_load().filter(|round| round.system == ours).filter_map(|mine| {
+                let theirs =
+                    of_load().find(|round| round.system == other && round.round == mine.round)?;
+                let mine = value(mine)?;
+                let theirs = value(theirs)?;
                 (theirs > 0.0).then(|| mine / theirs)
             });
             if let Some(ratio) = median(pairs.collect()) {
@@ -209,10 +211,10 @@ pub(super) fn ratios(
         by_operation
     };
     Ratios {
-        throughput: by_load(|it| Some(it.throughput)),
+        throughput: by_load(|round| Some(round.throughput)),
         p50: by_load(|round| round.if_served(round.latency.p50)),
         p99: by_load(|round| round.if_served(round.latency.p99)),
-        server_cpu_per_1000: by_load(|it| it.server_cpu_per_1000),
+        server_cpu_per_1000: by_load(|round| round.server_cpu_per_1000),
     }
 }
 

@@ -14,17 +14,17 @@ const BUSY_THREAD: f64 = 0.85;
 const IDLE_CORES_MAX: f64 = 0.1;
 
 /// One line for each measurement, printed while the bench runs.
-pub(super) fn line(it: &Measurement) -> String {
+pub(super) fn line(measured: &Measurement) -> String {
     format!(
         "round {}  {} x {:<3}  {:12}  {:>7}/s  p99 {:>8}  {} CPU s/1,000  disk {}",
-        it.round,
-        it.operation.name(),
-        it.clients,
-        it.system,
-        count(it.throughput.round() as u64),
-        millis(it.latency.p99 as f64),
-        it.server_cpu_per_1000.map_or("-".to_owned(), |cpu| format!("{cpu:.3}")),
-        disk(&it.disk),
+        measured.round,
+        measured.operation.name(),
+        measured.clients,
+        measured.system,
+        count(measured.throughput.round() as u64),
+        millis(measured.latency.p99 as f64),
+        measured.server_cpu_per_1000.map_or("-".to_owned(), |cpu| format!("{cpu:.3}")),
+        disk(&measured.disk),
     )
 }
 
@@ -98,29 +98,33 @@ fn write_table(text: &mut String, report: &Report, path: &str) -> std::fmt::Resu
     writeln!(text, "\nall numbers: {path}\nrepeat: {}", report.command)
 }
 
-fn write_row(text: &mut String, it: &Medians) -> std::fmt::Result {
+fn write_row(text: &mut String, medians: &Medians) -> std::fmt::Result {
     let number = |value: Option<f64>, show: fn(f64) -> String| value.map_or("-".into(), show);
     let cpu = |value: f64| format!("{value:.4}");
     writeln!(
         text,
         "{:<4} {:>7}  {:12} {:>9} {:>9} {:>9} {:>9} {:>12} {:>12} {:>7}",
-        it.operation.name(),
-        it.clients,
-        it.system,
-        number(it.throughput, |value| count(value.round() as u64)),
-        number(it.p50, bare_millis),
-        number(it.p99, bare_millis),
-        number(it.p99_9, bare_millis),
-        number(it.server_cpu_per_1000, cpu),
-        number(it.client_cpu_per_1000, cpu),
-        count(it.errors),
+        medians.operation.name(),
+        medians.clients,
+        medians.system,
+        number(medians.throughput, |value| count(value.round() as u64)),
+        number(medians.p50, bare_millis),
+        number(medians.p99, bare_millis),
+        number(medians.p99_9, bare_millis),
+        number(medians.server_cpu_per_1000, cpu),
+        number(medians.client_cpu_per_1000, cpu),
+        count(medians.errors),
     )
 }
 
 fn write_ratio(text: &mut String, label: &str, ratios: &Ratios, of: &Medians) -> std::fmt::Result {
     let ratio = |map: &serde_json::Map<String, serde_json::Value>| {
-        let value = map.get(of.operation.name()).and_then(|it| it.get(of.clients.to_string()));
-        value.and_then(serde_json::Value::as_f64).map_or("-".to_owned(), |it| format!("{it:.2}x"))
+        let value = map
+            .get(of.operation.name())
+            .and_then(|by_clients| by_clients.get(of.clients.to_string()));
+        value
+            .and_then(serde_json::Value::as_f64)
+            .map_or("-".to_owned(), |ratio| format!("{ratio:.2}x"))
     };
     writeln!(
         text,
@@ -145,7 +149,7 @@ fn notes(report: &Report) -> Vec<String> {
         );
     }
     let threads = f64::from(report.options.client_threads);
-    let busy = report.rounds.iter().filter(|it| it.client_cores > threads * BUSY_THREAD);
+    let busy = report.rounds.iter().filter(|round| round.client_cores > threads * BUSY_THREAD);
     let busy = busy.count() as u64;
     if busy > 0 {
         notes.push(format!(
@@ -153,17 +157,18 @@ fn notes(report: &Report) -> Vec<String> {
             counted(busy, "measurement")
         ));
     }
-    let disturbed = report.rounds.iter().filter(|it| it.idle_cores > IDLE_CORES_MAX).count() as u64;
+    let disturbed =
+        report.rounds.iter().filter(|round| round.idle_cores > IDLE_CORES_MAX).count() as u64;
     if disturbed > 0 {
         notes.push(format!(
             "in {} the system that was not measured used more than {IDLE_CORES_MAX} cores",
             counted(disturbed, "measurement")
         ));
     }
-    if let Some(error) = report.rounds.iter().find_map(|it| it.first_error.as_deref()) {
+    if let Some(error) = report.rounds.iter().find_map(|round| round.first_error.as_deref()) {
         notes.push(format!("the first error: {error}"));
     }
-    let unfinished: u64 = report.rounds.iter().map(|it| it.unfinished).sum();
+    let unfinished: u64 = report.rounds.iter().map(|round| round.unfinished).sum();
     if unfinished > 0 {
         notes.push(format!("{} without an answer", counted(unfinished, "operation")));
     }
@@ -181,8 +186,8 @@ fn notes(report: &Report) -> Vec<String> {
 }
 
 fn disk_of_all(rounds: &[Measurement]) -> String {
-    let mut p50: Vec<u64> = rounds.iter().map(|it| it.disk.p50).collect();
-    let mut p99: Vec<u64> = rounds.iter().map(|it| it.disk.p99).collect();
+    let mut p50: Vec<u64> = rounds.iter().map(|round| round.disk.p50).collect();
+    let mut p99: Vec<u64> = rounds.iter().map(|round| round.disk.p99).collect();
     p50.sort_unstable();
     p99.sort_unstable();
     let range = |of: &[u64]| match (of.first(), of.last()) {
@@ -194,8 +199,8 @@ fn disk_of_all(rounds: &[Measurement]) -> String {
     format!("p50 {}, p99 {}", range(&p50), range(&p99))
 }
 
-fn disk(it: &LatencyPercentiles) -> String {
-    format!("p50 {} p99 {}", millis(it.p50 as f64), millis(it.p99 as f64))
+fn disk(latency: &LatencyPercentiles) -> String {
+    format!("p50 {} p99 {}", millis(latency.p50 as f64), millis(latency.p99 as f64))
 }
 
 fn millis(nanos: f64) -> String {
@@ -205,9 +210,11 @@ fn millis(nanos: f64) -> String {
 /// Milliseconds with three digits: `0.104`, `15.2`, `149`.
 fn bare_millis(nanos: f64) -> String {
     let millis = Duration::from_nanos(nanos as u64).as_secs_f64() * 1e3;
-    match millis {
-        it if it < 10.0 => format!("{it:.2}"),
-        it if it < 100.0 => format!("{it:.1}"),
-        it => format!("{it:.0}"),
+    if millis < 10.0 {
+        format!("{millis:.2}")
+    } else if millis < 100.0 {
+        format!("{millis:.1}")
+    } else {
+        format!("{millis:.0}")
     }
 }

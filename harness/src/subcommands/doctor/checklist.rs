@@ -31,7 +31,7 @@ impl Failure {
         Failure { reason: reason.to_string(), hint: None }
     }
 
-    pub(super) fn of_error(error: &(dyn std::error::Error + 'static)) -> Failure {
+    pub(super) fn from_error(error: &(dyn std::error::Error + 'static)) -> Failure {
         Failure::new(output::chain(error))
     }
 

@@ -103,7 +103,7 @@ pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
 }
 
 fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
-    let started = trial.control.restart(node).map_err(|error| Failure::of_error(&error));
+    let started = trial.control.restart(node).map_err(|error| Failure::from_error(&error));
     started.and_then(|_| trial.await_service(node)).map_err(|failure| {
         trial.with_log(failure, node).hint(
             "a node must start on its old data. If that needs other arguments, set `node.restart`, \

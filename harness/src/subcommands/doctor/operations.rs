@@ -221,8 +221,8 @@ impl<'a> Session<'a> {
             evidence.into_iter().flatten().take(TAIL_LINES).map(terminal::operation_line);
         let results = self.attempts.values().filter_map(|attempts| attempts.last_success.clone());
         Err(Failure::new(terminal::check_text(&check, Colour::Never))
-            .quote("operations that show it", &Vec::from_iter(evidence).join("\n"))
-            .quote("the last results", &Vec::from_iter(results).join("\n"))
+            .quote("operations that show it", &evidence.collect::<Vec<_>>().join("\n"))
+            .quote("the last results", &results.collect::<Vec<_>>().join("\n"))
             .hint(SHAPE_HINT))
     }
 }

@@ -173,7 +173,7 @@ impl Trial {
     fn diagnose(&self, error: &ClusterError) -> (Stage, Failure) {
         let first = NodeId(1);
         match error {
-            ClusterError::Platform(error) => (Stage::Start, Failure::of_error(error)),
+            ClusterError::Platform(error) => (Stage::Start, Failure::from_error(error)),
             ClusterError::NodeDied { node, status, .. } => {
                 let failure = Failure::new(format!("{node} ended with status {status}"));
                 let hint = "the program must stay in the foreground; check its arguments and files";
@@ -181,7 +181,7 @@ impl Trial {
             }
             ClusterError::NotFormed { .. } => {
                 let hint = "the nodes answer, but `client.protocol` cannot set them up";
-                (Stage::Leader, self.with_log(Failure::of_error(error), first).hint(hint))
+                (Stage::Leader, self.with_log(Failure::from_error(error), first).hint(hint))
             }
             ClusterError::NotReady { limit, detail, .. } => {
                 if let Err(reason) =

@@ -207,8 +207,9 @@ mod tests {
             .collect();
         let mut record = FindingsRecord::new("2026-11-22T02:00:00Z".to_owned(), 7, rows);
         let row = record.rows.iter_mut().find(|row| row.row.expected == Expected::Invalid).unwrap();
-        let (name, source, control) =
-            (row.row.name.clone(), row.row.source.clone(), row.row.control.clone());
+        let name = row.row.name.clone();
+        let source = row.row.source.clone();
+        let control = row.row.control.clone();
         row.status = Status::AsExpected;
         row.shown = Some(Violation {
             run: 0,

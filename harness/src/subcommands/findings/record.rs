@@ -97,12 +97,11 @@ impl FindingsRecord {
 impl RowRecord {
     /// A row that has not run yet.
     pub(super) fn new(row: Row, command: String) -> RowRecord {
-        let (status, reason) = (Status::NotRun, None);
         RowRecord {
             row,
             command,
-            status,
-            reason,
+            status: Status::NotRun,
+            reason: None,
             runs: Vec::new(),
             outcomes: Vec::new(),
             shown: None,
@@ -173,12 +172,16 @@ fn shown(row: &Row, checks: &[Check], run: usize) -> Option<Violation> {
     };
     let operations = operations
         .iter()
-        .map(|it| {
-            let node = it.node.as_deref().unwrap_or("an unknown node");
-            format!("{}: {} (process {} on {node})", it.label, it.text, it.process)
+        .map(|operation| {
+            let node = operation.node.as_deref().unwrap_or("an unknown node");
+            format!(
+                "{}: {} (process {} on {node})",
+                operation.label, operation.text, operation.process
+            )
         })
         .collect();
-    let (summary, explanation) = (check.summary.clone(), explanation.clone());
+    let summary = check.summary.clone();
+    let explanation = explanation.clone();
     Some(Violation { run, summary, operations, explanation })
 }
 

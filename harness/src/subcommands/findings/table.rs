@@ -209,7 +209,8 @@ mod tests {
             ),
             _ => ("valid".to_owned(), String::new()),
         };
-        let (what, rate) = (&row.what, &row.rate);
+        let what = &row.what;
+        let rate = &row.rate;
         format!("| `{}` | {what} | {expected} | {source} | {rate} |", row.name)
     }
 
@@ -219,7 +220,7 @@ mod tests {
             .unwrap()
             .iter()
             .map(line)
-            .filter(|line| !DOCUMENT.lines().any(|it| it == line))
+            .filter(|line| !DOCUMENT.lines().any(|documented| documented == line))
             .collect();
         assert!(missing.is_empty(), "docs/systems.md lacks\n{}", missing.join("\n"));
     }

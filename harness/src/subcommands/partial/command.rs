@@ -184,8 +184,10 @@ fn text(table: &Table) -> String {
         "partition", "system", "without service", "new leaders"
     );
     for cell in &table.cells {
-        let (down, changes) = (cell.without_service(), cell.leader_changes());
-        let (scenario, system) = (cell.scenario, &cell.system);
+        let down = cell.without_service();
+        let changes = cell.leader_changes();
+        let scenario = cell.scenario;
+        let system = &cell.system;
         text += &format!("{scenario:<21} {system:<10} {down:<24} {changes:<15} {}\n", cell.lost());
         for failure in &cell.failures {
             text += &format!("  a run without a result: {failure}\n");

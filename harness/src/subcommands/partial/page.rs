@@ -23,7 +23,7 @@ pub(super) fn render(table: &Table) -> String {
                     their sum."
                 }
             }
-            @for scenario in SCENARIOS.into_iter().filter(|&it| cells(it).next().is_some()) {
+            @for scenario in SCENARIOS.into_iter().filter(|&name| cells(name).next().is_some()) {
                 section #(scenario) {
                     h2 { (scenario) }
                     p { (about(scenario)) }

@@ -75,8 +75,9 @@ impl Listing {
         let mut runs = Vec::with_capacity(folders.len());
         let mut kept = HashMap::with_capacity(folders.len());
         for folder in folders {
-            let stamp = ["run.json", "results.json"]
-                .map(|name| std::fs::metadata(folder.join(name)).and_then(|it| it.modified()).ok());
+            let stamp = ["run.json", "results.json"].map(|name| {
+                std::fs::metadata(folder.join(name)).and_then(|metadata| metadata.modified()).ok()
+            });
             let run = match known.remove(&folder) {
                 Some((read, run)) if read == stamp => Some(run),
                 _ => read(root, &folder),
@@ -97,7 +98,7 @@ fn read(root: &Path, folder: &Path) -> Option<Listed> {
     let info: RunInfo = recorded_run::info(folder).ok()?;
     let found: Option<Found> = std::fs::read(folder.join("results.json"))
         .ok()
-        .and_then(|it| serde_json::from_slice(&it).ok());
+        .and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let ended = found.map(|found| {
         let all = |row: &&LatencyRow| row.f.is_none() && row.scope == LatencyScope::All;
         let share = found.availability.overall;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! browser ──> router ──┬─ /          listing: search, filters, links ── page
-//!                      ├─ /compare   two groups of runs ── compare
+//!                      ├─ /compare   two groups of runs ── comparison
 //!                      └─ /files/... reports, histories, logs ── files
 //! ```
 //!

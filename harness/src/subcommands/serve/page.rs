@@ -81,10 +81,10 @@ fn table(runs: &[&Listed]) -> Markup {
                             }
                         }
                         (verdict(run))
-                        td { @if let Some(share) = ended.and_then(|it| it.availability) { (format!("{:.1} %", share * 100.0)) } }
-                        td { @if let Some(p99) = ended.and_then(|it| it.p99) { (words::duration(p99)) } }
-                        td { @if let Some(time) = ended.and_then(|it| it.recovery) { (words::duration(time)) } }
-                        td.found { (ended.map_or("", |it| it.summary.as_str())) }
+                        td { @if let Some(share) = ended.and_then(|ended| ended.availability) { (format!("{:.1} %", share * 100.0)) } }
+                        td { @if let Some(p99) = ended.and_then(|ended| ended.p99) { (words::duration(p99)) } }
+                        td { @if let Some(time) = ended.and_then(|ended| ended.recovery) { (words::duration(time)) } }
+                        td.found { (ended.map_or("", |ended| ended.summary.as_str())) }
                     }
                 }
             }
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_long_list_has_pages_that_keep_the_search() {
-        let runs: Vec<Listed> = (0..250).map(|it| listed(&format!("r/{it}"), 0)).collect();
+        let runs: Vec<Listed> = (0..250).map(|number| listed(&format!("r/{number}"), 0)).collect();
         let page = list(&runs, &Query::parse("q=stale&from=100"));
         assert!(page.contains("101 to 200 of 250"), "{page}");
         assert!(page.contains("/?q=stale&amp;workload=&amp;fault=&amp;verdict=&amp;from=200"));

@@ -37,9 +37,9 @@ pub struct FailFast {
 impl FailFast {
     /// Whether one of the expected properties can be checked during the run.
     pub fn is_possible(expectations: &[Expectation]) -> bool {
-        expectations
-            .iter()
-            .any(|it| Online::of(it.model, it.property).is_some() || repeated(it).is_some())
+        expectations.iter().any(|expected| {
+            Online::of(expected.model, expected.property).is_some() || repeated(expected).is_some()
+        })
     }
 
     /// A check of the expected properties. None if none of them can be checked during the run.
@@ -48,11 +48,12 @@ impl FailFast {
         if !FailFast::is_possible(expectations) {
             return None;
         }
-        let online = expectations.iter().find_map(|it| Online::of(it.model, it.property));
+        let online =
+            expectations.iter().find_map(|expected| Online::of(expected.model, expected.property));
         // With few values, or with deletes, the order of equal ones takes a search.
-        let others = expectations
-            .iter()
-            .filter(|it| Online::of(it.model, it.property).is_none() || it.model != "register");
+        let others = expectations.iter().filter(|expected| {
+            Online::of(expected.model, expected.property).is_none() || expected.model != "register"
+        });
         let checkers: Vec<_> = others.filter_map(repeated).collect();
         let violation = Arc::new(OnceLock::new());
         let events = (!checkers.is_empty()).then(|| {
@@ -116,7 +117,8 @@ fn check_repeatedly(
 ) {
     let options = CheckOptions { total, ..CheckOptions::default() };
     let mut pairing = Pairing::new(ProcessReuse::Refuse);
-    let (mut due, mut is_new) = (Instant::now() + PAUSE, false);
+    let mut due = Instant::now() + PAUSE;
+    let mut is_new = false;
     loop {
         match events.recv_timeout(due.saturating_duration_since(Instant::now())) {
             Ok(event) => {
@@ -198,7 +200,8 @@ mod tests {
 
     #[test]
     fn all_workloads_can_fail_fast() {
-        let unable = WORKLOADS.iter().filter(|it| !FailFast::is_possible(it.expectations));
-        assert_eq!(unable.map(|it| it.name).collect::<Vec<_>>(), [""; 0]);
+        let unable =
+            WORKLOADS.iter().filter(|workload| !FailFast::is_possible(workload.expectations));
+        assert_eq!(unable.map(|workload| workload.name).collect::<Vec<_>>(), [""; 0]);
     }
 }

@@ -40,7 +40,8 @@ impl Workers {
                 let (door, invocations) = mpsc::channel(1);
                 let client = clients.client(worker);
                 let gate = client.clone();
-                let (factory, sender) = (factory.clone(), sender.clone());
+                let factory = factory.clone();
+                let sender = sender.clone();
                 let is_opening = is_opening.clone();
                 tokio::spawn(gate.run(async move {
                     let mut first = factory(worker);

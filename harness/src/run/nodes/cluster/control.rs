@@ -10,7 +10,7 @@ use platform::disk::Disk;
 use platform::{NodeId, PlatformError, ProcessState};
 use systems::{Admin, AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator};
 
-use super::{Cluster, OPERATOR_PATIENCE, leaders};
+use super::{Cluster, OPERATOR_TIMEOUT, leaders};
 use crate::run::logs::expected_errors::ExpectedErrors;
 use crate::run::phases::recovery::has_caught_up;
 
@@ -111,8 +111,9 @@ impl NodeControl for ClusterControl {
         self.cluster.system.fault_commands()
     }
 
-    fn excuse_errors(&self, node: NodeId, excused: bool) {
-        let note = if excused { ExpectedErrors::fault_began } else { ExpectedErrors::fault_ended };
+    fn excuse_errors(&self, node: NodeId, are_expected: bool) {
+        let note =
+            if are_expected { ExpectedErrors::fault_began } else { ExpectedErrors::fault_ended };
         let offset = self.cluster.log_length(node);
         self.cluster.with_expected_errors(node, |expected_errors| note(expected_errors, offset));
     }
@@ -127,7 +128,7 @@ impl NodeControl for ClusterControl {
     }
 
     fn note_strike(&self) {
-        self.cluster.was_struck.store(true, Ordering::Relaxed);
+        self.cluster.had_triggered_fault.store(true, Ordering::Relaxed);
     }
 
     fn groups(&self) -> u32 {
@@ -141,7 +142,7 @@ impl NodeControl for ClusterControl {
     fn added_groups(&self) -> Result<Vec<u32>, AdminError> {
         let admin = self.cluster.admin("list the groups")?;
         let nodes = self.cluster.addresses();
-        self.cluster.runtime.block_on(admin.added_groups(&nodes, OPERATOR_PATIENCE))
+        self.cluster.runtime.block_on(admin.added_groups(&nodes, OPERATOR_TIMEOUT))
     }
 
     fn only_replaces_members(&self) -> bool {
@@ -155,13 +156,13 @@ impl NodeControl for ClusterControl {
     fn members(&self, group: u32) -> Result<Members, AdminError> {
         let admin = self.cluster.admin("list the members")?;
         let nodes = self.cluster.addresses();
-        self.cluster.runtime.block_on(admin.members(&nodes, group, OPERATOR_PATIENCE))
+        self.cluster.runtime.block_on(admin.members(&nodes, group, OPERATOR_TIMEOUT))
     }
 
     fn administer(&self, group: u32, action: AdminAction) -> Result<String, AdminError> {
         let admin = self.cluster.admin(&action.to_string())?;
         let nodes = self.cluster.addresses();
-        self.cluster.runtime.block_on(admin.perform(&nodes, group, action, OPERATOR_PATIENCE))
+        self.cluster.runtime.block_on(admin.perform(&nodes, group, action, OPERATOR_TIMEOUT))
     }
 }
 

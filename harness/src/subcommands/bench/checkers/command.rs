@@ -71,13 +71,13 @@ pub(crate) fn measure(
     let mut rows: Vec<Row> = Vec::new();
     for (number, case) in cases.iter().enumerate() {
         let measured = in_process(args, case)?;
-        let third_party = porcupine.as_ref().and_then(|it| it.measure(case, args));
+        let third_party = porcupine.as_ref().and_then(|porcupine| porcupine.measure(case, args));
         let mut row = Row::new(case.clone(), measured, third_party);
-        let last = cases[number + 1..].iter().all(|it| !same_series(it, case));
+        let last = cases[number + 1..].iter().all(|later| !same_series(later, case));
         if last {
             let series: Vec<&Row> = rows
                 .iter()
-                .filter(|it| same_series(&it.case, case))
+                .filter(|earlier| same_series(&earlier.case, case))
                 .chain(std::iter::once(&row))
                 .collect();
             row.growth = growth(&series);
@@ -87,7 +87,7 @@ pub(crate) fn measure(
         }
         rows.push(row);
     }
-    let path = porcupine.map(|it| it.path().display().to_string());
+    let path = porcupine.map(|porcupine| porcupine.path().display().to_string());
     if json {
         let report = Report { format: 2, rows: &rows, missing: &missing, porcupine: path };
         let text = serde_json::to_string_pretty(&report).map_err(CheckerBenchError::Json)?;
@@ -190,7 +190,7 @@ mod tests {
     fn the_slope_is_the_exponent() {
         let square: Vec<(f64, f64)> =
             [10.0_f64, 100.0, 1000.0].iter().map(|size| (size.ln(), size.powi(2).ln())).collect();
-        assert!(slope(&square).is_some_and(|it| (it - 2.0).abs() < 1e-9));
+        assert!(slope(&square).is_some_and(|slope| (slope - 2.0).abs() < 1e-9));
         assert_eq!(slope(&square[..1]), None);
     }
 }

@@ -13,10 +13,19 @@ const KEYS: [usize; 2] = [100, 1];
 /// Largest history for cases that vary another parameter than the size.
 const VARIED_SIZE: usize = 100_000;
 
+/// A property of a model, with the violation to plant for it.
+struct FurtherProperty {
+    model: &'static str,
+    property: &'static str,
+    violation: &'static str,
+}
+
 /// Properties that are judged in addition to the one that the histories of a model are generated
 /// for.
-const FURTHER: [(&str, &str, &str); 2] =
-    [("set-full", "set-full", "lost-element"), ("total-queue", "total-queue", "lost-element")];
+const FURTHER: [FurtherProperty; 2] = [
+    FurtherProperty { model: "set-full", property: "set-full", violation: "lost-element" },
+    FurtherProperty { model: "total-queue", property: "total-queue", violation: "lost-element" },
+];
 
 /// A history, and the check to run on it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -45,15 +54,16 @@ pub(super) fn grid(args: &CheckerBenchArgs, seed: u64) -> (Vec<Case>, Vec<String
     }
     sizes.sort_unstable();
     sizes.dedup();
-    let (mut cases, mut missing) = (Vec::new(), Vec::new());
-    let wanted = |it: &&SyntheticModel| {
-        args.models.is_empty() || args.models.iter().any(|name| name == it.model)
+    let mut cases = Vec::new();
+    let mut missing = Vec::new();
+    let wanted = |model: &&SyntheticModel| {
+        args.models.is_empty() || args.models.iter().any(|name| name == model.model)
     };
     for model in SYNTHETIC.iter().filter(wanted) {
-        let first = model.violations.first().map_or("", |it| it.name);
-        let further = FURTHER.iter().filter(|(name, ..)| *name == model.model);
+        let first = model.violations.first().map_or("", |violation| violation.name);
+        let further = FURTHER.iter().filter(|further| further.model == model.model);
         let properties = std::iter::once((model.property, first))
-            .chain(further.map(|&(_, property, violation)| (property, violation)));
+            .chain(further.map(|further| (further.property, further.violation)));
         for (property, violation) in properties {
             if checker(model.model, Some(property)).is_none() {
                 missing.push(format!("{} {property}", model.model));
@@ -101,7 +111,7 @@ fn all(base: &Case, sizes: &[usize]) -> Vec<Case> {
 fn star(base: &Case, sizes: &[usize]) -> Vec<Case> {
     let mut cases: Vec<Case> =
         sizes.iter().map(|&operations| Case { operations, ..base.clone() }).collect();
-    let largest = sizes.iter().copied().filter(|&it| it <= VARIED_SIZE).max();
+    let largest = sizes.iter().copied().filter(|&size| size <= VARIED_SIZE).max();
     let operations = largest.or(sizes.first().copied()).unwrap_or(VARIED_SIZE);
     let varied = || Case { operations, ..base.clone() };
     cases.extend(CONCURRENCIES[1..].iter().map(|&concurrency| Case { concurrency, ..varied() }));
@@ -133,9 +143,9 @@ mod tests {
         assert!(missing.is_empty(), "{missing:?}");
         for property in ["counter-bounds", "exactly-once", "total-queue"] {
             for size in [100, 1000] {
-                let of = |it: &&Case| it.property == property && it.operations == size;
-                assert!(cases.iter().filter(of).any(|it| it.violation.is_none()));
-                assert!(cases.iter().filter(of).any(|it| it.violation.is_some()));
+                let matching = |case: &&Case| case.property == property && case.operations == size;
+                assert!(cases.iter().filter(matching).any(|case| case.violation.is_none()));
+                assert!(cases.iter().filter(matching).any(|case| case.violation.is_some()));
             }
         }
     }
@@ -145,6 +155,6 @@ mod tests {
         let (cases, _) = grid(&args(true), 1);
         assert_eq!(cases.len(), 3 * 2 * 2 * 3 * 3 * 2);
         let one = &cases[0];
-        assert_eq!(cases.iter().filter(|it| same_series(it, one)).count(), 2);
+        assert_eq!(cases.iter().filter(|case| same_series(case, one)).count(), 2);
     }
 }

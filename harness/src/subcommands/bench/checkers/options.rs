@@ -43,10 +43,11 @@ impl CheckerBenchArgs {
     pub fn check(&self) -> Result<(), BadUsage> {
         let is_unknown = |name: &&String| workloads::synthetic::synthetic(name).is_none();
         if let Some(unknown_name) = self.models.iter().find(is_unknown) {
-            let names = workloads::synthetic::SYNTHETIC.iter().map(|it| it.model);
+            let names = workloads::synthetic::SYNTHETIC.iter().map(|synthetic| synthetic.model);
             return Err(unknown("model", unknown_name, names));
         }
-        if self.sizes.is_empty() || self.sizes.iter().any(|it| !(10..=100_000_000).contains(it)) {
+        if self.sizes.is_empty() || self.sizes.iter().any(|size| !(10..=100_000_000).contains(size))
+        {
             return Err(BadUsage(
                 "--sizes: between 10 and 100000000\nhint: --sizes 1000,10000".to_owned(),
             ));

@@ -39,8 +39,8 @@ impl Porcupine {
     pub(super) fn find() -> Option<Porcupine> {
         let path = std::env::var_os("PATH")?;
         std::env::split_paths(&path)
-            .map(|it| it.join("porcupine"))
-            .find(|it| it.is_file())
+            .map(|folder| folder.join("porcupine"))
+            .find(|program| program.is_file())
             .map(Self)
     }
 

@@ -56,7 +56,8 @@ impl Row {
 
     /// Whether the verdict is the opposite of the expected one.
     pub(super) fn is_wrong(&self) -> bool {
-        self.verdict().is_some_and(|it| it != Verdict::Unknown && it != self.expected())
+        self.verdict()
+            .is_some_and(|verdict| verdict != Verdict::Unknown && verdict != self.expected())
     }
 }
 
@@ -124,7 +125,7 @@ fn write_measured(text: &mut String, row: &Row, measured: &Measured) -> std::fmt
         measured.cpu_seconds * 1e6 / measured.operations.max(1) as f64,
         measured.history_bytes >> 20,
         measured.peak_bytes >> 20,
-        row.growth.map_or("-".to_owned(), |it| format!("{it:.2}")),
+        row.growth.map_or("-".to_owned(), |growth| format!("{growth:.2}")),
     )?;
     match row.porcupine {
         None => {}
@@ -157,8 +158,8 @@ pub(super) fn table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -
         text.push_str(&line(row));
         text.push('\n');
     }
-    let wrong = rows.iter().filter(|it| it.is_wrong()).count();
-    let right = rows.iter().filter(|it| it.verdict() == Some(it.expected())).count();
+    let wrong = rows.iter().filter(|row| row.is_wrong()).count();
+    let right = rows.iter().filter(|row| row.verdict() == Some(row.expected())).count();
     // Writing to a string cannot fail.
     let _ = writeln!(
         text,
@@ -166,7 +167,7 @@ pub(super) fn table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -
         rows.len(),
         rows.len() - right - wrong
     );
-    if let Some(highest) = rows.iter().filter_map(|it| it.growth).max_by(f64::total_cmp) {
+    if let Some(highest) = rows.iter().filter_map(|row| row.growth).max_by(f64::total_cmp) {
         let _ = writeln!(text, "the time grows with the size to the power of {highest:.2} at most");
     }
     if !missing.is_empty() {
@@ -241,7 +242,8 @@ mod tests {
 
     #[test]
     fn columns_are_in_line() {
-        let (head, line) = (head(), line(&row(None, Verdict::Valid)));
+        let head = head();
+        let line = line(&row(None, Verdict::Valid));
         for (title, cell) in [
             (" operations", " 10,000"),
             (" clients", " 10"),
@@ -253,7 +255,7 @@ mod tests {
         ] {
             let end = |text: &str, part: &str| text.rfind(part).map(|at| at + part.len());
             let from = line.find(" 10,000").unwrap_or(0);
-            let cell_end = end(&line[..], cell).filter(|&it| it >= from);
+            let cell_end = end(&line[..], cell).filter(|&position| position >= from);
             assert_eq!(end(&head, title), cell_end, "{title}: {line}");
         }
         assert_eq!(head.len(), line.len());
