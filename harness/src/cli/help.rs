@@ -151,7 +151,7 @@ pub(crate) fn lay_out_run(run: Command) -> Command {
         .about("Run a workload under faults, and judge the history")
         .long_about(
             "Run a workload under faults, and judge the history\n\n\
-             Exit codes: 0 valid, 1 invalid, 2 unknown, 3 valid but not recovered in time, 254 bad \
+             Exit codes: 0 valid, 1 invalid, 2 unknown, 3 not recovered in time, 254 bad \
              usage, 255 harness failure, 130 stopped twice.",
         )
         .after_help(examples)

@@ -25,7 +25,7 @@ use crate::usage::BadUsage;
 /// Runs a replicated store, injects faults, records every operation and judges the history.
 ///
 /// Without a command it makes a run, as `run` does. Exit codes: 0 valid, 1 invalid, 2 unknown,
-/// 3 valid but not recovered in time, 254 bad usage, 255 harness failure, 130 stopped twice.
+/// 3 not recovered in time, 254 bad usage, 255 harness failure, 130 stopped twice.
 #[derive(Debug, Parser)]
 #[command(
     name = "harness",

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -65,6 +64,8 @@ pub(super) struct Hunt {
     earlier: f64,
     shared: Mutex<Shared>,
     has_ended: AtomicBool,
+    /// Whether the simulation ended with an error, so that a part of the search is missing.
+    has_lost_simulation: AtomicBool,
     /// Number of the latest runs that could not be made.
     failures: AtomicU32,
     shard: Option<ShardRun>,
@@ -95,6 +96,7 @@ impl Hunt {
             earlier: state.seconds,
             shared: Mutex::new(Shared { state, search: Search::new(plan) }),
             has_ended: AtomicBool::new(false),
+            has_lost_simulation: AtomicBool::new(false),
             failures: AtomicU32::new(0),
         }
     }
@@ -125,7 +127,10 @@ impl Hunt {
         }
         let stays_unfinished =
             self.shard.is_none() && is_idle && runs_before > 0 && (needs_runs || was_unfinished);
-        shared.state.is_unfinished = runs.is_stopped() || self.has_given_up() || stays_unfinished;
+        shared.state.is_unfinished = runs.is_stopped()
+            || self.has_given_up()
+            || self.has_lost_simulation.load(Ordering::Relaxed)
+            || stays_unfinished;
         self.save(shared, false)?;
         explain(
             runs,
@@ -183,6 +188,7 @@ impl Hunt {
             if self.lock().search.plan.simulates() {
                 scope.spawn(|| {
                     if let Err(error) = self.simulate() {
+                        self.has_lost_simulation.store(true, Ordering::Relaxed);
                         output::note(&format!(
                             "the simulation ended: {}",
                             output::chain(error.as_ref())
@@ -313,7 +319,12 @@ impl Hunt {
         started: &Started,
         found: Vec<Finding>,
     ) -> bool {
-        let Ok(read) = RecordedRun::read(folder) else { return true };
+        let Ok(read) = RecordedRun::read(folder) else {
+            // Its violations count, although the search cannot learn from it.
+            let found = found.into_iter().map(|one| one.with_trial(started.trial.clone(), false));
+            add_findings(&mut self.lock().state, &self.folder, found.collect());
+            return true;
+        };
         let mut seen = behaviour(folder, &read);
         seen.extend(
             found.iter().flat_map(Finding::symptoms).map(|symptom| format!("violation {symptom}")),
@@ -400,7 +411,7 @@ impl Hunt {
             self.lock().state.simulated += 1;
             let Some(found) = found else { continue };
             let earlier = |finding: &Finding| self.lock().state.findings.runs_like(finding);
-            let finding = Finding::simulated(found, &self.folder, earlier)?;
+            let finding = Finding::simulated(found, &self.folder, earlier);
             let state = &mut self.lock().state;
             if let Novelty::Finding(text) = state.findings.add(finding, state.seconds) {
                 status::clear();

@@ -378,26 +378,32 @@ impl Finding {
         mut found: Found,
         folder: &Path,
         earlier: impl FnOnce(&Finding) -> u64,
-    ) -> Result<Finding, report::files::WriteError> {
+    ) -> Finding {
+        // A full disk must not hide the violation.
+        let write = |found: &Found| {
+            found.write(folder).unwrap_or_else(|error| {
+                format!("# the plan is lost: {}", platform::output::chain(&error))
+            })
+        };
         let kind = format!("simulated: {}", simulated_kind(&found.violation));
         let mut finding = Finding { kind, ..Finding::default() };
         let earlier = earlier(&finding);
         if earlier > 0 {
             if earlier < FEW_RUNS {
-                finding.further_plans.insert(found.write(folder)?, found.violation.to_string());
+                finding.further_plans.insert(write(&found), found.violation.to_string());
             }
-            return Ok(finding);
+            return finding;
         }
         found.shorten();
-        Ok(Finding {
+        Finding {
             promise: "The invariants of Raft hold, and the history is linearizable.".to_owned(),
             summary: format!("in a simulated cluster: {}", found.violation),
             operations: found.last_events(),
-            command: found.write(folder)?,
+            command: write(&found),
             repeated: CONFIRMATIONS,
             confirmed: (0..CONFIRMATIONS).map(|_| u32::from(found.repeats())).sum(),
             ..finding
-        })
+        }
     }
 
     /// Whether another violation belongs to this finding. An anomaly that occurs alone needs none of the
@@ -490,6 +496,16 @@ mod tests {
 
     #[cfg(feature = "simulation")]
     #[test]
+    fn a_simulated_violation_is_a_finding_although_its_plan_cannot_be_written() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let finding = Finding::simulated(Found::example(1), file.path(), |_| 1);
+        assert!(finding.kind.starts_with("simulated: "), "{}", finding.kind);
+        let command = finding.further_plans.keys().next().unwrap();
+        assert!(command.starts_with("# the plan is lost: "), "{command}");
+    }
+
+    #[cfg(feature = "simulation")]
+    #[test]
     fn the_plans_of_three_simulated_runs_are_kept_although_they_share_a_seed() {
         let folder = tempfile::tempdir().unwrap();
         let mut findings = crate::search::findings::Findings::default();
@@ -497,7 +513,7 @@ mod tests {
             let found = Found::example(run);
             let finding =
                 Finding::simulated(found, folder.path(), |finding| findings.runs_like(finding));
-            findings.add(finding.unwrap(), 1.0);
+            findings.add(finding, 1.0);
         }
         let [finding] = &findings.0[..] else { panic!("they are of one kind") };
         assert_eq!((finding.times, finding.further_plans.len()), (5, 2));

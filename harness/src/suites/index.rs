@@ -354,7 +354,7 @@ mod tests {
         let again = RunRecord { repetition: true, ..broken.clone() };
         let now = record(cases.clone(), vec![broken, again, run(&cases[1], 6, 0)]);
         let before = record(cases.clone(), vec![run(&cases[2], 1, 0)]);
-        let page = render(&now, &[("2026-11-21".to_owned(), before)]);
+        let page = render(&now, &[NightRecord { name: "2026-11-21".to_owned(), record: before }]);
         for part in [
             "lost &lt;b&gt;7&lt;/b&gt;",
             "invalid 1 of 1 times",

@@ -170,7 +170,8 @@ fn a_dead_node_is_quoted(platform: &str) {
     let options = ["--nodes", "3", "--faults", "none", "--time-limit", "5s", "--seed", "1"];
     let platform = ["--platform", platform, "--out", &out];
     let ended = dir.expect_run(HARNESS_FAILURE, &[&options[..], &platform[..]].concat());
-    for words in [" ended at start with status 1; its last words:", "File name too long", "hint: "]
+    for words in
+        [" ended at start with status 1; its log ends with:", "File name too long", "hint: "]
     {
         assert!(ended.stderr.contains(words), "{words:?} in {}", ended.stderr);
     }

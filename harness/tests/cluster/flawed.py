@@ -1,12 +1,15 @@
-"""A register on one node, with a defect that a switch chooses. Without arguments it is the client."""
+"""A register on one node, with a defect that a switch chooses. Without arguments: its client."""
 
 import json
 import os
 import socket
 import sys
+from typing import Any, TextIO
+
+Object = dict[str, Any]
 
 
-def serve(ip, port, data, switch):
+def serve(ip: str, port: str, data: str, switch: str) -> None:
     path = os.path.join(data, "registers")
     is_restarted = os.path.exists(path)
     with open(path, "a+") as log:
@@ -23,8 +26,12 @@ def serve(ip, port, data, switch):
                     pass
 
 
-def answer(request, registers, log, switch, is_restarted):
-    function, key, value = (request.get(name) for name in ("f", "key", "value"))
+def answer(
+    request: Object, registers: Object, log: TextIO, switch: str, is_restarted: bool
+) -> Object:
+    function = request.get("f")
+    key = str(request.get("key"))
+    value: Any = request.get("value")
     count = 0
     while is_restarted and switch == "spins":
         count += 1
@@ -43,7 +50,7 @@ def answer(request, registers, log, switch, is_restarted):
     return {"type": "ok", "value": value}
 
 
-def relay():
+def relay() -> None:
     for line in sys.stdin:
         request = json.loads(line)
         if request["op"] == "open":

@@ -43,7 +43,7 @@ pub enum ClusterError {
     Platform(#[from] PlatformError),
     /// A node ended while it was starting.
     #[error(
-        "{node} ended at start with status {status}; its last words:\n{tail}\nhint: the whole log is {log}"
+        "{node} ended at start with status {status}; its log ends with:\n{tail}\nhint: the whole log is {log}"
     )]
     NodeDied {
         /// The node.
