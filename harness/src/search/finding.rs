@@ -16,7 +16,7 @@ use super::coverage::INSTALLATION;
 use super::merge::join_maps;
 use super::severity::Severity;
 use super::trial::Trial;
-use crate::campaign::outcome::{self, Cause, Outcome, Violation, pattern};
+use crate::campaign::outcome::{self, Cause, Outcome, Violation};
 use crate::run::World;
 use crate::run::sealed_world::spin;
 #[cfg(feature = "simulation")]
@@ -454,10 +454,10 @@ fn first_cause(check: &Check, results: &Results) -> String {
 fn simulated_kind(violation: &simulation::Violation) -> String {
     match violation {
         simulation::Violation::Crash { .. } | simulation::Violation::Recovery { .. } => {
-            pattern(&violation.to_string())
+            outcome::pattern(&violation.to_string())
         }
         simulation::Violation::Liveness { summary } => {
-            pattern(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
+            outcome::pattern(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
         }
         other => other.check().to_owned(),
     }
