@@ -266,6 +266,11 @@ impl Hunt {
             Finding::from_run(&run, &outcome)
         });
         self.count(run, &started, &outcome, &found);
+        for counts in child.results.iter().flat_map(|results| &results.operations) {
+            let state = &mut self.lock().state;
+            state.operations += counts.invoked;
+            state.succeeded += counts.ok;
+        }
         let is_needed = match &folder {
             _ if run.repetition => {
                 self.lock().state.findings.add_repetition(&started.trial, run.seed, &found);

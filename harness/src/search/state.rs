@@ -44,7 +44,12 @@ pub(super) struct State {
     /// Number of runs that ended `unknown`.
     #[serde(default)]
     pub(super) unknown: u64,
-    /// The reasons of both.
+    /// Number of operations in all runs, and of those that succeeded.
+    #[serde(default)]
+    pub(super) operations: u64,
+    #[serde(default)]
+    pub(super) succeeded: u64,
+    /// The reasons of the runs without a verdict.
     #[serde(default)]
     pub(super) unjudged: Unjudged,
     /// Whether the last command is running, or ended before it had used its budget.
@@ -121,6 +126,8 @@ impl State {
         self.runs += other.runs;
         self.failed += other.failed;
         self.unknown += other.unknown;
+        self.operations += other.operations;
+        self.succeeded += other.succeeded;
         self.unjudged.join(other.unjudged);
         self.simulated += other.simulated;
         self.novelties.extend(other.novelties);

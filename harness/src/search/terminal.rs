@@ -16,6 +16,13 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
     let acted = gaps.iter().filter(|gap| gap.never_acted.is_none());
     let missing: usize = acted.map(|gap| gap.workloads.len() + gap.events.len()).sum();
     let mut text = format!("\nruns        {}\n{}", state.effort(), unjudged_lines(state));
+    if state.operations > 0 {
+        let share = words::share(state.succeeded, state.operations);
+        text += &format!(
+            "operations  {}, of which {share} succeeded\n",
+            words::count(state.operations)
+        );
+    }
     text += &format!(
         "behaviours  {}, new in each tenth of the time: {}\n\
          not reached {never_acted} of {} kinds of fault, and {missing} combinations of the others\n",

@@ -9,6 +9,8 @@ use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
 use report::{analysis, files, terminal};
 
+use crate::run::phases::exercised;
+
 /// Options of `report`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ReportArgs {
@@ -22,6 +24,7 @@ pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tal
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
     let mut checks =
         promise::checks(workload, Promise::of_run(&run.info, workload)?, &run.events, &budget);
+    exercised::tighten(&mut checks, workload, &run.events, &run.faults, &run.facts);
     checks.extend(recorded_run::node_checks(folder)?);
     let results = analysis::analyze_with_logs(
         Some(folder),

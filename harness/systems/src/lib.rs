@@ -58,6 +58,7 @@ use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
 
 pub use self::background_clients::{BackgroundClients, Findings};
+pub use self::command::ClientFailure;
 pub use self::description::{
     Adapter, AdapterError, ExternalNodes, FaultCommand, HuntRanges, LogRules,
 };

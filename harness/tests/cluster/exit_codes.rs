@@ -21,6 +21,10 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("a_cluster_that_stays_down_did_not_recover", a_cluster_that_stays_down),
         sealed("a_search_without_verdicts_gives_the_reasons", a_search_without_verdicts),
         sealed("a_stopped_search_is_not_finished", a_stopped_search),
+        sealed("the_loss_of_an_old_key_is_seen", the_loss_of_an_old_key),
+        sealed("a_final_read_that_fails_is_unknown", a_final_read_that_fails),
+        sealed("a_client_that_crashes_is_unknown", a_client_that_crashes),
+        sealed("changes_after_the_last_fault_prove_nothing", changes_after_the_last_fault),
         Test::new("exit_codes::a_stopped_suite_repeats_the_cut_run", &[Python], a_stopped_suite),
         Test::new("exit_codes::a_hangup_heals_the_faults", &[Python], a_hangup_heals_the_faults),
     ]
@@ -101,6 +105,35 @@ fn a_cluster_that_stays_down() {
     assert!(ended.stdout.contains("Unknown  exercised-under-fault"), "{}", ended.stdout);
 }
 
+/// A run with seven keys, one after the other, and a restart near its end.
+const MANY_KEYS: &str = "--adapter=mine.toml --nodes=1 --keys=1 --rate=300 --world=sealed --seed=1 \
+                         --faults=none --ending=restart --time-limit=9s";
+
+fn the_loss_of_an_old_key() {
+    expect(&folder_with("correct"), 0, MANY_KEYS, "Valid (exit code 0)");
+    expect(&folder_with("loses-first-key"), 1, MANY_KEYS, "Invalid  linearizable");
+}
+
+fn a_final_read_that_fails() {
+    let dir = folder_with("hides-first-key");
+    let reason = "never succeeded, such as `read` of 0 (last error: not loaded)";
+    expect(&dir, 2, MANY_KEYS, reason);
+    expect(&dir, 2, "report results/latest", reason);
+}
+
+fn a_client_that_crashes() {
+    let line = format!("{RUN} --world=sealed --faults=none --time-limit=1s --seed=1");
+    expect(&folder_with("garbles"), 2, &line, "Unknown  clients: the client program");
+}
+
+fn changes_after_the_last_fault() {
+    let dir = folder_with("starts-read-only");
+    let line = format!("{RUN} --world=sealed --faults=kill --interval=2s --time-limit=7s --seed=1");
+    let reason = "no change succeeded before the last fault ended";
+    expect(&dir, 2, &line, reason);
+    expect(&dir, 2, "report results/latest", reason);
+}
+
 fn a_search_without_verdicts() {
     let dir = folder_with("no-cas");
     let reason = "unknown by the check exercised";
@@ -125,7 +158,7 @@ fn a_stopped_search() {
     assert!(text(&night.join("summary.md")).contains("not finished"));
 
     expect(&dir, 2, &format!("{again} --budget=0s"), "unfinished");
-    expect(&dir, 0, &format!("{again} --budget=4s"), "findings    0");
+    expect(&dir, 0, &format!("{again} --budget=4s"), "% succeeded\n");
     expect(&dir, 0, &format!("{again} --budget=0s"), "findings    0");
     expect(&dir, 2, &format!("{again} --budget=1s"), "no run fits into the budget");
 }

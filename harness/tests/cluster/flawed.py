@@ -1,5 +1,6 @@
 """A register on one node, with a defect that a switch chooses. Without arguments: its client."""
 
+import itertools
 import json
 import os
 import socket
@@ -7,6 +8,7 @@ import sys
 from typing import Any, TextIO
 
 Object = dict[str, Any]
+READS = itertools.count()
 
 
 def serve(ip: str, port: str, data: str, switch: str) -> None:
@@ -40,11 +42,19 @@ def answer(
     if function is None:
         return {"type": "ok", "leads": True}
     if function == "read":
+        if is_restarted and key == "0" and switch == "hides-first-key":
+            return {"type": "fail", "error": "not loaded"}
+        if is_restarted and key == "0" and switch == "loses-first-key":
+            return {"type": "ok", "value": None}
+        if switch == "garbles" and next(READS) % 3 == 0:
+            return {}
         # The programs of a sealed world lack the variables of the test.
         forgets = switch == "forgets-if-sealed" and "BREAKWATER_TEST" not in os.environ
         return {"type": "ok", "value": None if forgets else registers.get(key)}
     if function == "cas" and (switch == "no-cas" or registers.get(key) != value[0]):
         return {"type": "fail", "error": "another value"}
+    if not is_restarted and switch == "starts-read-only":
+        return {"type": "fail", "error": "read-only"}
     registers[key] = value[1] if function == "cas" else value
     print(json.dumps([key, registers[key]]), file=log, flush=True)
     return {"type": "ok", "value": value}
@@ -64,6 +74,7 @@ def relay() -> None:
             except (OSError, ValueError):
                 changes = request.get("f") in ("write", "cas")
                 reply = {"type": "info" if changes else "fail", "error": "no answer"}
+        assert "type" in reply
         print(json.dumps(reply), flush=True)
 
 

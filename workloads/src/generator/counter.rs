@@ -49,6 +49,6 @@ impl Generator for CounterGenerator {
 
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         let read = |key| Invocation { f: "read", key: Some(Value::from(key)), value: Value::Null };
-        self.keys.recent(self.keys.group(worker)).map(read).collect()
+        self.keys.final_keys(worker).map(read).collect()
     }
 }

@@ -86,14 +86,14 @@ impl Generator for ElementsGenerator {
         }
     }
 
-    /// Reads the recent sets; or dequeues from every queue, often enough that all workers together
+    /// Reads the sets; or dequeues from every queue, often enough that all workers together
     /// empty it.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         let f = self.functions.other;
         let operation =
             |key: u64| Invocation { f, key: Some(Value::from(key)), value: Value::Null };
         if f == "read" {
-            return self.keys.recent(self.keys.group(worker)).map(operation).collect();
+            return self.keys.final_keys(worker).map(operation).collect();
         }
         let mut takes = Vec::new();
         for (&key, &left) in &self.left {

@@ -21,6 +21,7 @@ const MIX_STREAM: u64 = 1;
 /// Reads, writes and cas, with values that are never repeated.
 #[derive(Debug)]
 pub struct HotKeyGenerator {
+    concurrency: usize,
     hot: u64,
     operations: u64,
     /// The latest known value of the hot key, which a cas expects.
@@ -43,7 +44,14 @@ impl HotKeyGenerator {
     pub fn new(options: &GeneratorOptions) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
         rng.set_stream(MIX_STREAM);
-        Self { hot: 0, operations: 0, latest: None, rng, last_value: 0 }
+        Self {
+            concurrency: options.concurrency.max(1),
+            hot: 0,
+            operations: 0,
+            latest: None,
+            rng,
+            last_value: 0,
+        }
     }
 
     fn key(&mut self) -> Value {
@@ -91,9 +99,10 @@ impl Generator for HotKeyGenerator {
     }
 
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        let cold_key = worker as u64 % COLD_KEYS;
-        let keys = [hot(self.hot), hot(self.hot.saturating_sub(1)), cold(cold_key)];
-        keys.into_iter()
+        let older = (0..self.hot.saturating_sub(1)).map(hot).chain((0..COLD_KEYS).map(cold));
+        [hot(self.hot), hot(self.hot.saturating_sub(1))]
+            .into_iter()
+            .chain(older.skip(worker).step_by(self.concurrency))
             .map(|key| Invocation { f: "read", key: Some(key), value: Value::Null })
             .collect()
     }

@@ -11,7 +11,7 @@ use super::GeneratorOptions;
 /// stay small, and new keys meet every fault.
 pub(super) const OPERATIONS_PER_KEY: usize = 300;
 
-/// Number of earlier keys that a group reads again in the final phase.
+/// Number of earlier keys that all workers of a group read in the final phase.
 const RECENT_KEYS: usize = 3;
 
 /// Assigns keys to workers.
@@ -27,6 +27,13 @@ struct KeyGroup {
     key: u64,
     operations: usize,
     recent: VecDeque<u64>,
+}
+
+impl KeyGroup {
+    /// The current and the recent keys, newest first.
+    fn keys(&self) -> impl Iterator<Item = u64> {
+        std::iter::once(self.key).chain(self.recent.iter().rev().copied())
+    }
 }
 
 impl KeyGroups {
@@ -79,9 +86,31 @@ impl KeyGroups {
         0..self.next_key
     }
 
-    /// The current and the recent keys of a group, newest first.
-    pub(super) fn recent(&self, group: usize) -> impl Iterator<Item = u64> {
-        let group = &self.groups[group];
-        std::iter::once(group.key).chain(group.recent.iter().rev().copied())
+    /// The keys that a worker reads in the final phase: the current and the recent ones of its group,
+    /// newest first, and its share of all older ones.
+    pub(super) fn final_keys(&self, worker: usize) -> impl Iterator<Item = u64> {
+        let is_old =
+            |key: &u64| self.groups.iter().all(|group| group.keys().all(|new| new != *key));
+        let share = self.used().skip(worker).step_by(self.concurrency).filter(is_old);
+        self.groups[self.group(worker)].keys().chain(share)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_key_that_was_used_is_read_in_the_end() {
+        let mut keys = KeyGroups::new(&GeneratorOptions { concurrency: 6, keys: 2, seed: 1 }, 3);
+        for operation in 0..30 * OPERATIONS_PER_KEY {
+            keys.use_key(usize::from(operation % 3 == 0));
+        }
+        let read: Vec<u64> = (0..6).flat_map(|worker| keys.final_keys(worker)).collect();
+        assert_eq!(read.iter().copied().collect::<BTreeSet<_>>(), keys.used().collect());
+        // Only the four newest keys of each group are read by all three of its workers.
+        assert_eq!(read.len(), keys.used().count() + 2 * 4 * 2);
     }
 }

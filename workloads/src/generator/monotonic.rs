@@ -53,6 +53,6 @@ impl Generator for MonotonicGenerator {
             key: Some(Value::from(key)),
             value: Value::from("rows"),
         };
-        self.keys.recent(self.keys.group(worker)).map(rows).collect()
+        self.keys.final_keys(worker).map(rows).collect()
     }
 }

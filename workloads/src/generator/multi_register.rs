@@ -69,14 +69,14 @@ impl Generator for MultiRegisterGenerator {
 
     fn observe(&mut self, _worker: usize, _completion: &Event) {}
 
-    /// Reads of all registers of the recent keys.
+    /// Reads of all registers of each key.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         let read_all = |key: u64| Invocation {
             f: "txn",
             key: Some(Value::from(key)),
             value: Value::list((0..REGISTERS).map(read)),
         };
-        self.keys.recent(self.keys.group(worker)).map(read_all).collect()
+        self.keys.final_keys(worker).map(read_all).collect()
     }
 }
 

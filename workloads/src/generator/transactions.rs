@@ -14,8 +14,6 @@ const ACTIVE_KEYS: usize = 3;
 const WRITES_PER_KEY: u64 = 32;
 /// Percentage of reads among the steps.
 const READ_PERCENT: u32 = 50;
-/// Number of keys that are read in the final phase, newest first.
-const FINAL_KEYS: u64 = 32;
 /// Random stream for the mix of operations.
 const MIX_STREAM: u64 = 1;
 
@@ -81,10 +79,9 @@ impl Generator for TransactionGenerator {
 
     fn observe(&mut self, _worker: usize, _completion: &Event) {}
 
-    /// Reads the newest keys, distributed over the workers.
+    /// Reads all keys, distributed over the workers.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        let first = self.next_key.saturating_sub(FINAL_KEYS);
-        (first..self.next_key)
+        (0..self.next_key)
             .filter(|key| key % self.concurrency == worker as u64)
             .map(|key| Invocation { f: "txn", key: None, value: Value::from(vec![read(key)]) })
             .collect()
@@ -117,6 +114,6 @@ mod tests {
         assert!(written.iter().all(|(_, value)| value.as_u64() <= Some(WRITES_PER_KEY)));
         assert!(read.len() > 20, "{} keys", read.len());
         let finals: usize = (0..4).map(|worker| generator.final_operations(worker).len()).sum();
-        assert_eq!(finals as u64, FINAL_KEYS);
+        assert_eq!(finals as u64, generator.next_key);
     }
 }

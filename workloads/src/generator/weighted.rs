@@ -149,9 +149,9 @@ impl Generator for WeightedGenerator {
 
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         let group = self.keys.as_ref().map_or(0, |keys| keys.group(worker));
-        let recent = self.keys.as_ref().map(|keys| keys.recent(group).map(Some).collect());
+        let keys = self.keys.as_ref().map(|keys| keys.final_keys(worker).map(Some).collect());
         let mut invocations = Vec::new();
-        for key in recent.unwrap_or_else(|| vec![None]) {
+        for key in keys.unwrap_or_else(|| vec![None]) {
             for operation in self.operations.iter().filter(|operation| operation.is_final) {
                 invocations.push(self.values.invocation(operation, group, key));
             }

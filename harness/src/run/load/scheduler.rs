@@ -13,6 +13,7 @@ use nemesis::Action;
 use nemesis::plan::PlannedFault;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use systems::only_reads;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, EventKind};
 
@@ -22,6 +23,10 @@ const BACKLOG_MAX: Duration = Duration::from_secs(1);
 
 /// Least number of operations per second for each worker after [`Scheduler::resume`].
 const RESUMED_RATE_MIN: f64 = 10.0;
+
+/// A worker leaves out its further final reads after so many failures in a row, because each may take
+/// a whole timeout.
+const FINAL_FAILURES_MAX: usize = 4;
 
 /// Options of a schedule.
 pub struct SchedulerOptions {
@@ -67,6 +72,8 @@ struct Worker {
     start: Duration,
     /// Operations of the final phase.
     last: VecDeque<Invocation>,
+    /// Number of its latest operations that did not succeed.
+    failures: usize,
 }
 
 enum Phase {
@@ -109,6 +116,7 @@ impl Scheduler {
                 busy: false,
                 start: gap.mul_f64(rng.random_range(0.0..1.0)),
                 last: VecDeque::new(),
+                failures: 0,
             })
             .collect();
         Scheduler {
@@ -139,6 +147,10 @@ impl Scheduler {
         if completion.kind == EventKind::Info {
             // The operation may still take effect, so this process must not be used again.
             state.process += concurrency;
+        }
+        state.failures = if completion.kind == EventKind::Ok { 0 } else { state.failures + 1 };
+        if state.failures >= FINAL_FAILURES_MAX {
+            state.last.retain(|invocation| !only_reads(invocation.f, &invocation.value));
         }
         // The final operations have no schedule that they could be behind.
         if self.options.rate.is_some() && matches!(self.phase, Phase::Main) {
@@ -173,9 +185,21 @@ impl Scheduler {
 
     /// Starts the final phase: the generator's last operations, in sequence on each worker.
     pub fn begin_final(&mut self) {
+        let operations = self.final_operations();
+        self.begin_operations(operations);
+    }
+
+    /// Draws the last operations of each worker.
+    pub(crate) fn final_operations(&mut self) -> Vec<Vec<Invocation>> {
+        (0..self.workers.len()).map(|worker| self.generator.final_operations(worker)).collect()
+    }
+
+    /// Starts a final phase with these operations for each worker.
+    pub(crate) fn begin_operations(&mut self, operations: Vec<Vec<Invocation>>) {
         self.phase = Phase::Final;
-        for (worker, state) in self.workers.iter_mut().enumerate() {
-            state.last = self.generator.final_operations(worker).into();
+        for (state, operations) in self.workers.iter_mut().zip(operations) {
+            state.last = operations.into();
+            state.failures = 0;
         }
     }
 

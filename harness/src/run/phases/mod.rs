@@ -1,6 +1,9 @@
 //! The phases of a run on a cluster that serves, and the checks that need running nodes.
 
+mod client_programs;
 pub(crate) mod each_leader;
+pub(crate) mod exercised;
+mod final_reads;
 pub(crate) mod proof_of_service;
 pub(crate) mod recording;
 pub(crate) mod recovery;

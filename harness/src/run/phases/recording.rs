@@ -15,7 +15,7 @@ use workloads::checker::{Check, Verdict};
 use workloads::generator::GeneratorOptions;
 use workloads::history::Event;
 
-use super::{each_leader, recovery, replicas, untested_faults};
+use super::{client_programs, each_leader, final_reads, recovery, replicas, untested_faults};
 use crate::run::World;
 use crate::run::load::following::Following;
 use crate::run::load::progress::ProgressPrinter;
@@ -209,12 +209,17 @@ pub(in crate::run) async fn record(
         // Also after Ctrl-C, because early final reads would look like lost writes.
         tokio::time::sleep(settle).await;
     }
-    if facts.harness_failures.is_empty()
-        && let Err(error) = dispatcher.run_final().await
-    {
-        facts.harness_failures.push(output::chain(&error));
-    }
     let mut node_checks = Vec::new();
+    if facts.harness_failures.is_empty() {
+        let read = match facts.recovery {
+            Some(_) => final_reads::read(&mut dispatcher, options.workload, addresses.len()).await,
+            None => dispatcher.run_final().await.map(|()| None),
+        };
+        match read {
+            Ok(check) => node_checks.extend(check),
+            Err(error) => facts.harness_failures.push(output::chain(&error)),
+        }
+    }
     if spec.final_reads == FinalReads::EachLeader && facts.recovery.is_some() {
         match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
             Ok(check) => node_checks.extend(check),
@@ -234,6 +239,10 @@ pub(in crate::run) async fn record(
     }
     let (events, shed) = dispatcher.finish();
     facts.shed_starts = shed;
+    // Ctrl-C ends the client programs too.
+    if !facts.interrupted {
+        node_checks.extend(client_programs::check(&events, &dispatched.faults, facts.end));
+    }
     let mut replicas = replicas::check(system.as_ref(), &addresses).await;
     if let Some(compared) = compared {
         replicas = compared.finish(replicas).await;

@@ -4,9 +4,11 @@
 //! ```text
 //! program.rs   the program: one JSON object a line, a request and its reply
 //! messages.rs  what programs write to stderr
+//! failure.rs   the errors for a program that breaks the protocol
 //! status.rs    status requests
 //! ```
 
+mod failure;
 mod messages;
 mod program;
 mod status;
@@ -24,6 +26,8 @@ use tokio::time::Instant;
 use workloads::generator::Invocation;
 use workloads::workload::Interface;
 
+use self::failure::ANSWERED;
+pub use self::failure::ClientFailure;
 pub(crate) use self::program::shortened;
 use self::program::{Program, ReplyKind, Request, RunContext};
 use self::status::StatusPrograms;
@@ -178,7 +182,7 @@ impl AdaptedClient {
             (ReplyKind::Ok, Some(value)) => value,
             (ReplyKind::Ok, None) => {
                 return Err(Failure::in_doubt(format!(
-                    "the client program answered {f} by `ok` without `value`"
+                    "{ANSWERED} {f} by `ok` without `value`"
                 )));
             }
             (ReplyKind::Fail | ReplyKind::Info, _) => invocation.value.clone(),

@@ -14,6 +14,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use workloads::history::{EventKind, Value};
 
+use super::failure::{ANSWERED, ENDED, WROTE};
 use super::messages::{self, Messages};
 use crate::described::assertions;
 use crate::description::containers::Stage;
@@ -231,9 +232,7 @@ impl Program {
         }
         serde_json::from_str(&reply).map_err(|error| {
             let shown = shortened(reply.trim_end());
-            io::Error::other(format!(
-                "the client program answered `{shown}`, which is no reply: {error}"
-            ))
+            io::Error::other(format!("{ANSWERED} `{shown}`, which is no reply: {error}"))
         })
     }
 
@@ -268,13 +267,13 @@ impl Program {
         Err(if unasked.is_empty() {
             ended(io::ErrorKind::UnexpectedEof.into())
         } else {
-            io::Error::other(format!("the client program wrote `{shown}` without a request"))
+            io::Error::other(format!("{WROTE} `{shown}` without a request"))
         })
     }
 }
 
 fn ended(error: io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("the client program ended ({error})"))
+    io::Error::new(error.kind(), format!("{ENDED} ({error})"))
 }
 
 /// Number of characters of a program's output that are shown in an error.

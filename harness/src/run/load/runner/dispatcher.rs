@@ -163,6 +163,20 @@ impl Dispatcher {
         self.drive(None, &mut Dispatched::default()).await
     }
 
+    /// Draws the last operations of each worker.
+    pub(crate) fn final_operations(&mut self) -> Vec<Vec<Invocation>> {
+        self.scheduler.final_operations()
+    }
+
+    /// Runs these operations, in sequence on each worker.
+    pub(crate) async fn run_operations(
+        &mut self,
+        operations: Vec<Vec<Invocation>>,
+    ) -> Result<(), RunnerError> {
+        self.scheduler.begin_operations(operations);
+        self.drive(None, &mut Dispatched::default()).await
+    }
+
     /// The history, and the number of scheduled operations that were dropped.
     pub fn finish(self) -> (Vec<Event>, u64) {
         (self.history.into_events(), self.scheduler.shed())

@@ -1,0 +1,166 @@
+//! The part of the check `exercised` that depends on the times of faults. Pure.
+//!
+//! Operations go on after the last heal, until the system has recovered. Their successes do not show
+//! that the faults met a system at work.
+
+use std::collections::BTreeMap;
+
+use nemesis::record::FaultRecord;
+use report::numbers::FaultWindow;
+use report::operations::{TimedOperation, pair};
+use report::results::RunFacts;
+use report::{measure, words};
+use systems::only_reads;
+use workloads::checker::{Check, Verdict};
+use workloads::history::{Event, EventKind};
+use workloads::workload::Workload;
+
+const NAME: &str = "exercised";
+/// Without a fault, at least one of so many operations must succeed. A contended lock, or a system in
+/// which only the leader serves, rightly refuses most.
+const OPERATIONS_PER_SUCCESS_MAX: usize = 50;
+/// Fewer changes may all fail by chance.
+const CHANGES_MIN: usize = 20;
+/// Longest error in a sentence, in characters.
+const ERROR_MAX: usize = 200;
+
+/// Makes a valid check `exercised` unknown if its successes came too late, or were too rare.
+pub(crate) fn tighten(
+    checks: &mut [Check],
+    workload: &Workload,
+    events: &[Event],
+    faults: &[FaultRecord],
+    facts: &RunFacts,
+) {
+    let is_valid = |check: &&mut Check| check.name == NAME && check.verdict == Verdict::Valid;
+    let Some(check) = checks.iter_mut().find(is_valid) else { return };
+    let Some(last_heal) = facts.final_heal else { return };
+    let windows = measure::fault_windows(faults, last_heal);
+    if let Some(reason) = gap(workload.required, &pair(events), &windows, last_heal) {
+        let summary = "the run tested too little".to_owned();
+        *check = Check { reason: Some(reason), ..Check::new(NAME, Verdict::Unknown, summary) };
+    }
+}
+
+fn gap(
+    required: &[&str],
+    operations: &[TimedOperation<'_>],
+    windows: &[FaultWindow],
+    last_heal: u64,
+) -> Option<String> {
+    let before = |time: u64| {
+        operations.iter().filter(move |operation| operation.end().is_some_and(|end| end <= time))
+    };
+    let is_quiet =
+        |operation: &&TimedOperation<'_>| !windows.iter().any(|window| operation.overlaps(window));
+
+    for f in required {
+        let changes: Vec<_> = before(last_heal)
+            .filter(|change| is_change(change) && change.invocation.f == *f)
+            .collect();
+        if !changes.is_empty() && !changes.iter().any(is_ok) {
+            return Some(format!("no {f} succeeded before the last heal{}", errors(&changes)));
+        }
+    }
+    if let Some(end) = windows.iter().map(|window| window.end).max() {
+        let changes: Vec<_> = before(end).filter(is_change).collect();
+        if changes.iter().copied().filter(is_quiet).count() >= CHANGES_MIN
+            && !changes.iter().any(is_ok)
+        {
+            let errors = errors(&changes);
+            return Some(format!("no change succeeded before the last fault ended{errors}"));
+        }
+    }
+    let quiet: Vec<_> = before(last_heal).filter(is_quiet).collect();
+    let succeeded = quiet.iter().copied().filter(is_ok).count();
+    (succeeded < quiet.len() / OPERATIONS_PER_SUCCESS_MAX).then(|| {
+        format!(
+            "only {} of {} succeeded while no fault was in force{}",
+            words::count(succeeded as u64),
+            words::counted(quiet.len() as u64, "operation"),
+            errors(&quiet)
+        )
+    })
+}
+
+fn is_ok(operation: &&TimedOperation<'_>) -> bool {
+    operation.outcome() == EventKind::Ok
+}
+
+fn is_change(operation: &&TimedOperation<'_>) -> bool {
+    !only_reads(&operation.invocation.f, &operation.invocation.value)
+}
+
+/// The most frequent error, as the end of a sentence.
+fn errors(operations: &[&TimedOperation<'_>]) -> String {
+    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+    for error in operations.iter().filter_map(|operation| operation.completion?.error.as_deref()) {
+        *counts.entry(error).or_default() += 1;
+    }
+    let commonest = counts.into_iter().max_by_key(|&(_, count)| count);
+    commonest.map_or_else(String::new, |(error, count)| {
+        format!("; {} ended by: {}", words::count(count), words::shorten(error, ERROR_MAX))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use nemesis::record::FaultOutcome;
+    use report::fixtures;
+    use workloads::history::{Process, Value};
+
+    use super::*;
+
+    /// One operation at each time below 300, with a fault in this period and the last heal at 200.
+    fn reason(fault: Option<[u64; 2]>, succeeds: impl Fn(&str, u64) -> bool) -> Option<String> {
+        let operation = |time: u64| {
+            let f = if time.is_multiple_of(2) { "write" } else { "read" };
+            let outcome = if succeeds(f, time) { EventKind::Ok } else { EventKind::Fail };
+            [EventKind::Invoke, outcome].map(|kind| Event {
+                index: 0,
+                time,
+                scheduled: None,
+                process: Process::Client(0),
+                kind,
+                f: f.into(),
+                key: None,
+                value: Value::Null,
+                error: (kind == EventKind::Fail).then(|| "locked".into()),
+                node: None,
+            })
+        };
+        let events: Vec<Event> = (0..300).flat_map(operation).collect();
+        let fault = fault.map(|[start, end]| FaultRecord {
+            installed_time: Some(start),
+            healed_time: Some(end),
+            ..fixtures::fault("kill", FaultOutcome::Installed)
+        });
+        let windows = measure::fault_windows(fault.as_slice(), 200);
+        gap(&["read", "write"], &pair(&events), &windows, 200)
+    }
+
+    #[test]
+    fn changes_that_succeed_only_during_the_recovery_do_not_count() {
+        assert_eq!(
+            reason(None, |f, time| f == "read" || time > 200).unwrap(),
+            "no write succeeded before the last heal; 101 ended by: locked"
+        );
+    }
+
+    #[test]
+    fn faults_must_meet_an_acknowledged_change_unless_they_come_at_the_start() {
+        let late = |f: &str, time: u64| f == "read" || time > 150;
+        let gap = reason(Some([100, 150]), late).unwrap();
+        assert!(gap.starts_with("no change succeeded before the last fault ended"), "{gap}");
+        assert_eq!(reason(Some([2, 150]), late), None);
+    }
+
+    #[test]
+    fn nearly_everything_may_fail_only_under_a_fault() {
+        let rare = |_: &str, time: u64| time < 2;
+        let gap = reason(None, rare).unwrap();
+        assert!(gap.starts_with("only 2 of 201 operations succeeded while no fault"), "{gap}");
+        assert_eq!(reason(Some([10, 200]), rare), None);
+        assert_eq!(reason(None, |_, time| time % 20 < 2), None);
+    }
+}

@@ -1,0 +1,227 @@
+//! The last operations of the workload, and the check `final-reads`.
+//!
+//! A write that was lost shows only in a later read. So a final read that fails is repeated through
+//! other nodes, and a run in which it never succeeds is unknown.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use report::operations::{TimedOperation, pair};
+use report::words;
+use systems::only_reads;
+use workloads::checker::{Check, Verdict};
+use workloads::generator::Invocation;
+use workloads::history::{Event, EventKind, Value};
+use workloads::registry::WORKLOADS;
+use workloads::workload::Workload;
+
+use crate::run::load::runner::{Dispatcher, RunnerError};
+
+const NAME: &str = "final-reads";
+/// Least number of repetitions. There are more if that is needed to reach every node.
+const REPETITIONS_MIN: usize = 3;
+/// Pause after a repetition in which no read succeeded, such as during an election.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Longest error or key in a sentence, in characters.
+const TEXT_MAX: usize = 200;
+
+/// Makes the last operations on a cluster that has recovered. Returns a check only if it is unknown.
+pub(super) async fn read(
+    dispatcher: &mut Dispatcher,
+    workload: &Workload,
+    nodes: usize,
+) -> Result<Option<Check>, RunnerError> {
+    let start = dispatcher.events().len();
+    let planned = dispatcher.final_operations();
+    let workers = planned.len();
+    let mut reads = FinalReads::new(&planned, workload);
+    dispatcher.run_operations(planned).await?;
+    reads.observe(&dispatcher.events()[start..]);
+
+    for repetition in 1..=nodes.max(REPETITIONS_MIN) {
+        let missing = reads.missing.len();
+        if missing == 0 {
+            break;
+        }
+        let start = dispatcher.events().len();
+        dispatcher.run_operations(reads.repetition(repetition, workers)).await?;
+        reads.observe(&dispatcher.events()[start..]);
+        if reads.missing.len() == missing {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    Ok(reads.check())
+}
+
+/// The final operations that have not succeeded yet.
+struct FinalReads {
+    /// Reads that any client can repeat. Each must succeed once.
+    missing: BTreeMap<ReadId, MissingRead>,
+    /// Other functions, of which one operation must succeed, with their last errors.
+    missing_functions: BTreeMap<&'static str, Option<String>>,
+    /// Number of different reads.
+    planned: usize,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReadId {
+    f: String,
+    key: Option<Value>,
+    value: Value,
+}
+
+struct MissingRead {
+    invocation: Invocation,
+    /// The first worker that had it.
+    worker: usize,
+    error: Option<String>,
+}
+
+impl ReadId {
+    fn new(f: &str, key: &Option<Value>, value: &Value) -> ReadId {
+        ReadId { f: f.to_owned(), key: key.clone(), value: value.clone() }
+    }
+}
+
+impl FinalReads {
+    fn new(planned: &[Vec<Invocation>], workload: &Workload) -> FinalReads {
+        let is_own = WORKLOADS.iter().all(|built_in| built_in.name != workload.name);
+        let mut missing = BTreeMap::new();
+        let mut missing_functions = BTreeMap::new();
+        for (worker, invocations) in planned.iter().enumerate() {
+            for invocation @ Invocation { f, key, value } in invocations {
+                if is_own && !workload.required.contains(f) {
+                    continue;
+                }
+                // A poll or a watch continues from the position of its own client.
+                if only_reads(f, value) && !matches!(*f, "poll" | "watch") {
+                    let read = MissingRead { invocation: invocation.clone(), worker, error: None };
+                    missing.entry(ReadId::new(f, key, value)).or_insert(read);
+                } else if is_own || only_reads(f, value) {
+                    // The other built-in operations may rightly fail, as on a lock that is held.
+                    missing_functions.insert(*f, None);
+                }
+            }
+        }
+        FinalReads { planned: missing.len(), missing, missing_functions }
+    }
+
+    fn observe(&mut self, events: &[Event]) {
+        for operation @ TimedOperation { invocation, completion, .. } in pair(events) {
+            let id = ReadId::new(&invocation.f, &invocation.key, &invocation.value);
+            if operation.outcome() == EventKind::Ok {
+                self.missing.remove(&id);
+                self.missing_functions.remove(id.f.as_str());
+                continue;
+            }
+            let error = completion.and_then(|event| event.error.as_deref()).map(str::to_owned);
+            if let Some(read) = self.missing.get_mut(&id) {
+                read.error = error;
+            } else if let Some(last) = self.missing_functions.get_mut(id.f.as_str()) {
+                *last = error;
+            }
+        }
+    }
+
+    /// The missing reads for each worker. Neighbouring workers use different nodes.
+    fn repetition(&self, number: usize, workers: usize) -> Vec<Vec<Invocation>> {
+        let mut operations = vec![Vec::new(); workers];
+        for read in self.missing.values() {
+            operations[(read.worker + number) % workers].push(read.invocation.clone());
+        }
+        operations
+    }
+
+    fn check(&self) -> Option<Check> {
+        let ended_by = |error: &Option<String>| match error {
+            Some(error) => format!(" (last error: {})", words::shorten(error, TEXT_MAX)),
+            None => String::new(),
+        };
+        let mut gaps: Vec<String> = Vec::new();
+        if let Some(read) = self.missing.values().min_by_key(|read| read.error.is_none()) {
+            let Invocation { f, key, value } = &read.invocation;
+            gaps.push(format!(
+                "{} of {} never succeeded, such as `{f}` of {}{}",
+                words::count(self.missing.len() as u64),
+                words::counted(self.planned as u64, "final read"),
+                words::shorten(&key.as_ref().unwrap_or(value).to_string(), TEXT_MAX),
+                ended_by(&read.error)
+            ));
+        }
+        for (f, error) in &self.missing_functions {
+            gaps.push(format!("no final `{f}` succeeded{}", ended_by(error)));
+        }
+        let summary = "a lost write may have gone unnoticed".to_owned();
+        (!gaps.is_empty()).then(|| Check {
+            reason: Some(gaps.join("; ")),
+            ..Check::new(NAME, Verdict::Unknown, summary)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use workloads::history::Process;
+
+    use super::*;
+
+    fn invocation(f: &'static str, key: u64) -> Invocation {
+        Invocation { f, key: Some(Value::from(key)), value: Value::Null }
+    }
+
+    fn events(f: &str, key: u64, outcome: EventKind) -> [Event; 2] {
+        [EventKind::Invoke, outcome].map(|kind| Event {
+            index: 0,
+            time: 0,
+            scheduled: None,
+            process: Process::Client(0),
+            kind,
+            f: f.into(),
+            key: Some(Value::from(key)),
+            value: Value::Null,
+            error: (kind == EventKind::Fail).then(|| "no leader".into()),
+            node: None,
+        })
+    }
+
+    fn built_in(name: &str) -> &'static Workload {
+        WORKLOADS.iter().find(|workload| workload.name == name).unwrap()
+    }
+
+    fn reason(reads: &FinalReads) -> Option<String> {
+        reads.check()?.reason
+    }
+
+    #[test]
+    fn every_key_must_be_read_once_and_moves_from_worker_to_worker_until_then() {
+        let planned = [vec![invocation("read", 1)], vec![invocation("read", 2)], vec![]];
+        let mut reads = FinalReads::new(&planned, built_in("register"));
+        reads.observe(&events("read", 1, EventKind::Ok));
+        reads.observe(&events("read", 2, EventKind::Fail));
+        assert_eq!(
+            reason(&reads).unwrap(),
+            "1 of 2 final reads never succeeded, such as `read` of 2 (last error: no leader)"
+        );
+        assert_eq!(reads.repetition(1, 3), [vec![], vec![], vec![invocation("read", 2)]]);
+        assert_eq!(reads.repetition(2, 3), [vec![invocation("read", 2)], vec![], vec![]]);
+        reads.observe(&events("read", 2, EventKind::Ok));
+        assert_eq!(reason(&reads), None);
+    }
+
+    #[test]
+    fn a_final_operation_of_an_own_workload_must_succeed_unless_it_is_optional() {
+        let own = Workload::described("mine", "", &["peek"], &[]);
+        let mut reads =
+            FinalReads::new(&[vec![invocation("peek", 1), invocation("tidy", 1)]], &own);
+        reads.observe(&events("peek", 1, EventKind::Fail));
+        assert_eq!(reason(&reads).unwrap(), "no final `peek` succeeded (last error: no leader)");
+        reads.observe(&events("peek", 1, EventKind::Ok));
+        assert_eq!(reason(&reads), None);
+    }
+
+    #[test]
+    fn a_lock_that_is_held_at_the_end_is_no_gap() {
+        let reads = FinalReads::new(&[vec![invocation("acquire", 1)]], built_in("lock"));
+        assert_eq!(reason(&reads), None);
+    }
+}

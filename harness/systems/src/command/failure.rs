@@ -1,0 +1,27 @@
+//! The errors that a history has for a client program that broke the protocol.
+
+/// The start of each such error. Errors of the program's own replies are recorded as they are.
+pub(super) const ENDED: &str = "the client program ended";
+pub(super) const ANSWERED: &str = "the client program answered";
+pub(super) const WROTE: &str = "the client program wrote";
+
+/// A way in which a client program fails. A timeout is none, because the node may be the cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientFailure {
+    /// It ended instead of replying.
+    Ended,
+    /// Its output was no reply to the request.
+    WrongReply,
+}
+
+impl ClientFailure {
+    /// The failure that the error of an operation tells, if any.
+    pub fn from_error(error: &str) -> Option<ClientFailure> {
+        if error.starts_with(ENDED) {
+            return Some(ClientFailure::Ended);
+        }
+        (error.starts_with(ANSWERED) || error.starts_with(WROTE))
+            .then_some(ClientFailure::WrongReply)
+    }
+}
