@@ -445,6 +445,12 @@ mod etcd {
         folder.check("report/client-2/watch.json --model watch", 0, "Valid");
         watch(&[&changes[0], &changes[2]]);
         folder.check("report --model watch", 1, "reliable");
+        for (revision, code, words) in [(2, 0, "Valid"), (1, 1, "prev-kv")] {
+            let mut second = changes[1].clone();
+            second["PrevValue"] = json!({"Value": {"Value": "1"}, "ModRevision": revision});
+            watch(&[&changes[0], &second]);
+            folder.check("report --model watch", code, words);
+        }
     }
 }
 

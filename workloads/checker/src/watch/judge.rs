@@ -5,6 +5,7 @@ use history::{Operation, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::changes::Changes;
+use super::origins::report_wrong_revisions;
 use super::streams::{Change, Range, Stream, Watch, name, streams};
 use crate::findings::{Basis, Findings, Spending, brief, measured};
 use crate::model::UnsuitableOperation;
@@ -26,14 +27,15 @@ pub(crate) fn check(
     let mut bookmarks = 0;
     let mut silent = 0;
     changes.report_contradictions(&mut judge.findings);
+    report_wrong_revisions(operations, &streams, &changes, &mut judge.findings);
     for stream in &streams {
         let Stream::Watch(watch) = stream else { continue };
         watches += 1;
         let count = watch.changes().count();
         delivered += count as u64;
-        let has_bookmark = watch.responses.iter().any(|response| response.progress.is_some());
-        bookmarks += u64::from(has_bookmark && watch.from.is_some());
-        silent += u64::from(count == 0 && !has_bookmark);
+        let told = watch.bookmarks().count();
+        bookmarks += u64::from(told > usize::from(watch.from.is_none()));
+        silent += u64::from(count == 0 && told == 0);
         if let Err(reason) = spending
             .step(count + 1, changes.bytes())
             .and_then(|()| judge.watch(watch, &mut spending))
@@ -52,9 +54,13 @@ pub(crate) fn check(
         counted(watches, "watch"),
         counted(delivered, "change")
     );
-    let valid =
-        Basis::new(delivered + bookmarks, summary, "no watch delivered a change or a bookmark")
-            .without(silent, "watch", "that delivered nothing");
+    let lack =
+        "no watch delivered a change, two bookmarks, or one after a revision that it asked for";
+    let valid = Basis::new(delivered + bookmarks, summary, lack).without(
+        silent,
+        "watch",
+        "that delivered nothing",
+    );
     Ok(judge.findings.check("watch", spent, valid, measurements))
 }
 
@@ -126,9 +132,33 @@ impl<'a> Judge<'a, '_> {
                 }
                 last = Some(last.map_or(revision, |last| last.max(revision)));
             }
+            if let Some(progress) = response.progress {
+                self.bookmark(watch, progress, last, bookmark);
+            }
             bookmark = bookmark.max(response.progress);
         }
         sound
+    }
+
+    /// Checks that a bookmark is not below the latest change or bookmark. A client that resumed there
+    /// would get changes again.
+    fn bookmark(
+        &mut self,
+        watch: &Watch<'a>,
+        revision: i64,
+        change: Option<i64>,
+        bookmark: Option<i64>,
+    ) {
+        let Some(reached) = change.max(bookmark).filter(|&reached| revision < reached) else {
+            return;
+        };
+        let what = if change == Some(reached) { "a change" } else { "a bookmark" };
+        self.findings.add("bookmarkable", None, &[watch.position], || {
+            vec![format!(
+                "A got {what} at revision {reached}, and then a bookmark that goes back to revision \
+                {revision}."
+            )]
+        });
     }
 
     /// Checks the previous value in each change, if the same watch received the previous change of
@@ -136,7 +166,9 @@ impl<'a> Judge<'a, '_> {
     fn previous_values(&mut self, watch: &Watch<'a>) {
         let mut before: FxHashMap<&Value, &Change<'a>> = FxHashMap::default();
         for change in watch.changes() {
-            let Some(earlier) = before.insert(change.key, change) else { continue };
+            let earlier = before.insert(change.key, change);
+            self.previous_revision(watch, change, earlier);
+            let Some(earlier) = earlier else { continue };
             if earlier.revision >= change.revision {
                 continue;
             }
@@ -163,12 +195,43 @@ impl<'a> Judge<'a, '_> {
         }
     }
 
+    /// Checks the revision of the previous value. `received` is the last change of the key that the
+    /// watch got before.
+    fn previous_revision(
+        &mut self,
+        watch: &Watch<'a>,
+        change: &Change<'a>,
+        received: Option<&Change<'a>>,
+    ) {
+        let Some(told) = change.previous_revision else { return };
+        let changes = self.changes;
+        let known = changes.of_key(change.key, told, change.revision.saturating_sub(1)).last();
+        let contradicts = |known: &&Change<'a>| {
+            known.revision > told || change.previous.is_some_and(|value| value != known.value)
+        };
+        let other = match received.filter(|received| received.revision < change.revision) {
+            Some(received) => Some(received).filter(|received| received.revision != told),
+            None => known.map(|&number| &changes.all[number]).filter(contradicts),
+        };
+        let flaw = match other {
+            _ if told >= change.revision => "which is not earlier".to_owned(),
+            Some(other) => format!("but there was {}", name(other)),
+            None => return,
+        };
+        let value = change.previous.flatten().map_or("a value".to_owned(), brief);
+        let words = format!(
+            "A got {} as the change after {value} of revision {told}, {flaw}.",
+            name(change)
+        );
+        self.found("prev-kv", watch, change, words);
+    }
+
     /// Checks that no change is missing between the start of the watch and its last response.
     fn complete(&mut self, watch: &Watch<'a>, spending: &mut Spending<'_>) -> Result<(), String> {
         let first = watch.changes().next().map(|it| it.revision);
         let last = watch.changes().last().map(|it| it.revision);
-        let bookmark = watch.responses.iter().filter_map(|it| it.progress).max();
-        let (Some(from), Some(to)) = (watch.from.or(first), last.max(bookmark)) else {
+        let bookmark = watch.bookmarks().max();
+        let (Some(from), Some(to)) = (watch.start(), last.max(bookmark)) else {
             return Ok(());
         };
         let got: FxHashSet<(i64, &Value)> =
@@ -188,7 +251,7 @@ impl<'a> Judge<'a, '_> {
                 continue;
             }
             let (kind, where_to) = match (first, bookmark) {
-                (Some(first), _) if change.revision < first => (
+                (Some(first), _) if watch.from.is_some() && change.revision < first => (
                     "resumable",
                     format!(
                         "asked for changes from revision {from} on, and the first that it got has revision {first}"

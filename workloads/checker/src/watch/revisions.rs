@@ -5,7 +5,8 @@
 //! duplicate-revision   two writes got the same revision
 //! stale-revision       an operation got an older revision than one that had ended before
 //! wrong-scan           a page is not the state at its revision
-//! inconsistent-change  two operations tell different values for a key and a revision
+//! inconsistent-change  two operations tell different values for a key and a revision, or
+//!                      different revisions for a change
 //! ```
 //!
 //! A scan is invoked like a watch, with `"at"` for an old revision. Its result is a list of pages such
@@ -18,6 +19,7 @@ use history::{Operation, Outcome, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::changes::Changes;
+use super::origins::report_wrong_revisions;
 use super::streams::{Change, Page, Scan, Stream, name, scan, streams, wanted};
 use crate::findings::{Basis, Findings, Spending, brief, measured};
 use crate::model::UnsuitableOperation;
@@ -46,6 +48,7 @@ pub(crate) fn check(
     judge.duplicates(&streams);
     judge.real_time_order(&streams);
     changes.report_contradictions(&mut judge.findings);
+    report_wrong_revisions(operations, &streams, &changes, &mut judge.findings);
     let (mut spending, mut spent, mut scans) = (Spending::new(budget), None, 0_u64);
     for stream in &streams {
         let Stream::Scan(scan) = stream else { continue };
@@ -120,6 +123,9 @@ impl<'a> Judge<'a, '_> {
         let mut owners = FxHashMap::default();
         for stream in streams {
             let Stream::Write(write) = stream else { continue };
+            if self.operations[write.witness].result.get("shared") == Some(&Value::Bool(true)) {
+                continue;
+            }
             if let Some(first) = owners.insert(write.revision, write.witness) {
                 self.findings.add("duplicate-revision", None, &[first, write.witness], || {
                     vec![format!("A and B both got revision {}.", write.revision)]
@@ -284,6 +290,13 @@ mod tests {
         finds(r#"2 read-put ["b",4,1] ! ; 1 scan {}"#, &seen, &["failed-write"]);
         finds(r#"2 put ["b",4] ! ; 2 put ["b",4] ? ; 1 scan {}"#, &seen, &[]);
         finds(r#"2 put ["c",4] -> {"revision":3} ; 1 watch {}"#, &[], &["duplicate-revision"]);
+    }
+
+    #[test]
+    fn a_change_has_the_revision_of_its_write_which_a_transaction_may_share() {
+        let moved = r#"{"events":[{"revision":1,"key":"b","value":2}]}"#.to_owned();
+        finds("1 watch {}", &[moved], &["inconsistent-change"]);
+        finds(r#"2 put ["c",4] -> {"revision":3,"shared":true} ; 1 watch {}"#, &[], &[]);
     }
 
     #[test]

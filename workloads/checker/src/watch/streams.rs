@@ -17,6 +17,8 @@ pub(super) struct Change<'a> {
     pub(super) value: Option<&'a Value>,
     /// The previous value, if it was reported; the inner one is none if there was none.
     pub(super) previous: Option<Option<&'a Value>>,
+    /// The revision of the previous value, if it was reported.
+    pub(super) previous_revision: Option<i64>,
     /// Whether it created the key, if that was reported.
     pub(super) creates: Option<bool>,
 }
@@ -62,6 +64,21 @@ impl<'a> Watch<'a> {
     /// All changes, in the order of the responses.
     pub(super) fn changes(&self) -> impl Iterator<Item = &Change<'a>> {
         self.responses.iter().flat_map(|response| &response.changes)
+    }
+
+    /// The revisions of all bookmarks, in the order of the responses.
+    pub(super) fn bookmarks(&self) -> impl Iterator<Item = i64> {
+        self.responses.iter().filter_map(|response| response.progress)
+    }
+
+    /// The revision from which it must get all changes. Unless it asked for one, that is the revision
+    /// of its first change, or the one after a bookmark that came earlier.
+    pub(super) fn start(&self) -> Option<i64> {
+        let start = |response: &Response<'_>| match response.changes.first() {
+            Some(change) => Some(change.revision),
+            None => response.progress.map(|bookmark| bookmark.saturating_add(1)),
+        };
+        self.from.or_else(|| self.responses.iter().find_map(start))
     }
 }
 
@@ -188,6 +205,7 @@ fn change(witness: usize, value: &Value) -> Option<Change<'_>> {
         key: value.get("key")?,
         value: if deleted { None } else { value.get("value") },
         previous: value.get("prev").map(|previous| Some(previous).filter(|it| some(it))),
+        previous_revision: value.get("prev-revision").and_then(Value::as_i64),
         creates: value.get("create").and_then(Value::as_bool),
     })
 }
@@ -206,7 +224,15 @@ pub(super) fn wanted(operation: &Operation) -> Option<(&Value, Option<&Value>)> 
 fn write(witness: usize, operation: &Operation) -> Option<Change<'_>> {
     let (key, value) = wanted(operation)?;
     let revision = operation.result.get("revision")?.as_i64()?;
-    Some(Change { witness, revision, key, value, previous: None, creates: None })
+    Some(Change {
+        witness,
+        revision,
+        key,
+        value,
+        previous: None,
+        previous_revision: None,
+        creates: None,
+    })
 }
 
 /// A change in words.

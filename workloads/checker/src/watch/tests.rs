@@ -70,7 +70,6 @@ fn atomic() {
 
 #[test]
 fn bookmarkable() {
-    let bookmark = |revision: i64| format!(r#"{{"progress":{revision}}}"#);
     let with = |revision| {
         [watch(0, "{}", &[response(&[(1, "a", 1)]), bookmark(revision), response(&[(4, "a", 2)])])]
     };
@@ -176,4 +175,81 @@ fn a_change_to_null_is_a_deletion_unless_null_is_written() {
     let both = judged(check, &format!(r#"0 put ["k",null] -> {{"revision":3}} ; {deletion}"#));
     assert_eq!(kinds(&both), ["inconsistent-change"]);
     assert!(words(&both).contains(r#""deleted":true"#), "{}", words(&both));
+}
+
+fn bookmark(revision: i64) -> String {
+    format!(r#"{{"progress":{revision}}}"#)
+}
+
+fn put(revision: i64, key: &str, value: i64) -> String {
+    format!(r#"9 put ["{key}",{value}] -> {{"revision":{revision}}}"#)
+}
+
+#[test]
+fn a_bookmark_never_goes_back() {
+    let change = || response(&[(3, "a", 1)]);
+    valid(&[watch(0, "{}", &[change(), bookmark(3), bookmark(3), bookmark(4)])]);
+    valid(&[watch(0, r#"{"from":9}"#, &[bookmark(2)])]);
+    invalid(&[watch(0, "{}", &[change(), bookmark(2)])], "bookmarkable");
+    invalid(&[watch(0, "{}", &[bookmark(2), bookmark(1)])], "bookmarkable");
+}
+
+#[test]
+fn a_watch_begins_at_its_first_bookmark_at_the_latest() {
+    let with = |responses: &[String]| [put(2, "a", 1), put(3, "a", 2), watch(0, "{}", responses)];
+    valid(&with(&[bookmark(3), bookmark(4)]));
+    valid(&with(&[bookmark(2), response(&[(3, "a", 2)])]));
+    invalid(&with(&[bookmark(2), bookmark(4)]), "bookmarkable");
+    invalid(&with(&[bookmark(1), response(&[(3, "a", 2)])]), "reliable");
+    assert_eq!(judged(check, &with(&[bookmark(4)]).join(" ; ")).verdict, Verdict::Unknown);
+}
+
+#[test]
+fn a_change_has_the_revision_of_its_write() {
+    let with = |more: &str, events: &[(i64, &str, i64)]| {
+        let writes = [put(2, "a", 1), put(3, "b", 2), watch(0, "{}", &[response(events)])];
+        writes.into_iter().chain((!more.is_empty()).then(|| more.to_owned())).collect::<Vec<_>>()
+    };
+    invalid(&with("", &[(2, "a", 1), (2, "b", 2)]), "inconsistent-change");
+    invalid(&with("", &[(3, "a", 1), (3, "b", 2)]), "inconsistent-change");
+    invalid(&with("", &[(4, "b", 2)]), "inconsistent-change");
+    for other in [&put(4, "b", 2), r#"8 put ["b",2] ?"#, r#"8 put ["b",2]"#, r#"8 txn [1]"#] {
+        valid(&with(other, &[(4, "b", 2)]));
+    }
+    // Writes before the history, and beside it.
+    valid(&with("", &[(1, "b", 2)]));
+    valid(&with("", &[(4, "b", 2), (5, "c", 7)]));
+}
+
+#[test]
+fn a_key_may_expire_but_not_at_the_revision_of_another_write() {
+    let with = |revision: i64| {
+        let deletion =
+            format!(r#"{{"events":[{{"revision":{revision},"key":"a","deleted":true}}]}}"#);
+        let delete = r#"9 delete "a" -> {"revision":5}"#.to_owned();
+        [put(2, "b", 1), delete, watch(0, r#"{"key":"a"}"#, &[deletion])]
+    };
+    valid(&with(5));
+    valid(&with(3));
+    invalid(&with(2), "inconsistent-change");
+}
+
+#[test]
+fn the_revision_of_a_previous_value() {
+    let last = |value: i64, revision: i64| {
+        let more = format!(r#","prev":{value},"prev-revision":{revision}"#);
+        format!(r#"{{"events":[{}]}}"#, event(5, "a", 2, &more))
+    };
+    let received = |last| [watch(0, "{}", &[response(&[(3, "a", 1)]), last])];
+    let written = |last| [put(3, "a", 1), watch(0, "{}", &[last])];
+    valid(&received(last(1, 3)));
+    valid(&written(last(1, 3)));
+    // A write that the history lacks.
+    valid(&written(last(7, 4)));
+    invalid(&received(last(1, 4)), "prev-kv");
+    invalid(&written(last(7, 3)), "prev-kv");
+    for revision in [2, 5] {
+        invalid(&received(last(1, revision)), "prev-kv");
+        invalid(&written(last(1, revision)), "prev-kv");
+    }
 }

@@ -153,6 +153,7 @@ pub(super) struct Entry {
     pub(super) key: SmolStr,
     pub(super) value: Content,
     pub(super) mod_revision: i64,
+    pub(super) version: i64,
 }
 
 /// A record of `watch.json`.

@@ -15,8 +15,8 @@ pub(super) fn translate(
         translation.leave_out("conditions", effects.held.len() + effects.other_conditions);
         let kind = if effects.is_sure { EventKind::Ok } else { EventKind::Info };
         let revision = effects.call.output.revision;
-        // The changes of a transaction share one revision, which only the first of them tells.
-        let mut untold = effects.is_sure.then_some(revision);
+        // The changes of a transaction share the revision of the first.
+        let mut is_first = true;
         let changes = effects.parts.iter().any(Effect::changes);
         let mut parts = Vec::new();
         for effect in &effects.parts {
@@ -39,13 +39,20 @@ pub(super) fn translate(
                     continue;
                 }
             };
-            let result = map([("revision", untold.take().map(Value::from))]);
+            let result = map([
+                ("revision", effects.is_sure.then(|| revision.into())),
+                ("shared", (effects.is_sure && !is_first).then_some(true.into())),
+            ]);
+            is_first = false;
             parts.push(Part { kind, f, key: None, argument, result });
         }
         translation.add(effects, parts);
     }
     let responses = watches.iter().flat_map(|(_, watch)| watch.responses.iter().flatten());
     let mut changes = responses.flat_map(|response| response.events.iter().flatten());
+    let previous = changes.clone().filter_map(|change| change.prev_value.as_ref());
+    let versions = previous.filter(|previous| previous.version > 0).count();
+    translation.leave_out("versions of previous values", versions);
     // Early reports do not have the field, and later ones leave it out if it is false.
     let tells_creations = changes.any(|change| change.is_create.is_some());
     for (position, (line, Watch { request, responses })) in watches.iter().enumerate() {
@@ -98,12 +105,14 @@ fn scan(range: &Range, answer: &Answer, revision: i64) -> Option<Part> {
 fn response(response: &WatchResponse, tells_creations: bool) -> Value {
     let event = |change: &Change| {
         let is_put = change.kind == ChangeKind::Put;
+        let previous_revision = change.prev_value.as_ref().map(|previous| previous.mod_revision);
         map([
             ("revision", Some(change.revision.into())),
             ("key", Some(Value::Text(change.key.clone()))),
             ("value", is_put.then(|| change.value.value())),
             ("deleted", (!is_put).then_some(true.into())),
             ("prev", change.prev_value.as_ref().map(|previous| previous.value.value())),
+            ("prev-revision", previous_revision.filter(|&revision| revision > 0).map(Value::from)),
             ("create", tells_creations.then(|| change.is_create.unwrap_or(false).into())),
         ])
     };
