@@ -27,6 +27,7 @@ pub mod html;
 pub mod junit;
 pub mod latency;
 pub mod live;
+mod log_colours;
 pub mod log_level;
 pub mod log_lines;
 pub mod log_text;

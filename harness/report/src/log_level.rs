@@ -1,5 +1,7 @@
 //! Finds the level of a log line in the usual formats: words, `level=`, JSON and glog. Pure.
 
+use crate::log_colours::without_colours;
+
 /// The level that a line gives itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -21,10 +23,11 @@ const HEAD_MAX: usize = 120;
 
 /// The level of a line; none if it names none.
 pub fn log_level(line: &str) -> Option<LogLevel> {
+    let line = &*without_colours(line);
     if line.starts_with('{') {
         let fields: serde_json::Value = serde_json::from_str(line).ok()?;
-        let name = LEVEL_FIELDS.iter().find_map(|field| fields[field].as_str())?;
-        return by_letter(name).or_else(|| by_name(&name.to_ascii_uppercase()));
+        let name = without_colours(LEVEL_FIELDS.iter().find_map(|field| fields[field].as_str())?);
+        return by_letter(&name).or_else(|| by_name(&name.to_ascii_uppercase()));
     }
     let first = line.split(' ').next().unwrap_or_default();
     let is_date = |date: &str| date.len() >= 4 && date.bytes().all(|byte| byte.is_ascii_digit());
@@ -72,6 +75,10 @@ fn by_name(name: &str) -> Option<LogLevel> {
         "WARN" | "WARNING" | "WRN" => Some(LogLevel::Warn),
         "ERROR" | "ERR" | "SEVERE" => Some(LogLevel::Error),
         "FATAL" | "FTL" | "CRITICAL" | "CRIT" | "PANIC" | "EMERG" => Some(LogLevel::Fatal),
+        // logrus cuts the names to four letters when it writes colours.
+        "TRAC" | "DEBU" => Some(LogLevel::Info),
+        "ERRO" => Some(LogLevel::Error),
+        "FATA" | "PANI" => Some(LogLevel::Fatal),
         _ => None,
     }
 }
@@ -109,6 +116,10 @@ mod tests {
             ("2026-11-22 13:05:01.660 UTC PANIC:  could not write", Some(Fatal)),
             ("13:05:01 the peer answered FATAL", None),
             ("wrote CRITICAL", None),
+            ("2026-01-01T00:00:00Z \x1b[31mFATAL\x1b[0m replicas differ", Some(Fatal)),
+            ("\x1b[32mINFO\x1b[0m FATAL is a key", Some(Info)),
+            ("\x1b[31mFATA\x1b[0m[0003] no wal", Some(Fatal)),
+            (r#"{"level":"\u001b[31mFATAL\u001b[0m","msg":"no wal"}"#, Some(Fatal)),
             ("é fatal mistakes are rare", None),
         ] {
             assert_eq!(log_level(line), level, "{line}");

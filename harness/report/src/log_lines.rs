@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
+use crate::log_colours::without_colours;
+
 /// Number of bytes that are kept of each end of a long line. Its start has the level, and a program
 /// that crashes in the middle of a line writes its message to the end.
 const KEPT: usize = 128 << 10;
@@ -18,7 +20,8 @@ const BLOCK: usize = 64 << 10;
 pub struct Line {
     /// Position of its first byte in the file.
     pub offset: u64,
-    /// Its text without the line break. A line of more than 256 KiB lacks its middle.
+    /// Its text without the line break and without colour codes. A line of more than 256 KiB lacks
+    /// its middle.
     pub text: String,
 }
 
@@ -71,7 +74,10 @@ impl Lines {
             bytes.splice(KEPT..KEPT, GAP.bytes());
         }
         let text = bytes.strip_suffix(b"\r\n").or(bytes.strip_suffix(b"\n")).unwrap_or(&bytes);
-        Ok(Some(Line { offset, text: String::from_utf8_lossy(text).into_owned() }))
+        Ok(Some(Line {
+            offset,
+            text: without_colours(&String::from_utf8_lossy(text)).into_owned(),
+        }))
     }
 }
 

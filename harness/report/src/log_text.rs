@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::{Map, Value};
 
+use crate::log_colours::without_colours;
 use crate::log_level::LEVEL_FIELDS;
 
 /// The fields that may hold the message, an error, and what a reader does not need.
@@ -12,10 +13,11 @@ const ERROR_FIELDS: [&str; 2] = ["error", "err"];
 const OMITTED_FIELDS: [&str; 7] =
     ["t", "ts", "time", "timestamp", "@timestamp", "stack", "stacktrace"];
 
-/// Such as `fatal: discovery failed: no peers; member=n2`. Any other line stays as it is.
+/// Such as `fatal: discovery failed: no peers; member=n2`. Any other line only loses its colours.
 pub fn log_text(line: &str) -> Cow<'_, str> {
-    let fields = line.starts_with('{').then(|| serde_json::from_str(line).ok()).flatten();
-    fields.and_then(in_words).map_or(Cow::Borrowed(line), Cow::Owned)
+    let line = without_colours(line);
+    let fields = line.starts_with('{').then(|| serde_json::from_str(&line).ok()).flatten();
+    fields.and_then(in_words).map_or(line, Cow::Owned)
 }
 
 fn in_words(mut fields: Map<String, Value>) -> Option<String> {
@@ -30,7 +32,7 @@ fn in_words(mut fields: Map<String, Value>) -> Option<String> {
 
 fn plain(value: Value) -> String {
     match value {
-        Value::String(text) => text,
+        Value::String(text) => without_colours(&text).into_owned(),
         other => other.to_string(),
     }
 }

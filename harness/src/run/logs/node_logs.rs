@@ -84,7 +84,7 @@ fn told(line: &str, reader: &FatalLines, most: usize) -> String {
 /// and the same in every run.
 fn plain(line: &str) -> String {
     let text = log_text(line.trim());
-    let mut rest = &*text;
+    let mut rest = text.trim();
     let mut plain = String::new();
     while let Some((before, after)) = rest.split_once(NODES) {
         let below = after.split_once('/').map_or("", |(_, below)| below);
@@ -258,6 +258,25 @@ mod tests {
             ["n1 logged: two leaders"]
         );
         assert_eq!(found("expected = ['peer']\nerrors = 'never'"), ["n1 logged: [ERROR] lost"]);
+    }
+
+    #[test]
+    fn rules_see_lines_without_their_colours() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let lines = [
+            "\x1b[1mtwo\x1b[0m leaders\x1b[0m",
+            "\x1b[31mFATAL\x1b[0m no peer",
+            "\x1b[31mpanic: \x1b[0mlate",
+            "\x1b[2m13:05:01\x1b[0m \x1b[31mERROR\x1b[0m lost",
+        ];
+        std::fs::write(&log, lines.join("\n")).unwrap();
+        let rules = toml::from_str("fatal = ['^two leaders$']\nexpected = ['^FATAL no']").unwrap();
+        let found = findings_in_log(NodeId(1), log.path(), &Expected::default(), &rules);
+        assert_eq!(
+            found,
+            ["n1 logged: two leaders", "n1 logged: panic: late", "n1 logged: 13:05:01 ERROR lost"]
+        );
+        assert!(quotes(&found[1], lines[2]));
     }
 
     #[test]
