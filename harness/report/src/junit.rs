@@ -40,9 +40,29 @@ pub fn render(
         case("harness", "harness", non_success(NonSuccessKind::Error, "harness-failure", failure))
     }));
     let mut report = Report::new("harness");
-    report.set_time(length);
     report.add_test_suite(suite);
+    serialize(report)
+}
+
+/// The XML of a report, with what CI services need: the body of a failure begins with its message,
+/// because GitLab shows only the body, and each suite has a time, by default that of its cases.
+pub fn serialize(mut report: Report) -> Result<String, SerializeError> {
+    for suite in &mut report.test_suites {
+        suite.time.get_or_insert(total(suite.test_cases.iter().map(|case| case.time)));
+        for case in &mut suite.test_cases {
+            if let TestCaseStatus::NonSuccess { message, description, .. } = &mut case.status {
+                let parts = message.iter().chain(description.iter()).map(|part| part.as_str());
+                let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
+                *description = Some(parts.join("\n").into());
+            }
+        }
+    }
+    report.time.get_or_insert(total(report.test_suites.iter().map(|suite| suite.time)));
     report.to_string().map(|xml| output::printable(&xml))
+}
+
+fn total(times: impl Iterator<Item = Option<Duration>>) -> Duration {
+    times.flatten().fold(Duration::ZERO, Duration::saturating_add)
 }
 
 fn check_case(check: &Check) -> TestCase {
@@ -132,7 +152,7 @@ mod tests {
         let results = analysis::analyze(&run, &facts, &fixtures::steady(), &[], checks);
         let xml = render(&run, &facts, &results, &[]).unwrap();
         assert!(xml.chars().all(|sign| matches!(sign, '\n' | ' '..='~')), "{xml}");
-        assert_eq!(xml.matches(r"a\uffff\ufffe").count(), 3, "{xml}");
+        assert_eq!(xml.matches(r"a\uffff\ufffe").count(), 5, "{xml}");
     }
 
     #[test]
@@ -158,20 +178,21 @@ mod tests {
                         <property name="command" value="harness --workload register --faults partition --seed 42"/>
                     </properties>
                     <testcase name="linearizable" classname="check">
-                        <failure message="a read was stale" type="invalid">A wrote 1 and ended before C began.
+                        <failure message="a read was stale" type="invalid">a read was stale
+            A wrote 1 and ended before C began.
             But C read nothing.</failure>
                     </testcase>
                     <testcase name="faults" classname="check">
-                        <error message="kill: 1 indeterminate; partition: 1 installed: `kill` was never seen to act in 1 attempt: the kernel forbids it" type="unknown"/>
+                        <error message="kill: 1 indeterminate; partition: 1 installed: `kill` was never seen to act in 1 attempt: the kernel forbids it" type="unknown">kill: 1 indeterminate; partition: 1 installed: `kill` was never seen to act in 1 attempt: the kernel forbids it</error>
                     </testcase>
                     <testcase name="exercised-under-fault" classname="check"/>
                     <testcase name="crash" classname="check"/>
                     <testcase name="recovery" classname="recovery">
-                        <failure message="not recovered 10 s after the last heal" type="not-recovered"/>
+                        <failure message="not recovered 10 s after the last heal" type="not-recovered">not recovered 10 s after the last heal</failure>
                     </testcase>
                     <testcase name="0 partition: n1" classname="fault" time="2.000"/>
                     <testcase name="0 kill: n1" classname="fault">
-                        <error message="the kernel forbids it" type="indeterminate"/>
+                        <error message="the kernel forbids it" type="indeterminate">the kernel forbids it</error>
                     </testcase>
                 </testsuite>
             </testsuites>

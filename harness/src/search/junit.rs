@@ -40,5 +40,5 @@ pub(super) fn render(state: &State) -> Result<String, SerializeError> {
     report
         .add_test_suite(suite)
         .add_test_suites(state.merged.iter().map(|merged| merged.test_suite()));
-    report.to_string().map(|xml| ::record::output::printable(&xml))
+    ::report::junit::serialize(report)
 }

@@ -50,7 +50,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         report.add_test_suite(suite);
     }
     report.add_test_suites(record.merged.iter().map(|merged| merged.test_suite()));
-    report.to_string().map(|xml| ::record::output::printable(&xml))
+    ::report::junit::serialize(report)
 }
 
 fn test_case(run: &RunRecord) -> TestCase {
@@ -85,11 +85,12 @@ mod tests {
         let xml = render(&record(vec![kill, pause], runs)).unwrap();
         expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>
-            <testsuites name="nightly" tests="3" skipped="1" failures="1" errors="0">
-                <testsuite name="register" tests="3" skipped="1" errors="0" failures="1">
+            <testsuites name="nightly" tests="3" skipped="1" failures="1" errors="0" time="140.000">
+                <testsuite name="register" tests="3" skipped="1" errors="0" failures="1" time="140.000">
                     <testcase name="register kill seed 1" classname="run" time="70.000"/>
                     <testcase name="register kill seed 2" classname="run" time="70.000">
-                        <failure message="every key has a legal order" type="invalid">repeat: harness --seed 2</failure>
+                        <failure message="every key has a legal order" type="invalid">every key has a legal order
+            repeat: harness --seed 2</failure>
                     </testcase>
                     <testcase name="register pause">
                         <skipped message="not run, out of time"/>
