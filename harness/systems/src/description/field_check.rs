@@ -129,7 +129,7 @@ fn settings(adapter: &Adapter) -> Result<(), Mistake> {
         let field = format!("settings.{name}");
         let is_name = !name.is_empty() && !name.contains([',', '=', ' ']);
         require(is_name, &field, "a name has no comma, space or `=`")?;
-        let values: Vec<&str> = setting.values.iter().map(|value| value.0.as_str()).collect();
+        let values: Vec<&str> = setting.values.iter().map(|value| value.text.as_str()).collect();
         let reason = "the list is empty; its first value is the default";
         require(!values.is_empty(), &format!("{field}.values"), reason)?;
         let has_comma = values.iter().any(|value| value.contains(','));

@@ -20,6 +20,7 @@ pub(crate) mod sections;
 mod template_check;
 #[cfg(test)]
 mod tests;
+mod typed_settings;
 mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -274,7 +275,7 @@ impl Adapter {
         let of_section = |(name, setting): (&str, &sections::Setting)| Setting {
             name: leak(name),
             about: leak(&setting.about),
-            values: Vec::from_iter(setting.values.iter().map(|value| leak(&value.0))).leak(),
+            values: Vec::from_iter(setting.values.iter().map(|value| leak(&value.text))).leak(),
         };
         self.declared().into_iter().map(of_section).collect()
     }

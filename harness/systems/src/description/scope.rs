@@ -1,7 +1,7 @@
 //! The variables of templates, and the rendering of texts and commands with them.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::mistake::Mistake;
 use super::sections::{Argument, Group, Scalar};
-use super::{Adapter, Syntax, placeholders};
+use super::{Adapter, Syntax, placeholders, typed_settings};
 use crate::{NodeContext, Settings, SystemOptions, installed};
 
 /// Most instructions of one template, and most arguments of one command.
@@ -43,6 +43,7 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
         serde_json::to_string(&value)
             .map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
     });
+    environment.add_filter(typed_settings::FILTER, typed_settings::typed);
     environment.add_test("older", |version: &str, than: &str| installed::is_older(version, than));
     environment
 });
@@ -52,6 +53,8 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
 pub(crate) struct Scope<'a> {
     adapter: &'a Adapter,
     variables: BTreeMap<String, Value>,
+    /// The settings whose chosen value was declared as a number or a boolean.
+    typed: BTreeSet<String>,
 }
 
 /// A node, as templates see it.
@@ -82,7 +85,7 @@ pub(crate) fn by_name<'a, T: Clone>(
 impl<'a> Scope<'a> {
     /// The variables that do not depend on a run.
     pub(crate) fn new(adapter: &'a Adapter) -> Scope<'a> {
-        Scope { adapter, variables: BTreeMap::new() }
+        Scope { adapter, variables: BTreeMap::new(), typed: BTreeSet::new() }
             .with("here", text_of(&adapter.here))
             .with("harness", text_of(platform::own_process::own_binary()))
             .with("search_path", installed::search_path().to_string_lossy())
@@ -129,7 +132,13 @@ impl<'a> Scope<'a> {
         self
     }
 
-    pub(crate) fn with_settings(self, settings: &Settings) -> Scope<'a> {
+    pub(crate) fn with_settings(mut self, settings: &Settings) -> Scope<'a> {
+        let is_typed = |&(name, chosen): &(&str, &str)| {
+            let declared = self.adapter.declared_settings.get(name);
+            let mut values = declared.into_iter().flat_map(|setting| &setting.get_ref().values);
+            values.any(|value| value.text == chosen && !value.is_string)
+        };
+        self.typed = by_name(settings.iter().filter(is_typed)).into_keys().collect();
         self.with("settings", by_name(settings.iter()))
     }
 
@@ -209,12 +218,19 @@ impl<'a> Scope<'a> {
     }
 
     pub(crate) fn text(&self, field: &str, text: &str) -> Result<String, Mistake> {
-        let rendered = ENVIRONMENT.render_str(&self.template(text), self.context());
+        let template = self.template(text);
+        let source = typed_settings::in_template(&template, &self.typed);
+        let rendered = ENVIRONMENT.render_str(&source, self.context());
         rendered.map_err(|error| Mistake::new(field, reason(error)))
     }
 
     pub(super) fn evaluate(&self, field: &str, text: &str) -> Result<Value, Mistake> {
-        let expression = ENVIRONMENT.compile_expression_owned(text.to_owned());
+        self.value_of(field, text, false)
+    }
+
+    fn value_of(&self, field: &str, text: &str, is_condition: bool) -> Result<Value, Mistake> {
+        let source = typed_settings::in_expression(text, &self.typed, is_condition);
+        let expression = ENVIRONMENT.compile_expression_owned(source);
         match expression.and_then(|expression| expression.eval(self.context())) {
             Ok(value) if value.is_undefined() => {
                 Err(Mistake::new(field, format!("`{text}` is not defined")))
@@ -226,7 +242,7 @@ impl<'a> Scope<'a> {
     /// Whether the `if` of the table `field` holds; a table without one always does.
     pub(crate) fn holds(&self, field: &str, condition: Option<&str>) -> Result<bool, Mistake> {
         let Some(condition) = condition else { return Ok(true) };
-        Ok(self.evaluate(&format!("{field}.if"), condition)?.is_true())
+        Ok(self.value_of(&format!("{field}.if"), condition, true)?.is_true())
     }
 
     /// Renders a command. Each template gives one argument, whatever its values hold.
@@ -242,7 +258,7 @@ impl<'a> Scope<'a> {
         variables: &BTreeMap<String, Scalar>,
     ) -> Result<Vec<(String, String)>, Mistake> {
         let render = |(name, value): (&String, &Scalar)| {
-            Ok((name.clone(), self.text(&format!("{field}.{name}"), &value.0)?))
+            Ok((name.clone(), self.text(&format!("{field}.{name}"), &value.text)?))
         };
         variables.iter().map(render).collect()
     }

@@ -262,7 +262,10 @@ pub(crate) struct Pattern(pub(crate) Regex);
 /// A string, a number or a boolean, as text.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "toml::Value")]
-pub(crate) struct Scalar(pub(crate) String);
+pub(crate) struct Scalar {
+    pub(crate) text: String,
+    pub(crate) is_string: bool,
+}
 
 impl TryFrom<String> for Pattern {
     type Error = regex::Error;
@@ -277,9 +280,9 @@ impl TryFrom<toml::Value> for Scalar {
 
     fn try_from(value: toml::Value) -> Result<Scalar, String> {
         match value {
-            toml::Value::String(text) => Ok(Scalar(text)),
+            toml::Value::String(text) => Ok(Scalar { text, is_string: true }),
             toml::Value::Integer(_) | toml::Value::Float(_) | toml::Value::Boolean(_) => {
-                Ok(Scalar(value.to_string()))
+                Ok(Scalar { text: value.to_string(), is_string: false })
             }
             other => Err(format!("expected a string or a number, found {}", other.type_str())),
         }
@@ -333,7 +336,7 @@ fn duration<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Duration>, D::
 }
 
 fn texts(scalars: Vec<Scalar>) -> Vec<String> {
-    scalars.into_iter().map(|scalar| scalar.0).collect()
+    scalars.into_iter().map(|scalar| scalar.text).collect()
 }
 
 fn scalars<'de, D: Deserializer<'de>>(field: D) -> Result<Vec<String>, D::Error> {

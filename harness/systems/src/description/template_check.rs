@@ -171,7 +171,7 @@ impl Checker {
             if name.is_empty() || name.starts_with('-') || name.contains(['=', '\0']) {
                 return Err(Mistake::new(field, "this is no name of an environment variable"));
             }
-            self.word(scope, &field, &value.0)?;
+            self.word(scope, &field, &value.text)?;
         }
         Ok(true)
     }

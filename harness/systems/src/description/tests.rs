@@ -6,6 +6,7 @@ use std::sync::Arc;
 use platform::NodeId;
 use tempfile::TempDir;
 
+use super::scope::Scope;
 use crate::{Adapter, NodeContext, Settings, System, SystemOptions, described};
 
 /// Format 1.
@@ -278,4 +279,73 @@ fn a_version_needs_its_other_programs_and_files() {
     assert_eq!(version("['sh', '{{ here }}/server.sh']").unwrap(), "1.2");
     assert!(version("['no-such-program']").unwrap_err().starts_with("look for no-such-program"));
     assert!(version("['{{ here }}/library.so']").unwrap_err().contains("library.so"));
+}
+
+const TYPED: &str = r#"
+[settings]
+sync.values = [false, true]
+size.values = [64, 1]
+few-bytes.values = [9]
+none.values = [0]
+share.values = [0.5]
+quoted.values = ["0"]
+"#;
+
+#[test]
+fn settings_have_their_type_in_conditions_and_still_equal_their_text() {
+    let adapter = Trial::read(format!("{FILE}{TYPED}")).unwrap().adapter;
+    let settings = Settings::parse("write-concern=1", adapter.settings()).unwrap();
+    let scope = Scope::new(&adapter).with_settings(&settings).with("nodes", 3).with("text", "64");
+    let true_ones = [
+        "settings.size",
+        "settings.quoted",
+        "settings.sync == false and settings.sync == 'false' and settings.sync is false",
+        "settings.size == 64 and settings.size == \"64\" and '64' == settings.size",
+        "settings.size == text and (settings.size) == '6' ~ 4",
+        "settings.size < 100 and 100 > settings.size and settings.size >= nodes * 2",
+        "settings['few-bytes'] < settings.size and settings.few_bytes + 1 == 10",
+        "settings.size > settings.few_bytes * 7 and settings.size % 2 == 0",
+        "settings.size in [1, 64] and settings.size in ['64'] and settings.size not in [1]",
+        "settings.size is even and settings.size is not gt(100)",
+        "settings.size is integer and range(settings.few_bytes) | length == 9",
+        "settings.share < 1 and settings.share == '0.5'",
+        "settings.write_concern == 1 and settings.write_concern == '1'",
+        "settings.size | int == 64 and settings.size | length == 2 and '6' in settings.size",
+        "settings.size + 'k' == '64k' and settings.sync ~ '' == 'false'",
+        "settings.none == settings.quoted and {'64': true}[settings.size]",
+    ];
+    let false_ones = [
+        "settings.sync",
+        "(settings.sync)",
+        "settings.none",
+        "settings.sync or settings.none",
+        "settings.sync | default(true)",
+        "settings.sync | bool",
+        "settings.sync != false or settings.sync == 'true'",
+        "settings.size > 100 or settings.size != '64'",
+        "settings.quoted == 0",
+    ];
+    for (conditions, expected) in [(&true_ones[..], true), (&false_ones[..], false)] {
+        for condition in conditions {
+            let holds = |text: &str| scope.holds("", Some(text)).ok();
+            assert_eq!(holds(condition), Some(expected), "{condition}");
+            assert_eq!(holds(&format!("not ({condition})")), Some(!expected), "{condition}");
+            let template = format!("{{%- if {condition} -%}}true{{% else %}}false{{% endif %}}");
+            assert_eq!(scope.text("", &template).ok(), Some(expected.to_string()), "{condition}");
+        }
+    }
+    for (template, expected) in [
+        ("{{ settings.sync }} {{- settings.share -}} {{ settings.size ~ 'k' }}", "false0.564k"),
+        ("{{ {'a': {'b': settings.size}} | json }}", r#"{"a":{"b":"64"}}"#),
+        ("{{ [settings.sync, settings.size] | join(',') }}", "false,64"),
+        ("{{ 'on' if settings.sync else settings.sync ~ '!' }}", "false!"),
+        ("{% set sync = settings.sync %}{{ sync if not sync and sync == 'false' }}", "false"),
+        (
+            "it's {{ 'if settings.sync }}' }} if settings.sync",
+            "it's if settings.sync }} if settings.sync",
+        ),
+        ("{# ' #}{% raw %}{{ not settings.sync }}{% endraw %}", "{{ not settings.sync }}"),
+    ] {
+        assert_eq!(scope.text("", template).ok().as_deref(), Some(expected), "{template}");
+    }
 }
