@@ -57,6 +57,14 @@ pub(super) fn refuse(word: &str) -> Result<(), String> {
     }
 }
 
+/// Whether a word that is no script has `{address}`, which is neither a placeholder nor a template.
+pub(super) fn has_bare_address(word: &str) -> bool {
+    let is_script = word.contains(|letter: char| letter.is_whitespace() || "'\"".contains(letter));
+    !is_script
+        && !word.contains("{{address}")
+        && names_in_braces(word).any(|name| name == "address")
+}
+
 /// Finds names in braces: `ip` and `port` in `{ip}:{port}`, but none in `${variable}`, `{}` or
 /// `{"json": 1}`.
 fn names_in_braces(word: &str) -> impl Iterator<Item = &str> {

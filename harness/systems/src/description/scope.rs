@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::{Rest, Serde};
-use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use minijinja::value::{Rest, Serde, ValueOrKwargs};
+use minijinja::{Environment, Error, ErrorKind, State, UndefinedBehavior, Value};
 use platform::NodeId;
 use serde::Serialize;
 use serde_json::json;
@@ -21,6 +21,8 @@ use crate::{NodeContext, Settings, SystemOptions, installed};
 /// Most instructions of one template, and most arguments of one command.
 const FUEL: u64 = 1_000_000;
 const ARGUMENTS_MAX: usize = 10_000;
+/// The fields of a [`peer`].
+const PEER_FIELDS: [&str; 5] = ["node", "number", "ip", "port", "address"];
 
 static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = Environment::new();
@@ -43,10 +45,30 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
         serde_json::to_string(&value)
             .map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
     });
+    environment.add_filter("map", checked_map);
     environment.add_filter(typed_settings::FILTER, typed_settings::typed);
     environment.add_test("older", |version: &str, than: &str| installed::is_older(version, than));
     environment
 });
+
+/// The filter `map`, which refuses a field that nodes lack. `join` would make empty texts of it.
+fn checked_map(
+    state: &mut State<'_, '_>,
+    list: Value,
+    arguments: Rest<ValueOrKwargs>,
+) -> Result<Vec<Value>, Error> {
+    let mapped = minijinja::filters::map(state, list.clone(), arguments)?;
+    let is_node = |element: Value| {
+        let has = |field: &&str| element.get_attr(field).is_ok_and(|value| !value.is_undefined());
+        PEER_FIELDS.iter().all(has)
+    };
+    if mapped.iter().any(Value::is_undefined) && list.try_iter()?.all(is_node) {
+        let reason =
+            format!("`map` names no field of a node; there are {}", PEER_FIELDS.join(", "));
+        return Err(Error::new(ErrorKind::UndefinedError, reason));
+    }
+    Ok(mapped)
+}
 
 /// The variables of one place in a description.
 #[derive(Clone)]

@@ -47,8 +47,13 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
         machine.clone().with_settings(&options.settings).with("nodes", 3).with("version", "1.0");
 
     let own = adapter.variables.keys().cloned().collect();
-    let mut checker =
-        Checker { syntax: adapter.format, own, named: BTreeSet::new(), words: BTreeSet::new() };
+    let mut checker = Checker {
+        syntax: adapter.format,
+        own,
+        named: BTreeSet::new(),
+        words: BTreeSet::new(),
+        bare_address: None,
+    };
     let without_variables = Adapter::default();
     let taken = Scope::new(&without_variables).of_run(&options).of_start(&context, true);
     for (name, expression) in adapter.own_variables() {
@@ -95,6 +100,10 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
         checker.expression(&refusal, &format!("refuse[{index}].if"), Some(&refused.condition))?;
         checker.text(&refusal, &format!("refuse[{index}].reason"), &refused.reason)?;
     }
+    // A file that knows the right form may mean the braces for its program.
+    if let Some(field) = checker.bare_address.filter(|_| !checker.named.contains("address")) {
+        return Err(Mistake::new(field, "in format 2, {address} is written {{ address }}"));
+    }
     Ok((checker.named, checker.words))
 }
 
@@ -125,6 +134,8 @@ struct Checker {
     own: BTreeSet<String>,
     named: BTreeSet<String>,
     words: BTreeSet<String>,
+    /// The first field with `{address}`.
+    bare_address: Option<String>,
 }
 
 impl Checker {
@@ -183,6 +194,9 @@ impl Checker {
             Syntax::Templates => placeholders::refuse(text),
         };
         checked.map_err(|reason| Mistake::new(field, reason))?;
+        if scope.get("address").is_some() && placeholders::has_bare_address(text) {
+            self.bare_address.get_or_insert_with(|| field.to_owned());
+        }
         self.names(scope, field, scope.named_in_text(text))
     }
 

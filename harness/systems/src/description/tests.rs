@@ -169,6 +169,11 @@ fn a_mistake_is_named_with_its_line_and_field() {
     changed("options.fsync", "options.sync", &["line 11, node.restart[2].if", "options.fsync"]);
     changed("{{ joins }}", "{{ joins", &["line 12, node.join[2]", "syntax error"]);
     changed("{{ joins }}", "{ip}", &["line 12", "is written {{ ip }}"]);
+    changed("{{ joins }}", "--listen={address}", &["line 12", "is written {{ address }}"]);
+    changed("{{ joins }}", "{{ peers | map(attribute='host') | join }}", &["line 12", "ip, port"]);
+    for meant in ["print(f'{address}')", "${address}", "{{address}}", "{{ address }}/{address}"] {
+        assert_eq!(Trial::read(FILE.replace("{{ joins }}", meant)).err(), None);
+    }
     changed("run = [\"sh\"]", "run = [\"sh\", \"{{ ip }}\"]", &["line 18, client.run[1]"]);
     changed("run = [\"sh\"]", "run = [\"no-such\"]", &["line 18", "no program no-such"]);
     changed("run = [\"sh\"]", "protocol = \"smtp\"", &["line 18, client.protocol", "etcd"]);
