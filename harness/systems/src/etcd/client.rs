@@ -86,8 +86,22 @@ impl Client for EtcdClient {
         invocation: &'a Invocation,
         timeout: Duration,
     ) -> BoxFuture<'a, Completion> {
-        Box::pin(answered(invocation, timeout, |change| self.apply(invocation, change)))
+        Box::pin(async move {
+            let completion =
+                answered(invocation, timeout, |change| self.apply(invocation, change)).await;
+            if completion.error.as_deref().is_some_and(refuses_token) {
+                self.session = None;
+            }
+            completion
+        })
     }
+}
+
+/// Whether a new login may help. A member forgets its tokens in a restart, and they expire. The code
+/// does not tell that: locks and elections send `Unknown`, and a watch is cancelled as not permitted.
+fn refuses_token(error: &str) -> bool {
+    let signs = ["invalid auth token", "auth store is old", "header is old", "permission denied"];
+    signs.iter().any(|sign| error.contains(sign))
 }
 
 /// The only message of `ResourceExhausted` after which nothing was changed. `database space exceeded`
@@ -123,7 +137,33 @@ fn is_connection_failure(status: &tonic::Status) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncWriteExt;
+
+    use super::super::replies;
     use super::*;
+
+    #[tokio::test]
+    async fn a_session_whose_token_is_refused_is_not_used_again() {
+        let member = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let played = replies::played();
+        let mut client = (played.client)(member.local_addr().unwrap(), Interface::Register);
+        let write = Invocation { f: "write", key: Some(1.into()), value: 3.into() };
+        let refusal = played.cases.iter().find(|case| case.reply.ends_with("auth token")).unwrap();
+        let serve = async || {
+            let (stream, _) = member.accept().await.unwrap();
+            let (mut stream, frame) = (played.serve)(stream).await.unwrap();
+            stream.write_all(&frame(refusal.bytes.clone())).await.unwrap();
+            stream
+        };
+        let mut open_connections = Vec::new();
+        for _ in 0..2 {
+            let limit = Duration::from_secs(30);
+            let (completion, stream) =
+                tokio::join!(client.invoke(&write, limit), tokio::time::timeout(limit, serve()));
+            open_connections.push(stream.expect("the client connects"));
+            assert_eq!(completion.kind, EventKind::Fail);
+        }
+    }
 
     #[tokio::test]
     async fn a_cluster_of_others_gets_no_compaction_and_no_transaction_in_the_past() {

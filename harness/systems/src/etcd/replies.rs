@@ -131,6 +131,12 @@ pub(crate) fn played() -> Played {
                 "refused without a change",
             ),
             status(
+                Code::Unauthenticated,
+                "etcdserver: invalid auth token",
+                Fail,
+                "checked first; the client logs in again",
+            ),
+            status(
                 Code::OutOfRange,
                 "etcdserver: mvcc: required revision has been compacted",
                 Fail,
