@@ -105,7 +105,7 @@ fn refuses_token(error: &str) -> bool {
 }
 
 /// The only message of `ResourceExhausted` after which nothing was changed. `database space exceeded`
-/// is also sent after a write was applied.
+/// is also sent after a write was applied. etcd defines it with that code, but sends it as `Unknown`.
 const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
 
 /// Errors that a member returns before it processes a request mean that the request had no effect;
@@ -120,7 +120,9 @@ impl From<tonic::Status> for Failure {
             | Code::Unimplemented
             | Code::PermissionDenied
             | Code::Unauthenticated => true,
-            Code::ResourceExhausted => status.message() == TOO_MANY_REQUESTS,
+            Code::ResourceExhausted | Code::Unknown if status.message() == TOO_MANY_REQUESTS => {
+                true
+            }
             // The client itself gives this code to a reply that is too large.
             Code::OutOfRange => status.message().starts_with("etcdserver: mvcc: required revision"),
             _ => is_connection_failure(&status),

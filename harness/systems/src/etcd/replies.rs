@@ -99,7 +99,7 @@ pub(crate) fn played() -> Played {
                 "also sent after the write was applied",
             ),
             status(
-                Code::ResourceExhausted,
+                Code::Unknown,
                 "etcdserver: too many requests",
                 Fail,
                 "refused before it is proposed",
