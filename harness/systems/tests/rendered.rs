@@ -16,8 +16,7 @@ use systems::{
 };
 
 /// Stand-ins, so that the result does not depend on the installed packages.
-const PROGRAMS: [&str; 6] = [
-    "usr/bin/etcd",
+const PROGRAMS: [&str; 5] = [
     "usr/lib/postgresql/15/bin/postgres",
     "usr/lib/rabbitmq/lib/rabbitmq_server-3.10.8/sbin/rabbitmq-server",
     "usr/lib/galera/libgalera_smm.so",
@@ -77,6 +76,14 @@ fn write_files(text: &mut String, folder: &Path) -> Result<(), Box<dyn std::erro
     Ok(())
 }
 
+/// A stand-in for etcd that tells its version.
+fn write_etcd(programs: &Path, version: &str) -> std::io::Result<()> {
+    let path = programs.join("usr/bin/etcd");
+    fs::create_dir_all(programs.join("usr/bin"))?;
+    fs::write(&path, format!("#!/bin/sh\necho etcd Version: {version}\n"))?;
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755))
+}
+
 #[test]
 fn built_in_systems_start_with_the_expected_files_and_arguments() {
     let root = tempfile::tempdir().unwrap();
@@ -85,6 +92,9 @@ fn built_in_systems_start_with_the_expected_files_and_arguments() {
         fs::create_dir_all(program.parent().unwrap()).unwrap();
         fs::write(program, "").unwrap();
     }
+    write_etcd(&programs, "3.4.23").unwrap();
+    let newer = root.path().join("newer");
+    write_etcd(&newer, "3.7.1").unwrap();
     systems::use_programs(&programs);
     let address = |number: u8| SocketAddr::from(([10, 0, 0, number], 7001));
     for entry in SYSTEMS.iter().filter(|entry| !["command", "external"].contains(&entry.name)) {
@@ -123,6 +133,11 @@ fn built_in_systems_start_with_the_expected_files_and_arguments() {
             )
             .unwrap();
             write_files(&mut text, &folder).unwrap();
+            if entry.name == "etcd" && joins {
+                system.upgrade(context.node, &newer);
+                let argv = system.node_command(&context).argv;
+                writeln!(text, "=== after an upgrade to 3.7\n{argv:?}").unwrap();
+            }
             fs::remove_dir_all(folder).unwrap();
         }
         let text = text

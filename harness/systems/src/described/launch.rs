@@ -80,6 +80,7 @@ impl Launcher {
             .of_run(options)
             .of_start(&own, is_first)
             .with("setup", setup)
+            .with("version", adapter.version_of_start(upgrade.as_deref()))
             .with("protocol", protocol);
 
         let node = &adapter.node;

@@ -119,7 +119,7 @@ struct Facts {
     least_version: &'static str,
     settings: &'static [Setting],
     workloads: Vec<OwnWorkload>,
-    /// The variables that templates name.
+    /// The variables that the templates of commands and files name.
     variables: BTreeSet<String>,
     /// The words of all commands, as templates.
     command_words: BTreeSet<String>,

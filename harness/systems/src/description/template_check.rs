@@ -16,8 +16,8 @@ const OF_RUNS: [&str; 5] = ["protocol", "setup", "find", "in_programs", "options
 /// Variables that single sections add to those of a run and a node.
 const OF_SECTIONS: [&str; 6] = ["protocol", "setup", "leader", "target", "nodes", "version"];
 
-/// Checks the templates. Returns the variables that they name, such as `options.fsync`, and the
-/// words of all commands.
+/// Checks the templates. Returns the variables that commands and files name, such as
+/// `options.fsync`, and the words of all commands.
 pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<String>), Mistake> {
     let address = |number: u8| SocketAddr::from(([10, 0, 0, number], 7001));
     let nodes: BTreeMap<_, _> =
@@ -40,6 +40,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
         .clone()
         .of_start(&context, true)
         .with("setup", by_name(parameters))
+        .with("version", "1.0")
         .with("protocol", ());
     let leader = cluster.clone().with("leader", peer(NodeId(1), address(1)));
     let operator = leader.clone().with("target", peer(NodeId(2), address(2)));
@@ -96,6 +97,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
         checker.command(&machine, &format!("fault[{index}].install"), &fault.install)?;
         checker.command(&machine, &format!("fault[{index}].heal"), &fault.heal)?;
     }
+    let named = checker.named.clone();
     for (index, refused) in adapter.refusals.iter().enumerate() {
         checker.expression(&refusal, &format!("refuse[{index}].if"), Some(&refused.condition))?;
         checker.text(&refusal, &format!("refuse[{index}].reason"), &refused.reason)?;
@@ -104,7 +106,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
     if let Some(field) = checker.bare_address.filter(|_| !checker.named.contains("address")) {
         return Err(Mistake::new(field, "in format 2, {address} is written {{ address }}"));
     }
-    Ok((checker.named, checker.words))
+    Ok((named, checker.words))
 }
 
 impl Adapter {

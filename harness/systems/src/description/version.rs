@@ -1,7 +1,10 @@
 //! The installed version of a described system, and the runs that it cannot make.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
+
+use images::Source;
 
 use super::Adapter;
 use super::mistake::Mistake;
@@ -40,11 +43,38 @@ impl Adapter {
         }
         let failed = |error| NotInstalled::new(format!("run {}", argv.join(" ")), error);
         let placed = self.placed(argv.clone(), None).map_err(failed)?;
-        let finished = short_command::run(&placed, TIMEOUT).map_err(failed)?;
-        let stderr = finished.stderr.clone();
-        let stdout = finished.success().map_err(|reason| failed(io::Error::other(reason)))?;
-        let version = self.version_in(&format!("{stdout}\n{stderr}"));
+        let version = self.version_from(&placed).map_err(failed)?;
         Ok(self.installed_version.get_or_init(|| version).clone())
+    }
+
+    /// `version` of the templates of a node; empty if they do not name it. `upgrade` is the folder or
+    /// the image of an upgraded node. A program that cannot tell its version shows why when it starts.
+    pub(crate) fn version_of_start(&self, upgrade: Option<&Path>) -> String {
+        if !self.facts.variables.contains("version") || self.version.command.is_empty() {
+            return String::new();
+        }
+        match upgrade {
+            Some(upgrade) => self.upgraded_version(upgrade).unwrap_or_default(),
+            None => self.version().unwrap_or_default(),
+        }
+    }
+
+    fn upgraded_version(&self, upgrade: &Path) -> io::Result<String> {
+        let programs = Some(upgrade).filter(|_| !self.has_node_image());
+        let scope = Scope::new(self).with_programs(programs);
+        let argv = scope.command("version.command", &self.version.command)?;
+        let newer = Source::new(&upgrade.to_string_lossy(), Path::new("/"));
+        self.version_from(&match self.node_stage(Some(&newer), None)? {
+            Some(stage) => stage.container.command(argv),
+            None => argv,
+        })
+    }
+
+    fn version_from(&self, argv: &[String]) -> io::Result<String> {
+        let finished = short_command::run(argv, TIMEOUT)?;
+        let stderr = finished.stderr.clone();
+        let stdout = finished.success().map_err(io::Error::other)?;
+        Ok(self.version_in(&format!("{stdout}\n{stderr}")))
     }
 
     /// The version in the output of a command: by the pattern, or the first number with a dot, or
