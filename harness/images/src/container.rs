@@ -6,8 +6,9 @@ use platform::{LAUNCHER_ARGUMENT, own_process};
 use serde::{Deserialize, Serialize};
 
 use crate::context::shared_folder;
+use crate::enter::OF_THE_KERNEL;
 use crate::user::User;
-use crate::{Image, ImageError};
+use crate::{AddedFile, Image, ImageError};
 
 /// A folder of the machine that a container sees.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -29,6 +30,9 @@ pub struct Container {
     pub environment: Vec<(String, String)>,
     /// The folders of the machine, beside /dev, /proc and /sys.
     pub binds: Vec<Bind>,
+    /// The files that it gets before its program starts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<AddedFile>,
     /// A folder that keeps the changes to the image. Without one they end with the program.
     pub layer: Option<PathBuf>,
     /// Lines that its /etc/hosts has before those of the machine.
@@ -51,6 +55,7 @@ impl Container {
             working_folder: Path::new("/").join(image.working_folder()),
             environment,
             binds: Vec::from_iter(shared),
+            files: Vec::new(),
             layer: None,
             hosts: Vec::new(),
             allows_namespaces: false,
@@ -65,6 +70,11 @@ impl Container {
     /// Whether a path of the machine is the same file in the container.
     pub fn shares(&self, path: &Path) -> bool {
         self.binds.iter().any(|bind| bind.inside == bind.outside && path.starts_with(&bind.inside))
+    }
+
+    /// Whether a path leads to the machine in every container, as those below /dev do.
+    pub fn is_of_kernel(path: &Path) -> bool {
+        OF_THE_KERNEL.iter().any(|folder| path.starts_with(folder))
     }
 
     /// Shows a folder of the machine under its own path, unless that would hide files of the image.

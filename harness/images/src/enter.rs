@@ -21,11 +21,11 @@ use platform::{LAUNCHER_ARGUMENT, output};
 
 use crate::image::{LAYER, ROOT};
 use crate::layers::create_folders;
-use crate::{Bind, Container, failed, refuse};
+use crate::{AddedFile, Bind, Container, failed, refuse};
 
 /// The exit code of a program that cannot be started, as in a shell.
 const CANNOT_START: i32 = 127;
-const OF_THE_KERNEL: [&str; 3] = ["/dev", "/proc", "/sys"];
+pub(crate) const OF_THE_KERNEL: [&str; 3] = ["/dev", "/proc", "/sys"];
 const HOSTS: &str = "/etc/hosts";
 const RESOLVER: &str = "/etc/resolv.conf";
 /// Flags of move_mount(2).
@@ -49,6 +49,7 @@ fn start(words: &[OsString]) -> io::Result<()> {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
     let hosts = [container.hosts.join("\n"), read(HOSTS)].join("\n");
     let name_files = [(HOSTS, hosts), (RESOLVER, read(RESOLVER))];
+    let files = container.files.iter().map(AddedFile::load).collect::<io::Result<Vec<_>>>()?;
 
     enter_namespaces(&container).map_err(|error| {
         io::Error::other(format!(
@@ -73,6 +74,9 @@ fn start(words: &[OsString]) -> io::Result<()> {
     }
     for (bind, tree) in binds.iter().zip(trees) {
         attach(&tree, &bind.inside).map_err(failed(format!("mount {}", bind.inside.display())))?;
+    }
+    for file in files {
+        file.install()?;
     }
     let folder = &container.working_folder;
     create_folders(folder)

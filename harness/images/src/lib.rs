@@ -16,6 +16,7 @@ mod container;
 mod context;
 mod enter;
 mod export;
+mod files;
 mod image;
 mod layers;
 mod limits;
@@ -35,6 +36,7 @@ pub use context::{
     cache_folder, environment, environment_within, layers_folder, load, loaded, pin,
 };
 pub use enter::enter_if_asked;
+pub use files::AddedFile;
 pub use image::Image;
 
 /// Endings that make a relative path out of a text that could be a name.

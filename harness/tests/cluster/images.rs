@@ -21,6 +21,11 @@ pub(crate) fn tests() -> Vec<Test> {
             the_settings_of_an_image_apply,
         ),
         Test::new(
+            "images::files_are_written_into_the_container",
+            &[OrdinaryUser, SealedWorld],
+            files_are_written_into_the_container,
+        ),
+        Test::new(
             "images::a_volume_loses_what_was_not_synced",
             &[OrdinaryUser, SealedWorld, Fuse, Etcd],
             a_volume_loses_what_was_not_synced,
@@ -219,6 +224,38 @@ fn the_settings_of_an_image_apply() {
     let missing = expect(&dir, 255, &restart, &[]);
     assert!(missing.stderr.contains("db.tar has no program \"python3\""), "{}", missing.stderr);
     dir.assert_nothing_runs();
+}
+
+fn files_are_written_into_the_container() {
+    let dir = with_sleeper();
+    let elsewhere = TestFolder::new();
+    let conf = elsewhere.path().join("db.conf");
+    fs::write(&conf, "of the machine").expect("the folder is ours");
+    let conf = conf.to_str().expect("it is text");
+    let description = format!(
+        r#"format = 2
+        workloads = ["unique-ids"]
+        client.run = ["sh", "client.sh"]
+        [node]
+        image = "db.tar"
+        entrypoint = []
+        start = ["sh", "-c", """for file in {conf} /var/db/first {{{{ data }}}}/own; do
+            read -r line <$file; echo $line; echo changed >$file; done; exec db 1000"""]
+        files = [
+            {{ path = "{conf}", text = "{{{{ node }}}}", rewrite = true }},
+            {{ path = "/var/db/first", text = "in a volume" }},
+            {{ path = "own", text = "in the data" }},
+        ]"#
+    );
+    fs::write(dir.path().join("adapter.toml"), description).expect("the folder is ours");
+    // A real run may end before a restarted node has printed everything.
+    for (world, again) in [("real", ""), ("sealed --ending restart", "n2\nchanged\nchanged\n")] {
+        let run = format!("{SHORT} --faults none --time-limit 2s --world {world}");
+        expect(&dir, 0, &run, &[]);
+        let lines = format!("n2\nin a volume\nin the data\n{again}");
+        assert_eq!(latest(&dir).text("nodes/n2/log"), lines, "{world}");
+        assert_eq!(fs::read_to_string(conf).expect("it is there"), "of the machine");
+    }
 }
 
 fn a_volume_loses_what_was_not_synced() {

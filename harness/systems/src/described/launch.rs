@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
-use images::Source;
+use images::{AddedFile, Container, Source};
 use parking_lot::Mutex;
 use platform::NodeId;
 
@@ -22,6 +22,8 @@ use crate::{Adapter, NodeContext, SystemOptions};
 
 /// The file in a node's folder that shows that its data was migrated.
 const MIGRATED: &str = "migrated";
+/// The folder in a node's folder with the texts of the files that belong into its container.
+const FOR_CONTAINER: &str = "container-files";
 
 /// The history of the nodes, as far as their commands depend on it.
 #[derive(Default)]
@@ -130,6 +132,9 @@ impl Launcher {
             stage.check_program(field, &argv)?;
         }
         stage.container.environment.extend(environment);
+        let texts = context.log.with_file_name(FOR_CONTAINER);
+        let files = files.into_iter().map(|file| file.placed(&mut stage, &volumes, &texts));
+        let files = files.collect::<io::Result<_>>()?;
         if !migrate.is_empty() {
             migrate = stage.container.command(migrate);
         }
@@ -228,7 +233,40 @@ impl Launch {
     }
 }
 
+/// The absolute path without `..`.
+fn normalized(path: &Path) -> io::Result<PathBuf> {
+    let mut result = PathBuf::new();
+    for part in std::path::absolute(path)?.components() {
+        if part == Component::ParentDir {
+            result.pop();
+        } else {
+            result.push(part);
+        }
+    }
+    Ok(result)
+}
+
 impl NodeFile {
+    /// The file that the harness writes for a node from an image. Unless the container shares the path
+    /// with the machine, that is a file in the folder `texts`, which the container copies when it starts.
+    fn placed(self, stage: &mut Stage, volumes: &Volumes, texts: &Path) -> io::Result<NodeFile> {
+        let inside = normalized(&self.path)?;
+        let is_in_volume = volumes.binds.iter().any(|bind| inside.starts_with(&bind.inside));
+        if stage.container.shares(&inside) && !is_in_volume {
+            return Ok(self);
+        }
+        if Container::is_of_kernel(&inside) {
+            let path = inside.display();
+            return Err(io::Error::other(format!("node.files: {path} is no path of the image")));
+        }
+        let path = std::path::absolute(texts.join(stage.container.files.len().to_string()))?;
+        let mut added = AddedFile::new(&stage.image, inside, path.clone());
+        added.mode = self.mode;
+        added.rewrite = self.rewrite;
+        stage.container.files.push(added);
+        Ok(NodeFile { path, text: self.text, mode: None, rewrite: true })
+    }
+
     /// A file that has the right text stays, because its disk may be full.
     fn is_due(&self) -> bool {
         let is_current =
