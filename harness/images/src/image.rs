@@ -38,7 +38,7 @@ impl Image {
         &self.source
     }
 
-    /// The digest of its configuration, which Docker calls the image ID: `sha256:9f86d0...`.
+    /// The digest of its configuration: `sha256:9f86d0...`.
     pub fn digest(&self) -> &str {
         &self.digest
     }
@@ -74,9 +74,9 @@ impl Image {
         })
     }
 
-    /// The words in front of every command.
+    /// The words in front of every command. As in Docker, `[""]` means none.
     pub fn entrypoint(&self) -> &[String] {
-        self.config.entrypoint().as_deref().unwrap_or_default()
+        self.config.entrypoint().as_deref().filter(|words| *words != [""]).unwrap_or_default()
     }
 
     /// The command that is used if none is given.
@@ -110,5 +110,18 @@ impl Image {
         let text = given.or(self.config.user().as_deref()).unwrap_or_default();
         User::parse(text, &table("/etc/passwd"), &table("/etc/group"))
             .map_err(|error| ImageError::new(&self.source, error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_point_of_one_empty_word_is_none() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(CONFIG), r#"{"Entrypoint": [""]}"#).unwrap();
+        let image = Image::open(&Source::Name("db".into()), "", folder.path().into()).unwrap();
+        assert!(image.entrypoint().is_empty());
     }
 }

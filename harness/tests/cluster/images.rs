@@ -238,7 +238,7 @@ fn files_are_written_into_the_container() {
         client.run = ["sh", "client.sh"]
         [node]
         image = "db.tar"
-        entrypoint = []
+        entrypoint = [""]
         start = ["sh", "-c", """for file in {conf} /var/db/first {{{{ data }}}}/own; do
             read -r line <$file; echo $line; echo changed >$file; done; exec db 1000"""]
         files = [

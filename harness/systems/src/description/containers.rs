@@ -26,6 +26,7 @@ impl Stage {
     /// The whole command, as `docker run IMAGE ARGUMENT...` makes it.
     pub(crate) fn with_entrypoint(&self, arguments: Vec<String>) -> Vec<String> {
         match &self.entrypoint {
+            Some(own) if own == &[""] => arguments,
             Some(own) => [own.as_slice(), &arguments].concat(),
             None if arguments.is_empty() => {
                 [self.image.entrypoint(), self.image.default_command()].concat()
