@@ -26,7 +26,7 @@ pub(crate) struct Exporter {
     program: &'static str,
     /// The name of the image, as the program takes it.
     name: String,
-    /// A text that changes with the image.
+    /// A text that changes with the image: for docker and podman, its ID.
     pub(crate) identity: String,
 }
 
@@ -35,6 +35,17 @@ fn run(words: &[&str], timeout: Duration) -> Result<String, String> {
     let finished = short_command::run(&argv, timeout).map_err(|error| error.to_string());
     let stdout = finished.and_then(short_command::Finished::success);
     stdout.map_err(|reason| format!("{} {}", words[0], output::one_line(&reason)))
+}
+
+/// skopeo refuses `docker://NAME:TAG@DIGEST`, in which the digest alone names the image.
+fn without_needless_tag(name: &str) -> String {
+    let pinned = name.split_once('@').filter(|_| name.starts_with("docker://"));
+    let shortened = pinned.and_then(|(tagged, digest)| {
+        // A colon before a slash belongs to the transport or to the port of the registry.
+        let (repository, _) = tagged.rsplit_once(':').filter(|(_, tag)| !tag.contains('/'))?;
+        Some(format!("{repository}@{digest}"))
+    });
+    shortened.unwrap_or_else(|| name.to_owned())
 }
 
 impl Exporter {
@@ -47,10 +58,10 @@ impl Exporter {
         let programs = if has_transport { &[SKOPEO][..] } else { &["docker", "podman", SKOPEO] };
         let mut reasons = String::new();
         for &program in programs {
-            let name = if program == SKOPEO && !has_transport {
-                format!("docker://{name}")
-            } else {
-                name.to_owned()
+            let name = match program {
+                SKOPEO if has_transport => without_needless_tag(name),
+                SKOPEO => without_needless_tag(&format!("docker://{name}")),
+                _ => name.to_owned(),
             };
             let inspected = match program {
                 _ if find_program(program.as_ref()).is_err() => {
@@ -73,7 +84,7 @@ impl Exporter {
 
     /// Writes the image to a new archive or folder.
     pub(crate) fn export(&self, to: &Path) -> io::Result<()> {
-        let Exporter { program, name, .. } = self;
+        let Exporter { program, name, identity } = self;
         output::note(&format!("exporting the image {} with {program}", output::one_line(name)));
         let to = to.to_string_lossy();
         let exported = match *program {
@@ -81,8 +92,23 @@ impl Exporter {
             SKOPEO => {
                 run(&[program, "copy", "--quiet", name, &format!("dir:{to}")], EXPORT_TIMEOUT)
             }
-            _ => run(&[program, "save", "--output", &to, name], EXPORT_TIMEOUT),
+            // For a name without a tag, docker would save the images of all tags.
+            _ => run(&[program, "save", "--output", &to, identity], EXPORT_TIMEOUT),
         };
         exported.map(drop).or_else(refuse)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tag_is_left_out_only_beside_a_digest() {
+        let pinned = "docker://host:5000/db@sha256:0a";
+        assert_eq!(without_needless_tag("docker://host:5000/db:1.2@sha256:0a"), pinned);
+        for name in [pinned, "docker://db@sha256:0a", "docker://db:1.2", "oci:folder:db@1"] {
+            assert_eq!(without_needless_tag(name), name);
+        }
     }
 }

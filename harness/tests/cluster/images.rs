@@ -314,7 +314,7 @@ fn a_replay_has_the_recorded_image() {
 
 fn a_name_is_exported_once() {
     let dir = with_sleeper();
-    let docker = "#!/bin/sh\necho \"$1\" >>calls\ncase $* in *other*) echo no such image >&2; exit 1 ;; save*) /bin/cp db.tar \"$3\" ;; *) echo id ;; esac\n";
+    let docker = "#!/bin/sh\necho \"$1\" >>calls\ncase $* in *other*) echo no such image >&2; exit 1 ;; save*id) /bin/cp db.tar \"$3\" ;; *) echo id ;; esac\n";
     fs::write(dir.path().join("docker.sh"), docker).expect("the folder is ours");
     crate::common::install(&dir.path().join("docker.sh"), &dir.path().join("docker"));
     let only_docker = [("PATH", dir.path().to_str().expect("it is text"))];
