@@ -1,6 +1,6 @@
 """Runs a Maelstrom program as a node: bridge.py NODE NODES WORKLOAD SERVICES PROGRAM [ARGUMENT...].
 
-NODES is `n1=IP:PORT,n2=IP:PORT`, and SERVICES is a file that all nodes share. This process becomes
+NODES is `n0=IP:PORT,n1=IP:PORT`, and SERVICES is a file that all nodes share. This process becomes
 the program, so that signals, clock faults and the exit status concern the program itself. A child
 carries its messages over TCP, where the harness's faults act on them.
 """
@@ -198,7 +198,8 @@ async def carry(to_program: int, from_program: int) -> None:
 
 def main() -> None:
     command = sys.argv[5:]
-    if not shutil.which(command[0]):
+    path = shutil.which(command[0])
+    if not path:
         sys.exit(f"there is no program {command[0]}; link yours under that name, see adapter.toml")
     stdin, to_program = os.pipe()
     from_program, stdout = os.pipe()
@@ -209,7 +210,14 @@ def main() -> None:
     os.dup2(stdin, 0)
     os.dup2(stdout, 1)
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    os.execvp(command[0], command)
+    try:
+        os.execvp(command[0], command)
+    except OSError as error:
+        with open(path, "rb") as program:
+            first_line = program.readline(200).decode(errors="replace").rstrip("\n")
+        if first_line.startswith("#!"):
+            sys.exit(f"cannot run {path} with its interpreter {first_line[2:]!r}: {error.strerror}")
+        sys.exit(f"cannot run {path}: {error.strerror}")
 
 
 if __name__ == "__main__":

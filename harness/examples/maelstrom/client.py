@@ -68,7 +68,8 @@ def poll(node: Connection, positions: dict[str, int], key: str) -> list[Any]:
     """Returns all messages after those that this client has reported."""
     if key not in positions:
         committed = node.call("list_committed_offsets", keys=[key])["offsets"]
-        positions[key] = committed.get(key) or 0
+        # Some programs report -1 for a key without a commit.
+        positions[key] = max(committed.get(key) or 0, 0)
     elif positions[key] > 0:
         # Only messages that are in the history are committed, or others would seem to be lost.
         node.call("commit_offsets", offsets={key: positions[key] - 1})
@@ -104,7 +105,10 @@ def invoke(node: Connection, workload: str, positions: dict[str, int], request: 
     if function == "generate":
         return node.call("generate")["id"]
     if function == "echo":
-        return node.call("echo", echo=value)["echo"]
+        # Maelstrom always sends a text, and programs with typed messages rely on that.
+        text = f"text {value}"
+        echoed = node.call("echo", echo=text)["echo"]
+        return value if echoed == text else {"sent": text, "received": echoed}
     if function != "add":
         return node.call("read")["messages" if workload == "broadcast" else "value"]
     if workload == "broadcast":

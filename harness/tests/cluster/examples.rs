@@ -95,6 +95,9 @@ fn a_maelstrom_program_is_judged() {
 
     let stale = run_maelstrom(&TestFolder::new(), "seq-kv", "--faults none --time-limit 4s");
     assert_invalid(&stale, "linearizable");
+
+    let echo = "--workload echo --faults none --time-limit 2s";
+    run_maelstrom(&TestFolder::new(), "lin-kv", echo).assert_code(0);
 }
 
 fn a_maelstrom_counter_must_converge() {

@@ -2,12 +2,13 @@
 """A Maelstrom program for lin-kv whose messages take every route of the bridge.
 
 A node passes each request to the next node. That one asks the service named by the variable
-SERVICE, and answers the client itself.
+SERVICE, and answers the client itself. It also echoes texts.
 """
 
 import json
 import os
 import sys
+import threading
 from typing import Any
 
 
@@ -19,13 +20,18 @@ def main() -> None:
     init = json.loads(sys.stdin.readline())
     node = init["body"]["node_id"]
     nodes = init["body"]["node_ids"]
+    assert nodes == [f"n{index}" for index in range(len(nodes))]
     send(node, init["src"], {"type": "init_ok", "in_reply_to": init["body"]["msg_id"]})
     service = os.environ["SERVICE"]
     requests: dict[int, Any] = {}
     for number, line in enumerate(sys.stdin):
         message = json.loads(line)
         body = message["body"]
-        if message["src"] == service:
+        if body["type"] == "echo":
+            assert isinstance(body["echo"], str)
+            send(node, message["src"], body | {"type": "echo_ok", "in_reply_to": body["msg_id"]})
+            threading.Thread(target=lambda: requests[-1]).start()  # Logs an uncaught exception.
+        elif message["src"] == service:
             request = requests.pop(body["in_reply_to"])
             send(node, request["src"], body | {"in_reply_to": request["body"]["msg_id"]})
         elif message["src"] in nodes:
