@@ -18,6 +18,29 @@ spec:
       volumes:
         - name: data
           persistentVolumeClaim: { claimName: breakwater }
+      # Makes room, so that the volume does not fill up. Its failure must not cost the night its verdict.
+      initContainers:
+        - name: prune
+          image: "@IMAGE@"
+          command:
+            - sh
+            - -c
+            - |
+              [ ! -d results ] || breakwater prune results --keep=7
+              for round in rounds/????????T??????Z; do
+                [ "$round" = rounds/@ROUND@ ] || { chmod -R u+rwX "$round"; rm -rf "$round"; }
+              done
+              exit 0
+          workingDir: /data
+          volumeMounts: [{ name: data, mountPath: /data }]
+          resources:
+            requests: { cpu: 500m, memory: 1Gi }
+          securityContext:
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            seccompProfile: { type: RuntimeDefault }
+            capabilities: { drop: [ALL] }
       containers:
         - name: merge
           image: "@IMAGE@"
