@@ -268,7 +268,8 @@ impl FaultContext<'_> {
         }
     }
 
-    /// Nanoseconds since the run began. Faults read it right after they acted, before they probe.
+    /// Nanoseconds since the run began. A fault of one signal or setting reads it right after that,
+    /// before it probes. One whose steps take time reads it before the first step.
     pub(super) fn now(&self) -> u64 {
         self.began.elapsed().as_nanos() as u64
     }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -33,6 +33,10 @@ pub(super) struct FakeCluster {
     pub(super) refuses: AtomicBool,
     /// Whether no node catches up.
     pub(super) lags: AtomicBool,
+    /// Whether no node answers.
+    pub(super) is_silent: AtomicBool,
+    /// When a node was first told to end.
+    pub(super) first_end: OnceLock<Instant>,
     /// Clients that a test may run; idle otherwise.
     clients: PausableClients,
     /// Whether each node reaches its peers at addresses of its own.
@@ -97,6 +101,7 @@ impl FakeCluster {
     }
 
     fn end(&self, node: NodeId, status: i32) -> Result<ProcessState, PlatformError> {
+        self.first_end.get_or_init(Instant::now);
         Ok(self.set(node, ProcessState::Gone { status: Some(status) }))
     }
 }
@@ -156,6 +161,7 @@ impl NodeControl for FakeCluster {
 
     fn serves(&self, node: NodeId) -> bool {
         matches!(self.state(node), ProcessState::Running { .. })
+            && !self.is_silent.load(Ordering::Relaxed)
     }
 
     fn has_caught_up(&self, node: NodeId) -> bool {

@@ -55,8 +55,8 @@ impl Fault for AnyCommand {
         };
         record.description = format!("command: {}", fault.name);
         record.parameters = json!({ "install": fault.install, "heal": fault.heal });
-        let seen = perform(&fault.install);
         record.installed_time = Some(context.now());
+        let seen = perform(&fault.install);
         // A command that failed may still have broken something, and its effect is unknown: assume
         // that no quorum is left.
         Ok(Installed::new(Broken(fault), seen, false))

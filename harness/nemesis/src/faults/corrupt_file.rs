@@ -103,6 +103,7 @@ impl Fault for CorruptFile {
         let mut active = Corrupt { nodes, damaged: BTreeMap::new() };
         let mut evidence = BTreeMap::new();
         let mut problems = Vec::new();
+        record.installed_time = Some(context.now());
         for (node, disk) in disks {
             let process = context.platform.process();
             let damaged = process.kill(node).and_then(|_| disk.damage(self.kind, rng));
@@ -121,7 +122,6 @@ impl Fault for CorruptFile {
             };
             active.damaged.insert(node, (disk, damage));
         }
-        record.installed_time = Some(context.now());
         let mut sentences = Vec::new();
         let deadline = Instant::now() + NOTICE_PATIENCE;
         for (node, damage) in active.damages() {

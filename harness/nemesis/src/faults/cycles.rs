@@ -88,9 +88,9 @@ impl Fault for Cycles {
             nodes: nodes.clone(),
             done: Tally::default(),
         };
+        record.installed_time = Some(context.now());
         // The first round runs on this thread, so that its result is evidence for the install.
         worker.first();
-        record.installed_time = Some(context.now());
         let evidence = json!(worker.done);
         let problems = worker.done.problems.join("; ");
         let first = worker.done.rounds_of_nodes();
@@ -103,7 +103,7 @@ impl Fault for Cycles {
             Ok(background) => background,
             Err(error) => {
                 let reason = format!("start a thread: {error}");
-                let fault = ActiveCycles { nodes, background: None };
+                let fault = ActiveCycles { cycles: self.clone(), nodes, background: None };
                 return Ok(Installed::new(
                     fault,
                     Observation::Unconfirmed { reason, evidence },
@@ -119,7 +119,7 @@ impl Fault for Cycles {
         } else {
             Observation::Unconfirmed { reason: problems, evidence }
         };
-        let fault = ActiveCycles { nodes, background: Some(background) };
+        let fault = ActiveCycles { cycles: self.clone(), nodes, background: Some(background) };
         Ok(Installed::new(fault, seen, quorum_left))
     }
 }
@@ -269,6 +269,7 @@ impl Worker {
 
 /// Restarts that go on.
 struct ActiveCycles {
+    cycles: Cycles,
     nodes: Vec<NodeId>,
     background: Option<Background<Tally>>,
 }
@@ -301,6 +302,12 @@ impl ActiveFault for ActiveCycles {
         }
         record.healed_time = Some(context.now());
         let done = done.unwrap_or_default();
+        // The fault may heal before each node has had its turn.
+        if self.cycles.order == Order::InTurn && !done.pids.is_empty() {
+            let Cycles { verb, selector, .. } = self.cycles;
+            record.targets = done.pids.keys().copied().collect();
+            record.description = selector.describe(verb, &record.targets, context.nodes, None);
+        }
         let rounds: Vec<String> =
             done.rounds.iter().map(|(node, rounds)| format!("{node} {rounds} times")).collect();
         let evidence = json!(done);

@@ -68,15 +68,16 @@ impl LinkSelector {
             nodes.sample_array(rng).expect("link faults are planned for two nodes or more");
         // Without a leader a random node will do: the fault is about the moment, not the role.
         let one = leader.filter(|leader| nodes.contains(leader)).unwrap_or(a);
+        let name = if leader == Some(one) { format!("the leader {one}") } else { one.to_string() };
         let around = |node: NodeId| links_of(node, nodes).collect();
         let (links, mut targets, words): (BTreeSet<Link>, _, _) = match self {
             LinkSelector::OneNode => (around(a), vec![a], format!("between {a} and all others")),
             LinkSelector::Leader => {
-                (around(one), vec![one], format!("between the leader {one} and all others"))
+                (around(one), vec![one], format!("between {name} and all others"))
             }
             LinkSelector::ToLeader => {
                 let links = all_links(nodes).filter(|&(_, to)| to == one).collect();
-                (links, vec![one], format!("towards the leader {one}"))
+                (links, vec![one], format!("towards {name}"))
             }
             LinkSelector::OneLink => {
                 ([(a, b), (b, a)].into(), vec![a, b], format!("between {a} and {b}"))
@@ -108,6 +109,17 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
+
+    #[test]
+    fn a_node_is_called_the_leader_only_if_it_leads() {
+        let nodes = [NodeId(1), NodeId(2)];
+        for selector in [LinkSelector::Leader, LinkSelector::ToLeader] {
+            let words =
+                |leader| selector.among(&nodes, leader, &mut ChaCha8Rng::seed_from_u64(1)).words;
+            assert!(words(Some(NodeId(2))).contains("the leader n2"));
+            assert!(!words(None).contains("leader"));
+        }
+    }
 
     #[test]
     fn selections_hold_the_links_that_they_name() {

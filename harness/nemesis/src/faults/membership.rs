@@ -132,8 +132,8 @@ impl Fault for Membership {
         context.check_quorum(nodes.len())?;
         let before = Roster::before_taking(context, &nodes)?;
         let mut changes = Changes::new(context, CHANGE_PATIENCE);
-        let changed = self.what.make(&mut changes, &nodes, &before);
         record.installed_time = Some(context.now());
+        let changed = self.what.make(&mut changes, &nodes, &before);
         // A change that failed may still take effect, even after the list of members looked whole.
         // The heal therefore completes the change before it undoes it.
         let fault: Box<dyn ActiveFault> = match (self.what, &changed) {

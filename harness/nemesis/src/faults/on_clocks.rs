@@ -91,7 +91,8 @@ impl<M: ClockMotion> Fault for OnClocks<M> {
                 "clocks of nodes cannot be set on this machine, see the command `doctor`",
             ));
         };
-        let chosen = self.selector.select(context, rng)?;
+        let leader = self.selector.leader(context);
+        let chosen = self.selector.select(context, leader, rng)?;
         let is_true =
             |node| clocks.current(node).is_some_and(|it| it.setting == ClockSetting::TRUE);
         let chosen: Vec<NodeId> =
@@ -100,7 +101,7 @@ impl<M: ClockMotion> Fault for OnClocks<M> {
             let reason = "another fault has set these clocks, or the nodes are down";
             return Err(Skipped::new(reason));
         }
-        record.description = self.selector.describe(verb, &chosen);
+        record.description = self.selector.describe(verb, &chosen, context.nodes, leader);
         record.targets.clone_from(&chosen);
         let mut settings = Map::new();
         let mut watched = Vec::new();

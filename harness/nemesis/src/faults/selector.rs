@@ -64,9 +64,9 @@ impl Selector {
     pub(super) fn select(
         self,
         context: &FaultContext<'_>,
+        leader: Option<NodeId>,
         rng: &mut ChaCha8Rng,
     ) -> Result<Vec<NodeId>, String> {
-        let leader = self.leader(context);
         self.draw(context.nodes, &context.held(), leader, rng)
     }
 
@@ -86,13 +86,13 @@ impl Selector {
         let chosen = context
             .holds
             .take(context.index, |held| self.draw(context.nodes, held, leader, rng))?;
-        record.description = self.describe(what, &chosen);
+        record.description = self.describe(what, &chosen, context.nodes, leader);
         record.targets.clone_from(&chosen);
         Ok(chosen)
     }
 
     /// Asks for the leader, if this selector needs it.
-    fn leader(self, context: &FaultContext<'_>) -> Option<NodeId> {
+    pub(super) fn leader(self, context: &FaultContext<'_>) -> Option<NodeId> {
         if self == Selector::Leader { context.control.leader() } else { None }
     }
 
@@ -119,14 +119,25 @@ impl Selector {
         Ok(free)
     }
 
-    /// Describes an action on nodes: `kill n3`, or `kill a minority: n1, n4`.
-    pub(super) fn describe(self, what: &str, chosen: &[NodeId]) -> String {
+    /// Describes an action on nodes: `kill n3`, or `kill a minority: n1, n4`. Nodes that are not
+    /// what the selector asks for, as when other faults hold some, get only their names.
+    pub(super) fn describe(
+        self,
+        what: &str,
+        chosen: &[NodeId],
+        nodes: &[NodeId],
+        leader: Option<NodeId>,
+    ) -> String {
         let names: Vec<String> = chosen.iter().map(NodeId::to_string).collect();
         let names = names.join(", ");
-        match self {
-            Selector::One => format!("{what} {names}"),
-            _ => format!("{what} {self}: {names}"),
-        }
+        let has_title = match self {
+            Selector::One => false,
+            Selector::Leader => chosen == leader.as_slice(),
+            Selector::Minority => 2 * chosen.len() < nodes.len(),
+            Selector::Majority => 2 * chosen.len() > nodes.len(),
+            Selector::All => chosen.len() == nodes.len(),
+        };
+        if has_title { format!("{what} {self}: {names}") } else { format!("{what} {names}") }
     }
 
     /// Name of the selector in scenarios.

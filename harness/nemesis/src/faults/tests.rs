@@ -87,6 +87,50 @@ fn acts_and_is_undone(plan: &[PlannedFault]) {
     }
 }
 
+fn variant(kind: &'static FaultKind, name: &str) -> PlannedFault {
+    let mut variants = planned(&[kind]).into_iter();
+    variants.find(|planned| planned.fault.variant() == name).expect("the kind has this variant")
+}
+
+#[test]
+fn a_fault_of_several_steps_is_dated_from_the_first() {
+    for kind in [&RESTART, &ROLLING_RESTART, &CRASH_LOOP, &WIPE] {
+        let cluster = Arc::new(FakeCluster::new(5));
+        let mut injector = cluster.injector(vec![planned(&[kind]).swap_remove(0)]);
+        let record = only(injector.perform(Action::Install(0)));
+        let installed = injector.began + Duration::from_nanos(record.installed_time.unwrap());
+        assert!(installed <= *cluster.first_end.get().unwrap(), "{kind:?}");
+    }
+}
+
+#[test]
+fn nodes_get_the_title_of_their_selector_only_if_it_is_true() {
+    let description = |held: Option<&str>, selector| {
+        let pause = held.map(|held| variant(&PAUSE, held));
+        let plan: Vec<_> = pause.into_iter().chain([variant(&KILL, selector)]).collect();
+        let mut injector = Arc::new(FakeCluster::new(5)).injector(plan.clone());
+        let records = (0..plan.len()).map(|index| only(injector.perform(Action::Install(index))));
+        records.collect::<Vec<_>>().pop().unwrap().description
+    };
+    assert_eq!(description(None, "leader"), "kill the leader: n1");
+    assert_eq!(description(None, "all"), "kill all nodes: n1, n2, n3, n4, n5");
+    assert!(description(Some("leader"), "majority").starts_with("kill a majority: n"));
+    assert!(description(Some("leader"), "leader").starts_with("kill n"));
+    assert_eq!(description(Some("leader"), "all"), "kill n2, n3, n4, n5");
+    assert!(description(Some("majority"), "majority").starts_with("kill n"));
+}
+
+#[test]
+fn a_rolling_restart_names_only_the_nodes_that_had_their_turn() {
+    let cluster = Arc::new(FakeCluster::new(5));
+    cluster.is_silent.store(true, Ordering::Relaxed);
+    let mut injector = cluster.injector(planned(&[&ROLLING_RESTART]));
+    injector.perform(Action::Install(0));
+    let record = only(injector.perform(Action::Heal(0)));
+    assert_eq!(record.description, "rolling restart of n1");
+    assert_eq!(record.targets, [NodeId(1)]);
+}
+
 #[test]
 fn what_cannot_be_undone_yet_is_undone_when_others_are_healed() {
     let cluster = Arc::new(FakeCluster::new(5));

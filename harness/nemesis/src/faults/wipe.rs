@@ -90,13 +90,13 @@ impl Fault for Wipe {
         let before = Roster::before_taking(context, &nodes)?;
         let mut lost = BTreeMap::new();
         let mut problems = Vec::new();
+        record.installed_time = Some(context.now());
         for &node in &nodes {
             match empty(context, node) {
                 Ok(bytes) => drop(lost.insert(node, bytes)),
                 Err(error) => problems.push(format!("wipe {node}: {error}")),
             }
         }
-        record.installed_time = Some(context.now());
         if self.as_before {
             for &node in &nodes {
                 match context.control.restart(node) {
