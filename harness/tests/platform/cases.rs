@@ -41,6 +41,8 @@ pub(crate) const CASES: &[Case] = &[
     inside("machine_without_privileges_doctor_agrees_with_auto", &[]),
     inside("namespaces_nftables_cut_and_heal", &[Namespaces]),
     inside("namespaces_iptables_cut_and_heal", &[Iptables]),
+    inside("namespaces_multicast_is_cut", &[Namespaces]),
+    inside("namespaces_iptables_multicast_is_cut", &[Iptables]),
     inside("loopback_cut_and_heal", &[]),
     inside("loopback_bytes_wait_and_arrive_in_order", &[]),
     inside("namespaces_packets_meet_conditions", &[Namespaces]),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -109,11 +109,47 @@ pub(crate) fn a_cut_wins_over_a_shape(platform: &dyn Platform) {
     }
 }
 
+/// A cut stops multicast and broadcast on its link only. `pids` are processes on n1, n2 and n3.
+pub(crate) fn multicast_is_cut(platform: &dyn Platform, pids: [i32; 3]) {
+    const GROUP: Ipv4Addr = Ipv4Addr::new(239, 7, 7, 7);
+    const PORT: u16 = 7100;
+    let ip = |node: u16| match platform.listen_address(NodeId(node)).ip() {
+        IpAddr::V4(ip) => ip,
+        IpAddr::V6(ip) => panic!("n{node} has the address {ip}"),
+    };
+    let bind = |node: u16, ip: Ipv4Addr, port: u16| {
+        let bound = inside(pids[usize::from(node) - 1], move || UdpSocket::bind((ip, port)));
+        bound.join().expect("no panic")
+    };
+    let sender = bind(1, ip(1), 0);
+    sender.set_broadcast(true).expect("it is a datagram socket");
+    let [second, third] = [2, 3].map(|node| {
+        let receiver = bind(node, Ipv4Addr::UNSPECIFIED, PORT);
+        receiver.join_multicast_v4(&GROUP, &ip(node)).expect("joins");
+        receiver
+    });
+    let hears = |receiver: &UdpSocket, patience| {
+        receiver.set_read_timeout(Some(patience)).expect("the time is not zero");
+        receiver.recv(&mut [0; 4]).is_ok()
+    };
+    let subnet = ip(1) | Ipv4Addr::new(0, 0, 0, 255);
+    for address in [GROUP, subnet, Ipv4Addr::BROADCAST] {
+        for cut in [LINK, BACK] {
+            platform.fabric().cut(&BTreeSet::from([cut])).expect("cuts");
+            sender.send_to(b"word", (address, PORT)).expect("sends");
+            assert!(hears(&third, ARRIVES), "{address} with {cut:?} cut");
+            let is_open = cut != LINK;
+            let patience = if is_open { ARRIVES } else { SILENCE };
+            assert_eq!(hears(&second, patience), is_open, "{address} with {cut:?} cut");
+        }
+    }
+}
+
 /// Runs a function on a thread in the network namespace of a process.
-fn inside(
+fn inside<T: Send + 'static>(
     pid: i32,
-    work: impl FnOnce() -> std::io::Result<TcpStream> + Send + 'static,
-) -> JoinHandle<TcpStream> {
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> JoinHandle<T> {
     std::thread::spawn(move || {
         let namespace = File::open(format!("/proc/{pid}/ns/net")).expect("it runs");
         setns(namespace, CloneFlags::CLONE_NEWNET).expect("it is ours");

@@ -71,6 +71,10 @@ pub(crate) fn run(name: &str, folder: &Path) {
             scenario.cut_and_heal();
         }
         "packets_meet_conditions" => links::packets_meet_conditions(&*scenario.platform),
+        "multicast_is_cut" | "iptables_multicast_is_cut" => {
+            let pids = [1, 2, 3].map(|node| scenario.start(n(node), "leaf"));
+            links::multicast_is_cut(&*scenario.platform, pids);
+        }
         "a_cut_wins_over_a_shape" => links::a_cut_wins_over_a_shape(&*scenario.platform),
         "connections_meet_conditions" => scenario.connections_meet_conditions(),
         "shapes_are_refused" | "iptables_shapes_are_refused" => {

@@ -19,9 +19,9 @@ pub const PARTITION: FaultKind = FaultKind {
             of majorities, a bridge, the leader alone, or every node alone. Clients keep their \
             connections, so the minority side is asked too.",
     help: "\
-How: the bridge between the nodes drops packets by their pair of addresses; nftables replaces all \
-pairs in one transaction (--fabric iptables: rules in the nodes' namespaces; platform loopback: \
-proxies that stall). Connections are not reset.
+How: the bridge between the nodes drops packets by their sender and receiver, multicast and \
+broadcast too; nftables replaces all pairs in one transaction (--fabric iptables: rules in the \
+nodes' namespaces; platform loopback: proxies that stall). Connections are not reset.
 Evidence: probes over every link, cut or not, after the injection and after the heal. The record \
 has the number of dropped packets.
 Shapes: one, halves, majority, majorities-ring, bridge, leader, shattered; each both ways, or one \

@@ -3,15 +3,18 @@
 //!
 //! ```text
 //! table bridge breakwater {
-//!   set cut { type ipv4_addr . ipv4_addr }
+//!   set cut { type iface_index . iface_index }
 //!   set shaped { type ipv4_addr . ipv4_addr }
 //!   chain forward {
 //!     hook forward
-//!     meta protocol ip, ip saddr . ip daddr @cut, counter, drop
+//!     iif . oif @cut, counter, drop
 //!     meta protocol ip, ip saddr . ip daddr @shaped, drop      (the switch carries these)
 //!   }
 //! }
 //! ```
+//!
+//! A cut goes by the ports of the bridge, because the address of a multicast or broadcast names no
+//! node.
 //!
 //! A cut replaces the contents of a set in one transaction, so a partition of any size takes effect
 //! between two packets. Talks to the kernel directly; the program `nft` is not needed.
@@ -33,8 +36,8 @@ use crate::{
 };
 
 const TABLE: &str = "breakwater";
-const CUT: Set = Set { name: "cut", id: 1 };
-const SHAPED: Set = Set { name: "shaped", id: 2 };
+const CUT: Set = Set { name: "cut", id: 1, key: Key::Ports };
+const SHAPED: Set = Set { name: "shaped", id: 2, key: Key::Addresses };
 const CHAIN: &str = "forward";
 
 /// Elements in one message; a nested attribute is limited to 64 KiB, and an element takes 20 bytes.
@@ -95,6 +98,16 @@ struct Set {
     name: &'static str,
     /// Identifies the set within a transaction.
     id: u32,
+    key: Key,
+}
+
+/// How a set tells the two ends of a link, in four bytes each.
+#[derive(Debug, Clone, Copy)]
+enum Key {
+    /// By the ports at which a frame enters and leaves the bridge.
+    Ports,
+    /// By the source and the destination of an IPv4 packet.
+    Addresses,
 }
 
 /// Cut and shaped links.
@@ -139,16 +152,21 @@ impl Nftables {
         links: impl ExactSizeIterator<Item = Link>,
     ) -> Result<(), PlatformError> {
         let what = format!("replace the set of {} {} links", links.len(), set.name);
-        let elements: Vec<_> = links.map(|link| self.element(link)).collect::<Result<_, _>>()?;
+        let elements: Vec<_> =
+            links.map(|link| self.element(set, link)).collect::<Result<_, _>>()?;
         self.socket().transact(&what, replace(set, &elements))
     }
 
-    fn element(&self, (from, to): Link) -> Result<[u8; 8], PlatformError> {
-        let source = self.topology.node(from)?.address.octets();
-        let destination = self.topology.node(to)?.address.octets();
+    fn element(&self, set: Set, (from, to): Link) -> Result<[u8; 8], PlatformError> {
+        let end = |node| {
+            self.topology.node(node).map(|network| match set.key {
+                Key::Ports => network.cable_index.to_ne_bytes(),
+                Key::Addresses => network.address.octets(),
+            })
+        };
         let mut key = [0; 8];
-        key[..4].copy_from_slice(&source);
-        key[4..].copy_from_slice(&destination);
+        key[..4].copy_from_slice(&end(from)?);
+        key[4..].copy_from_slice(&end(to)?);
         Ok(key)
     }
 }
@@ -261,33 +279,21 @@ enum Counted {
     No,
 }
 
-/// `meta protocol ip, ip saddr . ip daddr @set, counter, drop`.
+/// The first of the registers of four bytes. A key fills it and the next one.
+const REGISTER: u32 = 8;
+
+/// `KEY @set, counter, drop`.
 fn rule(set: Set, counted: Counted) -> Message {
-    const REGISTER: u32 = 1;
-    const META_PROTOCOL: u32 = 1;
-    const NETWORK_HEADER: u32 = 1;
-    // Source and destination address are next to each other in an IPv4 header.
-    const ADDRESSES: (u32, u32) = (12, 8);
-    const IPV4: u16 = 0x0800;
-    const EQUAL: u32 = 0;
     const VERDICT_REGISTER: u32 = 0;
     const DROP: u32 = 0;
     message(nft::NEWRULE, ACK | CREATE | APPEND)
         .text(nft::RULE_TABLE, TABLE)
         .text(nft::RULE_CHAIN, CHAIN)
         .nested(nft::RULE_EXPRESSIONS, |m| {
-            let m = expression(m, "meta", |m| m.be32(1, REGISTER).be32(2, META_PROTOCOL));
-            let m = expression(m, "cmp", |m| {
-                m.be32(1, REGISTER)
-                    .be32(2, EQUAL)
-                    .nested(3, |m| m.bytes(nft::DATA_VALUE, &IPV4.to_be_bytes()))
-            });
-            let m = expression(m, "payload", |m| {
-                m.be32(1, REGISTER)
-                    .be32(2, NETWORK_HEADER)
-                    .be32(3, ADDRESSES.0)
-                    .be32(4, ADDRESSES.1)
-            });
+            let m = match set.key {
+                Key::Ports => load_ports(m),
+                Key::Addresses => load_addresses(m),
+            };
             let m =
                 expression(m, "lookup", |m| m.text(1, set.name).be32(2, REGISTER).be32(4, set.id));
             let m = match counted {
@@ -299,6 +305,33 @@ fn rule(set: Set, counted: Counted) -> Message {
                     .nested(2, |m| m.nested(nft::DATA_VERDICT, |m| m.be32(1, DROP)))
             })
         })
+}
+
+/// `iif . oif`.
+fn load_ports(m: Message) -> Message {
+    const META_IIF: u32 = 4;
+    const META_OIF: u32 = 5;
+    let m = expression(m, "meta", |m| m.be32(1, REGISTER).be32(2, META_IIF));
+    expression(m, "meta", |m| m.be32(1, REGISTER + 1).be32(2, META_OIF))
+}
+
+/// `meta protocol ip, ip saddr . ip daddr`.
+fn load_addresses(m: Message) -> Message {
+    const META_PROTOCOL: u32 = 1;
+    const NETWORK_HEADER: u32 = 1;
+    // Source and destination address are next to each other in an IPv4 header.
+    const ADDRESSES: (u32, u32) = (12, 8);
+    const IPV4: u16 = 0x0800;
+    const EQUAL: u32 = 0;
+    let m = expression(m, "meta", |m| m.be32(1, REGISTER).be32(2, META_PROTOCOL));
+    let m = expression(m, "cmp", |m| {
+        m.be32(1, REGISTER)
+            .be32(2, EQUAL)
+            .nested(3, |m| m.bytes(nft::DATA_VALUE, &IPV4.to_be_bytes()))
+    });
+    expression(m, "payload", |m| {
+        m.be32(1, REGISTER).be32(2, NETWORK_HEADER).be32(3, ADDRESSES.0).be32(4, ADDRESSES.1)
+    })
 }
 
 fn expression(m: Message, name: &str, data: impl FnOnce(Message) -> Message) -> Message {

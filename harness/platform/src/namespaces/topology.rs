@@ -44,6 +44,8 @@ pub(crate) struct NodeNetwork {
     pub(crate) probe_socket: UdpSocket,
     /// The bridge's end of the cable.
     pub(crate) cable: String,
+    /// The index of that interface.
+    pub(crate) cable_index: u32,
 }
 
 /// The network of all nodes. The kernel removes it when the process ends.
@@ -90,9 +92,10 @@ fn join(hub: &mut Route, bridge: u32, host: u8, all: &[u8]) -> Result<NodeNetwor
     let fresh = in_thread(fresh_namespace)?;
     let (namespace, mut route, probe_socket) = fresh;
     let cable = format!("v{host}");
+    let cable_index = CABLES + u32::from(host);
     hub.add_veth(&VethPair {
         name: &cable,
-        index: CABLES + u32::from(host),
+        index: cable_index,
         peer_namespace: namespace.as_fd(),
         peer_name: NODE_INTERFACE_NAME,
         peer_index: NODE_INTERFACE,
@@ -106,7 +109,7 @@ fn join(hub: &mut Route, bridge: u32, host: u8, all: &[u8]) -> Result<NodeNetwor
     let others = all.iter().filter(|&&other| other != host).chain([&HUB]);
     let neighbours: Vec<_> = others.map(|&other| neighbour(NODE_INTERFACE, other)).collect();
     route.add_neighbours(&neighbours)?;
-    Ok(NodeNetwork { namespace, address: address(host), probe_socket, cable })
+    Ok(NodeNetwork { namespace, address: address(host), probe_socket, cable, cable_index })
 }
 
 /// Creates a network namespace for this thread, and sockets that stay in it.
