@@ -63,6 +63,13 @@ const CASES: &[Case] = &[
         2,
         &["Unknown  faults:", "runs on the machine's clock"],
     ),
+    (
+        "a_clock_that_only_a_launcher_has_is_unknown",
+        "launcher",
+        &[CLOCKS],
+        2,
+        &["Unknown  faults:", "its process `", "runs on the machine's clock"],
+    ),
     ("early_final_reads_miss_elements", "gossips", &[QUIET, "--property=set-full"], 1, &["lost"]),
     (
         "final_reads_wait_for_the_settling_time",
@@ -87,7 +94,11 @@ fn run(&(_, switch, options, code, texts): &Case) {
     let dir = TestFolder::new();
     let program = std::env::current_exe().expect("a running program has a path");
     // Only a server that replaces its shell gets the clock of the harness.
-    let script = if switch == "no-clock" { r#""$@"; exit"# } else { r#"exec "$@""# };
+    let script = match switch {
+        "no-clock" => r#""$@"; exit"#,
+        "launcher" => r#"exec timeout 600 "$@""#,
+        _ => r#"exec "$@""#,
+    };
     let adapter = format!(
         "workloads = ['set']\n\
          node.start = ['sh', '-c', '{script}', 'sh', {program:?}, 'liar', '{switch}', '{{number}}', '{{ip}}']\n\

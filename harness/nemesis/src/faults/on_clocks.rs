@@ -245,9 +245,14 @@ fn confirm(
     deadline: Instant,
 ) -> Result<(Value, String), String> {
     let node = change.node;
-    if is_running(context, node)
+    let of_node = |reason| format!("{node}: {reason}");
+    if let ProcessState::Running { pid } = context.platform.process().state(node)
         && let Some(shown) = ask(change, context, deadline)?
     {
+        // The answer comes from only one of its processes.
+        if let Some(clocks) = context.platform.clocks() {
+            clocks.check_reach(pid).map_err(of_node)?;
+        }
         return Ok(shown);
     }
     let state = context.platform.process().state(node);
@@ -255,7 +260,8 @@ fn confirm(
         // A node that another fault has stopped finds its clock set when it continues.
         return Ok((json!({ "not_asked": "not running" }), format!("{node} set while it is down")));
     };
-    let seen = clocks.confirm(pid).map_err(|reason| format!("{node}: {reason}"))?;
+    let seen = clocks.confirm(pid).map_err(of_node)?;
+    clocks.check_reach(pid).map_err(of_node)?;
     Ok((json!({ "platform": seen }), format!("{node}: {seen}")))
 }
 

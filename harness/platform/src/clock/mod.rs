@@ -18,6 +18,7 @@ pub(crate) mod inject;
 mod launcher;
 mod node_clocks;
 mod page;
+mod reach;
 mod setting;
 
 pub(crate) use node_clocks::{NodeClocks, try_clocks};
@@ -44,6 +45,15 @@ pub trait Clocks: Send + Sync {
     /// Fails with the reason if it does not, or if the platform cannot tell.
     fn confirm(&self, _pid: i32) -> Result<String, String> {
         Err("the platform cannot tell which clock it reads".to_owned())
+    }
+
+    /// Checks that no process of the node with this main process keeps the machine's clock, apart
+    /// from helpers and short commands.
+    ///
+    /// # Errors
+    /// Fails with the reason if the platform knows of one.
+    fn check_reach(&self, _pid: i32) -> Result<(), String> {
+        Ok(())
     }
 }
 

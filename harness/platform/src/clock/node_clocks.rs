@@ -7,12 +7,10 @@ use nix::sys::signal::{Signal, kill, raise};
 use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, fork};
 
-use super::inject;
-use super::page::{ClockPage, FILE_NAME};
-use super::{ClockSetting, Clocks, SetClock};
+use super::page::ClockPage;
+use super::{ClockSetting, Clocks, SetClock, inject, reach};
 use crate::NodeId;
 use crate::PlatformError;
-use crate::process::tree::descendants;
 
 /// The clocks of all nodes of a platform.
 #[derive(Debug)]
@@ -49,19 +47,25 @@ impl Clocks for NodeClocks {
     }
 
     fn confirm(&self, pid: i32) -> Result<String, String> {
-        let has_clock = |process: &i32| {
-            let maps = std::fs::read(format!("/proc/{process}/maps")).unwrap_or_default();
-            String::from_utf8_lossy(&maps).contains(FILE_NAME)
-        };
-        let children = descendants(pid).map_err(|error| format!("list its processes: {error}"))?;
-        let processes: Vec<i32> = children.into_keys().chain([pid]).collect();
-        match processes.iter().copied().filter(has_clock).count() {
+        let processes = reach::processes(pid)?;
+        match processes.iter().filter(|&&process| reach::has_clock(process)).count() {
             0 => Err("it runs on the machine's clock\n\
                       hint: a script must start the server with `exec`"
                 .to_owned()),
             count => Ok(format!(
                 "the clock that was set is mapped into {count} of its {} processes",
                 processes.len()
+            )),
+        }
+    }
+
+    fn check_reach(&self, pid: i32) -> Result<(), String> {
+        match reach::missed(&reach::processes(pid)?) {
+            None => Ok(()),
+            Some(name) => Err(format!(
+                "its process `{name}` runs on the machine's clock\n\
+                 hint: a program that another one starts does not get the clock. Start the server \
+                 directly or with `exec`, or use --world sealed, where every process gets it"
             )),
         }
     }
