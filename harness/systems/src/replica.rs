@@ -15,16 +15,24 @@ pub struct ReplicaState {
 }
 
 impl ReplicaState {
-    /// A state of which only a digest is known. That stands under the empty key.
+    /// A state of which only a digest is known. The empty key marks it, and the digest is the only
+    /// other key.
     pub(crate) fn of_digest(revision: u64, digest: &str) -> ReplicaState {
         let mut state = ReplicaState { revision, ..ReplicaState::default() };
         state.insert(b"", revision, digest);
+        state.insert(digest.as_bytes(), revision, digest);
         state
     }
 
     /// Whether only a digest of the whole state is known.
     pub fn is_digest(&self) -> bool {
-        self.keys.len() == 1 && self.keys.contains_key([].as_slice())
+        self.keys.len() <= 2 && self.keys.contains_key([].as_slice())
+    }
+
+    /// The digest as the node has told it; none if its keys are known.
+    pub fn digest(&self) -> Option<&str> {
+        let last = self.keys.keys().next_back().filter(|_| self.is_digest())?;
+        str::from_utf8(last).ok()
     }
 
     /// Adds a key.

@@ -42,6 +42,11 @@ pub(crate) fn tests() -> Vec<Test> {
             mistakes_of_commands_are_named,
         ),
         Test::new(
+            "doctor::defects_of_the_system_are_not_blamed_on_the_description",
+            &[Python],
+            defects_of_the_system_are_not_blamed_on_the_description,
+        ),
+        Test::new(
             "doctor::an_interrupted_doctor_reports_no_success",
             &[Python],
             an_interrupted_doctor_reports_no_success,
@@ -124,6 +129,8 @@ fn mistakes_of_the_file_are_named() {
 fn mistakes_of_the_start_are_named() {
     let missing_module = (STORE, "import json\n", "import json, no_such_library\n");
     check(&[missing_module], &["node.start"], &["ended with status 1", "no_such_library"]);
+    let daemon = (STORE, "import json\n", "import json, os\nif os.fork(): os._exit(0)\n");
+    check(&[daemon], &["node.start"], &["ended with status 0", "foreground"]);
     let other_port = (ADAPTER, "\"{{ address }}\"", "\"{{ ip }}:{{ port + 1 }}\"");
     check(&[SHORT_START, other_port], &["node.start"], &["nothing listens on", "serving on"]);
     let init = "[cluster]\ninit = [\"sh\", \"-c\", \"echo no $0 >&2; exit 3\", \"quorum\"]\n";
@@ -194,6 +201,21 @@ fn mistakes_of_commands_are_named() {
         heal = ["sh", "-c", "echo no $0; exit 1", "way back"]
     "#;
     check(&[(ADAPTER, "", lasting)], &["fault lasting"], &["fault.heal", "no way back"]);
+}
+
+fn defects_of_the_system_are_not_blamed_on_the_description() {
+    let digest = (ADAPTER, "", "[replica]\ndigest = [\"echo\", \"7 cafe{{ number }}\"]\n");
+    let error = (STORE, "import json\n", "import json\nprint('ERROR no copy', flush=True)\n");
+    let texts = ["n1: 7 cafe1", "n3: 7 cafe3", "defect of the system", "logged errors", "no copy"];
+    let ended = check(&[digest, error], &["replica.digest"], &texts);
+    assert!(!ended.stdout.contains("must print"), "{}", ended.stdout);
+
+    let refusal = r#"import json, sys
+for line in sys.stdin: print('{"type":"fail","error":"still loading"}', flush=True)
+"#;
+    let edits = [SHORT_START, (CLIENT, "import json\n", refusal)];
+    let ended = check(&edits, &["client open"], &["still loading", "`node.start-timeout`"]);
+    assert!(!ended.stdout.contains("must answer"), "{}", ended.stdout);
 }
 
 fn an_interrupted_doctor_reports_no_success() {

@@ -35,6 +35,11 @@ pub(in crate::run) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause between two attempts to set it up, each of which starts a program.
 const INIT_INTERVAL: Duration = Duration::from_millis(250);
 
+/// For a node that ends with status 0 while it starts.
+pub(crate) const FOREGROUND_HINT: &str = "the server has probably gone into the background. It must \
+    stay in the foreground: turn off its option to daemonize or fork, and start it in a script with \
+    `exec`, not with `&`";
+
 /// The cluster could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
@@ -43,7 +48,8 @@ pub enum ClusterError {
     Platform(#[from] PlatformError),
     /// A node ended while it was starting.
     #[error(
-        "{node} ended at start with status {status}; its log ends with:\n{tail}\nhint: the whole log is {log}"
+        "{node} ended at start with status {status}; its log ends with:\n{tail}\n{}hint: the whole log is {log}",
+        if *.status == 0 { format!("hint: {FOREGROUND_HINT}\n") } else { String::new() }
     )]
     NodeDied {
         /// The node.
@@ -63,7 +69,9 @@ pub enum ClusterError {
     },
     /// The nodes run, but do not serve.
     #[error(
-        "the cluster does not serve after {limit:?}: {detail}\nhint: the nodes' logs are in {logs}"
+        "the cluster does not serve after {limit:?}: {detail}\n\
+         hint: a slow start needs a longer `node.start-timeout` in the description of the system\n\
+         hint: the nodes' logs are in {logs}"
     )]
     NotReady {
         /// The time limit.
@@ -318,7 +326,11 @@ impl Cluster {
         let nodes = self.addresses();
         match tokio::time::timeout(limit, self.system.form(&nodes)).await {
             Ok(formed) => formed.map_err(|reason| ClusterError::NotFormed { reason }),
-            Err(_) => Err(ClusterError::NotFormed { reason: format!("no answer in {limit:?}") }),
+            Err(_) => Err(ClusterError::NotFormed {
+                reason: format!(
+                    "no answer in the {limit:?} that were left of `node.start-timeout`"
+                ),
+            }),
         }
     }
 
@@ -522,4 +534,22 @@ fn leaders(statuses: &BTreeMap<NodeId, NodeStatus>) -> Vec<NodeId> {
     let mut leaders: Vec<_> = statuses.iter().filter(|(_, status)| status.leads).collect();
     leaders.sort_by_key(|(_, status)| status.term);
     leaders.into_iter().map(|(&node, _)| node).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_in_the_background_and_a_slow_start_get_their_hints() {
+        let died = |status| {
+            let node = NodeId(1);
+            ClusterError::NodeDied { node, status, tail: String::new(), log: String::new() }
+        };
+        assert!(died(0).to_string().contains("foreground"));
+        assert!(!died(1).to_string().contains("foreground"));
+        let limit = Duration::from_secs(1);
+        let slow = ClusterError::NotReady { limit, detail: String::new(), logs: String::new() };
+        assert!(slow.to_string().contains("`node.start-timeout`"));
+    }
 }

@@ -163,6 +163,7 @@ fn try_clusters(
     checklist.end_on(stop.clone());
     checklist.capture_stderr(&folder.join("stderr.log"))?;
     let mut findings = Vec::new();
+    let mut errors = Vec::new();
     let last = runs.len() - 1;
     let mut tried = Ok(());
     for (index, options) in runs.into_iter().enumerate() {
@@ -173,6 +174,7 @@ fn try_clusters(
             let _ = checklist.check(&part, || operations::check(&trial));
             if index == last { try_running_cluster(checklist, &trial) } else { Ok(()) }
         });
+        errors.extend(trial.logged_errors());
         findings.extend(trial.finish());
         if tried.is_err() || checklist.is_stopped() {
             break;
@@ -180,7 +182,7 @@ fn try_clusters(
     }
     // After a failure, the logs would only repeat it.
     if tried.is_ok() && description.external.is_none() {
-        let _ = checklist.check("logs", || check_logs(&findings));
+        let _ = checklist.check("logs", || check_logs(&findings, &errors));
     }
     checklist.release_stderr();
     Ok(folder)
@@ -197,12 +199,18 @@ fn try_running_cluster(checklist: &mut Checklist, trial: &Trial) -> Result<(), H
     if trial.is_external() { Ok(()) } else { operators::check(checklist, trial) }
 }
 
-fn check_logs(findings: &[String]) -> Result<String, Failure> {
+fn check_logs(findings: &[String], errors: &[String]) -> Result<String, Failure> {
     if findings.is_empty() {
-        return Ok("no node ended by itself or logged a fatal line".to_owned());
+        let mut seen = "no node ended by itself or logged a fatal line".to_owned();
+        if let Some(first) = errors.first() {
+            let errors = words::counted(errors.len() as u64, "logged error");
+            seen += &format!("; not counted as violations: {errors}, such as {first}");
+        }
+        return Ok(seen);
     }
     let shown = &findings[..findings.len().min(checklist::TAIL_LINES)];
     Err(Failure::new(shown.join("\n")).hint(
-        "every run would be invalid. `logs.expected` and `exits.expected` allow harmless ones",
+        "these are signs of a defect of the system, and every run would be invalid. \
+         `logs.expected` and `exits.expected` allow harmless ones",
     ))
 }

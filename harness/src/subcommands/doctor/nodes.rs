@@ -7,7 +7,7 @@ use platform::{NodeId, ProcessState};
 use systems::short_command;
 use workloads::checker::Verdict;
 
-use super::checklist::{Checklist, Failure, Halted};
+use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::trial::Trial;
 use crate::run::phases::replicas;
 
@@ -30,29 +30,49 @@ pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
     if addresses.len() == 1 {
         return checklist.untried("replica.digest", "needs --nodes 2");
     }
-    let compare = || {
-        let silent = addresses
-            .iter()
-            .find(|&(_, &address)| trial.block_on(trial.system.replica(address)).is_none());
-        if let Some((node, _)) = silent {
+    // No other part depends on this one.
+    let _ = checklist
+        .check("replica.digest", || trial.retry(CATCH_UP_TIMEOUT, || compare_replicas(trial)));
+}
+
+fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
+    let addresses = trial.cluster.addresses();
+    let mut told = Vec::new();
+    for (&node, &address) in &addresses {
+        let Some(state) = trial.block_on(trial.system.replica(address)) else {
             let reason = trial.system.replica_failure();
-            return Err(format!("{node}: {}", reason.as_deref().unwrap_or("no answer")));
+            let failure =
+                Failure::new(format!("{node}: {}", reason.as_deref().unwrap_or("no answer")));
+            return Err(if trial.description.has_digest() {
+                failure.hint("the command must print `POSITION DIGEST`, such as `1847 9f2c`")
+            } else {
+                trial.with_log(failure, node)
+            });
+        };
+        told.extend(state.digest().map(|digest| format!("{node}: {} {digest}", state.revision)));
+    }
+    let check = trial
+        .block_on(replicas::check(trial.system.as_ref(), &addresses))
+        .ok_or_else(|| Failure::new("no node tells its position and digest"))?;
+    let hint = match check.verdict {
+        Verdict::Valid => return Ok(check.summary),
+        Verdict::Invalid if told.is_empty() => {
+            "the replicas differ without any fault, which is a defect of the system"
         }
-        match trial.block_on(replicas::check(trial.system.as_ref(), &addresses)) {
-            Some(check) if check.verdict == Verdict::Valid => Ok(check.summary),
-            Some(check) => Err(check.reason.unwrap_or(check.summary)),
-            None => Err("no node tells its position and digest".to_owned()),
+        Verdict::Invalid => {
+            "the replicas differ without any fault. That is a defect of the system, unless the \
+             digest covers something that each node has of its own, such as its name or a time"
+        }
+        _ => {
+            "the nodes do not reach one position without any fault. Either a replica does not catch \
+             up, or each node counts positions of its own"
         }
     };
-    // No other part depends on this one.
-    let _ = checklist.check("replica.digest", || {
-        trial.retry(CATCH_UP_TIMEOUT, compare).map_err(|reason| {
-            Failure::new(reason).hint(
-                "the command must print `POSITION DIGEST`, such as `1847 9f2c`, and nodes at one \
-                 position must have the same digest",
-            )
-        })
-    });
+    let errors = trial.logged_errors();
+    Err(Failure::new(check.reason.unwrap_or(check.summary))
+        .quote("positions and digests", &told.join("\n"))
+        .quote("the first errors in the logs", &errors[..errors.len().min(TAIL_LINES)].join("\n"))
+        .hint(hint))
 }
 
 /// A run confirms an upgrade by the versions that the nodes report, or else by their programs.
@@ -89,8 +109,10 @@ pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
         _ => KILLED,
     };
     let failure = if status == KILLED {
-        Failure::new(format!("{node} did not end within {SHUTDOWN_TIMEOUT:?} after SIGTERM"))
-            .hint("a script must start the server with `exec`, so that it gets the signal")
+        Failure::new(format!("{node} did not end within {SHUTDOWN_TIMEOUT:?} after SIGTERM")).hint(
+            "the server ignores the signal or hangs in its shutdown, or a script has started it \
+                 without `exec` and keeps the signal from it",
+        )
     } else {
         Failure::new(format!("{node} ended with status {status} after SIGTERM"))
             .hint(format!("if that is its orderly shutdown: `shutdown = {status}` in [exits]"))
@@ -107,7 +129,7 @@ fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
     started.and_then(|_| trial.await_service(node)).map_err(|failure| {
         trial.with_log(failure, node).hint(
             "a node must start on its old data. If that needs other arguments, set `node.restart`, \
-             or use `first` in `node.start`",
+             or use `first` in `node.start`; otherwise this is a defect of the system",
         )
     })
 }

@@ -50,7 +50,9 @@ pub(super) fn check(trial: &Trial) -> Result<String, Failure> {
         }
     }
     let failure = Failure::new(session.missing().join("\n"));
-    Err(trial.with_log(failure, leader.unwrap_or(NodeId(1))).hint(SHAPE_HINT))
+    Err(trial.with_log(failure, leader.unwrap_or(NodeId(1))).hint(format!(
+        "the errors are those that the client gave. If the system has answered: {SHAPE_HINT}"
+    )))
 }
 
 /// The outcomes of one function.
@@ -223,7 +225,10 @@ impl<'a> Session<'a> {
         Err(Failure::new(terminal::check_text(&check, Colour::Never))
             .quote("operations that show it", &evidence.collect::<Vec<_>>().join("\n"))
             .quote("the last results", &results.collect::<Vec<_>>().join("\n"))
-            .hint(SHAPE_HINT))
+            .hint(format!(
+                "if these are the system's answers, it fails this workload without any fault. If \
+                 the client has changed them: {SHAPE_HINT}"
+            )))
     }
 }
 

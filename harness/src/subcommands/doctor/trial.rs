@@ -1,20 +1,22 @@
 //! A small cluster for one workload, and the search for the part that keeps it from serving.
 
 use std::net::TcpStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
 use platform::{NodeId, Platform, ProcessState};
-use report::words;
+use report::log_level::{LogLevel, log_level};
+use report::log_text::log_text;
+use report::{log_lines, words};
 use systems::{Adapter, Client, System};
 use tokio::runtime::Handle;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::operations;
-use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError};
+use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError, FOREGROUND_HINT};
 
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -26,6 +28,16 @@ use crate::run::{self, ChosenPlatform};
 const SLOW_START: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// Most characters of a logged error.
+const ERROR_MAX: usize = 160;
+
+/// How errors begin that a client program has given in a correct reply, to `open` and to `status`.
+const REFUSALS: [&str; 2] =
+    ["the client program did not open", "the client program answered without `ok`"];
+const LISTEN_HINT: &str = "a node must listen on {{ address }}, which is {{ ip }}:{{ port }}. A slow \
+    start needs a longer `node.start-timeout`";
+const NOT_READY_HINT: &str = "the client says that the node does not serve; its error and the node's \
+    log may say why. A slow start needs a longer `node.start-timeout`";
 
 /// The parts of a start, in the order in which they depend on each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -152,14 +164,30 @@ impl Trial {
 
     fn open_clients(&self) -> Result<(), (Stage, Failure)> {
         self.cluster.nodes().iter().try_for_each(|&node| {
-            self.block_on(operations::open(self.client(node).as_mut())).map_err(|reason| {
-                let silence = self.silence(node).map(|silence| format!("\n{silence}"));
+            let opened = self.block_on(operations::open(self.client(node).as_mut()));
+            opened.map_err(|reason| {
+                let silence = self.silence(node);
+                let is_refusal = self.is_refusal(&reason);
+                let (stage, hint) = if !is_refusal {
+                    let hint = "`client.run` must answer `open` with the line {\"type\":\"ok\"} \
+                        and flush it; other output belongs on stderr";
+                    (Stage::Open, hint)
+                } else if silence.is_some() && !self.is_external() {
+                    (Stage::Start, LISTEN_HINT)
+                } else {
+                    (Stage::Open, NOT_READY_HINT)
+                };
+                let silence = silence.map(|silence| format!("\n{silence}"));
                 let reason = format!("client of {node}: {reason}{}", silence.unwrap_or_default());
-                let hint = "`client.run` must answer `open` with the line {\"type\":\"ok\"} and \
-                    flush it; other output belongs on stderr";
-                (Stage::Open, self.with_log(Failure::new(reason), node).hint(hint))
+                (stage, self.with_log(Failure::new(reason), node).hint(hint))
             })
         })
+    }
+
+    /// Whether an error comes from a client that works, and so is about its node.
+    fn is_refusal(&self, error: &str) -> bool {
+        self.description.protocol().is_some()
+            || REFUSALS.iter().any(|refusal| error.contains(refusal))
     }
 
     /// Says so if a node accepts no connection at the address that clients get.
@@ -176,7 +204,10 @@ impl Trial {
             ClusterError::Platform(error) => (Stage::Start, Failure::from_error(error)),
             ClusterError::NodeDied { node, status, .. } => {
                 let failure = Failure::new(format!("{node} ended with status {status}"));
-                let hint = "the program must stay in the foreground; check its arguments and files";
+                let hint = match status {
+                    0 => FOREGROUND_HINT,
+                    _ => "the log may say why; check the program's arguments and files",
+                };
                 (Stage::Start, self.with_log(failure, *node).hint(hint))
             }
             ClusterError::NotFormed { .. } => {
@@ -193,6 +224,11 @@ impl Trial {
                 let failed = self.open_clients().and_then(|()| self.ask_statuses());
                 failed.err().unwrap_or_else(|| {
                     let failure = Failure::new(format!("not ready after {limit:?}: {detail}"));
+                    if self.control.leader().is_some() {
+                        let hint = "every node answers by now, and one leads. A slow start needs a \
+                            longer `node.start-timeout`";
+                        return (Stage::Start, self.with_log(failure, first).hint(hint));
+                    }
                     let hint = "the status of one node must have \"leads\":true, or that of all in a \
                         system without a leader. A slow election needs a longer `node.start-timeout`";
                     (Stage::Leader, self.with_log(failure, first).hint(hint))
@@ -211,9 +247,10 @@ impl Trial {
         Err(match self.silence(node).filter(|_| !self.is_external()) {
             Some(silence) => {
                 let failure = Failure::new(format!("{silence}\n{reason}"));
-                let hint = "a node must listen on {{ address }}, which is {{ ip }}:{{ port }}. A slow \
-                    start needs a longer `node.start-timeout`";
-                (Stage::Start, self.with_log(failure, node).hint(hint))
+                (Stage::Start, self.with_log(failure, node).hint(LISTEN_HINT))
+            }
+            None if self.is_refusal(&reason) => {
+                (Stage::Status, self.with_log(Failure::new(reason), node).hint(NOT_READY_HINT))
             }
             None => {
                 let hint =
@@ -223,9 +260,25 @@ impl Trial {
         })
     }
 
+    fn log(&self, node: NodeId) -> PathBuf {
+        self.folder.file("nodes").join(node.to_string()).join("log")
+    }
+
+    /// The lines of the level of errors in all logs so far, each with its node.
+    pub(super) fn logged_errors(&self) -> Vec<String> {
+        let of_node = |&node: &NodeId| {
+            log_lines::all(&self.log(node))
+                .filter(|line| log_level(&line.text) == Some(LogLevel::Error))
+                .map(move |line| {
+                    format!("{node}: {}", words::shorten(&log_text(line.text.trim()), ERROR_MAX))
+                })
+        };
+        self.cluster.nodes().iter().flat_map(of_node).collect()
+    }
+
     /// Adds the end of a node's log.
     pub(super) fn with_log(&self, failure: Failure, node: NodeId) -> Failure {
-        let log = self.folder.file("nodes").join(node.to_string()).join("log");
+        let log = self.log(node);
         if !log.exists() {
             return failure;
         }
@@ -238,7 +291,8 @@ impl Trial {
         let ended = self.retry(limit, || match self.platform.process().state(node) {
             ProcessState::Gone { status } if !self.is_external() => Ok(Some(status.unwrap_or(-1))),
             _ if !self.control.serves(node) => {
-                Err(format!("{node} does not answer after {limit:?}"))
+                let reason = self.system.status_failure().map(|reason| format!("; {reason}"));
+                Err(format!("{node} does not answer after {limit:?}{}", reason.unwrap_or_default()))
             }
             _ if self.control.leader().is_none() => Err(format!("no node leads after {limit:?}")),
             _ => Ok(None),
@@ -250,11 +304,11 @@ impl Trial {
     }
 
     /// Repeats an attempt until it succeeds. Returns the last error after the time limit.
-    pub(super) fn retry<T>(
+    pub(super) fn retry<T, E>(
         &self,
         limit: Duration,
-        mut attempt: impl FnMut() -> Result<T, String>,
-    ) -> Result<T, String> {
+        mut attempt: impl FnMut() -> Result<T, E>,
+    ) -> Result<T, E> {
         let deadline = Instant::now() + limit;
         loop {
             match attempt() {
