@@ -28,6 +28,7 @@ mod etcd;
 mod event;
 mod fields;
 pub mod jsonl;
+mod midnight;
 pub mod moments;
 mod names;
 pub mod notation;

@@ -143,8 +143,12 @@ impl<'a> EventReader<'a> {
     }
 
     /// Leaves a `cas`, `acquire` or `release` that answered false `ok`, for a model that judges
-    /// this answer. Otherwise it becomes `fail`.
+    /// this answer. Otherwise it becomes `fail`. The same holds for a result such as `refused` in a
+    /// table, except for reads and writes.
     pub fn keeping_false(mut self) -> Self {
+        if let AnyReader::Table(reader) = &mut self.reader {
+            reader.keep_answers();
+        }
         self.keeps_false = true;
         self
     }

@@ -4,6 +4,7 @@
 //! count seconds, or a smaller unit if seconds would not fit. So the unit can change while a file is
 //! read, and whoever keeps earlier times must [`rescale`] them.
 
+use super::midnight::Days;
 use super::{Float, Value};
 
 /// The units of a file with fractions in nanoseconds, in the order in which they are tried.
@@ -33,6 +34,7 @@ pub(super) struct Times {
     latest: u64,
     /// Whether a time is before that of an earlier line.
     go_back: bool,
+    pub(super) days: Days,
 }
 
 impl Default for Times {
@@ -46,6 +48,7 @@ impl Default for Times {
             greatest: 0,
             latest: 0,
             go_back: false,
+            days: Days::default(),
         }
     }
 }
@@ -106,7 +109,14 @@ impl Times {
             self.unreadable.get_or_insert_with(|| (time.clone(), "cannot be read"));
             return None;
         };
-        self.has_form(form, || time.clone()).then_some(read)
+        if !self.has_form(form, || time.clone()) {
+            return None;
+        }
+        let placed = if form == Form::TimeOfDay { self.days.place(read) } else { Some(read) };
+        if placed.is_none() {
+            self.unreadable.get_or_insert_with(|| (time.clone(), "may be of the day before"));
+        }
+        placed.and_then(|placed| scaled(placed, None, 1))
     }
 
     #[inline]
@@ -137,14 +147,14 @@ impl Times {
         is_same
     }
 
-    /// A note about times that could not be read, or are missing.
+    /// A note about times that could not be read, are missing, or pass midnight.
     pub(super) fn note(&self) -> Option<String> {
         if self.unreadable.is_none() && self.go_back && !self.are_complete {
             let note =
                 "times go back, and some events have none: only the order of the lines counts";
             return Some(note.to_owned());
         }
-        let (time, flaw) = self.unreadable.as_ref()?;
+        let Some((time, flaw)) = &self.unreadable else { return self.days.note() };
         Some(format!("the time {time} {flaw}: only the order of the lines counts"))
     }
 }
@@ -165,6 +175,15 @@ fn parts(time: &Value) -> Option<(u64, Option<f64>)> {
 fn scaled(whole: u64, fraction: Option<f64>, unit: u64) -> Option<u64> {
     let rest = fraction.map_or(0, |fraction| (fraction * unit as f64).round() as u64);
     whole.checked_mul(unit)?.checked_add(rest).filter(|&time| time <= i64::MAX as u64)
+}
+
+/// The nanoseconds since midnight, if a text is a time without a date.
+pub(super) fn time_of_day(text: &str) -> Option<u64> {
+    if text.parse::<Value>().is_ok() {
+        return None;
+    }
+    let (time, _) = date(text).filter(|(_, form)| *form == Form::TimeOfDay)?;
+    time.try_into().ok()
 }
 
 /// A date or a time of day in nanoseconds. Without a time zone, it is in UTC.

@@ -8,22 +8,27 @@
 //! Events are read one at a time. Operations are read together, and their events sorted by time.
 
 mod header;
+mod outcomes;
 mod rows;
+mod spellings;
 
 use std::vec;
 
 use smol_str::SmolStr;
 
 use crate::clients::{Clients, number};
+use crate::midnight::Days;
 use crate::names::Names;
 use crate::source::{ReadError, quoted};
 use crate::spans::{self, Span};
-use crate::times::{Times, rescale};
+use crate::times::{Times, rescale, time_of_day};
 use crate::unpack::Source;
 use crate::{Event, EventKind, Process, Value};
 use header::Header;
 pub(super) use header::delimiter;
+use outcomes::{Results, is_no_error};
 use rows::{Row, Rows};
+use spellings::{Spellings, is_marker};
 
 /// Functions whose value is a result, in a table that has no column for results.
 const WITHOUT_ARGUMENT: &[&str] =
@@ -37,6 +42,8 @@ pub(super) struct TableReader<'a> {
     /// The remaining events of a table of operations.
     ready: Option<vec::IntoIter<Event>>,
     position: u64,
+    spellings: Spellings,
+    results: Results,
     pub(super) line: u64,
     pub(super) clients: Clients,
     pub(super) names: Names,
@@ -48,6 +55,8 @@ struct Cells<'r> {
     row: &'r Row,
     header: &'r Header,
     has_decimal_commas: bool,
+    /// The usual name of the function.
+    function: SmolStr,
 }
 
 impl<'a> TableReader<'a> {
@@ -58,6 +67,8 @@ impl<'a> TableReader<'a> {
             header: None,
             ready: None,
             position: 0,
+            spellings: Spellings::default(),
+            results: Results::default(),
             line: 0,
             clients: Clients::default(),
             names: Names::default(),
@@ -65,9 +76,15 @@ impl<'a> TableReader<'a> {
         }
     }
 
-    /// Notes about the columns.
+    /// Leaves results such as `refused` to a model that may judge them.
+    pub(super) fn keep_answers(&mut self) {
+        self.results.keeps_answers = true;
+    }
+
+    /// Notes about the columns and the cells.
     pub(super) fn notes(&self) -> Vec<String> {
-        self.header.as_ref().map(Header::notes).unwrap_or_default()
+        let columns = self.header.iter().flat_map(Header::notes);
+        columns.chain(self.results.notes()).chain(self.spellings.notes()).collect()
     }
 
     fn event(&mut self) -> Result<Option<Event>, ReadError> {
@@ -116,15 +133,34 @@ impl<'a> TableReader<'a> {
     }
 
     fn cells<'r>(&self, row: &'r Row, header: &'r Header) -> Cells<'r> {
-        Cells { row, header, has_decimal_commas: self.rows.delimiter == b';' }
+        let function = header.column("f").and_then(|column| row.cells.get(column.position));
+        let function = self.names.usual_function(function.unwrap_or_default().trim()).into();
+        Cells { row, header, has_decimal_commas: self.rows.delimiter == b';', function }
+    }
+
+    /// The result of a row; none for an empty cell. A read with a marker there may have its result as
+    /// `value`, so that counts as empty too.
+    fn result(&mut self, cells: &Cells<'_>) -> Result<Option<Value>, ReadError> {
+        let text = cells.text("result");
+        let value = self.spellings.value(cells, "result")?;
+        let is_empty = text.is_empty() || cells.is_query() && self.spellings.is_missing(text);
+        Ok((!is_empty).then_some(value))
     }
 
     fn event_of(&mut self, row: &Row, header: &Header) -> Result<Event, ReadError> {
         let cells = self.cells(row, header);
         let kind = cells.kind()?;
-        let mut event = cells.event(kind, cells.process(kind, &mut self.clients)?)?;
-        if kind != EventKind::Invoke && !cells.text("result").is_empty() {
-            event.value = cells.value("result")?;
+        match kind {
+            EventKind::Invoke => self.spellings.learn(&cells)?,
+            EventKind::Ok => self.results.expect_success(&cells, &self.spellings)?,
+            EventKind::Fail | EventKind::Info => {}
+        }
+        let process = cells.process(kind, &mut self.clients)?;
+        let mut event = cells.event(kind, process, self.spellings.value(&cells, "value")?)?;
+        if kind != EventKind::Invoke
+            && let Some(result) = self.result(&cells)?
+        {
+            event.value = result;
         }
         event.time = cells.time("time", &mut self.times)?.unwrap_or(0);
         event.index = number(&cells.value("index")?).unwrap_or(self.position);
@@ -142,6 +178,12 @@ impl<'a> TableReader<'a> {
         if header.column("type").is_none() && rows.iter().all(is_outcome) {
             header.read_results_as_types();
         }
+        for row in &rows {
+            let cells = self.cells(row, header);
+            self.spellings.learn(&cells)?;
+            self.results.learn(&cells);
+        }
+        self.times.days = self.days(&rows, header)?;
         let mut spans: Vec<Span> = Vec::with_capacity(rows.len());
         for row in rows {
             let unit = self.times.unit();
@@ -158,17 +200,45 @@ impl<'a> TableReader<'a> {
         spans::events(spans)
     }
 
+    /// The days of the rows, if their times have no date.
+    fn days(&self, rows: &[Row], header: &Header) -> Result<Days, ReadError> {
+        let places = rows.iter().flat_map(|row| [(row, "start"), (row, "end")]);
+        let time = |&(row, field): &(&Row, &str)| {
+            time_of_day(self.cells(row, header).text(field).trim_matches('"'))
+        };
+        if places.clone().next().as_ref().and_then(time).is_none() {
+            return Ok(Days::default());
+        }
+        let (places, times): (Vec<_>, Vec<u64>) =
+            places.filter_map(|place| Some((place, time(&place)?))).unzip();
+        Days::of_all(&times).map_err(|position| {
+            let (row, field) = places[position];
+            let hint = "hint: the times may pass midnight; add their dates";
+            self.cells(row, header).unclear(field, "a time whose day is clear", hint)
+        })
+    }
+
     fn span(&mut self, row: &Row, header: &Header) -> Result<Span, ReadError> {
         let cells = self.cells(row, header);
         let has_end = !matches!(cells.value("end")?, Value::Null | Value::Int(-1));
-        let kind = match header.column("type") {
-            Some(_) if has_end || !cells.text("type").is_empty() => cells.kind()?,
+        let has_types = header.column("type").is_some();
+        let outcome =
+            if has_types { None } else { self.results.outcome(&cells, &self.spellings)? };
+        let told = cells.text(if outcome.is_some() { "result" } else { "type" });
+        let kind = match outcome {
+            Some(kind) => kind,
+            None if has_types && (has_end || !told.is_empty() && !is_marker(told)) => {
+                cells.kind()?
+            }
             None if has_end && cells.value("error")?.is_null() => EventKind::Ok,
-            Some(_) | None => EventKind::Info,
+            None => EventKind::Info,
         };
+        if has_types && kind == EventKind::Ok {
+            self.results.expect_success(&cells, &self.spellings)?;
+        }
         if kind == EventKind::Invoke || kind == EventKind::Ok && !has_end {
             let expected = "an operation that is `ok` and has an end, or is `fail` or `info`";
-            return Err(row.malformed(expected, format!("`{}`", cells.text("type"))));
+            return Err(row.malformed(expected, format!("`{told}`")));
         }
         let process = match header.column("process") {
             Some(_) => cells.process(EventKind::Invoke, &mut self.clients)?,
@@ -183,14 +253,17 @@ impl<'a> TableReader<'a> {
         time("start")?;
         let end = if has_end { Some(time("end")?) } else { None };
         let start = time("start")?;
-        let mut completion = Event { time: end.unwrap_or(start), ..cells.event(kind, process)? };
+        let event = cells.event(kind, process, self.spellings.value(&cells, "value")?)?;
+        let mut completion = Event { time: end.unwrap_or(start), ..event };
         let mut invocation =
             Event { time: start, kind: EventKind::Invoke, error: None, ..completion.clone() };
-        let is_query = WITHOUT_ARGUMENT.contains(&self.names.usual_function(&completion.f));
-        if !cells.text("result").is_empty() {
-            completion.value = cells.value("result")?;
-        } else if is_query {
+        if outcome.is_none()
+            && let Some(result) = self.result(&cells)?
+        {
+            completion.value = result;
+        } else if cells.is_query() {
             if header.column("result").is_some()
+                && outcome.is_none()
                 && kind == EventKind::Ok
                 && !completion.value.is_null()
             {
@@ -215,18 +288,29 @@ impl Cells<'_> {
         self.row.malformed(&format!("{expected} as `{field}`"), got)
     }
 
+    /// An error for a cell that may have several meanings.
+    fn unclear(&self, field: &str, expected: &str, hint: &str) -> ReadError {
+        let got = format!("`{}`\n{hint}", quoted(self.text(field).as_bytes()));
+        self.row.malformed(&format!("{expected} as `{field}`"), got)
+    }
+
+    fn function(&self) -> &str {
+        &self.function
+    }
+
+    fn is_query(&self) -> bool {
+        WITHOUT_ARGUMENT.contains(&self.function())
+    }
+
     fn value(&self, field: &str) -> Result<Value, ReadError> {
         match field {
+            "error" if is_no_error(self.text(field)) => Ok(Value::Null),
+            "end" | "node" if is_marker(self.text(field)) => Ok(Value::Null),
             "error" | "node" if self.text(field).starts_with(['[', '{', '(']) => {
                 Ok(self.text(field).into())
             }
             _ => rows::value(self.text(field)).ok_or_else(|| self.unfit(field, "JSON or EDN")),
         }
-    }
-
-    fn kind(&self) -> Result<EventKind, ReadError> {
-        let kind = EventKind::named(self.text("type"));
-        kind.ok_or_else(|| self.unfit("type", "`invoke`, `ok`, `fail` or `info`"))
     }
 
     fn process(&self, kind: EventKind, clients: &mut Clients) -> Result<Process, ReadError> {
@@ -252,7 +336,7 @@ impl Cells<'_> {
     }
 
     /// The event of the row, without its index and time.
-    fn event(&self, kind: EventKind, process: Process) -> Result<Event, ReadError> {
+    fn event(&self, kind: EventKind, process: Process, value: Value) -> Result<Event, ReadError> {
         let f = self.text("f");
         if f.is_empty() && process != Process::Nemesis {
             return Err(self.unfit("f", "a function such as `read`"));
@@ -267,7 +351,7 @@ impl Cells<'_> {
             kind,
             f: f.into(),
             key: some("key")?,
-            value: self.value("value")?,
+            value,
             error: some("error")?.map(crate::fields::text),
             node: some("node")?.map(crate::fields::text),
         })

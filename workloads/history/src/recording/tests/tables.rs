@@ -3,7 +3,7 @@
 use expect_test::expect;
 
 use super::{OPTIONS, TWO, check, gzip, read, read_with, utf_16};
-use crate::Names;
+use crate::{EventReader, Keyed, Names, Operation, ReadOptions, TruncatedTail, record};
 
 const EVENTS: &str =
     "process,type,f,value\n0,invoke,write,1\n0,ok,write,1\n1,invoke,read,\n1,ok,read,1\n";
@@ -89,7 +89,25 @@ fn a_row_that_could_be_misread_is_refused() {
         (events, "0,invoke,cas,[1,2]\n", "line 2, column 1: expected 4 cells, got 5"),
         (events, "0,invoke,read,\r\n0,ok,read", "line 3, column 1: expected 4 cells, got 3"),
         (events, "0,invoke,write,\"a\n0,ok,write,a\n", "expected a closing quote"),
-        (events, "0,timeout,write,1\n", "as `type`, got `timeout`"),
+        (events, "0,maybe,write,1\n", "as `type`, got `maybe`"),
+        (events, "0,invoke,write,1\n0,false,write,1\n", "as `type`, got `false`"),
+        (events, "0,invoke,read,\n0,ok,read,NA\n0,invoke,write,NA\n", "a missing one on line 3"),
+        (events, "0,invoke,write,1e3\n1,invoke,write,1000\n", "`1e3` and `1000` both are 1000"),
+        ("process,type,f,value,result\n", "0,invoke,write,1,\n0,ok,write,1,fail\n", "got `fail`"),
+        (operations, "0,write,1,ECONNRESET,1,2\n", "as `result`, got `ECONNRESET`"),
+        (operations, "0,write,1,false,1,2\n0,read,,1,3,4\n", "as `result`, got `false`"),
+        (
+            operations,
+            "0,write,fail,ok,1,2\n0,read,,fail,3,4\n0,read,,1,5,6\n",
+            "no word that is both",
+        ),
+        (operations, "0,read,,1,1,2\n0,read,,ok,3,4\n", "the value of read as `result`"),
+        (operations, "0,write,NA,,1,2\n0,read,NA,1,3,4\n", "a text with one meaning"),
+        (operations, "0,write,1.1,,1,2\n0,write,1.10,,3,4\n", "as `value`, got `1.10`"),
+        ("f,key,start,end\n", "read,1.1,1,2\nread,1.10,3,4\n", "as `key`, got `1.10`"),
+        ("f,key,start,end\n", "read,nil,1,2\nread,None,3,4\n", "as `key`, got `None`"),
+        ("f,start,end\n", "read,00:00:01,00:00:02\nread,23:59:58,23:59:59\n", "got `23:59:58`"),
+        ("f,start,end\n", "read,18:00:00,23:00:00\nread,01:00:00,06:00:00\n", "got `01:00:00`"),
         (events, "0,invoke,write,\"[1, None]\"\n", "expected JSON or EDN as `value`"),
         (operations, "0,write,1,,5,3\n", "ends before it"),
         (
@@ -104,4 +122,81 @@ fn a_row_that_could_be_misread_is_refused() {
         let said = read(&format!("{header}{rows}"));
         assert!(said.contains(words), "{rows}: {said}");
     }
+}
+
+/// The operations of a table with their outcomes, without notes.
+#[track_caller]
+fn meaning(text: &str) -> Vec<String> {
+    let options = ReadOptions { format: None, tail: TruncatedTail::Refuse, keyed: Keyed::ByTag };
+    let mut reader = EventReader::new(Box::new(text.as_bytes()), &options).unwrap();
+    let recording = record(&mut reader, &OPTIONS, |_| true).unwrap();
+    let told = |operation: &Operation| {
+        let Operation { f, invoked, result, outcome, .. } = operation;
+        format!("{f} {invoked} {result} {outcome:?}")
+    };
+    recording.operations.iter().map(told).collect()
+}
+
+#[test]
+fn outcomes_may_have_other_names_and_stand_among_the_results() {
+    let plain = meaning(
+        "f,value,type,start,end\nwrite,1,ok,1,2\nwrite,2,fail,3,4\nwrite,3,info,5,6\nread,1,ok,7,8",
+    );
+    for (column, [one, two, three, four]) in [
+        ("result", ["1,ok", "2,fail", "3,info", ",1"]),
+        ("result", ["1,", "2,FAILED", "3,timed out", ",1"]),
+        ("result", ["1,success", "2,aborted", "3,error", "1,success"]),
+        ("success", ["1,true", "2,rejected", "3,Timeout", "1,TRUE"]),
+    ] {
+        let text = format!(
+            "f,value,{column},start,end\nwrite,{one},1,2\nwrite,{two},3,4\nwrite,{three},5,6\n\
+            read,{four},7,8"
+        );
+        assert_eq!(meaning(&text), plain, "{text}");
+    }
+    let written = meaning("f,value,result,start,end\nwrite,fail,,1,2\nread,,fail,3,4");
+    assert_eq!(written[1], r#"read null "fail" Ok"#);
+}
+
+#[test]
+fn answers_are_left_to_a_model_that_may_judge_them() {
+    let text = "f,value,result,start,end\nwithdraw,5,refused,1,2\nread,,1,3,4";
+    let options = ReadOptions { format: None, tail: TruncatedTail::Refuse, keyed: Keyed::ByTag };
+    let mut reader = EventReader::new(Box::new(text.as_bytes()), &options).unwrap().keeping_false();
+    let recording = record(&mut reader, &OPTIONS, |_| true).unwrap();
+    assert_eq!(recording.operations[0].result.as_str(), Some("refused"));
+    assert!(recording.notes[0].contains("`refused` of withdraw are values"));
+}
+
+#[test]
+fn markers_are_null_unless_they_are_written() {
+    let table = "f,value,result,start,end,error\nread,_,_,1,2,_\nwrite,1,1,3,4,_\nwrite,2,2,5,_,_";
+    let events = EVENTS.replace("read,\n1,ok,read,1", "read,_\n1,ok,read,_");
+    for marker in ["<nil>", "(nil)", "NA", "NaN", "\\N", "-"] {
+        for text in [table, &events] {
+            assert_eq!(meaning(&text.replace('_', marker)), meaning(&text.replace('_', "")));
+        }
+        assert!(read(&table.replace('_', marker)).contains("is read as null, first on line 2"));
+    }
+    let start = "f,value,start,end,error\n";
+    assert_eq!(meaning(&format!("{start}write,1,1,2,OK")), ["write 1 1 Ok"]);
+    assert_eq!(meaning(&format!("{start}cas,[<nil> 1],1,2,0")), ["cas [null,1] [null,1] Ok"]);
+    assert_eq!(meaning(&format!("{start}read,NA,3,4,\nwrite,NA,1,2,"))[1], r#"read null "NA" Ok"#);
+}
+
+#[test]
+fn times_of_day_may_pass_midnight() {
+    let write = "0,write,1,23:59:58.1,23:59:58.2\n";
+    let across = "1,write,2,23:59:59,00:00:01\n";
+    let late = "2,read,2,00:00:02,00:00:03\n";
+    for rows in [[write, across, late], [late, write, across]] {
+        let text = format!("process,f,value,start,end\n{}", rows.concat());
+        assert_eq!(meaning(&text), ["write 1 1 Ok", "write 2 2 Ok", "read null 2 Ok"]);
+        assert!(read(&text).contains("note: the times pass midnight"));
+    }
+    let one_day = "f,value,start,end\nwrite,1,08:00:00,08:00:01\nread,1,21:00:00,21:00:01";
+    assert_eq!(meaning(one_day), ["write 1 1 Ok", "read null 1 Ok"]);
+    let events = "process,type,f,value,time\n0,invoke,write,1,23:59:58\n0,ok,write,1,23:59:59\n\
+        1,invoke,read,,00:00:01\n1,ok,read,1,00:00:02";
+    assert_eq!(meaning(events), ["write 1 1 Ok", "read null 1 Ok"]);
 }
