@@ -10,7 +10,7 @@ use crate::exit_code::Exit;
 use crate::latency::LatencyPercentiles;
 use crate::numbers::{FunctionCounts, LatencyScope, RecoveryOutcome};
 use crate::results::{Results, RunFacts, RunInfo};
-use crate::{disk_losses, shown, words};
+use crate::{assertions, disk_losses, shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,6 +89,9 @@ pub fn summary_with_faults(
     }
     for (position, check) in results.checks.iter().enumerate() {
         line(if position == 0 { "checks" } else { "" }, check_text(check, colour));
+    }
+    if let Some(warning) = assertions::warning_in(&results.summary) {
+        line("warning", one_line(warning));
     }
     line("operations", operations_text(results));
     line("faults", faults_text(results));

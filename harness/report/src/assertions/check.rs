@@ -7,6 +7,11 @@ use crate::words;
 
 /// Most violated assertions that the summary names, and most programs that an explanation names.
 const NAMED_MAX: usize = 5;
+/// The beginnings of the sentences for a run without an evaluation.
+const DECLARED: &str = "The programs declared";
+const UNRECORDED: &str = "No assertion was recorded";
+const BUFFERED: &str = "a program that does not flush each line, as with the C++ SDK 0.4, loses its \
+    violations";
 
 impl Assertions {
     /// The check, with an anomaly for each violated assertion. None if no assertion was evaluated,
@@ -36,6 +41,9 @@ impl Assertions {
         if self.torn > 0 {
             summary += &format!("; left out {}", words::counted(self.torn, "unfinished last line"));
         }
+        if let Some(warning) = self.empty_files() {
+            summary += &format!("; {warning}");
+        }
         if let Some(unread) = &self.unread {
             let reason = Some(format!("unread output may hide one: {unread}"));
             return Some(Check { reason, ..Check::new(NAME, Verdict::Unknown, summary) });
@@ -43,16 +51,44 @@ impl Assertions {
         self.has_evaluations().then(|| Check::new(NAME, Verdict::Valid, summary))
     }
 
-    /// A sentence for a run whose programs declared assertions and evaluated none.
+    /// A sentence for a run without an evaluation, whose programs declared assertions or left their
+    /// files empty or unfinished.
     pub fn unevaluated(&self) -> Option<String> {
+        if self.has_evaluations() {
+            return None;
+        }
+        let unfinished = || format!("a file in {NAME}/ ends within a line: {BUFFERED}");
+        let warning = self.empty_files().or_else(|| (self.torn > 0).then(unfinished));
         let declared = words::counted(self.all.len() as u64, "assertion");
-        (!self.all.is_empty() && !self.has_evaluations())
-            .then(|| format!("The programs declared {declared} and evaluated none"))
+        let declared = format!("{DECLARED} {declared} and evaluated none");
+        match (self.all.is_empty(), warning) {
+            (true, warning) => Some(format!("{UNRECORDED}, and {}", warning?)),
+            (false, Some(warning)) => Some(format!("{declared}, and {warning}")),
+            (false, None) => Some(declared),
+        }
+    }
+
+    /// A warning, and no reason for an unknown verdict: a program that evaluates nothing, or is killed
+    /// at its start, also leaves an empty file.
+    fn empty_files(&self) -> Option<String> {
+        let first = self.empty.first()?;
+        let files = match self.empty.len() - 1 {
+            0 => format!("{NAME}/{first} is"),
+            more => format!("{NAME}/{first} and {more} more are"),
+        };
+        Some(format!("{files} empty: {BUFFERED}"))
     }
 
     fn has_evaluations(&self) -> bool {
         self.iter().any(|assertion| assertion.is_evaluated)
     }
+}
+
+/// The warning about lost violations with which the summary of a run without an evaluation may end.
+pub(crate) fn warning_in(summary: &str) -> Option<&str> {
+    let sentences = summary.strip_suffix('.').filter(|sentences| sentences.ends_with(BUFFERED))?;
+    let start = sentences.rfind(DECLARED).max(sentences.rfind(UNRECORDED))?;
+    Some(&sentences[start..])
 }
 
 fn anomaly(assertion: &Assertion, violation: &Violation) -> Anomaly {

@@ -14,6 +14,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use check::warning_in;
+
 /// The name of the check, and of the folder in a run.
 pub const NAME: &str = "assertions";
 
@@ -28,6 +30,8 @@ pub struct Assertions {
     unread: Option<String>,
     /// Number of last lines that a program did not finish.
     torn: u64,
+    /// The names of the files that a program has opened and left empty.
+    empty: Vec<String>,
 }
 
 /// An assertion, with its evaluations in all programs of a run.

@@ -78,6 +78,9 @@ impl Assertions {
     fn read_file(&mut self, path: &Path, name: &str, left: &mut u64) -> io::Result<()> {
         let file = File::open(path)?;
         let length = file.metadata()?.len();
+        if length == 0 {
+            self.empty.push(name.to_owned());
+        }
         let limit = length.min(FILE_MAX).min(*left);
         *left -= limit;
         if limit < length {
@@ -199,7 +202,30 @@ fn entry(line: &[u8]) -> serde_json::Result<Option<Entry>> {
     if line.trim().is_empty() {
         return Ok(None);
     }
-    serde_json::from_str::<Line>(line.trim_end()).map(|line| line.antithesis_assert)
+    let line = without_lone_surrogates(line.trim_end());
+    serde_json::from_str::<Line>(&line).map(|line| line.antithesis_assert)
+}
+
+/// Replaces the escapes of half a character, which `serde_json` refuses. Python writes them for bytes
+/// that are not UTF-8.
+fn without_lone_surrogates(line: &str) -> String {
+    const ESCAPE_LENGTH: usize = r"\ud800".len();
+    let unit = |text: &str| u16::from_str_radix(text.strip_prefix(r"\u")?.get(..4)?, 16).ok();
+    let is_low = |text: &str| matches!(unit(text), Some(0xdc00..=0xdfff));
+    let mut mended = String::with_capacity(line.len());
+    let mut rest = line;
+    while let Some(start) = rest.find('\\') {
+        let (before, escape) = rest.split_at(start);
+        let (length, replacement) = match unit(escape) {
+            Some(0xd800..=0xdbff) if is_low(&escape[ESCAPE_LENGTH..]) => (2 * ESCAPE_LENGTH, None),
+            Some(0xd800..=0xdfff) => (ESCAPE_LENGTH, Some("\u{fffd}")),
+            _ if escape.starts_with(r"\\") => (2, None),
+            _ => (1, None),
+        };
+        mended.extend([before, replacement.unwrap_or(&escape[..length])]);
+        rest = &escape[length..];
+    }
+    mended + rest
 }
 
 /// Such as `src/log.rs:41 in append`.

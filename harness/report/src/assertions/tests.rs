@@ -70,6 +70,53 @@ fn without_an_evaluation_there_is_no_check() {
 }
 
 #[test]
+fn output_that_may_have_stayed_in_a_buffer_is_named() {
+    let holds = line("always", "m", Some(true));
+    assert_eq!(Assertions::read(run_with(&[]).path()).unevaluated(), None);
+    assert!(read("").check().is_none());
+    let told = read("").unevaluated().unwrap();
+    assert!(
+        told.contains("assertions/n1-1.jsonl is empty: a program that does not flush"),
+        "{told}"
+    );
+    let told = read(&(line("always", "m", None) + &holds[..40])).unevaluated().unwrap();
+    assert!(told.contains("evaluated none, and a file in assertions/ ends within"), "{told}");
+    let run = run_with(&[("n1-1.jsonl", &holds), ("n2-1.jsonl", ""), ("n3-1.jsonl", "")]);
+    let check = Assertions::read(run.path()).check().unwrap();
+    assert_eq!(check.verdict, Verdict::Valid);
+    assert!(check.summary.contains("n2-1.jsonl and 1 more are empty"), "{}", check.summary);
+}
+
+#[test]
+fn the_terminal_warns_of_an_empty_file() {
+    let folder = run_with(&[("n1-1.jsonl", "")]);
+    let run = fixtures::run(&["none"]);
+    let facts = fixtures::facts();
+    let checks = vec![fixtures::valid_check()];
+    let events = fixtures::steady();
+    let results =
+        analysis::analyze_with_logs(Some(folder.path()), &run, &facts, &events, &[], checks);
+    let shown = terminal::summary(&run, &facts, &results, "report.html", Colour::Never);
+    let warning = "warning     No assertion was recorded, and assertions/n1-1.jsonl is empty";
+    assert!(shown.contains(warning), "{shown}");
+}
+
+#[test]
+fn half_a_character_hides_no_violation() {
+    for (written, shown) in [
+        (r"a\udcffb", "a\u{fffd}b"),
+        (r"\uD83D", "\u{fffd}"),
+        (r"\ud83d\ud83d\ude00\ude00", "\u{fffd}\u{1f600}\u{fffd}"),
+        (r"\\udcff\u00e9", r"\udcffé"),
+    ] {
+        let text = line("always", "term", Some(false)).replace("term", written);
+        let check = read(&text).check().unwrap();
+        assert_eq!(check.verdict, Verdict::Invalid, "{written}");
+        assert_eq!(check.anomalies[0].kind, format!("always \"{shown}\""));
+    }
+}
+
+#[test]
 fn a_sometimes_is_reached_only_with_a_true_condition() {
     let lines = [
         line("reachable", "a", None),
