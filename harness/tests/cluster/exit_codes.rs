@@ -22,6 +22,7 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("a_search_without_verdicts_gives_the_reasons", a_search_without_verdicts),
         sealed("a_stopped_search_is_not_finished", a_stopped_search),
         sealed("the_loss_of_an_old_key_is_seen", the_loss_of_an_old_key),
+        sealed("no_write_hides_the_loss_of_the_last_restart", no_write_hides_the_loss),
         sealed("a_final_read_that_fails_is_unknown", a_final_read_that_fails),
         sealed("a_client_that_crashes_is_unknown", a_client_that_crashes),
         sealed("changes_after_the_last_fault_prove_nothing", changes_after_the_last_fault),
@@ -112,6 +113,16 @@ const MANY_KEYS: &str = "--adapter=mine.toml --nodes=1 --keys=1 --rate=300 --wor
 fn the_loss_of_an_old_key() {
     expect(&folder_with("correct"), 0, MANY_KEYS, "Valid (exit code 0)");
     expect(&folder_with("loses-first-key"), 1, MANY_KEYS, "Invalid  linearizable");
+}
+
+fn no_write_hides_the_loss() {
+    let dir = folder_with("forgets-all");
+    for seed in 1..=6 {
+        let line = format!(
+            "{RUN} --world=sealed --faults=none --ending=restart --time-limit=2s --seed={seed}"
+        );
+        expect(&dir, 1, &line, "Invalid  linearizable");
+    }
 }
 
 fn a_final_read_that_fails() {

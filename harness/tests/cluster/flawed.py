@@ -17,6 +17,8 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
     with open(path, "a+") as log:
         log.seek(0)
         registers = dict(json.loads(line) for line in log)
+        if switch == "forgets-all":
+            registers = {}
         server = socket.create_server((ip, int(port)))
         while True:
             with server.accept()[0] as client:

@@ -174,9 +174,15 @@ impl Scheduler {
         }
     }
 
+    /// Starts no operation after this time. Faults keep their times.
+    pub(crate) fn end_load_at(&mut self, time: Duration) {
+        self.options.time_limit = self.options.time_limit.min(time);
+    }
+
     /// Starts operations again after the main phase, until `time_limit` or [`Scheduler::stop`]. A low
     /// rate is raised, so that it alone cannot prevent a recovery.
     pub(crate) fn resume(&mut self, now: Duration, time_limit: Duration) {
+        self.phase = Phase::Main;
         let least = RESUMED_RATE_MIN * self.workers.len() as f64;
         self.options.rate = self.options.rate.map(|rate| rate.max(least));
         self.options.time_limit = time_limit;

@@ -31,8 +31,35 @@ pub(super) async fn read(
     workload: &Workload,
     nodes: usize,
 ) -> Result<Option<Check>, RunnerError> {
-    let start = dispatcher.events().len();
     let planned = dispatcher.final_operations();
+    Ok(run(dispatcher, planned, workload, nodes).await?.check())
+}
+
+/// Makes only the reads among them, before a write can replace what a restart has lost.
+pub(super) async fn read_first(
+    dispatcher: &mut Dispatcher,
+    workload: &Workload,
+    nodes: usize,
+) -> Result<(), RunnerError> {
+    let mut planned = dispatcher.final_operations();
+    planned.iter_mut().for_each(|invocations| invocations.retain(is_repeatable));
+    run(dispatcher, planned, workload, nodes).await.map(drop)
+}
+
+/// Whether any client can make the operation at any time. A poll or a watch continues from the
+/// position of its own client.
+fn is_repeatable(Invocation { f, value, .. }: &Invocation) -> bool {
+    only_reads(f, value) && !matches!(*f, "poll" | "watch")
+}
+
+/// Makes these operations of each worker, and repeats the reads that fail.
+async fn run(
+    dispatcher: &mut Dispatcher,
+    planned: Vec<Vec<Invocation>>,
+    workload: &Workload,
+    nodes: usize,
+) -> Result<FinalReads, RunnerError> {
+    let start = dispatcher.events().len();
     let workers = planned.len();
     let mut reads = FinalReads::new(&planned, workload);
     dispatcher.run_operations(planned).await?;
@@ -50,7 +77,7 @@ pub(super) async fn read(
             tokio::time::sleep(PAUSE).await;
         }
     }
-    Ok(reads.check())
+    Ok(reads)
 }
 
 /// The final operations that have not succeeded yet.
@@ -93,8 +120,7 @@ impl FinalReads {
                 if is_own && !workload.required.contains(f) {
                     continue;
                 }
-                // A poll or a watch continues from the position of its own client.
-                if only_reads(f, value) && !matches!(*f, "poll" | "watch") {
+                if is_repeatable(invocation) {
                     let read = MissingRead { invocation: invocation.clone(), worker, error: None };
                     missing.entry(ReadId::new(f, key, value)).or_insert(read);
                 } else if is_own || only_reads(f, value) {

@@ -171,6 +171,7 @@ pub(in crate::run) async fn record(
         stop,
     );
     dispatcher.follow(following);
+    dispatcher.end_load_with(options.ending());
     let mut facts = RunFacts {
         recovery_limit: options.spec.recovery_limit.as_nanos() as u64,
         began_at: u64::try_from(began_at).ok(),

@@ -15,6 +15,7 @@ use systems::setup::processes::is_refusal_of_sessions;
 use systems::{STATUS_PATIENCE, System};
 use tokio::time::timeout;
 
+use super::final_reads;
 use super::proof_of_service::ProofOfService;
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::nodes::cluster::Cluster;
@@ -50,8 +51,12 @@ pub(in crate::run) async fn measure(
 ) -> Result<(), RunnerError> {
     let began = Instant::now();
     probe(system, cluster, options, options.spec.recovery_limit, facts).await;
+    let serves = facts.unrecovered.is_empty() && facts.harness_failures.is_empty();
+    if serves && options.ending().is_some() {
+        final_reads::read_first(dispatcher, options.workload, cluster.nodes().len()).await?;
+    }
     let mut time = began.elapsed();
-    if facts.unrecovered.is_empty() && facts.harness_failures.is_empty() {
+    if serves {
         // The probes may have taken the last free sessions, so the workload gets the longer limit.
         let limit = options.recovery_limit().saturating_sub(time);
         let proof = proof_of_service(options, cluster, dispatcher);

@@ -196,6 +196,17 @@ BadUsage(message)
         self.needs(Requirement::Disk) || self.spec.disk_model.is_some() && self.spec.is_sealed()
     }
 
+    /// The position in the plan of a last restart of all nodes. That of `--ending` is an ordinary step
+    /// in scenarios and inside a sealed world.
+    pub(crate) fn ending(&self) -> Option<usize> {
+        let earliest = self.spec.time_limit.saturating_sub(ENDING_LEAD);
+        self.plan.iter().rposition(|planned| {
+            planned.start >= earliest
+                && ["kill", "power-loss"].contains(&planned.kind.name)
+                && planned.fault.variant() == "all"
+        })
+    }
+
     /// The description of the system, whether it is built in or a file.
     pub(crate) fn description(&self) -> Arc<Adapter> {
         self.adapter.clone().or_else(|| systems::description(self.system.name)).unwrap_or_default()

@@ -84,8 +84,12 @@ pub struct Dispatcher {
     proof: Option<(ProofOfService, Option<Duration>)>,
     /// Moves the workers, if they follow the leader.
     following: Option<Arc<Following>>,
+    /// The position in the plan of the fault that ends the load.
+    ending: Option<usize>,
 }
 
+/// Time for which operations still start once the fault that ends the load is in force.
+const LOAD_UNDER_ENDING: Duration = Duration::from_millis(200);
 /// Interval of the progress callback.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -110,12 +114,18 @@ impl Dispatcher {
             stop,
             proof: None,
             following: None,
+            ending: None,
         }
     }
 
     /// Lets the workers follow the leader.
     pub(crate) fn follow(&mut self, following: Option<Arc<Following>>) {
         self.following = following;
+    }
+
+    /// Lets no operation start after this fault, so that reads come first when it has healed.
+    pub(crate) fn end_load_with(&mut self, fault: Option<usize>) {
+        self.ending = fault;
     }
 
     /// Runs the main phase until its time limit, or until the user stops it. When it returns, all
@@ -328,6 +338,9 @@ impl Dispatcher {
         out: &mut Dispatched,
     ) -> Result<(), RunnerError> {
         for record in records {
+            if self.ending.take_if(|ending| *ending as u64 == record.index).is_some() {
+                self.scheduler.end_load_at(self.options.began.elapsed() + LOAD_UNDER_ENDING);
+            }
             let written = self.schedule.append(&record);
             replace_or_push(&mut out.faults, record);
             written?;
