@@ -343,7 +343,7 @@ async fn judge(
     });
     checks.append(&mut recorded.node_checks);
     let Recorded { facts, events, faults, .. } = recorded;
- phases::exercised::tighten(&mut checks, workload, events, faults, facts);
+    phases::exercised::tighten(&mut checks, workload, events, faults, facts);
     analysis::analyze_with_logs(Some(folder), info, facts, events, faults, checks)
 }
 

@@ -456,9 +456,10 @@ fn simulated_kind(violation: &simulation::Violation) -> String {
         simulation::Violation::Crash { .. } | simulation::Violation::Recovery { .. } => {
             outcome::pattern(&violation.to_string())
         }
-        simulation::Violation::Liveness { summary } => {
-            outcome::pattern(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
-        }
+        simulation::Violation::Liveness { summary } => outcome::pattern(&format!(
+            "liveness: {}",
+            summary.split(':').next().unwrap_or_default()
+        )),
         other => other.check().to_owned(),
     }
 }

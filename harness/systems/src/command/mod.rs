@@ -181,9 +181,7 @@ impl AdaptedClient {
         let value = match (reply.kind, reply.value) {
             (ReplyKind::Ok, Some(value)) => value,
             (ReplyKind::Ok, None) => {
-                return Err(Failure::in_doubt(format!(
-                    "{ANSWERED} {f} by `ok` without `value`"
-                )));
+                return Err(Failure::in_doubt(format!("{ANSWERED} {f} by `ok` without `value`")));
             }
             (ReplyKind::Fail | ReplyKind::Info, _) => invocation.value.clone(),
         };
