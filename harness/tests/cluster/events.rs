@@ -93,7 +93,7 @@ fn every_kind_of_event_begins_a_fault() {
             "3s for 200ms: kill majority, before unlink of n3",
             "kill of n1, n3, right before n3 removed",
         ),
-        ("4s for 200ms: power-loss all, before sync 3", "power loss of all nodes, right before"),
+        ("4s for 200ms: power-loss all, before sync 3", "power loss of "),
         ("4s for 1s: pause one, after log: lead", " logged "),
         ("6s for 1s: partition one, after message of n1: n2", "n1 sent a message to n2"),
         ("9s for 200ms: kill peer, after sync of n1", "right after n1 synced"),

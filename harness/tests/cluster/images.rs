@@ -202,7 +202,8 @@ const SHORT: &str = "--adapter adapter.toml --workload unique-ids --nodes 2 --ke
 fn the_settings_of_an_image_apply() {
     let dir = with_sleeper();
     write_sleeper(&dir.path().join("new.tar"), "v2");
-    let restart = format!("{SHORT} --faults none --time-limit 3s --ending restart");
+    // The client does not ask its node, so the run would end before a restarted one has printed.
+    let restart = format!("{SHORT} --faults none --time-limit 3s --ending restart --settle 1s");
     for world in ["real", "sealed"] {
         for (upgrade, starts) in [("", "2/2"), ("--upgrade-to new.tar", "1/2")] {
             expect(&dir, 0, &format!("{restart} --world {world} {upgrade}"), &[]);
@@ -235,7 +236,7 @@ fn files_are_written_into_the_container() {
     let description = format!(
         r#"format = 2
         workloads = ["unique-ids"]
-        client.run = ["sh", "client.sh"]
+        client = {{ image = "db.tar", entrypoint = ["sh"], run = ["./client.sh"] }}
         [node]
         image = "db.tar"
         entrypoint = [""]
@@ -249,7 +250,9 @@ fn files_are_written_into_the_container() {
     );
     fs::write(dir.path().join("adapter.toml"), description).expect("the folder is ours");
     // A real run may end before a restarted node has printed everything.
-    for (world, again) in [("real", ""), ("sealed --ending restart", "n2\nchanged\nchanged\n")] {
+    for (world, again) in
+        [("real", ""), ("sealed --ending restart --settle 1s", "n2\nchanged\nchanged\n")]
+    {
         let run = format!("{SHORT} --faults none --time-limit 2s --world {world}");
         expect(&dir, 0, &run, &[]);
         let lines = format!("n2\nin a volume\nin the data\n{again}");
