@@ -1,4 +1,4 @@
-//! What `prune` and `site` ask of suites and of searches, and what they get back.
+//! The requests of `prune` and `site` to suites and searches, and their results.
 
 use std::num::NonZeroUsize;
 use std::path::Path;

@@ -9,7 +9,7 @@ use workloads::checker::{Check, Verdict};
 
 use crate::run::phases::replicas;
 
-/// What a child run shows about the system.
+/// The result of a child run, as evidence about the system.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// It ran to its end, every check is valid, and the system recovered.

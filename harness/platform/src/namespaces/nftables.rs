@@ -101,7 +101,7 @@ struct Set {
     key: Key,
 }
 
-/// How a set tells the two ends of a link, in four bytes each.
+/// The key of a set: the two ends of a link, in four bytes each.
 #[derive(Debug, Clone, Copy)]
 enum Key {
     /// By the ports at which a frame enters and leaves the bridge.

@@ -1,4 +1,4 @@
-//! What a caller says about a world before it runs.
+//! The options of a world.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

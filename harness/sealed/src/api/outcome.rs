@@ -1,4 +1,4 @@
-//! What a caller learns about a world that has ended.
+//! The outcome of a world that has ended.
 
 use std::time::Duration;
 

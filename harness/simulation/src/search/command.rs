@@ -51,7 +51,7 @@ pub struct ExploreArgs {
     pub out: PathBuf,
 }
 
-/// What a search found, and the processor time that it needed.
+/// The result of a search, and the processor time that it needed.
 struct Timed<T> {
     found: T,
     time: Duration,

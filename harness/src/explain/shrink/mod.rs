@@ -52,7 +52,7 @@ const KEPT: f64 = 0.15;
 /// The folder with all its runs, in that of the run.
 const FOLDER: &str = "shrink";
 
-/// How far the search came.
+/// The progress of the search.
 #[derive(Debug, Clone, Copy)]
 struct Searched {
     /// Numbers of candidates.

@@ -128,7 +128,7 @@ impl RunSpec {
 
 impl Serialize for RunSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // What no command line can carry would be changed on its way.
+        // A value that no command line can carry would be changed on its way.
         let alone = RunSpec {
             args: super::RunArgs { scenario: None, ..self.args.clone() },
             ..self.clone()

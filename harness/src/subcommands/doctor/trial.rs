@@ -31,7 +31,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Most characters of a logged error.
 const ERROR_MAX: usize = 160;
 
-/// How errors begin that a client program has given in a correct reply, to `open` and to `status`.
+/// The prefixes of errors that a client program has given in a correct reply, to `open` and to `status`.
 const REFUSALS: [&str; 2] =
     ["the client program did not open", "the client program answered without `ok`"];
 const LISTEN_HINT: &str = "a node must listen on {{ address }}, which is {{ ip }}:{{ port }}. A slow \
