@@ -27,10 +27,6 @@ pub mod html;
 pub mod junit;
 pub mod latency;
 pub mod live;
-mod log_colours;
-pub mod log_level;
-pub mod log_lines;
-pub mod log_text;
 pub mod measure;
 pub mod node_log;
 pub mod numbers;
@@ -45,3 +41,5 @@ pub mod stdout;
 pub mod terminal;
 pub mod trace;
 pub mod words;
+
+pub use logs::{log_level, log_lines, log_text};

@@ -151,7 +151,7 @@ fn timed(
     let name = node.to_string();
     let lines = log_lines::all(log).take(READ_MAX);
     let wanted = lines.filter(move |line| is_wanted(&line.text) && !line.text.is_empty());
-    wanted.filter_map(move |Line { offset, text }| {
+    wanted.filter_map(move |Line { offset, text, .. }| {
         // The first arrival has the lines from before the run.
         let position = arrivals.partition_point(|arrival| arrival.length <= offset);
         match arrivals.get(position) {
@@ -202,7 +202,7 @@ fn parse(line: &str, node: &str, began_at: u64, arrived: Option<u64>) -> Option<
     let level = match log_level(line) {
         Some(LogLevel::Error | LogLevel::Fatal) => Level::Error,
         Some(LogLevel::Warn) => Level::Warn,
-        Some(LogLevel::Info) | None => Level::Info,
+        _ => Level::Info,
     };
     let text = super::words::shorten(text.as_deref().unwrap_or(line).trim(), TEXT_MAX);
     Some(LogLine { node: node.to_owned(), time, level, text })

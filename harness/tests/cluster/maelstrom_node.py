@@ -30,7 +30,9 @@ def main() -> None:
         if body["type"] == "echo":
             assert isinstance(body["echo"], str)
             send(node, message["src"], body | {"type": "echo_ok", "in_reply_to": body["msg_id"]})
-            threading.Thread(target=lambda: requests[-1]).start()  # Logs an uncaught exception.
+            failing = threading.Thread(target=lambda: requests[-1])  # Logs an uncaught exception.
+            failing.start()
+            failing.join()
         elif message["src"] == service:
             request = requests.pop(body["in_reply_to"])
             send(node, request["src"], body | {"in_reply_to": request["body"]["msg_id"]})

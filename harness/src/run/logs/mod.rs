@@ -1,5 +1,4 @@
 //! Reads the logs of nodes for signs of a crash.
 
 pub(crate) mod expected_errors;
-pub(crate) mod fatal_lines;
 pub(crate) mod node_logs;

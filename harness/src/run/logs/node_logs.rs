@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::Path;
 
+use logs::fatal_lines::{Alarm, FatalLines};
 use platform::NodeId;
 use report::log_level::{LogLevel, log_level};
 use report::log_lines::{self, Line};
@@ -11,8 +12,6 @@ use report::log_text::log_text;
 use report::words::shorten;
 use sealed::RUN;
 use systems::LogRules;
-
-use super::fatal_lines::{Alarm, FatalLines};
 
 /// Lines at the end of a log in which the cause of an end is looked for. A stack trace follows it.
 const LAST_LINES: usize = 200;

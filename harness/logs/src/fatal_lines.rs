@@ -1,11 +1,11 @@
 //! Recognises the lines with which programs report a defect: panics, failed assertions, uncaught
 //! exceptions, reports of sanitizers, and the fatal levels of logs. Pure.
 
-use report::log_level::{LogLevel, log_level};
+use crate::log_level::{LogLevel, log_level};
 
 /// The meaning of a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::run) enum Alarm {
+pub enum Alarm {
     /// No fault explains it: a panic of Rust, damaged memory, or a data race.
     Defect,
     /// Programs also give up in this way when their disk fails.
@@ -62,23 +62,29 @@ const EXPECTED_EXCEPTIONS: [&str; 14] = [
     "URLError",
 ];
 
+/// Most lines of other threads that may stand between a traceback and its exception.
+const FOREIGN_LINES_MAX: usize = 8;
+
 /// Reads a log line by line. A traceback of Python has its exception in its last line.
 #[derive(Debug, Default)]
-pub(in crate::run) struct FatalLines {
+pub struct FatalLines {
     /// Whether a traceback that begins now belongs to an exception that a program has caught.
     is_caught: bool,
     is_in_traceback: bool,
+    /// Number of lines of other threads since it began.
+    foreign_lines: usize,
     /// The function of its latest frame.
     function: Option<String>,
 }
 
 impl FatalLines {
     /// The function that raised the exception of Python in the line that was just read.
-    pub(in crate::run) fn raised_in(&self) -> Option<&str> {
+    pub fn raised_in(&self) -> Option<&str> {
         self.function.as_deref()
     }
 
-    pub(in crate::run) fn read(&mut self, line: &str) -> Option<Alarm> {
+    /// The meaning of the next line; none if it is harmless.
+    pub fn read(&mut self, line: &str) -> Option<Alarm> {
         if !self.is_in_traceback {
             self.function = None;
         }
@@ -105,14 +111,18 @@ impl FatalLines {
         let name = |text: &'a str| text.split(':').next();
         if line.starts_with("Traceback (most recent call last):") {
             self.is_in_traceback = true;
+            self.foreign_lines = 0;
         } else if line.starts_with(char::is_whitespace) || line.is_empty() {
             // A frame of a traceback, or the gap between two chained ones.
             let frame = line.strip_prefix("  File \"").and_then(|frame| frame.rsplit_once(", in "));
             if let Some((_, function)) = frame.filter(|_| self.is_in_traceback) {
                 self.function = Some(function.trim().to_owned());
             }
-        } else if std::mem::take(&mut self.is_in_traceback) {
-            return name(line).filter(|_| !self.is_caught);
+        } else if self.is_in_traceback {
+            let exception = name(line).filter(|name| is_class(name));
+            self.foreign_lines += 1;
+            self.is_in_traceback = exception.is_none() && self.foreign_lines < FOREIGN_LINES_MAX;
+            return exception.filter(|_| !self.is_caught);
         } else if let Some(rest) = line.strip_prefix("Exception in thread \"") {
             return name(rest.split_once("\" ")?.1);
         } else if !line.contains("above exception") {
@@ -123,6 +133,13 @@ impl FatalLines {
         }
         None
     }
+}
+
+/// Whether a text can be the name of a class, unlike a time, a level or a sentence.
+fn is_class(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_alphabetic() || first == '_')
+        && name.contains(char::is_lowercase)
+        && !name.trim_end().contains([' ', '='])
 }
 
 fn is_expected(exception: &str) -> bool {
@@ -173,6 +190,15 @@ mod tests {
         ] {
             assert_eq!(alarms(log), [Alarm::Defect], "{log}");
         }
+    }
+
+    #[test]
+    fn lines_of_other_threads_are_not_the_exception_of_a_traceback() {
+        let others = "Exception in thread Thread-4:\nINFO:root:elected\n13:05:01 sent 3 entries\n";
+        assert_eq!(alarms(&format!("{TRACEBACK}{others}BrokenPipeError: [Errno 32]")), []);
+        assert_eq!(alarms(&format!("{TRACEBACK}{others}KeyError: 1")), [Alarm::Fatal]);
+        // A kill has cut the traceback short.
+        assert_eq!(alarms(&format!("{TRACEBACK}{}ready", others.repeat(3))), []);
     }
 
     #[test]
