@@ -45,9 +45,11 @@ fn every_node_changes_its_program() {
         sha256sum other "$0" | cut -c 1-12"#,
     );
     let (old, new) = checksums.trim().split_once('\n').expect("there are two");
-    let programs = ["--programs", "old", "--upgrade-to", "built-in"];
+    // On a slow machine the rolling restart may heal before each node has had its turn.
+    let programs = ["--programs", "old", "--upgrade-to", "built-in", "--ending", "restart"];
     dir.expect_run(0, &[&ROLLING[..], &programs].concat());
     dir.only_run().assert_valid();
+    dir.only_run().installed("rolling-restart");
     let went = |node| format!("{node} went from sha256:{old} to sha256:{new}");
     assert_eq!(upgrade_check(&dir)["summary"], ["n1", "n2", "n3"].map(went).join(", "));
     let options = &dir.only_run().json("run.json")["options"];
