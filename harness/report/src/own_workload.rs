@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use workloads::registry::WORKLOADS;
 use workloads::workload::{Expectation, Workload};
 
 use crate::files::{self, WriteError};
@@ -23,7 +22,7 @@ pub(crate) struct RecordedWorkload {
 
 /// Writes the record into the folder of a run, unless the workload is built in.
 pub fn keep(folder: &Path, workload: &Workload) -> Result<(), WriteError> {
-    if WORKLOADS.iter().any(|built_in| built_in.name == workload.name) {
+    if workload.is_built_in() {
         return Ok(());
     }
     let mut expectations = Vec::new();

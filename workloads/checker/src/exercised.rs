@@ -22,7 +22,8 @@ pub fn exercised(operations: &[Operation], required: &[&str]) -> Check {
         (Verdict::Valid, format!("operations that succeeded: {}", counts.join(", ")), None)
     } else {
         let summary = format!("no {} ever succeeded", missing.join(" and no "));
-        let reason = match commonest_error(operations, &missing) {
+        let failed = operations.iter().filter(|operation| missing.contains(&operation.f.as_str()));
+        let reason = match commonest_error(failed.filter_map(|failure| failure.error.as_deref())) {
             Some((error, count)) => format!("{summary}; {count} of them ended by: {error}"),
             None => summary.clone(),
         };
@@ -35,11 +36,10 @@ pub fn exercised(operations: &[Operation], required: &[&str]) -> Check {
     Check { reason, ..Check::new("exercised", verdict, summary) }
 }
 
-/// The most frequent error of the operations of these functions, with its count.
-fn commonest_error<'a>(operations: &'a [Operation], of: &[&str]) -> Option<(&'a str, usize)> {
+/// The most frequent of these errors, with its count.
+pub fn commonest_error<'a>(errors: impl Iterator<Item = &'a str>) -> Option<(&'a str, usize)> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    let of = operations.iter().filter(|operation| of.contains(&operation.f.as_str()));
-    for error in of.filter_map(|operation| operation.error.as_deref()) {
+    for error in errors {
         *counts.entry(error).or_default() += 1;
     }
     counts.into_iter().max_by_key(|&(_, count)| count)

@@ -58,7 +58,7 @@ mod watch;
 pub use anomaly_filter::{AnomalyFilter, check_filtered};
 pub use anomaly_kinds::anomaly_kinds;
 pub use doublecheck::{DOUBLECHECKS, doublecheck_object};
-pub use exercised::exercised;
+pub use exercised::{commonest_error, exercised};
 pub use lookalike::explain_lookalikes;
 pub use process_order::check_sequential;
 pub use session::Guarantee;

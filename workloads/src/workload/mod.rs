@@ -174,6 +174,11 @@ pub struct Workload {
 }
 
 impl Workload {
+    /// Whether it is one of [`crate::registry::WORKLOADS`], and not that of a description or a program.
+    pub fn is_built_in(&self) -> bool {
+        crate::registry::WORKLOADS.iter().any(|built_in| built_in.name == self.name)
+    }
+
     /// A workload whose operations a description of a system defines, or whose run was recorded.
     /// Only the description can make its generator; the field [`Workload::generator`] panics.
     pub fn described(

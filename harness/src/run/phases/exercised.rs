@@ -3,15 +3,13 @@
 //! Operations go on after the last heal, until the system has recovered. Their successes do not show
 //! that the faults met a system at work.
 
-use std::collections::BTreeMap;
-
 use nemesis::record::FaultRecord;
 use report::numbers::FaultWindow;
 use report::operations::{TimedOperation, pair};
 use report::results::RunFacts;
 use report::{measure, words};
 use systems::only_reads;
-use workloads::checker::{Check, Verdict};
+use workloads::checker::{Check, Verdict, commonest_error};
 use workloads::history::{Event, EventKind};
 use workloads::workload::Workload;
 
@@ -93,13 +91,9 @@ fn is_change(operation: &&TimedOperation<'_>) -> bool {
 
 /// The most frequent error, as the end of a sentence.
 fn errors(operations: &[&TimedOperation<'_>]) -> String {
-    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    for error in operations.iter().filter_map(|operation| operation.completion?.error.as_deref()) {
-        *counts.entry(error).or_default() += 1;
-    }
-    let commonest = counts.into_iter().max_by_key(|&(_, count)| count);
-    commonest.map_or_else(String::new, |(error, count)| {
-        format!("; {} ended by: {}", words::count(count), words::shorten(error, ERROR_MAX))
+    let all = operations.iter().filter_map(|operation| operation.completion?.error.as_deref());
+    commonest_error(all).map_or_else(String::new, |(error, count)| {
+        format!("; {} ended by: {}", words::count(count as u64), words::shorten(error, ERROR_MAX))
     })
 }
 
