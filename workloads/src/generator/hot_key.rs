@@ -103,9 +103,17 @@ impl Generator for HotKeyGenerator {
         [hot(self.hot), hot(self.hot.saturating_sub(1))]
             .into_iter()
             .chain(older.skip(worker).step_by(self.concurrency))
-            .map(|key| Invocation { f: "read", key: Some(key), value: Value::Null })
+            .map(read)
             .collect()
     }
+
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        std::iter::once(hot(self.hot)).chain((0..COLD_KEYS).map(cold)).map(read).collect()
+    }
+}
+
+fn read(key: Value) -> Invocation {
+    Invocation { f: "read", key: Some(key), value: Value::Null }
 }
 
 #[cfg(test)]

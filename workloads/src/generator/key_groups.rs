@@ -64,6 +64,11 @@ impl KeyGroups {
         self.groups[group].key
     }
 
+    /// The current key of each group.
+    pub(super) fn current(&self) -> impl Iterator<Item = u64> {
+        self.groups.iter().map(|group| group.key)
+    }
+
     /// Counts an operation of a group. Returns whether the group moves to a new key.
     pub(super) fn use_key(&mut self, group: usize) -> bool {
         let group = &mut self.groups[group];

@@ -30,6 +30,7 @@ const MIX_STREAM: u64 = 1;
 /// Writes the keys of a group in sequence, while other workers read the group.
 #[derive(Debug)]
 pub struct LongForkGenerator {
+    concurrency: usize,
     next_key: u64,
     /// Workers whose last write was refused.
     refused: BTreeSet<usize>,
@@ -43,7 +44,8 @@ impl LongForkGenerator {
     pub fn new(options: &GeneratorOptions) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
         rng.set_stream(MIX_STREAM);
-        Self { next_key: 0, refused: BTreeSet::new(), behind: BTreeMap::new(), rng }
+        let concurrency = options.concurrency.max(1);
+        Self { concurrency, next_key: 0, refused: BTreeSet::new(), behind: BTreeMap::new(), rng }
     }
 }
 
@@ -114,8 +116,11 @@ impl Generator for LongForkGenerator {
         };
     }
 
+    /// Reads all groups, distributed over the workers.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        vec![read_group(self.next_key.saturating_sub(1 + GROUP_KEYS * worker as u64))]
+        let groups = (0..self.next_key.div_ceil(GROUP_KEYS)).rev();
+        let share = groups.skip(worker).step_by(self.concurrency);
+        share.map(|group| read_group(group * GROUP_KEYS)).collect()
     }
 }
 
@@ -142,6 +147,8 @@ mod tests {
             }
         }
         assert!(written.len() > 50 && written.iter().copied().eq(0..written.len() as u64));
+        let last: Vec<_> = (0..4).flat_map(|worker| generator.final_operations(worker)).collect();
+        assert!(written.iter().all(|&key| last.contains(&read_group(key))));
     }
 
     #[test]

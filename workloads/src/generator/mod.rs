@@ -57,4 +57,10 @@ pub trait Generator: Send {
 
     /// Operations of the final phase, after the heal, for `worker`: usually one read of each key.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation>;
+
+    /// Reads of all keys whose values further operations may replace. Any worker can make them. They come
+    /// first after all nodes were down, so that no write hides a loss.
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        Vec::new()
+    }
 }

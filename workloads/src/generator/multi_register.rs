@@ -71,13 +71,17 @@ impl Generator for MultiRegisterGenerator {
 
     /// Reads of all registers of each key.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        let read_all = |key: u64| Invocation {
-            f: "txn",
-            key: Some(Value::from(key)),
-            value: Value::list((0..REGISTERS).map(read)),
-        };
         self.keys.final_keys(worker).map(read_all).collect()
     }
+
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        self.keys.current().map(read_all).collect()
+    }
+}
+
+fn read_all(key: u64) -> Invocation {
+    let value = Value::list((0..REGISTERS).map(read));
+    Invocation { f: "txn", key: Some(Value::from(key)), value }
 }
 
 #[cfg(test)]

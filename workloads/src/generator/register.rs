@@ -135,9 +135,16 @@ impl Generator for RegisterGenerator {
     }
 
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        let read = |key| Invocation { f: "read", key: Some(Value::from(key)), value: Value::Null };
         self.keys.final_keys(worker).map(read).collect()
     }
+
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        self.keys.current().map(read).collect()
+    }
+}
+
+fn read(key: u64) -> Invocation {
+    Invocation { f: "read", key: Some(Value::from(key)), value: Value::Null }
 }
 
 #[cfg(test)]

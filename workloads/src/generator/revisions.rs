@@ -202,4 +202,12 @@ impl Generator for RevisionsGenerator {
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         vec![self.scan(worker, None)]
     }
+
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        let whole = [("page", Some(100)), ("at", None)];
+        let workers = 0..self.watchers.len();
+        let mut scans = Vec::from_iter(workers.map(|worker| self.of_range("scan", worker, whole)));
+        scans.dedup();
+        scans
+    }
 }

@@ -17,6 +17,7 @@ const MIX_STREAM: u64 = 1;
 /// afterwards.
 #[derive(Debug)]
 pub struct SequentialGenerator {
+    concurrency: usize,
     next_key: u64,
     /// Number of recent keys that are read; as many may be in the process of being written.
     recent: u64,
@@ -28,7 +29,8 @@ impl SequentialGenerator {
     pub fn new(options: &GeneratorOptions) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
         rng.set_stream(MIX_STREAM);
-        Self { next_key: 0, recent: (options.concurrency as u64 / 2).max(2), rng }
+        let concurrency = options.concurrency.max(1);
+        Self { concurrency, next_key: 0, recent: (concurrency as u64 / 2).max(2), rng }
     }
 }
 
@@ -48,8 +50,10 @@ impl Generator for SequentialGenerator {
 
     fn observe(&mut self, _worker: usize, _completion: &Event) {}
 
+    /// Reads all keys, distributed over the workers.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        vec![operation("read", self.next_key.saturating_sub(1 + worker as u64))]
+        let share = (0..self.next_key).rev().skip(worker).step_by(self.concurrency);
+        share.map(|key| operation("read", key)).collect()
     }
 }
 
@@ -74,5 +78,7 @@ mod tests {
             }
         }
         assert!(written > 100);
+        let last: Vec<_> = (0..10).flat_map(|worker| generator.final_operations(worker)).collect();
+        assert!((0..written).all(|key| last.contains(&operation("read", key))));
     }
 }

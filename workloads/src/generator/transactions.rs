@@ -83,9 +83,17 @@ impl Generator for TransactionGenerator {
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         (0..self.next_key)
             .filter(|key| key % self.concurrency == worker as u64)
-            .map(|key| Invocation { f: "txn", key: None, value: Value::from(vec![read(key)]) })
+            .map(only_read)
             .collect()
     }
+
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        self.active.iter().map(|&(key, _)| only_read(key)).collect()
+    }
+}
+
+fn only_read(key: u64) -> Invocation {
+    Invocation { f: "txn", key: None, value: Value::from(vec![read(key)]) }
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Puts and deletes of a few keys, and watches of their range.
 
+use std::collections::BTreeMap;
+
 use history::{Event, EventKind, Value};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -30,6 +32,10 @@ pub struct WatchGenerator {
     ranges: KeyGroups,
     /// The first and the last revision that each client knows, if its watches can begin there.
     known: Vec<Option<(i64, i64)>>,
+    /// The range of each client's open put.
+    changing: Vec<Option<u64>>,
+    /// The revision of the first acknowledged put of each range.
+    first_changes: BTreeMap<u64, i64>,
     rng: ChaCha8Rng,
     last_value: u64,
 }
@@ -42,6 +48,8 @@ impl WatchGenerator {
         Self {
             ranges: KeyGroups::new(options, CLIENTS_PER_KEY),
             known: vec![None; options.concurrency],
+            changing: vec![None; options.concurrency],
+            first_changes: BTreeMap::new(),
             rng,
             last_value: 0,
         }
@@ -93,6 +101,7 @@ impl Generator for WatchGenerator {
         let key = format!("{}{}", prefix(range), self.rng.random_range(0..KEYS));
         let draw = self.rng.random_range(0..100);
         if draw < PUT_PERCENT {
+            self.changing[worker] = Some(range);
             self.last_value += 1;
             let value = Value::from(vec![Value::from(key), Value::from(self.last_value)]);
             return Invocation { f: "put", key: None, value };
@@ -105,6 +114,12 @@ impl Generator for WatchGenerator {
     }
 
     fn observe(&mut self, worker: usize, completion: &Event) {
+        if let Some(range) = self.changing[worker].take()
+            && let Some(revision) = revision(&completion.value)
+        {
+            let first = self.first_changes.entry(range).or_insert(revision);
+            *first = revision.min(*first);
+        }
         let known = &mut self.known[worker];
         match (completion.kind, revision(&completion.value)) {
             (EventKind::Ok, Some(revision)) => {
@@ -118,10 +133,13 @@ impl Generator for WatchGenerator {
         }
     }
 
-    /// One more watch from the client's last revision.
+    /// One more watch from the client's last revision, and its share of all ranges from their beginning.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         let range = self.ranges.key(self.ranges.group(worker));
-        vec![self.watch(range, self.known[worker].map(|(_, last)| last + 1))]
+        let mut watches = vec![self.watch(range, self.known[worker].map(|(_, last)| last + 1))];
+        let share = self.first_changes.iter().rev().skip(worker).step_by(self.known.len());
+        watches.extend(share.map(|(&range, &first)| self.watch(range, Some(first))));
+        watches
     }
 }
 
@@ -129,6 +147,29 @@ impl Generator for WatchGenerator {
 mod tests {
     use super::*;
     use history::Process;
+
+    #[test]
+    fn every_range_is_watched_from_its_first_put_in_the_end() {
+        let options = GeneratorOptions { concurrency: 2, keys: 1, seed: 9 };
+        let mut generator = WatchGenerator::new(&options);
+        let mut event: Event = serde_json::from_str(
+            r#"{"index":0,"time":0,"process":0,"type":"ok","f":"put","value":null}"#,
+        )
+        .unwrap();
+        let mut firsts = BTreeMap::new();
+        for revision in 1..=1_000 {
+            if generator.next(0).f == "put" {
+                firsts.entry(generator.ranges.key(0)).or_insert(revision);
+            }
+            event.value = format!(r#"{{"revision":{revision}}}"#).parse().unwrap();
+            generator.observe(0, &event);
+        }
+        let last = [generator.final_operations(0), generator.final_operations(1)].concat();
+        assert_eq!(firsts.len(), 4);
+        for (range, first) in firsts {
+            assert!(last.contains(&generator.watch(range, Some(first))), "{range}");
+        }
+    }
 
     #[test]
     fn watches_go_on_behind_what_the_client_knows() {

@@ -34,6 +34,18 @@ pub enum Argument {
     Map(BTreeMap<String, Argument>),
 }
 
+impl Argument {
+    /// Whether no two operations may have the same value of it.
+    fn is_unique(&self) -> bool {
+        match self {
+            Argument::Unique => true,
+            Argument::Recent | Argument::Range(_) | Argument::OneOf(_) => false,
+            Argument::List(parts) => parts.iter().any(Argument::is_unique),
+            Argument::Map(fields) => fields.values().any(Argument::is_unique),
+        }
+    }
+}
+
 /// A function with its share of the operations.
 #[derive(Debug, Clone, PartialEq)]
 pub struct WeightedOperation {
@@ -153,6 +165,23 @@ impl Generator for WeightedGenerator {
         let mut invocations = Vec::new();
         for key in keys.unwrap_or_else(|| vec![None]) {
             for operation in self.operations.iter().filter(|operation| operation.is_final) {
+                invocations.push(self.values.invocation(operation, group, key));
+            }
+        }
+        invocations
+    }
+
+    /// The final operations, without those that may be meant for the end only, or cannot be repeated.
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        let is_usable = |operation: &&WeightedOperation| {
+            operation.is_final
+                && (operation.weight > 0 || operation.f == "read")
+                && !operation.argument.is_unique()
+        };
+        let keys = self.keys.as_ref().map(|keys| keys.current().map(Some).collect());
+        let mut invocations = Vec::new();
+        for (group, key) in keys.unwrap_or_else(|| vec![None]).into_iter().enumerate() {
+            for operation in self.operations.iter().filter(is_usable) {
                 invocations.push(self.values.invocation(operation, group, key));
             }
         }

@@ -12,7 +12,6 @@ use systems::only_reads;
 use workloads::checker::{Check, Verdict};
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Value};
-use workloads::registry::WORKLOADS;
 use workloads::workload::Workload;
 
 use crate::run::load::runner::{Dispatcher, RunnerError};
@@ -48,7 +47,7 @@ pub(super) async fn read_first(
 
 /// Whether any client can make the operation at any time. A poll or a watch continues from the
 /// position of its own client.
-fn is_repeatable(Invocation { f, value, .. }: &Invocation) -> bool {
+pub(crate) fn is_repeatable(Invocation { f, value, .. }: &Invocation) -> bool {
     only_reads(f, value) && !matches!(*f, "poll" | "watch")
 }
 
@@ -70,6 +69,9 @@ async fn run(
         if missing == 0 {
             break;
         }
+        if reads.is_own {
+            reads.renew(dispatcher.final_operations().concat());
+        }
         let start = dispatcher.events().len();
         dispatcher.run_operations(reads.repetition(repetition, workers)).await?;
         reads.observe(&dispatcher.events()[start..]);
@@ -82,9 +84,11 @@ async fn run(
 
 /// The final operations that have not succeeded yet.
 struct FinalReads {
-    /// Reads that any client can repeat. Each must succeed once.
+    /// Whether the workload is not built in. Its operations then count by function and key.
+    is_own: bool,
+    /// Reads that any client can repeat, and the operations of an own workload. Each must succeed once.
     missing: BTreeMap<ReadId, MissingRead>,
-    /// Other functions, of which one operation must succeed, with their last errors.
+    /// Polls and watches, of which one operation must succeed, with their last errors.
     missing_functions: BTreeMap<&'static str, Option<String>>,
     /// Number of different reads.
     planned: usize,
@@ -104,37 +108,53 @@ struct MissingRead {
     error: Option<String>,
 }
 
-impl ReadId {
-    fn new(f: &str, key: &Option<Value>, value: &Value) -> ReadId {
-        ReadId { f: f.to_owned(), key: key.clone(), value: value.clone() }
-    }
-}
-
 impl FinalReads {
     fn new(planned: &[Vec<Invocation>], workload: &Workload) -> FinalReads {
-        let is_own = WORKLOADS.iter().all(|built_in| built_in.name != workload.name);
-        let mut missing = BTreeMap::new();
-        let mut missing_functions = BTreeMap::new();
+        let mut reads = FinalReads {
+            is_own: !workload.is_built_in(),
+            missing: BTreeMap::new(),
+            missing_functions: BTreeMap::new(),
+            planned: 0,
+        };
         for (worker, invocations) in planned.iter().enumerate() {
             for invocation @ Invocation { f, key, value } in invocations {
-                if is_own && !workload.required.contains(f) {
+                if reads.is_own && !workload.required.contains(f) {
                     continue;
                 }
-                if is_repeatable(invocation) {
+                if reads.is_own || is_repeatable(invocation) {
                     let read = MissingRead { invocation: invocation.clone(), worker, error: None };
-                    missing.entry(ReadId::new(f, key, value)).or_insert(read);
-                } else if is_own || only_reads(f, value) {
+                    let id = reads.id(f, key, value);
+                    reads.missing.entry(id).or_insert(read);
+                } else if only_reads(f, value) {
                     // The other built-in operations may rightly fail, as on a lock that is held.
-                    missing_functions.insert(*f, None);
+                    reads.missing_functions.insert(*f, None);
                 }
             }
         }
-        FinalReads { planned: missing.len(), missing, missing_functions }
+        FinalReads { planned: reads.missing.len(), ..reads }
+    }
+
+    /// The argument of an own operation is drawn anew each time. Without a key, that of a read may
+    /// name its keys.
+    fn id(&self, f: &str, key: &Option<Value>, value: &Value) -> ReadId {
+        let names_keys = !self.is_own || key.is_none() && f == "txn" && only_reads(f, value);
+        let value = if names_keys { value.clone() } else { Value::Null };
+        ReadId { f: f.to_owned(), key: key.clone(), value }
+    }
+
+    /// Gives the missing operations these new arguments, because one may have to be unique.
+    fn renew(&mut self, invocations: Vec<Invocation>) {
+        for invocation in invocations {
+            let id = self.id(invocation.f, &invocation.key, &invocation.value);
+            if let Some(read) = self.missing.get_mut(&id) {
+                read.invocation = invocation;
+            }
+        }
     }
 
     fn observe(&mut self, events: &[Event]) {
         for operation @ TimedOperation { invocation, completion, .. } in pair(events) {
-            let id = ReadId::new(&invocation.f, &invocation.key, &invocation.value);
+            let id = self.id(&invocation.f, &invocation.key, &invocation.value);
             if operation.outcome() == EventKind::Ok {
                 self.missing.remove(&id);
                 self.missing_functions.remove(id.f.as_str());
@@ -188,6 +208,7 @@ impl FinalReads {
 #[cfg(test)]
 mod tests {
     use workloads::history::Process;
+    use workloads::registry::WORKLOADS;
 
     use super::*;
 
@@ -235,12 +256,19 @@ mod tests {
     }
 
     #[test]
-    fn a_final_operation_of_an_own_workload_must_succeed_unless_it_is_optional() {
+    fn a_final_operation_of_an_own_workload_must_succeed_on_each_key_unless_it_is_optional() {
         let own = Workload::described("mine", "", &["peek"], &[]);
-        let mut reads =
-            FinalReads::new(&[vec![invocation("peek", 1), invocation("tidy", 1)]], &own);
+        let planned = [vec![invocation("peek", 1), invocation("peek", 2), invocation("tidy", 1)]];
+        let mut reads = FinalReads::new(&planned, &own);
         reads.observe(&events("peek", 1, EventKind::Fail));
-        assert_eq!(reason(&reads).unwrap(), "no final `peek` succeeded (last error: no leader)");
+        reads.observe(&events("peek", 2, EventKind::Ok));
+        assert_eq!(
+            reason(&reads).unwrap(),
+            "1 of 2 final reads never succeeded, such as `peek` of 1 (last error: no leader)"
+        );
+        let renewed = Invocation { value: Value::from(7_u64), ..invocation("peek", 1) };
+        reads.renew(vec![renewed.clone(), invocation("peek", 2)]);
+        assert_eq!(reads.repetition(1, 1), [[renewed]]);
         reads.observe(&events("peek", 1, EventKind::Ok));
         assert_eq!(reason(&reads), None);
     }
