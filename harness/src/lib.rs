@@ -87,6 +87,6 @@ pub mod spec {
     pub use ::systems::{FsyncMode, ReadMode, StorageMode};
 
     pub use crate::explain::rerun::RerunOptions;
-    pub use crate::run::spec::{Ending, FinalReads, World};
+    pub use crate::run::spec::{Ending, FinalReads, FirstStart, World};
     pub use crate::scenario::Step;
 }

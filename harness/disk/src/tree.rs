@@ -28,6 +28,7 @@ use crate::dropped::Dropped;
 use crate::inode::Inode;
 use crate::model::{DiskModel, NameRule, PAGE};
 use crate::names::{DirectoryEntry, NameChange, Saved};
+use crate::power::PROBE;
 use crate::report::LossReport;
 use crate::undo::{FileChange, Moment, UndoLog};
 
@@ -50,6 +51,9 @@ pub struct Tree {
     pub(crate) truncated: BTreeSet<u64>,
     pub(crate) last_loss: LossReport,
     lost_names: u64,
+    /// The number of the file [`PROBE`], once it exists.
+    probe: Option<u64>,
+    changes: u64,
     /// Changes that became durable because of the limit.
     pub written_back: u64,
 }
@@ -77,6 +81,8 @@ impl Tree {
             truncated: BTreeSet::new(),
             last_loss: LossReport::default(),
             lost_names: 0,
+            probe: None,
+            changes: 0,
             written_back: 0,
         };
         tree.set_model(rule.into());
@@ -377,13 +383,23 @@ impl Tree {
         Ok(())
     }
 
+    /// Number of all changes of files and names, without those of the probes in the root.
+    pub fn changes(&self) -> u64 {
+        self.changes
+    }
+
     fn file_changed(&mut self, inode: &Arc<Inode>, range: Range<u64>, change: FileChange) {
+        if self.probe.is_none() {
+            self.probe = Inode::find(&self.root, PROBE.as_ref()).ok().map(|probe| probe.number);
+        }
+        self.changes += u64::from(self.probe != Some(inode.number));
         self.dropped.changed(inode.number, range, self.undo.model);
         self.undo.file_changed(inode, change);
         self.keep_to_limit();
     }
 
     fn name_changed(&mut self, change: NameChange) {
+        self.changes += u64::from(!change.touches(self.root.number));
         self.undo.name_changed(change);
         self.keep_to_limit();
     }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use platform::{LAUNCHER_ARGUMENT, own_process};
+use platform::{LAUNCHER_ARGUMENT, machine, own_process};
 use serde::{Deserialize, Serialize};
 
 use crate::context::shared_folder;
@@ -79,11 +79,17 @@ impl Container {
 
     /// Shows a folder of the machine under its own path, unless that would hide files of the image.
     pub fn share(&mut self, image: &Image, folder: &Path) {
-        let own = image.find(folder).map(|place| place.read_dir());
-        let hides_files =
-            own.is_some_and(|entries| !entries.is_ok_and(|mut entries| entries.next().is_none()));
-        if folder.is_absolute() && !hides_files && !self.shares(folder) {
+        if folder.is_absolute() && !has_files(image, folder) && !self.shares(folder) {
             self.binds.push(Bind { inside: folder.to_owned(), outside: folder.to_owned() });
+        }
+    }
+
+    /// Shows a folder of the machine as /tmp, unless that would hide files of the image or another
+    /// folder.
+    pub fn mount_tmp(&mut self, image: &Image, outside: PathBuf) {
+        let inside = PathBuf::from(machine::TMP);
+        if !has_files(image, &inside) && self.binds.iter().all(|bind| bind.inside != inside) {
+            self.binds.push(Bind { inside, outside });
         }
     }
 
@@ -94,4 +100,10 @@ impl Container {
         let settings = serde_json::to_string(self).unwrap_or_default();
         [vec![program, LAUNCHER_ARGUMENT.to_owned(), settings], argv].concat()
     }
+}
+
+/// Whether an image has anything but an empty folder at this path.
+fn has_files(image: &Image, folder: &Path) -> bool {
+    let own = image.find(folder).map(|place| place.read_dir());
+    own.is_some_and(|entries| !entries.is_ok_and(|mut entries| entries.next().is_none()))
 }

@@ -47,7 +47,10 @@ fn start(words: &[OsString]) -> io::Result<()> {
     let [settings, argv @ ..] = words else { return refuse("the settings are missing") };
     let container: Container = serde_json::from_slice(settings.as_bytes())?;
     let read = |path| fs::read_to_string(path).unwrap_or_default();
-    let hosts = [container.hosts.join("\n"), read(HOSTS)].join("\n");
+    let of_machine = read(HOSTS);
+    let own = Vec::from_iter(container.hosts.iter().map(String::as_str));
+    let further = of_machine.lines().filter(|line| !own.contains(line));
+    let hosts = own.iter().copied().chain(further).flat_map(|line| [line, "\n"]).collect();
     let name_files = [(HOSTS, hosts), (RESOLVER, read(RESOLVER))];
     let files = container.files.iter().map(AddedFile::load).collect::<io::Result<Vec<_>>>()?;
 

@@ -26,6 +26,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod user;
+mod written;
 
 use std::fmt;
 use std::io;
@@ -38,6 +39,7 @@ pub use context::{
 pub use enter::enter_if_asked;
 pub use files::AddedFile;
 pub use image::Image;
+pub use written::written_folders;
 
 /// Endings that make a relative path out of a text that could be a name.
 const ARCHIVE_ENDINGS: [&str; 5] = [".tar", ".tar.gz", ".tgz", ".tar.zst", ".oci"];

@@ -19,12 +19,14 @@
 //! `probe` and `enter` need a process with one thread, so they come first in `main`.
 //!
 //! `disk` has file systems that can fail. `cpu` reads the processor time of processes.
+//! `machine` has the folders that a node does not share.
 //! `own_process` concerns the process of the harness itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -38,14 +40,16 @@ pub mod disk;
 mod doctor;
 pub mod external;
 pub mod loopback;
+pub mod machine;
 pub mod memory;
 pub mod namespaces;
+pub mod node_files;
 pub mod own_process;
 mod process;
 pub mod short_command;
 mod wait;
 
-use self::disk::Disks;
+use self::disk::{Disk, Disks};
 pub use capability::{Capabilities, probe};
 pub use choice::{Chosen, FabricChoice, PlatformChoice, choose};
 pub use clock::{ClockSetting, Clocks, SetClock, Strobe, real_time};
@@ -100,6 +104,15 @@ pub enum ProcessState {
         /// Exit code, or 128 + signal; none if it never started.
         status: Option<i32>,
     },
+}
+
+/// A process of a node, other than its main one, that a signal has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SignalledChild {
+    /// The name of its program, as in /proc.
+    pub program: String,
+    /// The number of the signal.
+    pub signal: i32,
 }
 
 /// A failure of the platform: always the harness's fault, never the system's.
@@ -181,7 +194,8 @@ pub trait ProcessControl: Send + Sync {
     fn kill(&self, node: NodeId) -> Result<ProcessState, PlatformError>;
 
     /// Kills the node so that its connections get no FIN or RST until its next start, if
-    /// [`ProcessControl::powers_off_silently`]. Otherwise like [`ProcessControl::kill`].
+    /// [`ProcessControl::powers_off_silently`]. Otherwise like [`ProcessControl::kill`]. A node
+    /// with its own /dev/shm and IPC objects loses them.
     fn power_off(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         self.kill(node)
     }
@@ -200,8 +214,25 @@ pub trait ProcessControl: Send + Sync {
     /// Sends SIGTERM, and SIGKILL after `patience`. Returns once the node is gone.
     fn terminate(&self, node: NodeId, patience: Duration) -> Result<ProcessState, PlatformError>;
 
-    /// The current state of the node.
+    /// The current state of the node. The log of one that is gone is complete.
     fn state(&self, node: NodeId) -> ProcessState;
+
+    /// Lets sync(2) and syncfs(2) of the node reach its disk, unless the platform does so anyway.
+    fn attach_disk(&self, _node: NodeId, _disk: &Arc<Disk>) {}
+
+    /// The node's child processes that signals have ended since the last call, as far as the platform
+    /// sees them. Equal ones appear once.
+    fn take_signalled_children(&self, _node: NodeId) -> Vec<SignalledChild> {
+        Vec::new()
+    }
+
+    /// Returns when the log of the node has everything that it wrote before the call.
+    fn flush_log(&self, _node: NodeId) {}
+
+    /// Whether each node sees [`machine::own_tmp`] as /tmp.
+    fn gives_own_tmp(&self) -> bool {
+        false
+    }
 }
 
 /// The network between the nodes.

@@ -160,7 +160,7 @@ impl Tally {
         *count = count.saturating_add(pieces);
     }
 
-    /// Counts inputs that are missing, unreadable or left over from earlier work.
+    /// Counts inputs that are missing, unreadable or left over from earlier work, and failed controls.
     pub fn add_gaps(&mut self, inputs: usize) {
         self.gaps += inputs as u64;
     }

@@ -214,8 +214,8 @@ fn union_length(windows: &[&FaultWindow]) -> u64 {
     total
 }
 
-/// The check `crash`: invalid if a node exited by itself, or logged a panic or a fatal line. None
-/// for nodes that the harness does not run, unless it has seen a failure.
+/// The check `crash`: invalid if a node exited by itself, or logged a panic or a fatal line, or a child
+/// process crashed. None for nodes that the harness does not run, unless it has seen a failure.
 pub(crate) fn crash(run: &RunInfo, facts: &RunFacts, logs: Option<LogCounts>) -> Option<Check> {
     Some(match facts.node_findings.as_slice() {
         [] if run.system == "external" => return None,

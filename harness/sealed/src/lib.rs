@@ -55,7 +55,7 @@ mod scheduler;
 mod tracer;
 
 pub use api::error::WorldError;
-pub use api::options::{Branch, Setup, WorldOptions};
+pub use api::options::{Branch, OwnTmp, PrepareTmp, Setup, WorldOptions};
 pub use api::outcome::{Ended, Outcome, Refused, Spin};
 pub use api::places::{CALLS, IMAGES, NODES, OUTPUT, ROOT, RUN, TEMPORARY, address, is_of_host};
 pub use api::{events, functions, halt, orders, requests, triggers};

@@ -11,6 +11,7 @@
 
 pub(crate) mod archive;
 pub(crate) mod child_runs;
+pub(crate) mod controls;
 pub(crate) mod file_tree;
 pub(crate) mod folder;
 pub(crate) mod job_summary;

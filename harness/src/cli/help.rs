@@ -87,6 +87,7 @@ const RUN_OPTIONS: &[Group] = &[
             "faults_at_once",
             "keep_quorum",
             "disk_model",
+            "first_start",
             "steps",
             "ending",
         ],

@@ -163,6 +163,9 @@ pub(crate) fn assemble(
     run_folder: &RunFolder,
 ) -> std::io::Result<(Arc<dyn System>, Arc<Cluster>)> {
     let spec = &options.spec;
+    if chosen.namespaces.is_some() {
+        platform::machine::link_run(&run_folder.path())?;
+    }
     let system: Arc<dyn System> = Arc::from((options.system.build)(SystemOptions {
         cluster: run_folder.name().to_owned(),
         storage: spec.storage,
@@ -192,7 +195,8 @@ pub(crate) fn assemble(
     };
     disks.set_model(spec.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
-    let cluster = cluster.with_positions_of(system.clone());
+    let cluster =
+        cluster.with_positions_of(system.clone()).of_earlier_release(spec.earlier_release);
     let programs =
         upgrade::programs(spec, &options.description()).map_err(std::io::Error::other)?;
     let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));

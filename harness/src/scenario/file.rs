@@ -105,6 +105,7 @@ impl Scenario {
         if let Err(name) = scenario.options.arguments() {
             return Err(ScenarioError::Option { path, name });
         }
+        scenario.options.keep_earlier_defaults();
         scenario.steps.sort_by_key(|step| step.at);
         Ok(scenario)
     }

@@ -42,6 +42,18 @@ impl Options {
         self.values.remove(name);
     }
 
+    /// Gives the scenario of a run that an earlier release recorded the behaviour that it had then. Runs
+    /// write all options, also those that people leave out, so only such a file lacks a newer one.
+    pub(super) fn keep_earlier_defaults(&mut self) {
+        let has = |name: &str| self.values.contains_key(name);
+        if has("check-time-budget") && has("fabric") && !has("first-start") {
+            self.set("first-start", "unsynced");
+            if self.get("world").as_deref() == Some("sealed") {
+                self.set("earlier-release", true);
+            }
+        }
+    }
+
     /// Command-line arguments, such as `--nodes=3`, `--keep-quorum`.
     ///
     /// Returns the name of the first option that cannot be written as an argument.

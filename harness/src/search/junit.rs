@@ -20,7 +20,7 @@ pub(super) fn render(state: &State) -> Result<String, SerializeError> {
         ));
         let reasons: Vec<String> =
             state.unjudged.reasons().into_iter().map(|reason| reason.sentence).collect();
-        status.set_description(reasons.join("\n"));
+        status.set_description([state.controls.failures(), reasons].concat().join("\n"));
     }
     let mut search = TestCase::new("the search has judged runs", status);
     search.set_time(Duration::try_from_secs_f64(state.seconds).unwrap_or_default());

@@ -89,9 +89,10 @@ pub(crate) fn merge(
     let known = known.map(|earlier| earlier.findings.0).unwrap_or_default();
     summary::render(&whole, &known, &std::env::current_dir()?).publish(night)?;
     let text = format!(
-        "runs        {}\n{}findings    {}\n{}",
+        "runs        {}\n{}{}findings    {}\n{}",
         whole.effort(),
         terminal::unjudged_lines(&whole),
+        whole.controls.lines(),
         whole.findings.0.len(),
         whole.findings.summary(night)
     );

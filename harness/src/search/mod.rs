@@ -16,6 +16,7 @@
 pub(crate) mod archive;
 mod behaviour;
 mod bug_report;
+mod controls;
 mod costs;
 mod coverage;
 mod driver;

@@ -32,6 +32,14 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
         header.hero { p.run { "Breakwater hunt" } h1 { (title) } p.summary { "Runs: " (runs) "." } }
         @if let Some(merged) = &state.merged { (merged.section()) }
         @for (number, found) in (1..).zip(&findings.0) { (finding(number, found, has_ended)) }
+        @let failed_controls = state.controls.failures();
+        @if !failed_controls.is_empty() {
+            section #controls {
+                h2 { "Controls that failed" }
+                p { "The system was broken on purpose. Until the test notices that, valid runs prove little." }
+                ul { @for failure in &failed_controls { li { (words::sentence(failure)) } } }
+            }
+        }
         @if let Some(lack) = state.lack_of_verdicts() {
             section #unjudged {
                 h2 { "Runs without a verdict" }

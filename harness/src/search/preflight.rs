@@ -50,7 +50,8 @@ pub(super) fn check(plan: &Plan) -> Result<(), BadUsage> {
             "runs of {limit} leave no time for a fault\nhint: a time limit of {needed} or more"
         )));
     }
-    refusal(&spec(plan, &trial(plan, world))).map_or(Ok(()), |reason| Err(BadUsage(reason)))
+    refusal(&spec(plan, &trial(plan, plan.space.workloads[0], world)))
+        .map_or(Ok(()), |reason| Err(BadUsage(reason)))
 }
 
 /// Makes a run in each world of the plan, and adapts the plan to what they show. Returns their
@@ -104,14 +105,15 @@ pub(super) fn run(
     Ok([first.found, sealed.found].concat())
 }
 
-fn trial(plan: &Plan, world: World) -> Trial {
-    let spec = RunSpec::default().workload(plan.space.workloads[0]).faults("none").rate(RATE);
+/// A run without faults, with options that the search may draw.
+pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> Trial {
+    let spec = RunSpec::default().workload(workload).faults("none").rate(RATE);
     let mut rng = ChaCha8Rng::seed_from_u64(0);
     let spec = plan.space.draw(&mut rng, &spec, |spec| spec.setup(SetupSpec::plain()));
     Trial::new(spec.duration(TIME_LIMIT).world(world))
 }
 
-fn spec(plan: &Plan, trial: &Trial) -> RunSpec {
+pub(super) fn spec(plan: &Plan, trial: &Trial) -> RunSpec {
     plan.common.run(trial).duration(TIME_LIMIT)
 }
 
@@ -177,7 +179,7 @@ fn attempt(
     if runs.is_stopped() {
         return Ok(None);
     }
-    let trial = trial(plan, world);
+    let trial = trial(plan, plan.space.workloads[0], world);
     // A continued search keeps the folders of its earlier findings.
     let seed = random_seed();
     let spec = spec(plan, &trial).seed(seed);

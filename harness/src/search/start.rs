@@ -9,6 +9,7 @@ use platform::output;
 use systems::seed::stream;
 
 use super::archive::{StoredSearch, searches};
+use super::controls::Controls;
 use super::driver::{Budget, Hunt};
 use super::space::Space;
 use super::state::State;
@@ -83,6 +84,12 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         Some(_) => preflight::run(&runs, &folder, &mut plan)?,
         None => Vec::new(),
     };
+    // A budget of 0 s only explains.
+    if !spec.budget.is_zero()
+        && let Some(controls) = Controls::make(&runs, &folder, &plan)?
+    {
+        state.controls = controls;
+    }
     if plan.jobs == 0 {
         plan.jobs = plan.jobs_on(cores());
     }

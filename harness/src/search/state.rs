@@ -7,6 +7,7 @@ use report::exit_code::{Exit, Tally};
 use report::{files, words};
 use serde::{Deserialize, Serialize};
 
+use super::controls::Controls;
 use super::finding::Finding;
 use super::findings::Findings;
 use super::goals::Goals;
@@ -52,6 +53,8 @@ pub(super) struct State {
     /// The reasons of the runs without a verdict.
     #[serde(default)]
     pub(super) unjudged: Unjudged,
+    #[serde(default)]
+    pub(super) controls: Controls,
     /// Whether the last command is running, or ended before it had used its budget.
     #[serde(default)]
     pub(super) is_unfinished: bool,
@@ -129,6 +132,7 @@ impl State {
         self.operations += other.operations;
         self.succeeded += other.succeeded;
         self.unjudged.join(other.unjudged);
+        self.controls.join(other.controls);
         self.simulated += other.simulated;
         self.novelties.extend(other.novelties);
         self.findings.join(other.findings);
@@ -148,6 +152,7 @@ impl State {
     pub(super) fn tally_of_work(&self) -> Tally {
         let mut tally = self.tally_of_runs();
         tally.add_gaps(self.merged.as_ref().map_or(0, |merged| merged.problems.len()));
+        tally.add_gaps(self.controls.failures().len());
         if self.is_unfinished {
             tally.stop();
         }

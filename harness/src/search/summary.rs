@@ -29,6 +29,8 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
     }
     summary.failures("New findings", &new);
     summary.failures("Known findings", &again);
+    let failures = state.controls.failures();
+    summary.list("Controls that failed", &failures.iter().map(String::as_str).collect::<Vec<_>>());
     if let Some(lack) = state.lack_of_verdicts() {
         summary.paragraph(&format!("{lack}."));
         let reasons = state.unjudged.reasons();

@@ -16,6 +16,7 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
     let acted = gaps.iter().filter(|gap| gap.never_acted.is_none());
     let missing: usize = acted.map(|gap| gap.workloads.len() + gap.events.len()).sum();
     let mut text = format!("\nruns        {}\n{}", state.effort(), unjudged_lines(state));
+    text += &state.controls.lines();
     if state.operations > 0 {
         let share = words::share(state.succeeded, state.operations);
         text += &format!(

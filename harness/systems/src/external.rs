@@ -88,6 +88,14 @@ impl Nodes for External {
         Ok(())
     }
 
+    /// Tells a client program the addresses.
+    fn initialize(
+        &self,
+        nodes: &BTreeMap<NodeId, SocketAddr>,
+    ) -> BoxFuture<'_, Result<(), String>> {
+        self.spoken.initialize(nodes)
+    }
+
     fn form(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         let nodes = nodes.clone();
         Box::pin(async move { self.adopt(&nodes).await })

@@ -54,17 +54,17 @@ pub(crate) fn tests() -> Vec<Test> {
     ]
 }
 
-const ADAPTER: &str = "adapter.toml";
-const CLIENT: &str = "client.py";
-const STORE: &str = "store.py";
+pub(crate) const ADAPTER: &str = "adapter.toml";
+pub(crate) const CLIENT: &str = "client.py";
+pub(crate) const STORE: &str = "store.py";
 
 /// A file of the example, a text in it, and its replacement. An empty text appends.
-type Edit<'a> = (&'a str, &'a str, &'a str);
+pub(crate) type Edit<'a> = (&'a str, &'a str, &'a str);
 
 /// For clusters that never serve.
 const SHORT_START: Edit = (ADAPTER, "[node]\n", "[node]\nstart-timeout = \"8s\"\n");
 
-fn edited_example(edits: &[Edit]) -> TestFolder {
+pub(crate) fn edited_example(edits: &[Edit]) -> TestFolder {
     let dir = TestFolder::new();
     dir.expect_run(0, &["init"]);
     for (file, old, new) in edits {
@@ -78,14 +78,14 @@ fn edited_example(edits: &[Edit]) -> TestFolder {
 }
 
 /// The parts whose entries begin with this word.
-fn parts<'a>(ended: &'a Ended, state: &str) -> Vec<&'a str> {
+pub(crate) fn parts<'a>(ended: &'a Ended, state: &str) -> Vec<&'a str> {
     let entries = ended.stdout.lines().filter_map(|line| line.strip_prefix(state));
     entries.filter_map(|entry| entry.trim_start().split("  ").next()).collect()
 }
 
 /// Checks that exactly these parts fail, with these texts.
 #[track_caller]
-fn check(edits: &[Edit], failed: &[&str], texts: &[&str]) -> Ended {
+pub(crate) fn check(edits: &[Edit], failed: &[&str], texts: &[&str]) -> Ended {
     let dir = edited_example(edits);
     let code = if failed == ["file"] { 254 } else { 1 };
     let ended = dir.expect_run(code, &["doctor", "--adapter", ADAPTER, "--workload", "register"]);
@@ -104,6 +104,12 @@ fn the_example_works() {
     for part in ["node.start", "leader", "workload register", "workload session", "node.restart"] {
         assert!(passed.contains(&part), "{part} in {}", ended.stdout);
     }
+    let noticed = "without their data it is invalid by the check linearizable";
+    assert!(
+        passed.contains(&"control session") && ended.stdout.contains(noticed),
+        "{}",
+        ended.stdout
+    );
     assert!(parts(&ended, "absent").contains(&"operators.members"), "{}", ended.stdout);
     assert!(ended.stdout.contains("the faults membership and wipe"), "{}", ended.stdout);
     assert!(dir.runs().is_empty());

@@ -1,5 +1,6 @@
 """A register on one node, with a defect that a switch chooses. Without arguments: its client."""
 
+import ctypes
 import itertools
 import json
 import os
@@ -59,6 +60,13 @@ def answer(
         return {"type": "fail", "error": "read-only"}
     registers[key] = value[1] if function == "cas" else value
     print(json.dumps([key, registers[key]]), file=log, flush=True)
+    if switch == "calls-fsync":
+        os.fsync(log)
+    if switch == "calls-sync":
+        os.sync()
+    if switch.startswith("calls-syncfs"):
+        with open("/dev/null" if switch.endswith("elsewhere") else log.name) as named:
+            assert ctypes.CDLL(None).syncfs(named.fileno()) == 0
     return {"type": "ok", "value": value}
 
 

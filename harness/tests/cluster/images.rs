@@ -31,6 +31,11 @@ pub(crate) fn tests() -> Vec<Test> {
             a_volume_loses_what_was_not_synced,
         ),
         Test::new(
+            "images::data_outside_of_the_volumes_is_named",
+            &[OrdinaryUser, SealedWorld],
+            data_outside_of_the_volumes_is_named,
+        ),
+        Test::new(
             "images::a_replay_has_the_recorded_image",
             &[OrdinaryUser, SealedWorld],
             a_replay_has_the_recorded_image,
@@ -81,7 +86,7 @@ cluster.init = ["sh", "-c", "test -e /only-in-the-image"]
 /// The files of a layer: each a path with its content.
 type Layer = Vec<(PathBuf, Vec<u8>)>;
 
-fn texts(files: &[(&str, &str)]) -> Layer {
+pub(crate) fn texts(files: &[(&str, &str)]) -> Layer {
     files.iter().map(|(path, text)| (path.into(), text.as_bytes().to_vec())).collect()
 }
 
@@ -106,7 +111,7 @@ fn with_links(files: Layer) -> Layer {
 }
 
 /// These programs with their libraries.
-fn programs(paths: &[&str]) -> Layer {
+pub(crate) fn programs(paths: &[&str]) -> Layer {
     let listed = Command::new("ldd").args(paths).output().expect("ldd is installed").stdout;
     let listed = String::from_utf8_lossy(&listed);
     let libraries =
@@ -134,7 +139,7 @@ fn archive(files: Layer) -> Vec<u8> {
 }
 
 /// Writes an image as `docker save` does.
-fn write_image(path: &Path, layers: Vec<Layer>, config: Value) {
+pub(crate) fn write_image(path: &Path, layers: Vec<Layer>, config: Value) {
     let layers = Vec::from_iter(layers.into_iter().map(archive));
     let digest = |layer: &Vec<u8>| {
         format!("{:?}", ring::digest::digest(&ring::digest::SHA256, layer)).to_lowercase()
@@ -288,6 +293,19 @@ fn a_volume_loses_what_was_not_synced() {
         let faults = latest(&dir).text("schedule.jsonl");
         assert!(faults.contains("volumes/data/etcd/member/wal"), "{faults}");
     }
+}
+
+fn data_outside_of_the_volumes_is_named() {
+    let dir = with_sleeper();
+    let start = "entrypoint = ['sh', '-c', 'echo data >>/srv/log; exec db 1000'], env =";
+    fs::write(dir.path().join("adapter.toml"), DESCRIPTION.replace("env =", start))
+        .expect("it is ours");
+    let run = format!(
+        "{SHORT} --faults none --time-limit 2s --world sealed --ending power-loss --settle 1s"
+    );
+    let ended = expect(&dir, 2, &run, &[]);
+    let said = "wrote nothing to its disk; outside of its volumes it wrote in /srv, and";
+    assert!(ended.stdout.contains(said), "{}", ended.stdout);
 }
 
 fn a_replay_has_the_recorded_image() {

@@ -18,12 +18,14 @@ mod bad_input;
 mod bench;
 mod binary;
 mod bugs;
+mod controls;
 mod debugging;
 mod described;
 mod disk_bugs;
 mod doctor;
 mod ended;
 mod events;
+mod evidence;
 mod examples;
 mod exit_codes;
 mod first_steps;
@@ -32,6 +34,7 @@ mod images;
 mod interrupted;
 mod liar;
 mod lies;
+mod machine;
 mod nights;
 mod program_name;
 mod protocols;
@@ -80,6 +83,7 @@ fn tests() -> Vec<test_runner::Test> {
         bad_input::tests(),
         scripts::tests(),
         examples::tests(),
+        controls::tests(),
         doctor::tests(),
         first_steps::tests(),
         program_name::tests(),
@@ -91,8 +95,10 @@ fn tests() -> Vec<test_runner::Test> {
         debugging::tests(),
         events::tests(),
         images::tests(),
+        machine::tests(),
         shards::tests(),
         exit_codes::tests(),
+        evidence::tests(),
         disk_bugs::tests_of_cases(),
     ];
     tests.into_iter().flatten().collect()

@@ -28,6 +28,17 @@ pub trait Device: Send + Sync {
     /// Makes everything durable.
     fn sync_all(&self);
 
+    /// Performs syncfs(2), which also saves mapped files. On a slow or stuck disk it waits only as long
+    /// as `is_awaited`.
+    fn sync_file_system(&self, _is_awaited: &dyn Fn() -> bool) {
+        self.sync_all();
+    }
+
+    /// See [`disk::Tree::changes`]; none if the device does not count them.
+    fn changes(&self) -> Option<u64> {
+        None
+    }
+
     /// Reverts changes that were not synced, while it is not mounted.
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError>;
 

@@ -1,9 +1,11 @@
 //! The device of real runs: a file system in user space (FUSE) over a backing directory.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use nix::sys::statvfs::fstatvfs;
+use nix::unistd::syncfs;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::device::Device;
@@ -12,6 +14,9 @@ use super::node_disk::os;
 use super::state::Shared;
 use super::{DiskConditions, DiskCounters, DiskModel, LossReport, NameRule, PowerLoss, Unsynced};
 use crate::PlatformError;
+
+/// Most looks for the end of a write-back, which a node that keeps writing hides.
+const WRITE_BACK_ROUNDS_MAX: usize = 64;
 
 /// A file system, mounted until it is dropped.
 pub(super) struct FuseDevice {
@@ -36,6 +41,21 @@ impl FuseDevice {
 
     fn mounted(&self) -> MutexGuard<'_, Option<Mounted>> {
         self.mounted.lock()
+    }
+
+    /// Lets the kernel send the changed pages of mapped files. It does not wait for them, but requests
+    /// are answered in order: all have arrived when none comes before the answer to a later request.
+    fn write_back(&self) -> std::io::Result<()> {
+        let root = File::open(self.root())?;
+        syncfs(&root)?;
+        for _ in 0..WRITE_BACK_ROUNDS_MAX {
+            let writes = self.counters().writes;
+            fstatvfs(&root)?;
+            if self.counters().writes == writes {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -81,6 +101,16 @@ impl Device for FuseDevice {
 
     fn sync_all(&self) {
         self.shared.lock().tree.sync_all();
+    }
+
+    fn sync_file_system(&self, is_awaited: &dyn Fn() -> bool) {
+        // Pages that a failing disk refuses are lost, as on Linux.
+        let _ = self.write_back();
+        self.shared.sync_file_system(is_awaited);
+    }
+
+    fn changes(&self) -> Option<u64> {
+        Some(self.shared.lock().tree.changes())
     }
 
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {

@@ -15,7 +15,8 @@
 //! requests. The undo log is limited; changes beyond the limit become durable.
 //!
 //! Requires a mount namespace of the harness and /dev/fuse. Not modelled: permissions and times, and
-//! bit rot under a running node. The kernel passes on neither sync(2) nor syncfs(2).
+//! bit rot under a running node. The kernel passes on neither sync(2) nor syncfs(2); they come from
+//! the watcher of the nodes' processes.
 
 mod damage;
 mod data_loss;
@@ -28,6 +29,7 @@ mod node_disk;
 mod probe;
 mod requests;
 mod state;
+mod usage;
 
 pub use damage::{Damage, DamageKind};
 pub use data_loss::{Baseline, DataLoss, LossKind};
@@ -38,5 +40,6 @@ pub use disk::{
 pub use disks::Disks;
 pub use node_disk::Disk;
 pub use probe::SyncProbe;
+pub use usage::Usage;
 
 pub(crate) use mount::try_fuse;

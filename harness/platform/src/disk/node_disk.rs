@@ -12,12 +12,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use disk::PROBE;
+use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 
 use super::damage::{Damage, DamageKind};
 use super::data_loss::{Baseline, DataLoss, LossKind};
 use super::device::Device;
 use super::fuse_device::FuseDevice;
+use super::usage::{Usage, UsageMeter};
 use super::{DiskConditions, DiskCounters, DiskModel, LossReport, NameRule, PowerLoss, Unsynced};
 use crate::PlatformError;
 
@@ -29,6 +31,8 @@ const FLEETING: &str = "written just before the power failed";
 pub struct Disk {
     folder: PathBuf,
     device: Box<dyn Device>,
+    /// None until the usage is measured.
+    meter: Mutex<Option<UsageMeter>>,
 }
 
 impl Disk {
@@ -39,7 +43,7 @@ impl Disk {
 
     /// Creates a disk in a node's folder with the device of another platform.
     pub fn on(folder: &Path, device: Box<dyn Device>) -> Result<Disk, PlatformError> {
-        let disk = Disk { folder: folder.to_owned(), device };
+        let disk = Disk { folder: folder.to_owned(), device, meter: Mutex::default() };
         fs::create_dir_all(disk.root()).map_err(os("create", &disk.root()))?;
         disk.device.mount()?;
         // The data directory itself is durable from the start, whether or not a store syncs its
@@ -76,8 +80,28 @@ impl Disk {
     /// Fails like [`Disk::check_mounted`].
     pub fn note_start(&self) -> Result<(), PlatformError> {
         self.check_mounted()?;
+        self.begin_phase(Usage::Unused);
         self.device.note_start();
         Ok(())
+    }
+
+    /// Begins to measure its usage.
+    pub fn measure_usage(&self) {
+        self.meter.lock().get_or_insert_default();
+    }
+
+    /// Lets further changes prove this usage. [`Usage::Unused`] is for those of the harness.
+    pub fn begin_phase(&self, phase: Usage) {
+        if let Some(meter) = self.meter.lock().as_mut()
+            && let Some(changes) = self.device.changes()
+        {
+            meter.begin(phase, changes);
+        }
+    }
+
+    /// The usage that the changes so far prove; none if it is not measured.
+    pub fn usage(&self) -> Option<Usage> {
+        Some(self.meter.lock().as_ref()?.usage(self.device.changes()?))
     }
 
     /// Sets the model of the disk. Everything becomes durable.
@@ -109,6 +133,12 @@ impl Disk {
     /// Makes everything durable, as if it had been written long ago.
     pub fn sync_all(&self) {
         self.device.sync_all();
+    }
+
+    /// Performs syncfs(2) for a node that runs. On a slow or stuck disk it waits only as long as
+    /// `is_awaited`.
+    pub fn sync_file_system(&self, is_awaited: &dyn Fn() -> bool) {
+        self.device.sync_file_system(is_awaited);
     }
 
     /// Simulates a power loss: reverts changes that were not synced, as far as `unsynced` says. The
@@ -199,6 +229,7 @@ impl Disk {
     /// Changes the backing directory while the file system is not mounted.
     fn alter<T>(&self, change: impl FnOnce(&Path) -> io::Result<T>) -> Result<T, PlatformError> {
         self.check_mounted()?;
+        self.begin_phase(Usage::Unused);
         self.device.unmount()?;
         self.sync_all();
         let data = self.device.content().join("data");

@@ -26,6 +26,9 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+/// Pause between two looks at the caller of a late syncfs(2).
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
+
 /// State shared by the FUSE session, the thread for late fsyncs and the nemesis.
 pub(super) struct Shared {
     state: Mutex<State>,
@@ -153,6 +156,31 @@ impl Shared {
         let moment = state.tree.now();
         state.late.push(LateSync { due, number, moment, reply });
         self.changed.notify_all();
+    }
+
+    /// Syncs all files and names, unless the caller is gone before a late sync ends.
+    pub(super) fn sync_file_system(&self, is_awaited: &dyn Fn() -> bool) {
+        let mut state = self.lock();
+        state.counters.syncs += 1;
+        let moment = state.tree.now();
+        let syncs = state.conditions.syncs;
+        let due = match syncs {
+            Syncs::Prompt => Some(Instant::now()),
+            Syncs::Ignored => {
+                state.counters.ignored_syncs += 1;
+                return;
+            }
+            Syncs::Slow(from, to) => Some(Instant::now() + state.rng.random_range(from..=to)),
+            Syncs::Stuck => None,
+        };
+        state.counters.late_syncs += u64::from(syncs != Syncs::Prompt);
+        while state.conditions.syncs == syncs && due.is_none_or(|due| Instant::now() < due) {
+            self.changed.wait_for(&mut state, LOOK_AGAIN);
+            if !is_awaited() {
+                return;
+            }
+        }
+        state.tree.sync_file_system(moment);
     }
 
     /// Runs the thread that answers late fsyncs, until [`Shared::end`].

@@ -166,6 +166,8 @@ impl Platform for Loopback {
             the nodes' connections",
             "partitions act only on nodes that use the addresses they were given for each other",
             "all nodes share the network, the processes, the disk and the clock of this machine",
+            "nodes share /tmp, /dev/shm and IPC objects, their names do not resolve, and the paths \
+            of their data may be too long for Unix sockets",
         ]
         .map(str::to_owned)
         .to_vec()

@@ -12,6 +12,7 @@
 //! network carries packets before a run begins.
 
 pub mod enter;
+mod hosts;
 mod iptables;
 mod netlink;
 mod nftables;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::hosts;
 use super::iptables::Iptables;
 use super::nftables::Nftables;
 use super::topology::Topology;
@@ -33,6 +34,8 @@ impl Namespaces {
     /// [`super::enter()`] and only once: it changes the network of this process for good.
     pub fn new(nodes: u16, fabric: FabricChoice) -> Result<Namespaces, PlatformError> {
         let topology = Arc::new(Topology::new(nodes)?);
+        hosts::add(topology.names())
+            .map_err(|error| PlatformError::os("add the nodes to /etc/hosts", error))?;
         let fabric: Box<dyn Fabric> = match fabric {
             FabricChoice::Nftables => Box::new(Nftables::new(Arc::clone(&topology))?),
             FabricChoice::Iptables => Box::new(Iptables::new(Arc::clone(&topology))?),

@@ -79,6 +79,12 @@ impl Topology {
         Ok(Topology { nodes })
     }
 
+    /// The address and the host name of each node, and of the harness.
+    pub(super) fn names(&self) -> impl Iterator<Item = (Ipv4Addr, String)> {
+        let of_nodes = self.nodes.iter().map(|(node, network)| (network.address, node.to_string()));
+        of_nodes.chain([(address(HUB), "harness".to_owned())])
+    }
+
     /// The network of one node.
     pub(crate) fn node(&self, node: NodeId) -> Result<&NodeNetwork, PlatformError> {
         self.nodes

@@ -2,19 +2,25 @@
 
 use std::collections::BTreeMap;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use parking_lot::{Mutex, MutexGuard};
 
+use super::log_pipe::LogPipe;
+use super::notifications::Listener;
 use super::spawner::Spawner;
 use super::stub::{Isolation, Stub, StubPlan};
 use super::tree;
+use super::watcher::Watcher;
 use crate::NodeId;
 use crate::clock::NodeClocks;
+use crate::disk::Disk;
+use crate::machine::mounts::Machines;
 use crate::wait::wait_readable;
-use crate::{Clocks, NodeCommand, PlatformError, ProcessControl, ProcessState};
+use crate::{Clocks, NodeCommand, PlatformError, ProcessControl, ProcessState, SignalledChild};
 
 /// Time limit for the effect of a signal. A thread inside a slow fsync stops only when the fsync
 /// returns.
@@ -39,8 +45,13 @@ pub(crate) enum Containment {
 pub(crate) struct NodeProcesses {
     containment: Containment,
     spawner: Spawner,
+    watcher: Arc<Watcher>,
     slots: BTreeMap<NodeId, Mutex<Slot>>,
     clocks: Option<NodeClocks>,
+    /// None without namespaces.
+    machines: Option<Mutex<Machines>>,
+    /// The output of each node's last start. A slot may be locked for seconds.
+    logs: Mutex<BTreeMap<NodeId, Arc<LogPipe>>>,
 }
 
 /// The running process of a node, or the exit status of the last one.
@@ -54,6 +65,7 @@ struct Slot {
 struct Running {
     stub: Stub,
     main: i32,
+    log: Arc<LogPipe>,
     /// Whether the whole node was stopped. /proc does not show it for a main process inside
     /// vfork(2).
     paused: bool,
@@ -74,7 +86,17 @@ impl NodeProcesses {
             Containment::Subreaper(count) => (1..=*count).map(NodeId).collect(),
         };
         let slots = nodes.into_iter().map(|node| (node, Mutex::default())).collect();
-        Ok(NodeProcesses { containment, spawner: Spawner::new()?, slots, clocks: None })
+        let machines = matches!(containment, Containment::Namespaces(_)).then(Mutex::default);
+        let (spawner, listener) = match containment {
+            Containment::Namespaces(_) => Spawner::new(Listener::install)?,
+            // Such a stub must still be able to wait for its children when the harness is gone.
+            Containment::Subreaper(_) => {
+                Spawner::new(|| Err(std::io::ErrorKind::Unsupported.into()))?
+            }
+        };
+        let watcher = Watcher::start(listener)?;
+        let logs = Mutex::default();
+        Ok(NodeProcesses { containment, spawner, watcher, slots, clocks: None, machines, logs })
     }
 
     /// Gives every node that is started from now on a clock that can be set.
@@ -186,23 +208,53 @@ impl ProcessControl for NodeProcesses {
             return Err(PlatformError::Unsupported(format!("{node} is running already")));
         }
         let clock = self.clocks.as_ref().map(|clocks| clocks.descriptor(node)).transpose()?;
-        let (plan, ends) = StubPlan::new(self.isolation(node)?, node.to_string(), command, clock)?;
+        let machine = self.machines.as_ref().map(|machines| machines.lock().plan(node, command));
+        let machine = machine.transpose()?;
+        let (log, output) = LogPipe::open(&command.log)
+            .map_err(|error| PlatformError::os(format!("open {}", command.log.display()), error))?;
+        self.logs.lock().insert(node, Arc::clone(&log));
+        let isolation = self.isolation(node)?;
+        let (plan, ends) =
+            StubPlan::new(isolation, node.to_string(), machine, command, output, clock)?;
+        // No scan may see a process of the node before its stub is known.
+        let mut children = self.watcher.children();
         let forked = self.spawner.fork(plan)?;
+        children.add_stub(node, forked.0);
+        drop(children);
         let (stub, main) = Stub::await_start(forked, ends, &format!("start {node}"))?;
         let main = match self.containment {
             Containment::Namespaces(_) => outer_pid(stub.pid, main),
             Containment::Subreaper(_) => Some(main),
         };
+        self.watcher.children().forget_main(node);
         // If the node ended before it could be inspected, reap() notices.
         let main = main.unwrap_or(stub.pid);
         slot.status = None;
-        slot.running = Some(Running { stub, main, paused: false });
+        slot.running = Some(Running { stub, main, log, paused: false });
         slot.reap()?;
         Ok(slot.state())
     }
 
     fn kill(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         self.kill_locked(node, &mut *self.slot(node)?)
+    }
+
+    fn power_off(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        let mut slot = self.slot(node)?;
+        let state = self.kill_locked(node, &mut slot)?;
+        self.machines.iter().try_for_each(|machines| machines.lock().lose_power(node))?;
+        Ok(state)
+    }
+
+    fn flush_log(&self, node: NodeId) {
+        let log = self.logs.lock().get(&node).cloned();
+        if let Some(log) = log {
+            log.flush();
+        }
+    }
+
+    fn gives_own_tmp(&self) -> bool {
+        self.machines.is_some()
     }
 
     fn pause(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
@@ -225,6 +277,14 @@ impl ProcessControl for NodeProcesses {
             }
         }
         self.kill_locked(node, &mut slot)
+    }
+
+    fn attach_disk(&self, node: NodeId, disk: &Arc<Disk>) {
+        self.watcher.attach_disk(node, disk);
+    }
+
+    fn take_signalled_children(&self, node: NodeId) -> Vec<SignalledChild> {
+        self.watcher.children().take_ends(node)
     }
 
     fn state(&self, node: NodeId) -> ProcessState {
@@ -260,6 +320,7 @@ impl Slot {
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG;
         let status = waitid(Id::PIDFd(running.stub.pidfd.as_fd()), flags)
             .map_err(|errno| PlatformError::os("reap a node", errno.into()))?;
+        running.log.flush();
         let status = match status {
             WaitStatus::Exited(_, code) => code,
             WaitStatus::Signaled(_, signal, _) => 128 + signal as i32,

@@ -26,8 +26,8 @@ pub(crate) struct Image {
 unsafe impl Send for Image {}
 
 impl Image {
-    /// Finds the program on the PATH and lays out the strings.
-    pub(crate) fn new(command: &NodeCommand) -> Result<Image, PlatformError> {
+    /// Finds the program on the PATH and lays out the strings. `tmp` replaces the value of TMPDIR.
+    pub(crate) fn new(command: &NodeCommand, tmp: Option<&str>) -> Result<Image, PlatformError> {
         let name = command.argv.first().ok_or_else(|| {
             PlatformError::Unsupported("a node's command needs at least a program".to_owned())
         })?;
@@ -40,6 +40,7 @@ impl Image {
         }
         let argument_count = strings.len();
         for (key, value) in env::vars_os() {
+            let value = tmp.filter(|_| key == "TMPDIR").map_or(value, OsString::from);
             let entry = [key.as_bytes(), b"=", value.as_bytes()].concat();
             strings.push(c_string(OsStr::from_bytes(&entry))?);
         }

@@ -8,10 +8,14 @@
 //! Invariants: a node is its stub with all its descendants. A signal goes to all of them, and the
 //! call returns once /proc shows the effect. No process of a node outlives the harness.
 
+mod children;
 mod control;
 pub(crate) mod image;
+mod log_pipe;
+mod notifications;
 mod spawner;
 mod stub;
 pub(crate) mod tree;
+mod watcher;
 
 pub(crate) use control::{Containment, NodeProcesses};

@@ -24,13 +24,20 @@ struct Request {
 
 impl Spawner {
     /// Starts the thread. It ends when this value is dropped, and the nodes end with it.
-    pub(crate) fn new() -> Result<Spawner, PlatformError> {
+    /// `prepare` runs on the thread first; its result is returned.
+    pub(crate) fn new<T: Send + 'static>(
+        prepare: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<(Spawner, T), PlatformError> {
+        let (result, prepared) = sync_channel(1);
         let (requests, receiver) = sync_channel(1);
         thread::Builder::new()
             .name("node-spawner".to_owned())
-            .spawn(move || serve(&receiver))
+            .spawn(move || {
+                let _ = result.send(prepare());
+                serve(&receiver);
+            })
             .map_err(|error| PlatformError::os("start the thread that forks nodes", error))?;
-        Ok(Spawner { requests })
+        Ok((Spawner { requests }, prepared.recv().expect("the thread sends the result")))
     }
 
     /// Forks a stub on the thread.

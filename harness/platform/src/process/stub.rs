@@ -15,13 +15,14 @@
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use nix::fcntl::OFlag;
 use nix::unistd::pipe2;
 
 use super::image::Image;
+use crate::machine::TMP;
+use crate::machine::mounts::MachinePlan;
 use crate::wait::wait_readable;
 use crate::{NodeCommand, PlatformError};
 
@@ -46,6 +47,7 @@ pub(crate) enum Isolation {
 pub(crate) struct StubPlan {
     isolation: Isolation,
     host_name: String,
+    machine: Option<MachinePlan>,
     image: Image,
     null: OwnedFd,
     log: OwnedFd,
@@ -72,20 +74,19 @@ pub(crate) struct StubEnds {
 }
 
 impl StubPlan {
-    /// Opens the log and prepares everything for the fork. `clock` replaces the real clock.
+    /// Prepares everything for the fork. `log` takes the output, and `clock` replaces the real clock.
     pub(crate) fn new(
         isolation: Isolation,
         host_name: String,
+        machine: Option<MachinePlan>,
         command: &NodeCommand,
+        log: OwnedFd,
         clock: Option<OwnedFd>,
     ) -> Result<(StubPlan, StubEnds), PlatformError> {
-        let image = Image::new(command)?;
-        let open = |path: &Path, options: &std::fs::OpenOptions| {
-            let opened = options.open(path);
-            opened.map_err(|error| PlatformError::os(format!("open {}", path.display()), error))
-        };
-        let null = open(Path::new("/dev/null"), File::options().read(true).write(true))?;
-        let log = open(&command.log, File::options().append(true).create(true))?;
+        let has_own_tmp = machine.as_ref().is_some_and(MachinePlan::has_own_tmp);
+        let image = Image::new(command, has_own_tmp.then_some(TMP))?;
+        let null = File::options().read(true).write(true).open("/dev/null");
+        let null = null.map_err(|error| PlatformError::os("open /dev/null", error))?;
         let pipe =
             || pipe2(OFlag::O_CLOEXEC).map_err(|e| PlatformError::os("make a pipe", e.into()));
         let (orders_end, orders) = pipe()?;
@@ -93,9 +94,10 @@ impl StubPlan {
         let plan = StubPlan {
             isolation,
             host_name,
+            machine,
             image,
             null: null.into(),
-            log: log.into(),
+            log,
             orders: orders_end,
             answers: answers_end,
             clock,

@@ -1,7 +1,8 @@
 //! The options of a world.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::events::Observe;
@@ -67,4 +68,20 @@ pub struct Setup {
     /// Whether a node that spins ends the world with [`Outcome::spin`](crate::Outcome::spin), in
     /// place of an error.
     pub reports_spins: bool,
+    /// Gives each node its own /tmp, /dev/shm and IPC namespace, and a pipe for its output. The tracer
+    /// calls it once, among the files of the world.
+    pub own_machines: Option<fn(&WorldOptions) -> PrepareTmp>,
+}
+
+/// Prepares the /tmp for one start of a node, given its command and its log; none lets the node share
+/// that of the world. It runs in the tracer, so the files that it looks at are no inputs of the world.
+pub type PrepareTmp = Box<dyn FnMut(&[OsString], &Path) -> io::Result<Option<OwnTmp>>>;
+
+/// The /tmp of a node.
+#[derive(Debug, Clone)]
+pub struct OwnTmp {
+    /// The folder that the node sees there.
+    pub folder: PathBuf,
+    /// The entries of the world's /tmp that it sees too. Each needs a mount point in `folder`.
+    pub shown: Vec<OsString>,
 }

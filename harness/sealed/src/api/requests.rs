@@ -46,6 +46,19 @@ pub enum Request {
     HealStrike(usize),
     /// Gives up the triggered faults whose event has not come. Answered by nothing.
     EndStrikes,
+    /// Asks for the ends of a node's child processes since the last such request. Answered by a list of
+    /// [`SignalledChild`].
+    SignalledChildren(u16),
+}
+
+/// A process of a node, other than its main one, that a signal other than SIGKILL has ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SignalledChild {
+    /// The name of its program, as in /proc.
+    pub program: String,
+    /// The number of the signal.
+    pub signal: i32,
 }
 
 /// A request about the disk of a node.
@@ -58,6 +71,8 @@ pub enum DiskRequest {
     NoteStart,
     /// Asks for the losses of its latest power loss. Answered by [`disk::LossReport`].
     LastLoss,
+    /// Asks for [`disk::Tree::changes`], with those of mapped files. Answered by that number.
+    Changes,
 }
 
 /// Faults of the packets on one directed link. Probabilities are between 0 and 1.

@@ -30,6 +30,9 @@ fn shown(path: &Path) -> String {
     if own.starts_with(REMOVED_FILES) {
         return "a removed file".to_owned();
     }
+    if own.starts_with("tmp") {
+        return format!("/{}", own.display());
+    }
     let data = ["disk/data", "data"].iter().find_map(|data| own.strip_prefix(data).ok());
     match data.unwrap_or(&own).display().to_string() {
         empty if empty.is_empty() => ".".to_owned(),
@@ -77,7 +80,7 @@ impl World {
         let Some(known) = self.describe(id, descriptor)? else { return Ok(Vec::new()) };
         let message = || Message::of_call(tracee, number, arguments, 0);
         let receiver = match (known.kind, known.opened) {
-            (_, Opened::File(file)) if self.observing.is_log(node, file) => {
+            (_, Opened::File(file) | Opened::Pipe(file)) if self.observing.is_log(node, file) => {
                 let mut lines = Vec::new();
                 for (address, length) in message()?.buffers {
                     let bytes = read_bytes(tracee, (address, length.min(LOGGED_MAX)))?;
@@ -143,5 +146,6 @@ mod tests {
         assert_eq!(names, ["wal/a", "wal/a", ".", "config"]);
         assert_eq!(shown(&crate::api::places::removed_files(2).join("7")), "a removed file");
         assert_eq!(shown("/tmp/a".as_ref()), "/tmp/a");
+        assert_eq!(shown(&Path::new(NODES).join("n1/tmp/a")), "/tmp/a");
     }
 }

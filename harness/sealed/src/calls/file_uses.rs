@@ -347,7 +347,7 @@ impl World {
         let path: PathBuf = base.join(given).components().collect();
         let process = self.process_of(id).ok().filter(|_| path.is_absolute())?;
         Some(match &process.root {
-            None => path,
+            None => self.find_on_machine(id, path),
             Some(root) if given.is_absolute() => root.find(&self.enclosure, process.inside, &path),
             Some(_) => self.behind_link(id, path),
         })
@@ -356,9 +356,17 @@ impl World {
     /// The path at which the tracer finds the target of a link in /proc about the caller.
     pub(super) fn behind_link(&self, id: Id, target: PathBuf) -> PathBuf {
         let Ok(Process { root: Some(root), inside, .. }) = self.process_of(id) else {
-            return target;
+            return self.find_on_machine(id, target);
         };
         root.find(&self.enclosure, *inside, &root.inner_path(&target))
+    }
+
+    /// The path at which the tracer finds a file of a caller that has the root folder of its node.
+    fn find_on_machine(&self, id: Id, path: PathBuf) -> PathBuf {
+        match self.machines.get(&self.node_of(id)) {
+            Some(machine) => machine.find(path),
+            None => path,
+        }
     }
 
     /// The thing behind a descriptor of the caller.

@@ -83,6 +83,9 @@ impl World {
             let is_shared = words.next()?.ends_with('s');
             let offset = number(words.next()?)?;
             let inode: u64 = words.nth(1)?.parse().ok()?;
+            // The segments of System V have their id in its place, which each node counts itself.
+            let is_segment = words.next().is_some_and(|file| file.starts_with("/SYSV"));
+            let inode = if is_segment { (u64::from(thread.node) + 1) << 40 | inode } else { inode };
             Some(if is_shared { (SHARED | inode, offset + address - start) } else { own })
         });
         Ok(found.unwrap_or(own))

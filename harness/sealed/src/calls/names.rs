@@ -138,9 +138,10 @@ impl World {
         let mut path = thread.read_string(text, PATH_BYTES_MAX)?;
         // The undo log moves files, which works only within the tracer's own mount of a disk.
         let process = self.process_of(id)?;
-        if let Some(root) = process.root.as_ref().filter(|_| !ends_without_name(&path)) {
+        let has_own_mounts = process.root.is_some() || self.machines.contains_key(&process.node);
+        if has_own_mounts && !ends_without_name(&path) {
             let Some(mut found) = self.absolute(id, (folder, text)) else { return Ok(None) };
-            if last_link == LastLink::Target {
+            if let Some(root) = process.root.as_ref().filter(|_| last_link == LastLink::Target) {
                 found = root.follow(&self.enclosure, process.inside, found);
             }
             path = found.into_os_string().into_vec();

@@ -164,7 +164,10 @@ impl World {
             Kind::Unix { .. } | Kind::Pipe => {}
         }
         if !known.may_block {
-            if !self.needs_tracer(known.kind) {
+            let node = self.node_of(id);
+            let is_log =
+                matches!(known.opened, Opened::Pipe(pipe) if self.observing.is_log(node, pipe));
+            if !is_log && !self.needs_tracer(known.kind) {
                 self.allow_direct(id, descriptor, Allowed::Stream)?;
             }
             return self.leave_transfer(id, known.kind);

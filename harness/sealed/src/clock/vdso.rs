@@ -25,11 +25,15 @@ pub(crate) fn replace(thread: Tracee, base: u64, clock: &Path) -> io::Result<()>
     path.push(0);
     let at = (before.rsp - 1024 - path.len() as u64) & !15;
     thread.write(at, &path)?;
+    // A signal that came before the program began stays pending.
+    let blocked = thread.blocked_signals()?;
+    thread.block_signals(u64::MAX)?;
     let file = call.make(libc::SYS_open, [at, libc::O_RDWR as u64, 0, 0, 0, 0])?;
     let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
     let flags = (libc::MAP_SHARED | libc::MAP_FIXED_NOREPLACE) as u64;
     call.make(libc::SYS_mmap, [ADDRESS, 2 * PAGE as u64, protection, flags, file, 0])?;
     call.make(libc::SYS_close, [file, 0, 0, 0, 0, 0])?;
+    thread.block_signals(blocked)?;
     thread.set_registers(&before)?;
     for (name, offset) in functions::NAMES.into_iter().zip(functions::offsets()) {
         let Some(function) = image.symbol(name) else { continue };

@@ -134,11 +134,15 @@ impl Disks {
         node: u16,
         request: DiskRequest,
     ) -> Result<serde_json::Result<Value>, Trouble> {
-        let tree = &mut self.get(node)?.tree;
+        let disk = self.get(node)?;
         match request {
-            DiskRequest::SetModel(model) => tree.set_model(model),
-            DiskRequest::NoteStart => tree.note_restart(),
-            DiskRequest::LastLoss => return Ok(serde_json::to_value(tree.last_loss())),
+            DiskRequest::SetModel(model) => disk.tree.set_model(model),
+            DiskRequest::NoteStart => disk.tree.note_restart(),
+            DiskRequest::LastLoss => return Ok(serde_json::to_value(disk.tree.last_loss())),
+            DiskRequest::Changes => {
+                disk.record_all_mapped()?;
+                return Ok(serde_json::to_value(disk.tree.changes()));
+            }
         }
         Ok(Ok(Value::Null))
     }

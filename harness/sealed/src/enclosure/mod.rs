@@ -10,9 +10,12 @@
 //! /proc           of a pid namespace that begins with this world
 //! /dev, /sys      a few devices, and the processors (`machine`)
 //! ```
+//!
+//! A node covers /tmp and /dev/shm with folders of its own (`node_machine`).
 
 mod layers;
 mod machine;
+pub(crate) mod node_machine;
 pub(crate) mod roots;
 
 use std::collections::BTreeSet;

@@ -21,8 +21,8 @@ pub(crate) struct Observing {
     /// None if nothing is recorded.
     pub(crate) wanted: Option<Observe>,
     pub(crate) observed: Observed,
-    /// The log file of each node, and the beginning of its unfinished line.
-    logs: BTreeMap<u16, (Key, Vec<u8>)>,
+    /// The log file of each node with its pipe, and the beginning of its unfinished line.
+    logs: BTreeMap<u16, ([Key; 2], Vec<u8>)>,
     /// Number of each node's changes to files.
     changes: BTreeMap<u16, u64>,
     stacks: Stacks,
@@ -33,14 +33,12 @@ impl Observing {
         Observing { wanted, ..Observing::default() }
     }
 
-    pub(crate) fn note_start(&mut self, node: u16, log: Key) {
-        if node > 0 {
-            self.logs.insert(node, (log, Vec::new()));
-        }
+    pub(crate) fn note_start(&mut self, node: u16, log: [Key; 2]) {
+        self.logs.insert(node, (log, Vec::new()));
     }
 
     pub(crate) fn is_log(&self, node: u16, file: Key) -> bool {
-        self.logs.get(&node).is_some_and(|(log, _)| *log == file)
+        self.logs.get(&node).is_some_and(|(log, _)| log.contains(&file))
     }
 
     /// The lines that these bytes complete in the log of a node.
@@ -152,7 +150,7 @@ mod tests {
     #[test]
     fn a_line_may_be_written_in_parts() {
         let mut observing = Observing::default();
-        observing.note_start(1, (0, 0));
+        observing.note_start(1, [(0, 0); 2]);
         assert_eq!(observing.lines(1, b"one\r\n\ntw"), ["one"]);
         assert_eq!(observing.lines(1, b"o\nthree\n"), ["two", "three"]);
         assert!(observing.lines(1, &[b'x'; 5_000]).is_empty());

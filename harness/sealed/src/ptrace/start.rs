@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use nix::unistd::{ForkResult, fork};
 
+use crate::enclosure::node_machine::NodeMachine;
 use crate::ptrace::tracee::Tracee;
 use crate::{WorldError, WorldOptions, direct};
 
@@ -45,7 +46,12 @@ const UNSEEN: [i64; 14] = [
 
 /// Forks a process that executes the program once it is resumed. The calling process must have one
 /// thread.
-pub(crate) fn start(program: &Program, options: &WorldOptions) -> Result<Tracee, WorldError> {
+pub(crate) fn start(
+    program: &Program,
+    output: &File,
+    machine: Option<&NodeMachine>,
+    options: &WorldOptions,
+) -> Result<Tracee, WorldError> {
     let failed = |what| move |source| WorldError::Start { what, source };
     let text = |text: &OsStr| CString::new(text.as_bytes()).map_err(io::Error::from);
     let file = text(program.file.as_os_str()).map_err(failed("pass the program"))?;
@@ -58,8 +64,6 @@ pub(crate) fn start(program: &Program, options: &WorldOptions) -> Result<Tracee,
     });
     let environment = environment.collect::<Result<Vec<_>, _>>();
     let environment = environment.map_err(failed("pass the environment"))?;
-    let log = File::options().append(true).create(true).open(&program.log);
-    let log = log.map_err(failed("open the log of a program"))?;
     let null = File::open("/dev/null").map_err(failed("open /dev/null"))?;
     let filter = filter(options);
     // SAFETY: this process has one thread.
@@ -71,7 +75,8 @@ pub(crate) fn start(program: &Program, options: &WorldOptions) -> Result<Tracee,
             Ok(tracee)
         }
         ForkResult::Child => {
-            let result = prepare(&null, &log, &program.folder, &filter);
+            let entered = machine.map_or(Ok(()), NodeMachine::enter);
+            let result = entered.and_then(|()| prepare(&null, output, &program.folder, &filter));
             if result.is_ok() {
                 let _ = nix::unistd::execve(&file, &arguments, &environment);
             }

@@ -7,6 +7,7 @@ use libc::{EINTR, SIGCHLD, SIGCONT, SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU, SIGURG, 
 
 use crate::WorldError;
 use crate::ptrace::instructions::{self, Emulated};
+use crate::requests::SignalledChild;
 use crate::tracer::tables::{Id, Next, Thread, Wait};
 use crate::tracer::world::{Action, Trouble, World};
 
@@ -177,6 +178,13 @@ impl World {
             }
         }
         self.record_event(node, &format!("thread {id} gets signal {signal}"))?;
+        if bit(signal) & HARMLESS == 0 {
+            let program = self.program_of(id);
+            let process = self.threads.get(&id).map(|thread| thread.process);
+            if let Some(process) = process.and_then(|process| self.processes.get_mut(&process)) {
+                process.last_signal = Some(SignalledChild { program, signal });
+            }
+        }
         let Some(thread) = self.threads.get(&id) else { return Ok(()) };
         let stops = bit(signal) & STOPPING != 0 && bit(signal) & self.ignored_signals(thread) != 0;
         if stops {

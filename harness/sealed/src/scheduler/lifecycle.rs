@@ -4,9 +4,13 @@ use std::io;
 use std::rc::Rc;
 
 use crate::WorldError;
+use crate::enclosure::node_machine::NodeMachine;
 use crate::ptrace::tracee::Tracee;
 use crate::tracer::tables::{Id, Next, Process, State, Wait};
 use crate::tracer::world::World;
+
+/// Most different ends of children that are kept for a node.
+const SIGNALLED_CHILDREN_MAX: usize = 256;
 
 impl World {
     /// Takes over a thread or process that a thread has made.
@@ -135,6 +139,14 @@ impl World {
         self.threads.wake_where(|wait| matches!(wait, Wait::Child));
         self.wake_robust_futexes(id);
         self.record_event(process.node, &format!("process {} ended: {status}", process.inside))?;
+        if let Some(child) = process.last_signal.as_ref().filter(|last| status == 128 + last.signal)
+            && let Some(node) = self.nodes.get_mut(&process.node)
+            && node.main != Some(id)
+            && node.signalled_children.len() < SIGNALLED_CHILDREN_MAX
+            && !node.signalled_children.contains(child)
+        {
+            node.signalled_children.push(child.clone());
+        }
         let node = self.nodes.get_mut(&process.node);
         if let Some(node) = node.filter(|node| node.main == Some(id)) {
             node.main = None;
@@ -180,7 +192,9 @@ impl World {
     /// Kills a node so that its peers hear nothing until its next start.
     pub(crate) fn power_off(&mut self, node: u16) -> Result<(), WorldError> {
         self.network.power_off(self.clock.now, node).map_err(WorldError::Trace)?;
-        self.kill_node(node)
+        self.kill_node(node)?;
+        let machine = self.machines.remove(&node);
+        machine.map_or(Ok(()), NodeMachine::lose_power).map_err(WorldError::Trace)
     }
 
     /// Kills everything that is left at the end.

@@ -30,7 +30,8 @@ impl World {
         }
         let result = self.run_turn(id, next_event, &mut turn);
         self.charge_turn(node, id, result.is_err());
-        result?;
+        let copied = self.copy_output(node);
+        result.and(copied)?;
         self.threads.note_run(node);
         // One call may have begun in an earlier turn.
         self.network.note_calls((calls - turn.calls) as usize + 1);

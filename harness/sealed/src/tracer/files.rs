@@ -53,6 +53,7 @@ pub(crate) struct Known {
 pub(crate) enum Opened {
     /// A regular file or a folder.
     File(Key),
+    Pipe(Key),
     /// /dev/random or /dev/urandom.
     Random,
     Other,
@@ -64,6 +65,7 @@ impl Opened {
         const RANDOM: [libc::dev_t; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
         match status.st_mode & libc::S_IFMT {
             libc::S_IFREG | libc::S_IFDIR => Opened::File((status.st_dev, status.st_ino)),
+            libc::S_IFIFO => Opened::Pipe((status.st_dev, status.st_ino)),
             libc::S_IFCHR if RANDOM.contains(&status.st_rdev) => Opened::Random,
             _ => Opened::Other,
         }

@@ -4,6 +4,7 @@
 //! The other folders add the methods for their jobs to [`world::World`].
 
 pub(crate) mod files;
+mod log_pipe;
 mod nodes;
 pub(crate) mod relay;
 pub(crate) mod run;

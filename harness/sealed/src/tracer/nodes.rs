@@ -1,5 +1,6 @@
 //! Answers the orders of programs inside of the world.
 
+use std::collections::btree_map::Entry;
 use std::ffi::OsString;
 
 use libc::SIGTERM;
@@ -7,6 +8,7 @@ use serde_json::Value;
 
 use crate::WorldError;
 use crate::api::places::RUN;
+use crate::enclosure::node_machine::{NodeMachine, TMP};
 use crate::events::Kind;
 use crate::faults::triggered_faults::Occurrence;
 use crate::orders::{ANSWER_MAX, DiskOrder, NodeState, Order};
@@ -66,7 +68,7 @@ impl World {
                 if node == 0 || self.nodes.get(&node).is_some_and(|node| node.main.is_some()) {
                     return Ok(Err(format!("n{node} is running already")));
                 }
-                let program = Program {
+                let mut program = Program {
                     file: program,
                     arguments: arguments.into_iter().map(OsString::from).collect(),
                     environment: self.options.environment.clone(),
@@ -74,6 +76,9 @@ impl World {
                     log,
                 };
                 self.triggered_faults.down.remove(&node);
+                let what = "prepare the machine of a node";
+                let prepared = self.prepare_machine(node, &mut program);
+                prepared.map_err(|source| WorldError::Start { what, source })?;
                 self.start_node(node, &program)?;
                 json(serde_json::to_value(self.state(node)))
             }
@@ -172,9 +177,30 @@ impl World {
                 self.end_triggered_faults();
                 Ok(Value::Null)
             }
+            Request::SignalledChildren(node) => {
+                let ends = self.nodes.get_mut(&node).map(|node| &mut node.signalled_children);
+                serde_json::to_value(ends.map(std::mem::take).unwrap_or_default())
+            }
             Request::PacketCounters => serde_json::to_value(&self.network.links.packets),
         };
         Ok(answer.map_err(|error| error.to_string()))
+    }
+
+    /// Gives a node its own machine for this start, if nodes have one.
+    fn prepare_machine(&mut self, node: u16, program: &mut Program) -> std::io::Result<()> {
+        let Some(prepare_tmp) = &mut self.prepare_tmp else { return Ok(()) };
+        let machine = match self.machines.entry(node) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(NodeMachine::new(&self.enclosure, node)?),
+        };
+        let arguments = program.arguments.iter().skip(1).cloned();
+        let command = Vec::from_iter([program.file.clone().into()].into_iter().chain(arguments));
+        machine.tmp = prepare_tmp(&command, &program.log)?;
+        let tmpdir = program.environment.iter_mut().find(|(name, _)| name == "TMPDIR");
+        if let Some((_, value)) = tmpdir.filter(|_| machine.tmp.is_some()) {
+            *value = TMP.into();
+        }
+        Ok(())
     }
 
     fn state(&self, node: u16) -> NodeState {

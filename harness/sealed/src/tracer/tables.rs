@@ -12,6 +12,7 @@ use crate::debugging::breakpoints::Armed;
 use crate::direct::Direct;
 use crate::disks::OpenFile;
 use crate::enclosure::roots::Root;
+use crate::requests::SignalledChild;
 pub(crate) use crate::scheduler::threads::{Next, State, Thread, Wait, Watched};
 use crate::tracer::files::Opened;
 
@@ -65,6 +66,8 @@ pub(crate) struct Process {
     pub(crate) is_launcher: bool,
     /// Descriptors from which it reads signals, each with the set of its signals.
     pub(crate) signal_files: BTreeMap<i32, u64>,
+    /// The last signal that may end it, with the name that it had then.
+    pub(crate) last_signal: Option<SignalledChild>,
 }
 
 impl Process {
@@ -86,6 +89,7 @@ impl Process {
             root: None,
             is_launcher: false,
             signal_files: BTreeMap::new(),
+            last_signal: None,
         })
     }
 
@@ -140,6 +144,8 @@ pub(crate) struct Node {
     /// Exit status of the last main process.
     pub(crate) status: Option<i32>,
     pub(crate) is_paused: bool,
+    /// The ends that the first program has not asked for yet.
+    pub(crate) signalled_children: Vec<SignalledChild>,
     /// Source of everything random that its programs ask for.
     pub(crate) random: ChaCha8Rng,
 }

@@ -10,6 +10,7 @@
 //! from the machine.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs::File;
 use std::time::Duration;
 
 use nix::poll::PollFlags;
@@ -21,6 +22,7 @@ use crate::clock::{Clock, WALL_START};
 use crate::debugging::breakpoints::Breakpoints;
 use crate::debugging::halting::Halting;
 use crate::disks::Disks;
+use crate::enclosure::node_machine::NodeMachine;
 use crate::enclosure::{self, Enclosure};
 use crate::events::PACKETS;
 use crate::faults::observing::Observing;
@@ -39,9 +41,10 @@ use crate::scheduler::threads::Threads;
 use crate::scheduler::time_shares::TimeShares;
 use crate::scheduler::timers::Timers;
 use crate::tracer::files::{Files, key};
+use crate::tracer::log_pipe::LogPipe;
 use crate::tracer::relay::Relay;
 use crate::tracer::tables::{Id, Next, Node, Process, State, Wait};
-use crate::{Branch, Ended, Outcome, Setup, WorldError, WorldOptions};
+use crate::{Branch, Ended, Outcome, PrepareTmp, Setup, WorldError, WorldOptions};
 
 /// The status of a world in which a node spins: its first program is killed.
 const KILLED: i32 = 128 + libc::SIGKILL;
@@ -120,6 +123,11 @@ pub(crate) struct World {
     pub(crate) receivers: VecDeque<Id>,
     pub(crate) processes: BTreeMap<Id, Process>,
     pub(crate) nodes: BTreeMap<u16, Node>,
+    /// The machines of the nodes that have their own.
+    pub(crate) machines: BTreeMap<u16, NodeMachine>,
+    /// See [`Setup::own_machines`].
+    pub(crate) prepare_tmp: Option<PrepareTmp>,
+    pub(crate) log_pipes: BTreeMap<u16, LogPipe>,
     pub(crate) waiter: Waiter,
     pub(crate) files: Files,
     pub(crate) cache: Cache,
@@ -179,6 +187,9 @@ impl World {
             receivers: VecDeque::new(),
             processes: BTreeMap::new(),
             nodes: BTreeMap::new(),
+            machines: BTreeMap::new(),
+            prepare_tmp: setup.own_machines.map(|create| create(&options)),
+            log_pipes: BTreeMap::new(),
             waiter: Waiter::default(),
             files: Files::default(),
             cache,
@@ -383,9 +394,10 @@ impl World {
     pub(crate) fn start_node(&mut self, node: u16, program: &Program) -> Result<(), WorldError> {
         self.clock.create(node).map_err(WorldError::Trace)?;
         self.network.power_on(node);
-        let tracee = start(program, &self.options)?;
-        let log = std::fs::metadata(&program.log).map_err(WorldError::Log)?;
-        self.observing.note_start(node, key(&log));
+        let output = self.open_output(node, program);
+        let what = "open the log of a program";
+        let output = output.map_err(|source| WorldError::Start { what, source })?;
+        let tracee = start(program, &output, self.machines.get(&node), &self.options)?;
         let process = self.add_process(node, tracee)?;
         self.add_thread(tracee, process);
         let seed = self.options.seed;
@@ -394,12 +406,30 @@ impl World {
             main: None,
             status: None,
             is_paused: false,
+            signalled_children: Vec::new(),
             random: random(),
         });
         node.main = Some(process);
         node.status = None;
         node.is_paused = false;
         Ok(())
+    }
+
+    /// The stdout and stderr of a node. Only a node with its own machine gets a pipe.
+    fn open_output(&mut self, node: u16, program: &Program) -> std::io::Result<File> {
+        let log = File::options().append(true).create(true).open(&program.log)?;
+        if node == 0 {
+            return Ok(log);
+        }
+        let file = key(&log.metadata()?);
+        if self.prepare_tmp.is_none() {
+            self.observing.note_start(node, [file, file]);
+            return Ok(log);
+        }
+        let (pipe, output) = LogPipe::new(log)?;
+        self.observing.note_start(node, [file, key(&output.metadata()?)]);
+        self.log_pipes.insert(node, pipe);
+        Ok(output)
     }
 
     pub(crate) fn add_process(&mut self, node: u16, tracee: Tracee) -> Result<Id, WorldError> {

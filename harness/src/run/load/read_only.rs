@@ -63,4 +63,8 @@ impl Generator for Limited {
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         self.generator.final_operations(worker)
     }
+
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        self.generator.current_reads()
+    }
 }

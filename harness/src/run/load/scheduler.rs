@@ -17,6 +17,8 @@ use systems::only_reads;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, EventKind};
 
+use super::first_reads::{FirstReads, SERVICE_TIMEOUT, START_TIMEOUT};
+
 /// Largest delay of a worker; operations that are further behind are dropped. Without a limit, a
 /// burst that measures only itself would follow each long fault.
 const BACKLOG_MAX: Duration = Duration::from_secs(1);
@@ -90,6 +92,7 @@ pub struct Scheduler {
     actions: VecDeque<(Duration, Action)>,
     rng: ChaCha8Rng,
     phase: Phase,
+    first_reads: FirstReads,
     shed: u64,
 }
 
@@ -126,6 +129,7 @@ impl Scheduler {
             actions: actions.into(),
             rng,
             phase: Phase::Main,
+            first_reads: FirstReads::default(),
             shed: 0,
         }
     }
@@ -162,7 +166,19 @@ impl Scheduler {
         } else {
             state.start = now;
         }
+        self.first_reads.completed(worker, completion.kind, now);
         self.generator.observe(worker, completion);
+    }
+
+    /// Lets the workers only read from now on, because all nodes are down. A write that began now could
+    /// still arrive after their start.
+    pub(crate) fn note_outage(&mut self) {
+        self.first_reads = FirstReads::new(self.generator.current_reads(), Duration::MAX);
+    }
+
+    /// Lets the workers read the keys in use before they write again, because all nodes are starting.
+    pub(crate) fn note_restart(&mut self, now: Duration) {
+        self.first_reads = FirstReads::new(self.generator.current_reads(), now + START_TIMEOUT);
     }
 
     /// Ends the main phase now: starts no further operations or faults. Faults in force are healed
@@ -186,6 +202,9 @@ impl Scheduler {
         let least = RESUMED_RATE_MIN * self.workers.len() as f64;
         self.options.rate = self.options.rate.map(|rate| rate.max(least));
         self.options.time_limit = time_limit;
+        // Most of the time must remain for the writes.
+        let timeout = SERVICE_TIMEOUT.min(time_limit.saturating_sub(now) / 4);
+        self.first_reads.give_up_by(now + timeout);
         self.workers.iter_mut().for_each(|worker| worker.start = now);
     }
 
@@ -231,7 +250,7 @@ impl Scheduler {
             .map(|(index, worker)| (worker.start, index))
             .min();
         match earliest {
-            Some((start, worker)) if start <= now => self.invoke(worker, start),
+            Some((start, worker)) if start <= now => self.invoke(worker, start, now),
             Some((start, _)) => {
                 let wake = start.min(self.options.time_limit);
                 Decision::WaitUntil(next_action.map_or(wake, |time| time.min(wake)))
@@ -261,8 +280,9 @@ impl Scheduler {
         }
     }
 
-    fn invoke(&mut self, worker: usize, scheduled: Duration) -> Decision {
-        let invocation = self.generator.next(worker);
+    fn invoke(&mut self, worker: usize, scheduled: Duration, now: Duration) -> Decision {
+        let first_read = self.first_reads.next(worker, now);
+        let invocation = first_read.unwrap_or_else(|| self.generator.next(worker));
         // Uniform over [0, 2 gap): irregular, but with the requested rate.
         let gap = gap_mean(&self.options).mul_f64(self.rng.random_range(0.0..2.0));
         let state = &mut self.workers[worker];

@@ -1,6 +1,7 @@
 //! The nodes of a run: starts and stops them, and knows their addresses, data and logs.
 
 mod control;
+mod crashed_children;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -11,7 +12,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use parking_lot::{Mutex, MutexGuard};
-use platform::disk::Disks;
+use platform::disk::{Disk, Disks, Usage};
+use platform::machine::{own_tmp, short_path};
 use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
 use sealed::requests::{self, Request};
 use systems::{
@@ -127,7 +129,13 @@ pub struct Cluster {
     is_elsewhere: AtomicBool,
     /// Whether a fault has begun at an event.
     pub(in crate::run) had_triggered_fault: AtomicBool,
+    /// Whether it repeats a sealed run of an earlier release, and so makes no further system calls.
+    is_of_earlier_release: bool,
+    /// Whether a node was restarted while all were down, until the load hears of it.
+    had_outage: AtomicBool,
     expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
+    /// Findings about child processes.
+    crashed_children: Mutex<Vec<String>>,
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
     runtime: Handle,
@@ -157,7 +165,10 @@ impl Cluster {
             moves: false,
             is_elsewhere: AtomicBool::new(false),
             had_triggered_fault: AtomicBool::new(false),
+            is_of_earlier_release: false,
+            had_outage: AtomicBool::new(false),
             expected_errors: Mutex::default(),
+            crashed_children: Mutex::default(),
             known_leaders: Mutex::default(),
             runtime,
         }
@@ -165,7 +176,34 @@ impl Cluster {
 
     /// Keeps the data on these disks. Must be called before the start.
     pub fn on_disks(self, disks: Disks) -> Cluster {
-        Cluster { disks, ..self }
+        let cluster = Cluster { disks, ..self };
+        for (node, disk) in cluster.disks() {
+            cluster.platform.process().attach_disk(node, disk);
+            if !cluster.is_of_earlier_release {
+                disk.measure_usage();
+            }
+        }
+        cluster
+    }
+
+    /// Repeats a sealed run of an earlier release. Must be called before [`Cluster::on_disks`].
+    pub(in crate::run) fn of_earlier_release(self, is_of_earlier_release: bool) -> Cluster {
+        Cluster { is_of_earlier_release, ..self }
+    }
+
+    /// The disks that can fail.
+    pub(in crate::run) fn disks(&self) -> impl Iterator<Item = (NodeId, &Arc<Disk>)> {
+        self.nodes.iter().filter_map(|&node| Some((node, self.disks.get(node).ok()?)))
+    }
+
+    /// Notes that all nodes have finished their start.
+    pub(in crate::run) fn note_serving(&self) {
+        self.disks().for_each(|(_, disk)| disk.begin_phase(Usage::InService));
+    }
+
+    /// Whether a node was restarted while all were down, since the last call.
+    pub(in crate::run) fn take_outage(&self) -> bool {
+        self.had_outage.swap(false, Ordering::Relaxed)
     }
 
     /// Lets faults ask this system whether a node has caught up.
@@ -390,6 +428,12 @@ impl Cluster {
     }
 
     fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+        let is_down = |node: &NodeId| {
+            matches!(self.platform.process().state(*node), ProcessState::Gone { .. })
+        };
+        if !self.is_of_earlier_release && self.nodes.iter().all(is_down) {
+            self.had_outage.store(true, Ordering::Relaxed);
+        }
         self.killed().insert(node);
         self.start_node(node)
     }
@@ -408,6 +452,7 @@ impl Cluster {
         let mut findings = Vec::new();
         let process = self.platform.process();
         for &node in &self.nodes {
+            self.note_crashed_children(node);
             let is_expected = self.killed().contains(&node) || self.has_expected_end(node);
             if let ProcessState::Gone { status } = process.state(node)
                 && !is_expected
@@ -435,22 +480,26 @@ impl Cluster {
             let expected = self.with_expected_errors(node, |expected| expected.expected());
             findings.extend(findings_in_log(node, &self.log(node), &expected, rules));
         }
+        findings.append(&mut self.crashed_children.lock());
         findings.extend(self.disks.remove());
         findings
     }
 
-    /// Deletes the data directories, once the nodes have ended.
+    /// Deletes the data directories and the temporary files, once the nodes have ended.
     pub fn remove_data(&self) {
         for &node in &self.nodes {
             // The user may delete directories that cannot be deleted here.
             let _ = std::fs::remove_dir_all(self.data(node));
+            let _ = std::fs::remove_dir_all(own_tmp(&self.log(node)));
         }
     }
 
     fn start_node(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         let folder = self.folder(node);
-        std::fs::create_dir_all(&folder).map_err(|source| PlatformError::Os {
-            what: format!("create {}", folder.display()),
+        let has_tmp = self.platform.process().gives_own_tmp() && !self.is_of_earlier_release;
+        let innermost = if has_tmp { own_tmp(&self.log(node)) } else { folder.clone() };
+        std::fs::create_dir_all(&innermost).map_err(|source| PlatformError::Os {
+            what: format!("create {}", innermost.display()),
             source,
         })?;
         let disk = self.disks.get(node).ok();
@@ -470,8 +519,8 @@ impl Cluster {
                     }
                 })
                 .collect(),
-            data: disk.map_or_else(|| self.data(node), |disk| disk.data()),
-            log: self.log(node),
+            data: short_path(&disk.map_or_else(|| self.data(node), |disk| disk.data())),
+            log: short_path(&self.log(node)),
             joins: self.joining.lock().contains(&node),
         };
         let mut program = self.programs.first.as_ref();
@@ -492,6 +541,10 @@ impl Cluster {
         if let Some(NodeProgram { path, subcommand }) = program {
             command.argv.splice(..command.argv.len().min(2), [path.into(), subcommand.into()]);
         }
+        if let Some(disk) = disk {
+            disk.begin_phase(Usage::AtStart);
+        }
+        self.note_crashed_children(node);
         let offset = self.log_length(node);
         self.with_expected_errors(node, |expected| expected.started(offset));
         let state = self.platform.process().start(node, &command)?;
@@ -513,6 +566,7 @@ impl Cluster {
 
     /// If the length is unknown, errors are expected in no part of the log, or in its whole rest.
     fn log_length(&self, node: NodeId) -> u64 {
+        self.platform.process().flush_log(node);
         std::fs::metadata(self.log(node)).map_or(u64::MAX, |log| log.len())
     }
 

@@ -3,9 +3,10 @@
 mod client_programs;
 pub(crate) mod each_leader;
 pub(crate) mod exercised;
-mod final_reads;
+pub(crate) mod final_reads;
 pub(crate) mod proof_of_service;
 pub(crate) mod recording;
 pub(crate) mod recovery;
 pub(crate) mod replicas;
 pub(crate) mod untested_faults;
+mod unused_disks;

@@ -15,7 +15,9 @@ use workloads::checker::{Check, Verdict};
 use workloads::generator::GeneratorOptions;
 use workloads::history::Event;
 
-use super::{client_programs, each_leader, final_reads, recovery, replicas, untested_faults};
+use super::{
+    client_programs, each_leader, final_reads, recovery, replicas, untested_faults, unused_disks,
+};
 use crate::run::World;
 use crate::run::load::following::Following;
 use crate::run::load::progress::ProgressPrinter;
@@ -30,7 +32,7 @@ use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::upgrade;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
-use crate::run::spec::FinalReads;
+use crate::run::spec::{FinalReads, FirstStart};
 use crate::run::watchers::log_watch::LogWatch;
 use crate::run::watchers::memory_watch::watch_memory;
 use crate::run::watchers::replica_watch::ReplicaWatch;
@@ -130,6 +132,10 @@ pub(in crate::run) async fn record(
         Some(_) => Some(upgrade::Before::read(system.as_ref(), cluster).await),
         None => None,
     };
+    if spec.first_start == FirstStart::Synced {
+        cluster.disks().for_each(|(_, disk)| disk.sync_file_system(&|| true));
+    }
+    cluster.note_serving();
     let began = Instant::now();
     cluster.tell_world(&Request::Begin);
     let mut nemesis = NemesisThread::start(
@@ -171,6 +177,9 @@ pub(in crate::run) async fn record(
         stop,
     );
     dispatcher.follow(following);
+    if !spec.earlier_release {
+        dispatcher.read_first_after_outages(cluster.clone());
+    }
     dispatcher.end_load_with(options.ending());
     let mut facts = RunFacts {
         recovery_limit: options.spec.recovery_limit.as_nanos() as u64,
@@ -225,6 +234,13 @@ pub(in crate::run) async fn record(
         match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
             Ok(check) => node_checks.extend(check),
             Err(error) => facts.harness_failures.push(output::chain(&error)),
+        }
+    }
+    // Nodes that do not serve again had no second chance to write.
+    if facts.recovery.is_some() {
+        let untested = unused_disks::untested(&dispatched.faults, cluster, options);
+        if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
+            facts.harness_failures.push(output::chain(&error));
         }
     }
     facts.end = began.elapsed().as_nanos() as u64;

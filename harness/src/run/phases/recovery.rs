@@ -52,6 +52,9 @@ pub(in crate::run) async fn measure(
     let began = Instant::now();
     probe(system, cluster, options, options.spec.recovery_limit, facts).await;
     let serves = facts.unrecovered.is_empty() && facts.harness_failures.is_empty();
+    if serves {
+        cluster.note_serving();
+    }
     if serves && options.ending().is_some() {
         final_reads::read_first(dispatcher, options.workload, cluster.nodes().len()).await?;
     }

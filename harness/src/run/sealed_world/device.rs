@@ -56,6 +56,10 @@ impl Device for SealedDevice {
         let _ = send_disk_request::<()>(self.node, DiskOrder::SyncAll);
     }
 
+    fn changes(&self) -> Option<u64> {
+        send(&Request::Disk(self.node.0, DiskRequest::Changes)).ok()
+    }
+
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
         send_disk_request(self.node, DiskOrder::LosePower(unsynced))
     }

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use anyhow::Context;
 use nemesis::faults::strike;
-use platform::{output, own_process};
+use platform::machine::OwnFolders;
+use platform::{NodeCommand, output, own_process};
 use report::exit_code;
 use report::files;
 use report::results::ABOUT_WORLD;
-use sealed::{Branch, Ended, Setup, WorldError, WorldOptions};
+use sealed::{Branch, Ended, OwnTmp, PrepareTmp, Setup, WorldError, WorldOptions};
 
 use super::platform::NOTES;
 use super::repetition::WorldFile;
@@ -79,6 +80,9 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
     inside.steps.retain(|step| !step.is_at_event());
     inside.write(&folder.join(INSIDE))?;
     setup.reports_spins = true;
+    if !options.spec.earlier_release {
+        setup.own_machines = Some(prepare_tmp);
+    }
     let outcome = sealed::run_world(world, setup);
     fs::remove_file(folder.join(INSIDE))?;
     rename_paths(&folder)?;
@@ -128,6 +132,16 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
     let recorded = Recorded { events: Arc::new(events), faults, facts, node_checks };
     let runtime = tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
     Ok(Some(runtime.block_on(run::conclude(options, &info, recorded, &run_folder))))
+}
+
+/// Gives the nodes of a world the same /tmp as real ones.
+fn prepare_tmp(world: &WorldOptions) -> PrepareTmp {
+    let mut folders = OwnFolders::new(&world.environment, sealed::RUN.into());
+    Box::new(move |argv, log| {
+        let command = NodeCommand { argv: argv.to_vec(), log: log.to_owned() };
+        let own = folders.tmp(&command).map_err(std::io::Error::other)?;
+        Ok(own.map(|own| OwnTmp { folder: own.path, shown: own.shown }))
+    })
 }
 
 /// The place on this machine of a file that a world has at this path.

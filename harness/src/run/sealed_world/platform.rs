@@ -11,7 +11,8 @@ use platform::disk::Disks;
 use platform::{
     ClockSetting, Clocks, Connections, Endpoint, Fabric, Link, LinkConditions, LinkCounters,
     LinkMeasurement, NodeCommand, NodeId, PacketTrain, Platform, PlatformError, ProbeResult,
-    ProcessControl, ProcessState, SetClock, TcpCounters, find_program, own_process, real_time,
+    ProcessControl, ProcessState, SetClock, SignalledChild, TcpCounters, find_program, own_process,
+    real_time,
 };
 use sealed::orders::{self, Counters, DiskOrder, NodeState, Order};
 use sealed::requests::{self, Measured, PacketCounters, PacketFaults, Request};
@@ -137,6 +138,10 @@ impl ProcessControl for Sealed {
         true
     }
 
+    fn gives_own_tmp(&self) -> bool {
+        true
+    }
+
     fn pause(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         give(&Order::Pause(node.0)).map(state)
     }
@@ -157,6 +162,16 @@ impl ProcessControl for Sealed {
             ProcessState::Gone { .. } => Ok(now),
             _ => self.kill(node),
         }
+    }
+
+    fn take_signalled_children(&self, node: NodeId) -> Vec<SignalledChild> {
+        let ends: Vec<requests::SignalledChild> =
+            send(&Request::SignalledChildren(node.0)).unwrap_or_default();
+        let converted = |end: requests::SignalledChild| SignalledChild {
+            program: end.program,
+            signal: end.signal,
+        };
+        ends.into_iter().map(converted).collect()
     }
 
     fn state(&self, node: NodeId) -> ProcessState {

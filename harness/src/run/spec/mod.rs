@@ -39,6 +39,17 @@ pub enum Ending {
     PowerLoss,
 }
 
+/// The state of the disks when a run begins.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum FirstStart {
+    /// They are durable, as in a cluster that was set up long ago.
+    #[default]
+    Synced,
+    /// A power loss takes those that the nodes have not synced.
+    Unsynced,
+}
+
 /// The leaders under which the last operations run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
@@ -68,6 +79,9 @@ pub struct RunSpec {
     /// with its default options, `posix` has all that POSIX allows
     #[arg(long, value_name = "MODEL")]
     pub disk_model: Option<DiskModel>,
+    /// The state of the writes that the nodes made before the run began
+    #[arg(long, value_enum, default_value_t, value_name = "STATE")]
+    pub first_start: FirstStart,
     /// Folders with programs, separated by colons. A sealed world searches them before the usual
     /// ones; by default they are those of your PATH with a program that the description names
     #[arg(long, value_parser = search_path::parse, value_name = "FOLDERS")]
@@ -89,6 +103,10 @@ pub struct RunSpec {
     /// Number of nodes, from the last one, whose clients only read
     #[arg(long, default_value_t = 0, value_name = "NUMBER")]
     pub read_only_nodes: u16,
+    /// Repeat a sealed run of an earlier release: leave out newer work, whose system calls would move
+    /// all times
+    #[arg(long, hide = true)]
+    pub(crate) earlier_release: bool,
     /// The records that a sealed world makes, as `hunt`, `trace` and `why` ask for them
     #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Observation>(text))]
     pub(crate) observe: Option<Observation>,

@@ -12,7 +12,7 @@ use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
 
 use super::value::OptionValue;
-use super::{Ending, FinalReads, RunSpec, World};
+use super::{Ending, FinalReads, FirstStart, RunSpec, World};
 use crate::run::sealed_world::Observation;
 use crate::scenario::Step;
 
@@ -89,6 +89,7 @@ options! {
     "faults-at-once" faults_at_once: pub fn faults_at_once(u8);
     "keep-quorum" keep_quorum: pub fn keep_quorum(bool);
     "disk-model" disk_model: pub fn disk_model(DiskModel);
+    "first-start" first_start: pub fn first_start(FirstStart);
     "step" steps: pub fn steps(Vec<Step>);
     "ending" ending: pub fn ending(Ending);
 
@@ -115,6 +116,7 @@ options! {
     "fabric" fabric: pub fn fabric(FabricChoice);
     "hold" hold: pub fn hold(bool);
 
+    "earlier-release" earlier_release: pub(crate) fn earlier_release(bool);
     "full-log" full_log: pub(crate) fn full_log(bool);
     "leak-clock" leak_clock: pub(crate) fn leak_clock(bool);
     "branch" branch: pub(crate) fn branch([u64; 2]);

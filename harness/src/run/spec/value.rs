@@ -13,7 +13,7 @@ use serde_json::Value;
 use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
 
-use super::{Ending, FinalReads, World};
+use super::{Ending, FinalReads, FirstStart, World};
 use crate::run::sealed_world::Observation;
 use crate::scenario::Step;
 
@@ -114,7 +114,7 @@ macro_rules! named {
     )*};
 }
 
-named!(World, Ending, FinalReads, Program, PlatformChoice, FabricChoice);
+named!(World, Ending, FinalReads, FirstStart, Program, PlatformChoice, FabricChoice);
 named!(ReadMode, StorageMode, FsyncMode);
 
 /// Structs that stand as JSON on the command line.

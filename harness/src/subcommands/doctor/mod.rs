@@ -3,29 +3,34 @@
 //! ```text
 //! file, version ──> for each workload a new cluster: trial (start) ──> operations
 //!                                     on the last one: nodes, operators
+//!                   for each workload that works another one: controls
 //! ```
 //!
 //! Workloads do not share a cluster, because they use the same keys for different objects. A part
 //! that fails ends the attempts at the parts that depend on it.
 
 mod checklist;
+mod controls;
 mod nodes;
 mod operations;
 mod operators;
+mod session;
+mod stray_files;
 mod trial;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::{ArgGroup, Args};
 use platform::{PlatformChoice, output};
 use report::exit_code::{Exit, Tally};
-use report::words;
+use report::{files, words};
 use systems::{Adapter, Settings, Unsupported};
 use workloads::checker::Verdict;
 
 use self::checklist::{Checklist, Failure, Halted};
 use self::trial::Trial;
+use crate::campaign::controls::{Control, RESULTS, SPECS};
 use crate::run::RunSpec;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::subject::{DEFAULT_SYSTEM, Subject};
@@ -36,6 +41,8 @@ use crate::usage::BadUsage;
 
 /// Name of the folder in the results directory.
 const GROUP: &str = "doctor";
+/// Name of the folder with the clusters that were broken on purpose.
+const CONTROLS: &str = "controls";
 
 /// Options of `doctor`.
 #[derive(Debug, Args)]
@@ -65,6 +72,9 @@ pub(crate) struct DoctorArgs {
     /// Folder for the logs, which are kept if a part fails
     #[arg(long, default_value = "results", value_name = "FOLDER", requires = "subject")]
     out: PathBuf,
+    /// Make only the controls that a search has put into this folder
+    #[arg(long, hide = true, value_name = "FOLDER", conflicts_with = "subject")]
+    controls_in: Option<PathBuf>,
 }
 
 impl DoctorArgs {
@@ -86,6 +96,9 @@ impl DoctorArgs {
 
 /// A part that fails counts as a violation. Must be called while the process has one thread.
 pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
+    if let Some(folder) = &args.controls_in {
+        return controls_of_search(folder);
+    }
     if args.adapter.is_none() && args.system.is_none() {
         output::result(&platform::doctor(&platform::probe()?));
         return Ok(Tally::done());
@@ -120,6 +133,24 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         None => {}
     }
     Ok(verdict.into())
+}
+
+/// Writes the results after each workload, because the search may kill this process.
+fn controls_of_search(folder: &Path) -> anyhow::Result<Tally> {
+    let specs: Vec<RunSpec> = serde_json::from_slice(&std::fs::read(folder.join(SPECS))?)?;
+    let runs = specs.into_iter().map(ResolvedRun::resolve_own).collect::<Result<Vec<_>, _>>()?;
+    let chosen = start::enter_platform(runs.first().context("no workload is given")?)?;
+    start::log_to_stderr();
+    let runtime = start::runtime()?;
+    let _entered = runtime.enter();
+    let stop = Stop::listen()?;
+    let mut made = Vec::new();
+    for options in runs.into_iter().take_while(|_| !stop.requested()) {
+        made.push(controls::make(options, &chosen, folder, &stop)?);
+        files::write_json(&folder.join(RESULTS), &made)?;
+    }
+    let has_failed = stop.requested() || made.iter().any(Control::has_failed);
+    Ok(if has_failed { Verdict::Unknown } else { Verdict::Valid }.into())
 }
 
 fn check_version(
@@ -166,12 +197,14 @@ fn try_clusters(
     let mut errors = Vec::new();
     let last = runs.len() - 1;
     let mut tried = Ok(());
+    let mut working = Vec::new();
     for (index, options) in runs.into_iter().enumerate() {
         let trial = Trial::new(options, &chosen, &folder, stop.clone())?;
         tried = trial.start(checklist, index == 0).and_then(|()| {
             let part = format!("workload {}", trial.options.workload.name);
-            // No other part depends on a workload.
-            let _ = checklist.check(&part, || operations::check(&trial));
+            if checklist.check(&part, || operations::check(&trial)).is_ok() {
+                working.push(trial.options.clone());
+            }
             if index == last { try_running_cluster(checklist, &trial) } else { Ok(()) }
         });
         errors.extend(trial.logged_errors());
@@ -183,6 +216,13 @@ fn try_clusters(
     // After a failure, the logs would only repeat it.
     if tried.is_ok() && description.external.is_none() {
         let _ = checklist.check("logs", || check_logs(&findings, &errors));
+        for options in working.into_iter().take_while(|_| !stop.requested()) {
+            let control = controls::make(options, &chosen, &folder.join(CONTROLS), &stop)?;
+            // No other part depends on a control.
+            let _ = checklist.check(&format!("control {}", control.workload), || judge(&control));
+        }
+    } else if tried.is_ok() {
+        checklist.untried("controls", "need nodes that the harness can kill");
     }
     checklist.release_stderr();
     Ok(folder)
@@ -197,6 +237,15 @@ fn try_running_cluster(checklist: &mut Checklist, trial: &Trial) -> Result<(), H
     }
     nodes::check_own_faults(checklist, trial)?;
     if trial.is_external() { Ok(()) } else { operators::check(checklist, trial) }
+}
+
+fn judge(control: &Control) -> Result<String, Failure> {
+    let sentence = control.sentence();
+    match control.hint() {
+        Some(hint) => Err(Failure::new(sentence).hint(hint)),
+        None if control.has_failed() => Err(Failure::new(sentence)),
+        None => Ok(sentence),
+    }
 }
 
 fn check_logs(findings: &[String], errors: &[String]) -> Result<String, Failure> {

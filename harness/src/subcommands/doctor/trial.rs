@@ -11,11 +11,11 @@ use platform::{NodeId, Platform, ProcessState};
 use report::log_level::{LogLevel, log_level};
 use report::log_text::log_text;
 use report::{log_lines, words};
-use systems::{Adapter, Client, System};
+use systems::{Adapter, Client, ClientFailure, System};
 use tokio::runtime::Handle;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
-use super::operations;
+use super::session;
 use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError, FOREGROUND_HINT};
 
 use crate::run::logs::node_logs;
@@ -31,9 +31,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Most characters of a logged error.
 const ERROR_MAX: usize = 160;
 
-/// The prefixes of errors that a client program has given in a correct reply, to `open` and to `status`.
-const REFUSALS: [&str; 2] =
-    ["the client program did not open", "the client program answered without `ok`"];
 const LISTEN_HINT: &str = "a node must listen on {{ address }}, which is {{ ip }}:{{ port }}. A slow \
     start needs a longer `node.start-timeout`";
 const NOT_READY_HINT: &str = "the client says that the node does not serve; its error and the node's \
@@ -164,7 +161,7 @@ impl Trial {
 
     fn open_clients(&self) -> Result<(), (Stage, Failure)> {
         self.cluster.nodes().iter().try_for_each(|&node| {
-            let opened = self.block_on(operations::open(self.client(node).as_mut()));
+            let opened = self.block_on(session::open(self.client(node).as_mut()));
             opened.map_err(|reason| {
                 let silence = self.silence(node);
                 let is_refusal = self.is_refusal(&reason);
@@ -186,8 +183,7 @@ impl Trial {
 
     /// Whether an error comes from a client that works, and so is about its node.
     fn is_refusal(&self, error: &str) -> bool {
-        self.description.protocol().is_some()
-            || REFUSALS.iter().any(|refusal| error.contains(refusal))
+        self.description.protocol().is_some() || ClientFailure::is_refusal(error)
     }
 
     /// Says so if a node accepts no connection at the address that clients get.
@@ -260,8 +256,13 @@ impl Trial {
         })
     }
 
-    fn log(&self, node: NodeId) -> PathBuf {
-        self.folder.file("nodes").join(node.to_string()).join("log")
+    /// The folder with the log and the data folder of a node.
+    pub(super) fn folder_of(&self, node: NodeId) -> PathBuf {
+        self.folder.file("nodes").join(node.to_string())
+    }
+
+    pub(super) fn log(&self, node: NodeId) -> PathBuf {
+        self.folder_of(node).join("log")
     }
 
     /// The lines of the level of errors in all logs so far, each with its node.
@@ -287,7 +288,10 @@ impl Trial {
 
     /// Waits until a node answers and the cluster has a leader. A node that has ended fails at once.
     pub(super) fn await_service(&self, node: NodeId) -> Result<(), Failure> {
-        let limit = self.system.start_limit();
+        self.await_service_within(node, self.system.start_limit()).map_err(Failure::new)
+    }
+
+    pub(super) fn await_service_within(&self, node: NodeId, limit: Duration) -> Result<(), String> {
         let ended = self.retry(limit, || match self.platform.process().state(node) {
             ProcessState::Gone { status } if !self.is_external() => Ok(Some(status.unwrap_or(-1))),
             _ if !self.control.serves(node) => {
@@ -297,8 +301,8 @@ impl Trial {
             _ if self.control.leader().is_none() => Err(format!("no node leads after {limit:?}")),
             _ => Ok(None),
         });
-        match ended.map_err(Failure::new)? {
-            Some(status) => Err(Failure::new(format!("{node} ended with status {status}"))),
+        match ended? {
+            Some(status) => Err(format!("{node} ended with status {status}")),
             None => Ok(()),
         }
     }

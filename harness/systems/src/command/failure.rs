@@ -4,6 +4,9 @@
 pub(super) const ENDED: &str = "the client program ended";
 pub(super) const ANSWERED: &str = "the client program answered";
 pub(super) const WROTE: &str = "the client program wrote";
+/// The same for correct replies to `open` and to `status` which say that the node does not serve.
+pub(super) const NOT_OPEN: &str = "the client program did not open";
+pub(super) const NOT_OK: &str = "the client program answered without `ok`";
 
 /// A way in which a client program fails. A timeout is none, because the node may be the cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,6 +19,11 @@ pub enum ClientFailure {
 }
 
 impl ClientFailure {
+    /// Whether an error of `open` or `status` is no failure of the program, but its word on the node.
+    pub fn is_refusal(error: &str) -> bool {
+        [NOT_OPEN, NOT_OK].iter().any(|refusal| error.contains(refusal))
+    }
+
     /// The failure that the error of an operation tells, if any.
     pub fn from_error(error: &str) -> Option<ClientFailure> {
         if error.starts_with(ENDED) {

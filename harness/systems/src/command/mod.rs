@@ -15,6 +15,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -85,6 +86,14 @@ async fn start(context: Arc<RunContext>, name: String, address: SocketAddr) -> i
 impl Nodes for ClientPrograms {
     fn name(&self) -> &'static str {
         ENTRY.name
+    }
+
+    fn initialize(
+        &self,
+        nodes: &BTreeMap<NodeId, SocketAddr>,
+    ) -> BoxFuture<'_, Result<(), String>> {
+        self.context.set_nodes(nodes);
+        Box::pin(async { Ok(()) })
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {

@@ -1,5 +1,6 @@
 //! A running client program: each request and each reply is a JSON object on one line.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -8,15 +9,18 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use platform::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use workloads::history::{EventKind, Value};
 
-use super::failure::{ANSWERED, ENDED, WROTE};
+use super::failure::{ANSWERED, ENDED, NOT_OPEN, WROTE};
 use super::messages::{self, Messages};
 use crate::described::assertions;
+use crate::described::temporary::Owners;
 use crate::description::containers::Stage;
 use crate::description::mistake::Mistake;
 use crate::description::scope::Scope;
@@ -50,10 +54,12 @@ pub(super) enum Request<'a> {
 /// The run that the programs are started for.
 #[derive(Debug)]
 pub(super) struct RunContext {
-    workload: &'static str,
-    run: String,
-    /// The error is the mistake in a template.
-    command: Result<ClientCommand, String>,
+    adapter: Adapter,
+    options: SystemOptions,
+    /// The client addresses, once the nodes were started.
+    nodes: Mutex<BTreeMap<NodeId, SocketAddr>>,
+    /// The command for those addresses, once it was needed.
+    command: Mutex<Option<ClientCommand>>,
     pub(super) status_timeout: Duration,
     /// Log for their output on stderr.
     messages: Messages,
@@ -71,17 +77,11 @@ struct ClientCommand {
 
 impl RunContext {
     pub(super) fn new(adapter: &Adapter, options: &SystemOptions) -> RunContext {
-        let scope = Scope::new(adapter).of_run(options);
-        let command = scope.command("client.run", &adapter.client.run).and_then(|argv| {
-            let environment = scope.environment("client.env", &adapter.client.env)?;
-            let stage = adapter.client_stage(options.folder.as_deref());
-            let stage = stage.map_err(|error| Mistake::new("client.image", error.to_string()))?;
-            Ok(ClientCommand { argv, environment, stage })
-        });
         RunContext {
-            workload: options.workload,
-            run: options.cluster.clone(),
-            command: command.map_err(|mistake| mistake.to_string()),
+            adapter: adapter.clone(),
+            options: options.clone(),
+            nodes: Mutex::default(),
+            command: Mutex::default(),
             status_timeout: adapter.client.status_timeout.unwrap_or(STATUS_TIMEOUT),
             messages: Messages::new(options.folder.as_ref().map(|run| run.join(messages::FILE))),
             assertions: assertions::folder(adapter, options),
@@ -89,10 +89,44 @@ impl RunContext {
         }
     }
 
+    pub(super) fn set_nodes(&self, nodes: &BTreeMap<NodeId, SocketAddr>) {
+        let mut known = self.nodes.lock();
+        if *known != *nodes {
+            known.clone_from(nodes);
+            *self.command.lock() = None;
+        }
+    }
+
+    fn render(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> Result<ClientCommand, Mistake> {
+        let RunContext { adapter, options, .. } = self;
+        let scope = Scope::new(adapter).of_run(options).with_peers(nodes);
+        let argv = scope.command("client.run", &adapter.client.run)?;
+        let environment = scope.environment("client.env", &adapter.client.env)?;
+        let stage = adapter.client_stage(options.folder.as_deref());
+        let stage = stage.map_err(|error| Mistake::new("client.image", error.to_string()))?;
+        Ok(ClientCommand { argv, environment, stage })
+    }
+
+    /// The description's command for the node with this address.
+    fn described_command(&self, address: SocketAddr) -> Result<ClientCommand, Mistake> {
+        let nodes = self.nodes.lock();
+        let mut rendered = self.command.lock();
+        let mut command = match &*rendered {
+            Some(command) => command.clone(),
+            None => rendered.insert(self.render(&nodes)?).clone(),
+        };
+        let own = nodes.iter().find(|(_, known)| **known == address).map(|(node, _)| *node);
+        let owners = Owners::new(self.options.folder.as_deref(), nodes.keys().copied(), own);
+        let values = command.environment.iter_mut().map(|(_, value)| value);
+        for text in command.argv.iter_mut().chain(values) {
+            *text = owners.redirect(text);
+        }
+        Ok(command)
+    }
+
     /// The command of one more program.
-    fn command(&self) -> io::Result<Command> {
-        let ClientCommand { mut argv, mut environment, stage } =
-            self.command.clone().map_err(io::Error::other)?;
+    fn command(&self, address: SocketAddr) -> io::Result<Command> {
+        let ClientCommand { mut argv, mut environment, stage } = self.described_command(address)?;
         if let Some(folder) = &self.assertions {
             let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
             environment.extend(assertions::environment(folder, "client", number)?);
@@ -184,7 +218,7 @@ impl Program {
         name: &str,
         address: SocketAddr,
     ) -> io::Result<Program> {
-        let mut command = context.command()?;
+        let mut command = context.command(address)?;
         let program = command.get_program().display().to_string();
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
@@ -200,7 +234,8 @@ impl Program {
         let stderr = child.stderr.take();
         let name = format!("{name} [{}]", child.id());
         let stream = BufReader::new(UnixStream::from_std(ours)?);
-        let RunContext { workload, run, messages, .. } = context;
+        let RunContext { options: SystemOptions { workload, cluster: run, .. }, messages, .. } =
+            context;
         let messages = messages.clone();
         let mut program = Program { name: name.clone(), messages: messages.clone(), child, stream };
         if let Some(stderr) = stderr {
@@ -210,8 +245,8 @@ impl Program {
         match program.ask(&open).await? {
             Reply { kind: ReplyKind::Ok, .. } => Ok(program),
             reply => Err(io::Error::other(match reply.error {
-                Some(error) => format!("the client program did not open: {error}"),
-                None => "the client program did not open".to_owned(),
+                Some(error) => format!("{NOT_OPEN}: {error}"),
+                None => NOT_OPEN.to_owned(),
             })),
         }
     }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
+use super::failure::NOT_OK;
 use super::program::{Program, Reply, ReplyKind, Request, RunContext};
 use super::start;
 use crate::{NodeStatus, STATUS_PATIENCE};
@@ -106,6 +107,6 @@ impl StatusPrograms {
             return Ok(reply);
         }
         let reason = reply.error.as_deref().unwrap_or("gave no error");
-        Err(format!("the client program answered without `ok`: {reason}"))
+        Err(format!("{NOT_OK}: {reason}"))
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use platform::NodeId;
 
+use super::temporary::Owners;
 use crate::description::scope::Scope;
 use crate::description::sections::Argument;
 use crate::{Adapter, SystemOptions, short_command};
@@ -36,6 +37,9 @@ impl Commands {
         timeout: Duration,
     ) -> Result<String, String> {
         let argv = scope.command(field, command).map_err(|mistake| mistake.to_string())?;
+        let nodes = Vec::from_iter(self.nodes.lock().keys().copied());
+        let owners = Owners::new(self.options.folder.as_deref(), nodes.into_iter(), scope.node());
+        let argv = Vec::from_iter(argv.iter().map(|argument| owners.redirect(argument)));
         let program = argv.first().cloned().unwrap_or_default();
         let argv = self
             .adapter

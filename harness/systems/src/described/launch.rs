@@ -9,9 +9,10 @@ use std::path::{Component, Path, PathBuf};
 use images::{AddedFile, Container, Source};
 use parking_lot::Mutex;
 use platform::NodeId;
+use platform::machine::{TMP, own_tmp};
 
-use super::assertions;
 use super::volumes::{self, Volumes};
+use super::{assertions, temporary};
 use crate::description::containers::Stage;
 use crate::description::mistake::Mistake;
 use crate::description::scope::{Scope, by_name};
@@ -24,6 +25,9 @@ use crate::{Adapter, NodeContext, SystemOptions};
 const MIGRATED: &str = "migrated";
 /// The folder in a node's folder with the texts of the files that belong into its container.
 const FOR_CONTAINER: &str = "container-files";
+
+/// The variable that names a node's files in the machine's /tmp, which it would not see otherwise.
+const FILES_IN_TMP: &str = "BREAKWATER_FILES_IN_TMP";
 
 /// The history of the nodes, as far as their commands depend on it.
 #[derive(Default)]
@@ -121,6 +125,8 @@ impl Launcher {
             if !adapter.is_built_in() && !is_found_later(&argv) {
                 find_program(field, argv.first().map_or("", String::as_str))?;
             }
+            let mut files = files;
+            environment.extend(place_in_tmp(&mut files, &own_tmp(&context.log)));
             let argv = with_environment(environment, after_migration(migrate, &marker, argv));
             let argv = argv.into_iter().map(OsString::from).collect();
             let argv = if node.ordinary_user { as_ordinary_user(argv) } else { argv };
@@ -148,6 +154,7 @@ impl Launcher {
 
     /// Gives the container of a node its folders and the names of its peers. Like a container of Docker,
     /// it keeps its writable layer until it gets another image; a wipe of its data takes the layer too.
+    /// Its /tmp begins and ends with the layer.
     fn furnish(
         &self,
         stage: &mut Stage,
@@ -162,8 +169,13 @@ impl Launcher {
         }
         let Stage { image, container, .. } = stage;
         let digest = image.digest().replace(':', "-");
-        container.layer =
-            Some(images::layers_folder().join(format!("{}-{fresh_start}-{digest}", context.node)));
+        let layer =
+            images::layers_folder().join(format!("{}-{fresh_start}-{digest}", context.node));
+        let tmp = own_tmp(&context.log);
+        if tmp.is_dir() && !layer.exists() {
+            std::fs::remove_dir_all(&tmp).and_then(|()| std::fs::create_dir(&tmp))?;
+        }
+        container.layer = Some(layer);
         for folder in context.log.parent().into_iter().chain([context.data.as_path()]) {
             container.share(image, folder);
         }
@@ -172,6 +184,9 @@ impl Launcher {
             .extend(context.peers.iter().map(|(node, address)| format!("{} {node}", address.ip())));
         let volumes = Volumes::new(image.clone(), &adapter.node.volumes, &context.data)?;
         container.binds.extend(volumes.binds.iter().cloned());
+        if tmp.is_dir() {
+            container.mount_tmp(image, tmp);
+        }
         Ok(volumes)
     }
 }
@@ -192,6 +207,19 @@ fn files(adapter: &Adapter, scope: &Scope<'_>, data: &Path) -> Result<Vec<NodeFi
         });
     }
     Ok(files)
+}
+
+/// Moves the files in /tmp to `own`, the /tmp of a node, if it has one. Returns a variable that names
+/// those that stay, because they are in an entry of the machine.
+fn place_in_tmp(files: &mut [NodeFile], own: &Path) -> Option<(String, String)> {
+    let mut staying = Vec::new();
+    for file in files.iter_mut().filter(|file| file.path.starts_with(TMP) && own.is_dir()) {
+        match temporary::in_own(own, &file.path) {
+            Some(path) => file.path = path,
+            None => staying.push(file.path.to_string_lossy().into_owned()),
+        }
+    }
+    (!staying.is_empty()).then(|| (FILES_IN_TMP.to_owned(), staying.join(":")))
 }
 
 fn with_environment(environment: Vec<(String, String)>, mut argv: Vec<String>) -> Vec<String> {

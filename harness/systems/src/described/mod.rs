@@ -4,6 +4,7 @@
 //! ```text
 //! launch.rs      files and arguments of a start
 //! volumes.rs     the data of a node from an image
+//! temporary.rs   paths in the own /tmp of a node
 //! commands.rs    commands for a running cluster
 //! operators.rs   members, leadership and snapshots by such commands
 //! assertions.rs  the files of the Antithesis SDKs
@@ -13,6 +14,7 @@ pub mod assertions;
 mod commands;
 mod launch;
 mod operators;
+pub(crate) mod temporary;
 mod volumes;
 
 use std::collections::BTreeMap;
@@ -126,10 +128,13 @@ impl Nodes for Described {
 
     fn initialize(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
         self.commands.nodes.lock().clone_from(nodes);
+        let told_wire = self.wire.initialize(nodes);
         let scope = self.commands.scope(nodes);
         Box::pin(async move {
+            told_wire.await?;
             let init = &self.adapter.cluster.init;
-            if !init.is_empty() && !self.is_initialized.load(Ordering::Relaxed) {
+            let is_due = !init.is_empty() && self.adapter.external.is_none();
+            if is_due && !self.is_initialized.load(Ordering::Relaxed) {
                 let timeout = self.adapter.node.start_timeout.unwrap_or(INIT_TIMEOUT);
                 self.commands.run(scope, "cluster.init", init, timeout).await?;
                 self.is_initialized.store(true, Ordering::Relaxed);

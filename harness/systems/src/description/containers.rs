@@ -86,6 +86,9 @@ impl Adapter {
         for folder in [self.here.as_path()].into_iter().chain(run) {
             container.share(image, folder);
         }
+        if let Some(run) = run {
+            container.share(image, &platform::machine::short_path(run));
+        }
         Ok(container)
     }
 

@@ -7,7 +7,7 @@ use super::mistake::Mistake;
 use crate::protocol;
 
 /// Options that `hunt` may be given values for.
-const HUNT_OPTIONS: [&str; 17] = [
+const HUNT_OPTIONS: [&str; 18] = [
     "workload",
     "faults",
     "time-limit",
@@ -25,6 +25,7 @@ const HUNT_OPTIONS: [&str; 17] = [
     "storage",
     "read-mode",
     "disk-model",
+    "first-start",
 ];
 
 fn require(holds: bool, field: &str, reason: &str) -> Result<(), Mistake> {

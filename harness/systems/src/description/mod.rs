@@ -204,6 +204,11 @@ impl Adapter {
         Adapter::parse(text, name, Path::new(""))
     }
 
+    /// The folder of its file; none for a built-in description.
+    pub fn folder(&self) -> Option<&Path> {
+        (!self.is_built_in()).then_some(&self.here)
+    }
+
     /// Whether the description is a part of this program.
     pub fn is_built_in(&self) -> bool {
         self.here.as_os_str().is_empty()
@@ -384,6 +389,12 @@ impl Adapter {
     pub fn sealed_refusal(&self) -> Option<&str> {
         let external = self.external.as_ref().map(|_| "its nodes run outside of the world");
         external.or(self.node.sealed.as_deref())
+    }
+
+    /// Whether the nodes keep the state of this workload in their data folders.
+    pub fn keeps_data(&self, workload: &str) -> bool {
+        let of_workload = self.own_workloads.get(workload).and_then(|own| own.keeps_data);
+        of_workload.or(self.node.keeps_data).unwrap_or(true)
     }
 
     /// Whether nodes may listen on more ports than the one they are given.

@@ -26,6 +26,8 @@ pub(super) struct WorkloadSection {
     /// Whether operations have no key.
     #[serde(default)]
     one_object: bool,
+    /// Whether it must fail if all nodes lose their data.
+    pub(super) keeps_data: Option<bool>,
     operations: Vec<OperationSection>,
 }
 

@@ -10,6 +10,7 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Rest, Serde, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State, UndefinedBehavior, Value};
 use platform::NodeId;
+use platform::machine::short_path;
 use serde::Serialize;
 use serde_json::json;
 
@@ -176,6 +177,7 @@ impl<'a> Scope<'a> {
             "seed": options.seed,
             "cluster": options.cluster,
             "workload": options.workload,
+            "folder": options.folder.as_deref().map(short_path).map(text_of).unwrap_or_default(),
         });
         self.with_settings(&options.settings).with("options", values)
     }
@@ -203,6 +205,12 @@ impl<'a> Scope<'a> {
             .with("folder", context.log.parent().map(text_of))
             .with("joins", context.joins)
             .with("first", is_first)
+    }
+
+    /// The node of [`Scope::at`].
+    pub(crate) fn node(&self) -> Option<NodeId> {
+        let number = self.variables.get("number")?.as_usize()?;
+        number.try_into().ok().map(NodeId)
     }
 
     /// The value of a variable or a function.

@@ -63,6 +63,7 @@ pub(crate) struct Node {
     pub(crate) own_ports: Option<bool>,
     pub(crate) sealed: Option<String>,
     pub(crate) assertions: Option<bool>,
+    pub(crate) keeps_data: Option<bool>,
 }
 
 #[derive(Debug, Clone, Deserialize)]

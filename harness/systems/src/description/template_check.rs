@@ -19,12 +19,10 @@ const OF_SECTIONS: [&str; 6] = ["protocol", "setup", "leader", "target", "nodes"
 /// Checks the templates. Returns the variables that commands and files name, such as
 /// `options.fsync`, and the words of all commands.
 pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<String>), Mistake> {
-    let address = |number: u8| SocketAddr::from(([10, 0, 0, number], 7001));
-    let nodes: BTreeMap<_, _> =
-        (1..=3).map(|number| (NodeId(number.into()), address(number))).collect();
+    let nodes = sample_nodes();
     let context = NodeContext {
         node: NodeId(1),
-        listen: address(1),
+        listen: sample_address(1),
         peers: nodes.clone(),
         data: "/n1/data".into(),
         log: "/n1/log".into(),
@@ -34,7 +32,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
     let machine = Scope::new(adapter);
     let run = machine.clone().of_run(&options);
     let cluster = run.clone().with_peers(&nodes);
-    let running = cluster.clone().at(NodeId(1), address(1));
+    let running = cluster.clone().at(NodeId(1), sample_address(1));
     let parameters = adapter.parameters().iter().map(|parameter| (parameter.name, 0));
     let start = run
         .clone()
@@ -42,8 +40,8 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
         .with("setup", by_name(parameters))
         .with("version", "1.0")
         .with("protocol", ());
-    let leader = cluster.clone().with("leader", peer(NodeId(1), address(1)));
-    let operator = leader.clone().with("target", peer(NodeId(2), address(2)));
+    let leader = cluster.clone().with("leader", peer(NodeId(1), sample_address(1)));
+    let operator = leader.clone().with("target", peer(NodeId(2), sample_address(2)));
     let refusal =
         machine.clone().with_settings(&options.settings).with("nodes", 3).with("version", "1.0");
 
@@ -79,8 +77,8 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
         checker.word(&start, &format!("{field}.path"), &file.path)?;
         checker.text(&start, &format!("{field}.text"), &file.text)?;
     }
-    checker.command(&run, "client.run", &adapter.client.run)?;
-    checker.environment(&run, "client.env", &adapter.client.env)?;
+    checker.command(&cluster, "client.run", &adapter.client.run)?;
+    checker.environment(&cluster, "client.env", &adapter.client.env)?;
     checker.command(&machine, "version.needs", &adapter.version.needs)?;
     checker.command(&machine, "version.command", &adapter.version.command)?;
     checker.command(&running, "version.running", &adapter.version.running)?;
@@ -107,6 +105,15 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
         return Err(Mistake::new(field, "in format 2, {address} is written {{ address }}"));
     }
     Ok((named, checker.words))
+}
+
+fn sample_address(number: u8) -> SocketAddr {
+    SocketAddr::from(([10, 0, 0, number], 7001))
+}
+
+/// The nodes of a made-up run.
+pub(super) fn sample_nodes() -> BTreeMap<NodeId, SocketAddr> {
+    (1..=3).map(|number| (NodeId(number.into()), sample_address(number))).collect()
 }
 
 impl Adapter {

@@ -10,6 +10,7 @@ use super::Adapter;
 use super::mistake::Mistake;
 use super::scope::Scope;
 use super::sections::Argument;
+use super::template_check::sample_nodes;
 use crate::{NotInstalled, Settings, SystemOptions, Unsupported, installed, short_command};
 
 /// Time for a program to print its version. A Java program on a busy machine takes seconds.
@@ -133,7 +134,8 @@ impl Adapter {
 
     /// Checks that the client program exists, as far as that is possible before a run.
     pub(super) fn check_client_program(&self, options: &SystemOptions) -> Result<(), Mistake> {
-        let argv = Scope::new(self).of_run(options).command("client.run", &self.client.run)?;
+        let scope = Scope::new(self).of_run(options).with_peers(&sample_nodes());
+        let argv = scope.command("client.run", &self.client.run)?;
         let stage = self
             .client_stage(None)
             .map_err(|error| Mistake::new("client.image", error.to_string()))?;

@@ -7,6 +7,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 
 use super::{Isolation, StubPlan, inherited};
 use crate::clock::inject;
+use crate::machine::mounts::MachinePlan;
 
 /// Kinds of answers. All except the first two name the step that failed, with its errno.
 pub(super) const STARTED: i32 = 0;
@@ -23,6 +24,7 @@ const SIGNALS: i32 = 10;
 const FORK: i32 = 11;
 const EXEC: i32 = 12;
 const SET_CLOCK: i32 = 13;
+const MACHINE: i32 = 14;
 
 /// The step that failed, as a verb phrase.
 pub(super) fn step_name(kind: i32) -> &'static str {
@@ -39,6 +41,7 @@ pub(super) fn step_name(kind: i32) -> &'static str {
         FORK => "fork the main process",
         EXEC => "execute the program",
         SET_CLOCK => "give it a clock",
+        MACHINE => "give it its own /tmp, /dev/shm and IPC namespace",
         _ => "start",
     }
 }
@@ -85,6 +88,10 @@ pub(super) fn run(plan: &StubPlan) -> ! {
     let early = plan.answers.as_raw_fd();
     restore_default_signals();
     isolate(plan, early);
+    if let Some(Err(error)) = plan.machine.as_ref().map(MachinePlan::enter) {
+        answer(early, MACHINE, error as i32);
+        exit(CANNOT_EXECUTE);
+    }
     if arrange_descriptors(plan) < 0 {
         fail(early, DESCRIPTORS);
     }

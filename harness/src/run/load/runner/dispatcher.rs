@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nemesis::Action;
+use nemesis::faults::{KILL, POWER_LOSS};
 use nemesis::record::{FaultRecord, replace_or_push};
 use systems::Completion;
 use workloads::generator::Invocation;
@@ -17,6 +18,7 @@ use super::worker::{WorkerGone, Workers};
 use crate::run::load::following::Following;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::scheduler::{Decision, Scheduler};
+use crate::run::nodes::cluster::Cluster;
 use crate::run::phases::proof_of_service::ProofOfService;
 use crate::run::process::stop::Stop;
 
@@ -86,6 +88,8 @@ pub struct Dispatcher {
     following: Option<Arc<Following>>,
     /// The position in the plan of the fault that ends the load.
     ending: Option<usize>,
+    /// The nodes, after whose outages reads come first.
+    cluster: Option<Arc<Cluster>>,
 }
 
 /// Time for which operations still start once the fault that ends the load is in force.
@@ -115,12 +119,18 @@ impl Dispatcher {
             proof: None,
             following: None,
             ending: None,
+            cluster: None,
         }
     }
 
     /// Lets the workers follow the leader.
     pub(crate) fn follow(&mut self, following: Option<Arc<Following>>) {
         self.following = following;
+    }
+
+    /// Lets reads come first whenever all nodes of this cluster were down.
+    pub(crate) fn read_first_after_outages(&mut self, cluster: Arc<Cluster>) {
+        self.cluster = Some(cluster);
     }
 
     /// Lets no operation start after this fault, so that reads come first when it has healed.
@@ -221,6 +231,9 @@ impl Dispatcher {
                 let events = self.history.events();
                 (self.options.progress)(&Progress { elapsed: now, events, faults: &faults });
             }
+            if self.cluster.as_ref().is_some_and(|cluster| cluster.take_outage()) {
+                self.scheduler.note_restart(now);
+            }
             let wake = match self.scheduler.next(now) {
                 Decision::Invoke { worker, process, invocation, scheduled } => {
                     self.invoke(worker, process, invocation, scheduled)?;
@@ -257,11 +270,26 @@ impl Dispatcher {
                 }
                 records = nemesis_done => {
                     let records = records.ok_or(RunnerError::Nemesis)?;
+                    records.iter().for_each(|record| self.note_outage(record));
                     self.record_faults(records, out)?;
                 }
                 () = self.stop.wait(), if may_be_stopped => {}
                 () = tokio::time::sleep_until((self.options.began + wake).into()) => {}
             }
+        }
+    }
+
+    /// Tells the scheduler of a fault that keeps all nodes down. The cluster notices an outage only when
+    /// it ends, and not that of a fault at an event.
+    fn note_outage(&mut self, fault: &FaultRecord) {
+        let Some(cluster) = &self.cluster else { return };
+        let is_outage = [KILL.name, POWER_LOSS.name].contains(&fault.kind.as_str())
+            && fault.installed_time.is_some()
+            && fault.targets.len() == cluster.nodes().len();
+        match fault.healed_time {
+            _ if !is_outage => {}
+            None => self.scheduler.note_outage(),
+            Some(_) => self.scheduler.note_restart(self.options.began.elapsed()),
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
-use platform::disk::Disk;
+use platform::disk::{Disk, Usage};
 use platform::{NodeId, PlatformError, ProcessState};
 use systems::{Admin, AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator};
 
@@ -55,6 +55,9 @@ impl NodeControl for ClusterControl {
         self.excuse_end(node);
         let disk = self.cluster.disks.get(node).ok();
         let data = disk.map_or_else(|| self.cluster.data(node), |disk| disk.data());
+        if let Some(disk) = disk {
+            disk.begin_phase(Usage::Unused);
+        }
         let removed = empty_folder(&data).map_err(|source| PlatformError::Os {
             what: format!("delete the content of {}", data.display()),
             source,
@@ -112,6 +115,7 @@ impl NodeControl for ClusterControl {
     }
 
     fn excuse_errors(&self, node: NodeId, are_expected: bool) {
+        self.cluster.note_crashed_children(node);
         let note =
             if are_expected { ExpectedErrors::fault_began } else { ExpectedErrors::fault_ended };
         let offset = self.cluster.log_length(node);

@@ -1,0 +1,136 @@
+//! The processes of nodes beside their main ones, and the signals that end them.
+//!
+//! Each that a scan of /proc finds gets a pidfd. /proc has the status of a process until its parent reaps
+//! it, and since Linux 6.15 the pidfd has it afterwards.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
+use std::time::{Duration, Instant};
+
+use procfs::process::{Process, Stat};
+
+use crate::wait::wait_readable;
+use crate::{NodeId, SignalledChild};
+
+/// Most processes that are followed at once; each takes a descriptor.
+const CHILDREN_MAX: usize = 256;
+/// Most different ends that are kept until they are taken.
+const ENDS_MAX: usize = 256;
+/// Most ancestors that are looked at.
+const DEPTH_MAX: usize = 64;
+/// Time in which a new process may execute another program, and so get another name.
+const YOUTH: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Children {
+    /// The latest stub of each node.
+    stubs: BTreeMap<NodeId, i32>,
+    /// The processes of the last scan.
+    seen: BTreeSet<i32>,
+    running: Vec<Child>,
+    ends: Vec<End>,
+}
+
+#[derive(Debug)]
+struct Child {
+    node: NodeId,
+    pid: i32,
+    parent: i32,
+    pidfd: OwnedFd,
+    program: String,
+    found: Instant,
+}
+
+#[derive(Debug)]
+struct End {
+    node: NodeId,
+    parent: i32,
+    child: SignalledChild,
+}
+
+impl Children {
+    pub(super) fn add_stub(&mut self, node: NodeId, stub: i32) {
+        self.stubs.insert(node, stub);
+    }
+
+    /// Forgets the main process of a node that has just started. Its end is that of the node.
+    pub(super) fn forget_main(&mut self, node: NodeId) {
+        self.scan();
+        let stub = self.stubs.get(&node).copied();
+        self.running.retain(|child| Some(child.parent) != stub);
+        self.ends.retain(|end| Some(end.parent) != stub);
+    }
+
+    /// The node to which a process or thread belongs.
+    pub(super) fn node_of(&self, pid: i32) -> Option<NodeId> {
+        let ancestors = std::iter::successors(Some(pid), |&pid| Some(stat(pid)?.ppid));
+        let node_of_stub =
+            |pid| self.stubs.iter().find(|(_, stub)| **stub == pid).map(|(node, _)| *node);
+        ancestors.take(DEPTH_MAX).find_map(node_of_stub)
+    }
+
+    /// Finds new processes, and notes the ends of known ones.
+    pub(super) fn scan(&mut self) {
+        let Ok(entries) = std::fs::read_dir("/proc") else { return };
+        let all: BTreeSet<i32> =
+            entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect();
+        let room = CHILDREN_MAX.saturating_sub(self.running.len());
+        let new = all.difference(&self.seen).filter_map(|&pid| self.open(pid));
+        let new: Vec<Child> = new.take(room).collect();
+        self.seen = all;
+        for mut child in std::mem::take(&mut self.running).into_iter().chain(new) {
+            let has_ended = wait_readable(child.pidfd.as_fd(), Instant::now()).unwrap_or(true);
+            let stat = (has_ended || child.found.elapsed() < YOUTH).then(|| stat(child.pid));
+            let stat = stat.flatten();
+            if let Some(stat) = &stat {
+                child.program.clone_from(&stat.comm);
+            }
+            if has_ended {
+                let status = status_after_reaping(&child.pidfd).or_else(|| stat?.exit_code);
+                self.note_end(child, status.unwrap_or(0));
+            } else {
+                self.running.push(child);
+            }
+        }
+    }
+
+    /// The children of a node that signals have ended since the last call.
+    pub(super) fn take_ends(&mut self, node: NodeId) -> Vec<SignalledChild> {
+        self.scan();
+        self.ends.extract_if(.., |end| end.node == node).map(|end| end.child).collect()
+    }
+
+    /// None for a process of no node, and for one that has gone.
+    fn open(&self, pid: i32) -> Option<Child> {
+        let Stat { ppid: parent, comm: program, .. } = stat(pid)?;
+        let node = self.node_of(parent)?;
+        // SAFETY: passes numbers only.
+        let pidfd = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) };
+        // SAFETY: the kernel has just created it for this process.
+        let pidfd = (pidfd >= 0).then(|| unsafe { OwnedFd::from_raw_fd(pidfd as i32) })?;
+        Some(Child { node, pid, parent, pidfd, program, found: Instant::now() })
+    }
+
+    fn note_end(&mut self, Child { node, parent, program, .. }: Child, status: i32) {
+        let child = SignalledChild { program, signal: libc::WTERMSIG(status) };
+        let is_known = self.ends.iter().any(|end| end.node == node && end.child == child);
+        if libc::WIFSIGNALED(status) && !is_known && self.ends.len() < ENDS_MAX {
+            self.ends.push(End { node, parent, child });
+        }
+    }
+}
+
+fn stat(pid: i32) -> Option<Stat> {
+    Process::new(pid).ok()?.stat().ok()
+}
+
+/// The status as in wait(2); none for a process that is not reaped yet, and before Linux 6.15.
+fn status_after_reaping(pidfd: &OwnedFd) -> Option<i32> {
+    let wanted = u64::from(libc::PIDFD_INFO_EXIT);
+    // SAFETY: the struct has only numbers.
+    let mut info: libc::pidfd_info = unsafe { std::mem::zeroed() };
+    info.mask = wanted;
+    // SAFETY: the request has the size of this struct in its number.
+    let result = unsafe { libc::ioctl(pidfd.as_raw_fd(), libc::PIDFD_GET_INFO, &raw mut info) };
+    (result == 0 && info.mask & wanted != 0).then_some(info.exit_code)
+}

@@ -1,0 +1,112 @@
+//! The thread that watches the processes of all nodes.
+//!
+//! ```text
+//! node ── sync, syncfs ──> watcher ──> a thread that syncs the node's disk; FUSE does not pass them on
+//!      ── wait ──────────> watcher ──> a scan, so that every child is known before it is reaped
+//! ```
+//!
+//! Without a listener there are only the scans at intervals.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+
+use super::children::Children;
+use super::notifications::{Call, CallKind, Listener};
+use crate::disk::Disk;
+use crate::{NodeId, PlatformError, output};
+
+/// Time between two scans, for children that nobody waits for.
+const SCAN_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The state of the thread, which ends when this is dropped.
+#[derive(Debug)]
+pub(super) struct Watcher {
+    listener: io::Result<Listener>,
+    children: Mutex<Children>,
+    disks: Mutex<BTreeMap<NodeId, Weak<Disk>>>,
+}
+
+impl Watcher {
+    pub(super) fn start(listener: io::Result<Listener>) -> Result<Arc<Watcher>, PlatformError> {
+        let watcher =
+            Arc::new(Watcher { listener, children: Mutex::default(), disks: Mutex::default() });
+        let weak = Arc::downgrade(&watcher);
+        let watch = move || {
+            while let Some(watcher) = weak.upgrade() {
+                watcher.step();
+            }
+        };
+        let spawned = thread::Builder::new().name("node-watcher".to_owned()).spawn(watch);
+        spawned.map_err(|error| PlatformError::os("start the thread that watches nodes", error))?;
+        Ok(watcher)
+    }
+
+    pub(super) fn children(&self) -> MutexGuard<'_, Children> {
+        self.children.lock()
+    }
+
+    pub(super) fn attach_disk(&self, node: NodeId, disk: &Arc<Disk>) {
+        let mut disks = self.disks.lock();
+        if let Err(error) = &self.listener
+            && disks.is_empty()
+        {
+            output::note(&format!(
+                "warning: `sync` and `syncfs` save nothing in this run: install a seccomp filter: \
+                 {error}\nhint: they work with --world sealed"
+            ));
+        }
+        disks.insert(node, Arc::downgrade(disk));
+    }
+
+    fn step(self: Arc<Watcher>) {
+        let Ok(listener) = &self.listener else {
+            thread::sleep(SCAN_INTERVAL);
+            return self.children().scan();
+        };
+        let deadline = Instant::now() + SCAN_INTERVAL;
+        while let Some(call) = listener.next(deadline) {
+            if call.kind == CallKind::Wait {
+                self.children().scan();
+                listener.pass_on(call);
+            } else {
+                // A slow disk must hold up only the caller. Each thread of a node has one call at most.
+                let watcher = Arc::clone(&self);
+                if thread::Builder::new().spawn(move || watcher.sync(call)).is_err() {
+                    self.sync(call);
+                }
+            }
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        self.children().scan();
+    }
+
+    fn sync(&self, call: Call) {
+        let Ok(listener) = &self.listener else { return };
+        match self.disk_of(call) {
+            Some(disk) => {
+                disk.sync_file_system(&|| listener.is_awaited(call));
+                listener.succeed(call);
+            }
+            None => listener.pass_on(call),
+        }
+    }
+
+    /// The disk of the caller's node, if the call syncs it.
+    fn disk_of(&self, call: Call) -> Option<Arc<Disk>> {
+        let node = self.children().node_of(call.thread)?;
+        let disk = self.disks.lock().get(&node)?.upgrade()?;
+        let CallKind::SyncFileSystem { descriptor } = call.kind else { return Some(disk) };
+        let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
+        let named = device(format!("/proc/{}/fd/{descriptor}", call.thread).as_ref())?;
+        (named == device(&disk.root())?).then_some(disk)
+    }
+}

@@ -1,0 +1,110 @@
+//! The results of negative controls, and the child process that makes them for a search.
+//!
+//! `doctor` makes the controls. It enters namespaces, which the process of a search must not.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+use report::files;
+use serde::{Deserialize, Serialize};
+
+use super::child_runs::{ChildRuns, WaitEnd, pass_on};
+use super::file_tree::empty_folder;
+use crate::run::RunSpec;
+use crate::run::logs::node_logs;
+
+/// The files in the folder of the child: a list of [`RunSpec`], and one of [`Control`].
+pub(crate) const SPECS: &str = "specs.json";
+pub(crate) const RESULTS: &str = "controls.json";
+const OUTPUT: &str = "output.txt";
+/// Lines of that file that explain a missing result.
+const OUTPUT_LINES: usize = 4;
+/// Time for each workload, after which the child is killed.
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The negative controls of one workload: all nodes are killed, and then lose their data folders.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Control {
+    pub(crate) workload: String,
+    pub(crate) observed: Observed,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Observed {
+    /// No operation succeeded without the nodes, and the loss of their data gave this verdict.
+    Noticed { verdict: String },
+    /// No operation succeeded without the nodes. The loss of their data need not show.
+    OutageOnly { reason: String },
+    /// The test passes on a broken system.
+    Unnoticed { reason: String, hint: String },
+    /// The cluster did not get so far that it could be broken.
+    NotMade { reason: String },
+}
+
+impl Control {
+    /// Whether a valid run of the workload may prove nothing.
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self.observed, Observed::Unnoticed { .. } | Observed::NotMade { .. })
+    }
+
+    pub(crate) fn sentence(&self) -> String {
+        match &self.observed {
+            Observed::Noticed { verdict } => {
+                format!("fails without the nodes; without their data it is {verdict}")
+            }
+            Observed::OutageOnly { reason } => format!("fails without the nodes; {reason}"),
+            Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
+            Observed::NotMade { reason } => format!("not made: {reason}"),
+        }
+    }
+
+    pub(crate) fn hint(&self) -> Option<&str> {
+        match &self.observed {
+            Observed::Unnoticed { hint, .. } => Some(hint),
+            _ => None,
+        }
+    }
+}
+
+/// Makes the controls of each specification. Keeps the logs in `folder` if one fails.
+pub(crate) fn make(
+    runs: &ChildRuns,
+    specs: &[RunSpec],
+    folder: &Path,
+) -> anyhow::Result<Vec<Control>> {
+    empty_folder(folder)?;
+    files::write_json(&folder.join(SPECS), &specs)?;
+    let output = File::create(folder.join(OUTPUT))?;
+    let arguments = [OsString::from("doctor"), "--controls-in".into(), folder.into()];
+    let mut child = runs.start(arguments, Some((output.try_clone()?.into(), output.into())))?;
+    let mut deadline = Some(Instant::now() + TIMEOUT * u32::try_from(specs.len())?);
+    let status = loop {
+        if let Some(status) = child.try_wait()? {
+            break status;
+        }
+        if let WaitEnd::Stop(signal) = runs.wait_until(deadline)? {
+            pass_on(&child, signal);
+        }
+        if deadline.take_if(|deadline| *deadline <= Instant::now()).is_some() {
+            pass_on(&child, Signal::SIGKILL);
+        }
+    };
+
+    let written = std::fs::read(folder.join(RESULTS)).unwrap_or_default();
+    let mut controls: Vec<Control> = serde_json::from_slice(&written).unwrap_or_default();
+    let tail = node_logs::tail(&folder.join(OUTPUT), OUTPUT_LINES);
+    let missing = specs.iter().skip(controls.len()).map(|spec| Control {
+        workload: spec.workload.clone(),
+        observed: Observed::NotMade { reason: format!("its process ended ({status}): {tail}") },
+    });
+    controls.extend(missing);
+    if !controls.iter().any(Control::has_failed) {
+        // The user may delete what cannot be deleted here.
+        let _ = std::fs::remove_dir_all(folder);
+    }
+    Ok(controls)
+}

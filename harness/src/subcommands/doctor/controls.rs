@@ -1,0 +1,230 @@
+//! Negative controls: breaks a cluster on purpose, and expects the test to notice.
+//!
+//! ```text
+//! operations ──> read the state ──> kill all ──> each function again: none may succeed
+//!                                      └──> empty the data folders ──> start ──> reads, operations
+//!                                                             not recovered <──┴──> not valid
+//! ```
+//!
+//! A history that stays valid has two explanations, which the reads before and after tell apart: the
+//! state has survived, or the workload's promise allows its loss.
+
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime};
+
+use nemesis::NodeControl;
+use platform::{NodeId, output};
+use report::words;
+use workloads::checker::{Check, Verdict};
+use workloads::registry;
+use workloads::workload::Interface;
+
+use super::session::{Session, Success};
+use super::stray_files::ChangedFiles;
+use super::trial::Trial;
+use crate::campaign::controls::{Control, Observed};
+use crate::run::ChosenPlatform;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::stop::Stop;
+
+/// Most clusters for one workload. By chance, its operations may leave the initial state.
+const ATTEMPTS_MAX: u64 = 3;
+/// Least time for nodes without their data to serve again.
+const RECOVERY_MIN: Duration = Duration::from_secs(3);
+/// Most files that a reason names.
+const FILES_SHOWN: usize = 3;
+/// The interfaces whose objects live only as long as a lease, or need no state at all.
+const TRANSIENT: [Interface; 3] = [Interface::Lock, Interface::Lease, Interface::UniqueIds];
+
+const OUTAGE_HINT: &str = "the client answers without the nodes. It may talk to another server than \
+    that of `open`, answer from a cache, or reply `ok` after an error";
+const FOLDER_HINT: &str = "disk faults reach only {{ data }}, so the nodes must keep everything there. \
+    If they keep nothing, write `keeps-data = false` in [node]";
+const CLIENT_HINT: &str = "the client may talk to another server than that of `open`, or the nodes may \
+    keep a copy outside of {{ data }}. If they keep nothing, write `keeps-data = false` in [node]";
+const MODEL_HINT: &str = "the workload needs an operation that reads, with `final = true`, and a model \
+    that checks its result. If it has no lasting state, write `keeps-data = false` in its section";
+
+/// Makes the controls of a workload, on clusters whose files are below `root`.
+pub(super) fn make(
+    mut options: ResolvedRun,
+    chosen: &ChosenPlatform,
+    root: &Path,
+    stop: &Stop,
+) -> anyhow::Result<Control> {
+    let workload = options.workload.name.to_owned();
+    let mut attempts = 0;
+    loop {
+        let trial = Trial::new(options.clone(), chosen, root, stop.clone())?;
+        let observed = attempt(&trial).unwrap_or_else(|reason| Observed::NotMade { reason });
+        // Nodes without their data may log anything.
+        trial.finish();
+        attempts += 1;
+        let control = Control { workload: workload.clone(), observed };
+        if !control.has_failed() || attempts == ATTEMPTS_MAX || stop.requested() {
+            return Ok(control);
+        }
+        options.seed = options.seed.wrapping_add(1);
+    }
+}
+
+/// The error is the reason why nothing could be broken.
+fn attempt(trial: &Trial) -> Result<Observed, String> {
+    let start_time = start(trial)?;
+    let began = SystemTime::now();
+    let mut session = Session::new(trial);
+    // Some systems refuse writes for a while after an election.
+    trial.retry(trial.system.start_limit(), || {
+        let missing = session.operate();
+        let has_written = trial.block_on(session.end_with_write());
+        has_written.then_some(()).ok_or_else(|| {
+            missing.into_iter().next().unwrap_or_else(|| "no write succeeded".to_owned())
+        })
+    })?;
+    let state = trial.block_on(session.read_state());
+    let mut nodes = Vec::new();
+    for &node in trial.cluster.nodes() {
+        nodes.push(Wiped { node, files: ChangedFiles::find(trial, node, began), bytes: 0 });
+    }
+
+    for &node in trial.cluster.nodes() {
+        trial.control.excuse_end(node);
+        trial.platform.process().kill(node).map_err(|error| output::chain(&error))?;
+    }
+    let answered = trial.block_on(session.repeat_each_function());
+    if let Some(success) = answered.iter().find(|success| needs_node(success, trial)) {
+        let reason = format!("while all nodes were killed, {success}");
+        return Ok(Observed::Unnoticed { reason, hint: OUTAGE_HINT.to_owned() });
+    }
+    if !trial.description.keeps_data(trial.options.workload.name) {
+        return Ok(Observed::OutageOnly { reason: "the description keeps no data".to_owned() });
+    }
+
+    for wiped in &mut nodes {
+        wiped.bytes = trial.control.wipe(wiped.node).map_err(|error| output::chain(&error))?;
+    }
+    for &node in trial.cluster.nodes() {
+        trial.control.restart(node).map_err(|error| output::chain(&error))?;
+    }
+    let stray = stray_data(&nodes);
+    // Many systems never serve again, and a wait for them should be short.
+    let limit = match stray {
+        Some(_) => trial.system.start_limit(),
+        None => (2 * start_time).max(RECOVERY_MIN),
+    };
+    Ok(match judge_loss(trial, &mut session, &state, limit) {
+        Ok(reads) => explain(trial, reads, stray),
+        Err(verdict) => Observed::Noticed { verdict },
+    })
+}
+
+/// Starts the cluster, and returns the time that it took.
+fn start(trial: &Trial) -> Result<Duration, String> {
+    let began = Instant::now();
+    let mut stop = trial.stop.clone();
+    trial.block_on(async {
+        tokio::select! {
+            started = trial.cluster.start() => started.map_err(|error| output::chain(&error)),
+            () = stop.wait() => Err("stopped".to_owned()),
+        }
+    })?;
+    Ok(began.elapsed())
+}
+
+/// Whether the success of an operation says that a node has answered. The resource of a lock is the
+/// client's own, and a watch returns the events that came before its stream broke.
+fn needs_node(success: &Success, trial: &Trial) -> bool {
+    match trial.options.workload.interface {
+        Interface::Lock => success.invocation.f != "use",
+        Interface::Watch => !matches!(success.invocation.f, "watch" | "poll"),
+        _ => true,
+    }
+}
+
+/// A node whose data folder is emptied.
+struct Wiped {
+    node: NodeId,
+    files: ChangedFiles,
+    /// Number of deleted bytes.
+    bytes: u64,
+}
+
+/// A sentence if the nodes seem to keep their data elsewhere.
+fn stray_data(nodes: &[Wiped]) -> Option<String> {
+    let with_files = nodes.iter().find_map(|Wiped { node, files, .. }| {
+        let files = files.remaining().into_iter().take(FILES_SHOWN);
+        let files: Vec<String> = files.map(|path| path.display().to_string()).collect();
+        (!files.is_empty()).then(|| format!("{node} kept its data in {}", words::list(&files)))
+    });
+    let were_empty = nodes.iter().all(|wiped| wiped.bytes == 0);
+    with_files.or_else(|| were_empty.then(|| "no node had written to its data folder".to_owned()))
+}
+
+/// The reads after the loss, compared with those before it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reads {
+    Same,
+    Different,
+    /// The workload has none that can be repeated.
+    None,
+}
+
+/// Goes on as a run does after a restart of all nodes. The error is the verdict of a run that is not
+/// valid.
+fn judge_loss(
+    trial: &Trial,
+    session: &mut Session<'_>,
+    state: &[Success],
+    limit: Duration,
+) -> Result<Reads, String> {
+    let not_recovered = |reason: String| format!("not recovered: {reason}");
+    for &node in trial.cluster.nodes() {
+        trial.await_service_within(node, limit).map_err(not_recovered)?;
+    }
+    let mut reads = Reads::None;
+    if !state.is_empty() {
+        trial.block_on(session.settle());
+        reads = Reads::Same;
+        for Success { invocation, result } in state {
+            if session.read_again(invocation).map_err(not_recovered)? != *result {
+                reads = Reads::Different;
+            }
+        }
+        let invalid = session.failed_check().filter(|check| check.verdict == Verdict::Invalid);
+        invalid.map_or(Ok(()), |check| Err(verdict(&check)))?;
+    }
+    // Further operations cannot show a loss that has not happened.
+    if reads != Reads::Same {
+        session.operate().into_iter().next().map_or(Ok(()), |reason| Err(not_recovered(reason)))?;
+        trial.block_on(session.finish());
+        session.failed_check().map_or(Ok(()), |check| Err(verdict(&check)))?;
+    }
+    Ok(reads)
+}
+
+fn verdict(check: &Check) -> String {
+    let word = if check.verdict == Verdict::Invalid { "invalid" } else { "unknown" };
+    format!("{word} by the check {}", check.name)
+}
+
+/// The likely reason why a history is valid although all nodes lost their data folders.
+fn explain(trial: &Trial, reads: Reads, stray: Option<String>) -> Observed {
+    let workload = trial.options.workload;
+    let is_built_in = registry::workload(workload.name).is_some();
+    let unnoticed = |cause: &str, hint: &str| Observed::Unnoticed {
+        reason: format!("all nodes lost their data folders, and the history was valid: {cause}"),
+        hint: hint.to_owned(),
+    };
+    let allowed = || Observed::OutageOnly {
+        reason: "its promise allows what came after the loss, so it may miss lost writes"
+            .to_owned(),
+    };
+    match (reads, stray) {
+        (Reads::Different, _) if is_built_in => allowed(),
+        (Reads::Different, _) => unnoticed("the model accepts the loss", MODEL_HINT),
+        (_, Some(stray)) => unnoticed(&stray, FOLDER_HINT),
+        (Reads::None, None) if !is_built_in => unnoticed("no result showed the loss", MODEL_HINT),
+        (Reads::None, None) if TRANSIENT.contains(&workload.interface) => allowed(),
+        (_, None) => unnoticed("the results were as if nothing had been lost", CLIENT_HINT),
+    }
+}

@@ -1,0 +1,96 @@
+//! Negative controls: a description with which a test cannot fail passes neither `doctor` nor `hunt`.
+
+use test_runner::Requirement::{Namespaces, Python};
+use test_runner::Test;
+
+use crate::binary::TestFolder;
+use crate::doctor::{ADAPTER, CLIENT, Edit, STORE, check, edited_example, parts};
+use crate::nights::text;
+
+pub(crate) fn tests() -> Vec<Test> {
+    let test = |name: &str, test: fn()| Test::new(&format!("controls::{name}"), &[Python], test);
+    vec![
+        test("data_beside_the_data_folder_is_named", data_beside_the_data_folder),
+        Test::new("controls::data_in_tmp_is_named", &[Python, Namespaces], data_in_tmp),
+        test("a_client_that_answers_alone_is_named", a_client_that_answers_alone),
+        test("a_model_that_accepts_everything_is_named", a_model_that_accepts_everything),
+        test("a_description_may_keep_no_data", a_description_may_keep_no_data),
+        test("a_search_does_not_pass_after_an_unnoticed_control", a_search_does_not_pass),
+    ]
+}
+
+const DATA: &str = "\"{{ data }}\",";
+const BESIDE: Edit = (ADAPTER, DATA, "\"{{ folder }}/elsewhere\",");
+const CREATES: Edit =
+    (STORE, "    node = Proxy", "    os.makedirs(folder, exist_ok=True)\n    node = Proxy");
+const FAILED: [&str; 1] = ["control register"];
+
+fn data_beside_the_data_folder() {
+    check(
+        &[BESIDE, CREATES],
+        &FAILED,
+        &["n1 kept its data in /", "/n1/elsewhere/", "keeps-data = false"],
+    );
+}
+
+fn data_in_tmp() {
+    let in_tmp = (ADAPTER, DATA, "\"/tmp/of-{{ node }}\",");
+    check(&[in_tmp, CREATES], &FAILED, &["n1 kept its data in /tmp/of-n1/"]);
+}
+
+fn a_client_that_answers_alone() {
+    let print = "print(json.dumps(reply), flush=True)";
+    let hides_errors = format!(
+        "print(json.dumps(reply if request.get('f') != 'write' else request | {{'type': 'ok'}}), \
+         flush=True)"
+    );
+    let texts = ["while all nodes were killed, write", "reply `ok` after an error"];
+    check(&[(CLIENT, print, &hides_errors)], &FAILED, &texts);
+}
+
+fn a_model_that_accepts_everything() {
+    let section = r#"
+        [workload.lax]
+        model = "lax.jq"
+        operations = [{ f = "write", value = { unique = true } }, { f = "read", final = true }]
+    "#;
+    let doctor = |code, further: &str| {
+        let dir = edited_example(&[(ADAPTER, "", &format!("{section}\n{further}\n"))]);
+        std::fs::write(dir.path().join("lax.jq"), "null").expect("the folder is ours");
+        dir.expect_run(code, &["doctor", "--adapter", ADAPTER, "--workload", "lax"])
+    };
+    let ended = doctor(1, "");
+    assert_eq!(parts(&ended, "FAILED"), ["control lax"], "{}", ended.stdout);
+    assert!(ended.stdout.contains("the model accepts the loss"), "{}", ended.stdout);
+    doctor(0, "keeps-data = false");
+}
+
+fn a_description_may_keep_no_data() {
+    let dir =
+        edited_example(&[BESIDE, CREATES, (ADAPTER, "[node]\n", "[node]\nkeeps-data = false\n")]);
+    let ended = dir.expect_run(0, &["doctor", "--adapter", ADAPTER, "--workload", "register"]);
+    assert!(ended.stdout.contains("the description keeps no data"), "{}", ended.stdout);
+}
+
+fn a_search_does_not_pass() {
+    let options = "options = { nodes = [1], workload = ['register'], faults = ['pause'] }";
+    let narrow = (ADAPTER, "options = { nodes = [3] }", options);
+    let hunt = |dir: &TestFolder, code| {
+        let line = "hunt --adapter=adapter.toml --world=real --jobs=1 --time-limit=7s --budget=12s";
+        dir.expect_run(code, &line.split(' ').collect::<Vec<_>>())
+    };
+    let dir = edited_example(&[BESIDE, CREATES, narrow]);
+    let ended = hunt(&dir, 2);
+    let reason = "the control of register was unnoticed";
+    assert!(ended.stderr.contains(reason) && ended.stdout.contains(reason), "{ended:?}");
+    let nights = std::fs::read_dir(dir.path().join("results/hunt")).expect("it has searched");
+    let night = nights.flatten().find(|night| night.path().join("hunt.json").exists());
+    let night = night.expect("it has searched").path();
+    for file in ["index.html", "summary.md", "junit.xml"] {
+        assert!(text(&night.join(file)).contains("kept its data in"), "{file}");
+    }
+    let night = night.to_str().expect("it is text");
+    let explained = dir.expect_run(2, &["hunt", "--continue", night, "--budget=0s"]);
+    assert!(explained.stdout.contains(reason), "{}", explained.stdout);
+    dir.assert_nothing_runs();
+}
