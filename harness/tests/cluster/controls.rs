@@ -40,12 +40,10 @@ fn data_in_tmp() {
 
 fn a_client_that_answers_alone() {
     let print = "print(json.dumps(reply), flush=True)";
-    let hides_errors = format!(
-        "print(json.dumps(reply if request.get('f') != 'write' else request | {{'type': 'ok'}}), \
-         flush=True)"
-    );
+    let hides_errors = "is_write = request.get('f') == 'write'
+        print(json.dumps(request | {'type': 'ok'} if is_write else reply), flush=True)";
     let texts = ["while all nodes were killed, write", "reply `ok` after an error"];
-    check(&[(CLIENT, print, &hides_errors)], &FAILED, &texts);
+    check(&[(CLIENT, print, hides_errors)], &FAILED, &texts);
 }
 
 fn a_model_that_accepts_everything() {

@@ -26,6 +26,7 @@ macro_rules! options {
         impl RunSpec {
             $(
                 #[doc = concat!("Sets `--", $name, "`.")]
+                #[allow(dead_code, reason = "a hidden option may come from files alone")]
                 $visibility fn $setter(mut self, value: $given) -> RunSpec {
                     $(let value: $owned = value.into();)?
                     self.$field = value.into();

@@ -103,10 +103,12 @@ fn attempt(trial: &Trial) -> Result<Observed, String> {
     for wiped in &mut nodes {
         wiped.bytes = trial.control.wipe(wiped.node).map_err(|error| output::chain(&error))?;
     }
+    // A start may replace the files.
+    let stray = stray_data(&nodes);
     for &node in trial.cluster.nodes() {
         trial.control.restart(node).map_err(|error| output::chain(&error))?;
     }
-    let stray = stray_data(&nodes);
+
     // Many systems never serve again, and a wait for them should be short.
     let limit = match stray {
         Some(_) => trial.system.start_limit(),
