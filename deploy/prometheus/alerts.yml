@@ -19,6 +19,14 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           description: "Exit code 74 means that its storage failed."
 
+      - alert: BreakwaterRepair
+        expr: breakwater_repair == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node }} repairs its replica of group {{ $labels.group }}"
+          description: "The group has one copy less. Keep its other nodes running, and check this node's disk."
+
       - alert: BreakwaterWritesRefused
         expr: breakwater_writes_refused == 1
         for: 30s

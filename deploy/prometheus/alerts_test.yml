@@ -11,6 +11,8 @@ tests:
       - { series: 'raft_state{job="breakwater",node="2",group="0"}', values: 0x10 }
       - { series: 'raft_state{job="breakwater",node="1",group="1"}', values: 1x10 }
       - { series: 'raft_state{job="breakwater",node="2",group="1"}', values: 0x10 }
+      - { series: 'breakwater_repair{node="1",group="1"}', values: 1x10 }
+      - { series: 'breakwater_repair{node="2",group="1"}', values: 0x10 }
       - { series: 'breakwater_writes_refused{node="1",limit="quota-bytes"}', values: 1x10 }
       - { series: 'breakwater_writes_refused{node="2",limit="quota-bytes"}', values: 0x10 }
       - { series: 'breakwater_disk_size_bytes{node="1"}', values: 100x10 }
@@ -29,6 +31,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="BreakwaterNoLeader",group="1"}', value: 1 }
           - { labels: '{alertname="BreakwaterNodeDown",instance="node3"}', value: 1 }
+          - { labels: '{alertname="BreakwaterRepair",node="1",group="1"}', value: 1 }
           - { labels: '{alertname="BreakwaterWritesRefused",node="1"}', value: 1 }
           - { labels: '{alertname="BreakwaterDiskLow",node="1"}', value: 1 }
           - { labels: '{alertname="BreakwaterQuotaNear",node="1"}', value: 1 }

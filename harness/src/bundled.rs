@@ -30,11 +30,13 @@ pub(crate) const SCENARIOS: &[BundledScenario] = scenarios! {
     "cut-off-leader-long"
     "drifting-lease"
     "kill-all"
+    "last-copy"
     "lost-copy"
     "lost-log"
     "missed-member"
     "power-loss-all"
     "quorum-loss"
+    "spread-damage"
 };
 
 /// Name of the example adapter, a store in Python, and its path in the checkout.

@@ -6,6 +6,7 @@
 #[cfg(feature = "client")]
 pub mod client;
 mod pipelined;
+pub mod repairs;
 pub mod status;
 
 pub use pipelined::KvRequest;

@@ -3,8 +3,10 @@
 //! ```text
 //! DIR/meta.json   format version, cluster, node, incarnation; written once
 //! DIR/founders    the data directories that the cluster began with, see `bootstrap`; JSON too
+//! DIR/command-version  the newest commands that the node admits, see `command_version.rs`
 //! DIR/lock        locked while a process uses the directory
 //! DIR/log/        the Raft log: NUMBER-SEED.segment and a marker, see `log_store/segments`
+//! DIR/log/damaged/<number>/            files of the log that were set aside, see `removal`
 //! DIR/promises    a second copy of the votes, and the durable end of the log
 //! DIR/shards      the shard map; written when all groups of the first start exist
 //! DIR/state/      the state machines, one directory a group:
@@ -12,6 +14,7 @@
 //!   <group>/<number>/                  a RocksDB
 //!   <group>/snapshots/<index>-<term>/  snapshots that were taken on this node: META and files/
 //!   <group>/incoming/                  a snapshot that is being received: OFFER and files/
+//!   damaged/<group>/<number>/          the directory of a group that was set aside
 //! ```
 //!
 //! `meta.json`, `founders` and `shards` have checksums (`checked.rs`). If one is wrong, the node
@@ -21,6 +24,8 @@
 //! incarnation; 4 has checksums in `meta.json`, `founders` and `shards`.
 
 mod checked;
+#[cfg(feature = "rocksdb")]
+mod command_version;
 #[cfg(feature = "rocksdb")]
 mod inspect;
 
@@ -33,6 +38,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::checked::CheckedFileError;
 use crate::bootstrap::{FoundersRecord, Keep};
+use crate::removal;
 use crate::shard::{ShardMap, ShardMapError};
 use crate::types::NodeId;
 
@@ -317,26 +323,15 @@ fn check_meta(
     Ok(meta.incarnation)
 }
 
-/// Creates a file that will be renamed. One that is left from before is removed and not truncated: a
-/// power loss during its rename may have left it as a second name of the file in use.
-pub(crate) fn create_anew(path: &Path) -> std::io::Result<File> {
-    match File::create_new(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
-            fs::remove_file(path).and_then(|()| File::create_new(path))
-        }
-        created => created,
-    }
-}
-
 /// Writes a new file, syncs it, moves it in place and syncs the directory, so that after a power
 /// loss there is either the old file (or none) or the whole new one.
 fn write_file(directory: &Path, name: &str, content: &[u8]) -> Result<(), DataDirError> {
     let new = directory.join(format!("{name}.new"));
     let path = directory.join(name);
-    let mut file = create_anew(&new).map_err(io("create", &new))?;
+    let mut file = removal::create_unfinished(&new).map_err(io("create", &new))?;
     file.write_all(content).map_err(io("write", &new))?;
     file.sync_all().map_err(io("sync", &new))?;
-    fs::rename(&new, &path).map_err(io("create", &path))?;
+    removal::replace(&new, &path).map_err(io("create", &path))?;
     sync_directory(directory)
 }
 

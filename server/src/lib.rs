@@ -33,6 +33,7 @@ mod old_names;
 mod open;
 mod open_files;
 mod raft_log_bridge;
+mod removal;
 pub mod replica;
 pub mod resharding;
 pub mod security;

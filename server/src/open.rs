@@ -80,9 +80,13 @@ pub(crate) fn open(
         }
         #[cfg(feature = "rocksdb")]
         Some(data) => {
+            let command_version = command_version(data)?;
             let known = data.read_shards()?;
-            let has_peers = config.mode == Mode::Replicated && config.peers.len() > 1;
-            let on_damage = if has_peers { OnDamage::Repair } else { OnDamage::Refuse };
+            let has_peers = config.peers.len() > 1;
+            let on_damage = match config.mode {
+                Mode::Replicated => OnDamage::RefuseIfAlone { node: config.node, has_peers },
+                Mode::Single => OnDamage::Refuse,
+            };
             let was_used = known.is_some();
             let log =
                 SegmentLogStore::open_with_promises(&data.log(), data.path(), on_damage, was_used)?;
@@ -100,10 +104,23 @@ pub(crate) fn open(
             let states = KeepingSnapshots { stores: states, count };
             let disk = crate::space::Disk::watch(data.log(), data.state(), Arc::clone(&metrics));
             let disk = disk.map_err(crate::driver::StartError::Thread)?;
-            let space = crate::space::SpaceConfig { limits, disk, snapshots_retained: count };
+            let space = crate::space::SpaceConfig {
+                limits,
+                disk,
+                snapshots_retained: count,
+                addition: Arc::default(),
+            };
             let node_config = node_config(config, groups, metrics, layers);
             let log = Box::new(log);
-            let node = Node::start_within(Some(space), node_config, log, states, peers, on_damage)?;
+            let node = Node::start_within(
+                Some(space),
+                command_version,
+                node_config,
+                log,
+                states,
+                peers,
+                on_damage,
+            )?;
             let map = match known {
                 Some(map) => map,
                 None => {
@@ -118,6 +135,19 @@ pub(crate) fn open(
         #[cfg(not(feature = "rocksdb"))]
         Some(_) => Err(ServerError::NoRocksdb),
     }
+}
+
+/// The newest commands that this node admits.
+#[cfg(feature = "rocksdb")]
+fn command_version(data: &DataDir) -> Result<u32, ServerError> {
+    let version = data.command_version()?;
+    if version < crate::command::COMMAND_VERSION {
+        tracing::warn!(
+            "this node keeps to command version {version}, so that the version before can read its \
+             data; `finish-upgrade` ends that"
+        );
+    }
+    Ok(version)
 }
 
 /// The groups that this node begins with, in their first configurations.

@@ -72,6 +72,11 @@ pub trait NodeControl: Send + Sync {
     /// See [`systems::Admin::renumber`].
     fn renumber(&self, _node: NodeId) {}
 
+    /// See [`systems::Admin::state_files`].
+    fn state_files(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Number of groups that operator commands reach; 0 if the system has no such commands.
     fn groups(&self) -> u32 {
         0

@@ -346,7 +346,7 @@ mod tests {
                 staged.insert(planned.fault.variant());
             }
         }
-        assert_eq!(staged.len(), 5, "{staged:?}");
+        assert_eq!(staged.len(), 7, "{staged:?}");
     }
 
     #[test]

@@ -7,6 +7,8 @@
 //! Strike    the others are stopped, and one of them is damaged; it starts with the minority
 //! later     the nodes with the good copies start
 //! ```
+//!
+//! With `damage=2` most strikes hit several nodes instead; see `spread_damage.rs`.
 
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -17,7 +19,7 @@ use server::types::GroupId;
 use super::disk::Crash;
 use super::event::Event;
 use super::nemesis::FaultId;
-use super::node::{Node, ReplicaId};
+use super::node::ReplicaId;
 use super::report::Violation;
 use super::setup::DAMAGE;
 use super::world::World;
@@ -27,23 +29,36 @@ const INTERVAL: u64 = 200_000;
 /// Share of the strikes with the good copies away, and of those that take the state.
 const COPIES_AWAY: f64 = 0.7;
 const STATE_LOST: f64 = 0.15;
+/// Share of the strikes at several nodes, if the setup has them.
+const SEVERAL: f64 = 0.75;
 
 /// A step of the damage to a node.
 #[derive(Debug)]
 pub(super) enum DamageStep {
     Prepare,
     Strike { victim: usize, behind: Vec<usize>, holders: Vec<usize> },
+    StrikeSeveral { group: GroupId },
+    Mend { victims: Vec<ReplicaId> },
 }
 
 impl World {
     pub(super) fn damage(&mut self, step: DamageStep) {
-        if self.healed_at.is_some() {
-            return;
+        match step {
+            DamageStep::Mend { victims } => self.mend(&victims),
+            _ if self.healed_at.is_some() => {}
+            DamageStep::Prepare => self.prepare_damage(),
+            DamageStep::Strike { victim, behind, holders } => {
+                self.schedule(3 * INTERVAL, Event::Damage(DamageStep::Prepare));
+                self.damage_one(victim, behind, holders);
+            }
+            DamageStep::StrikeSeveral { group } => {
+                self.schedule(5 * INTERVAL, Event::Damage(DamageStep::Prepare));
+                self.damage_several(group);
+            }
         }
-        let DamageStep::Strike { victim, behind, holders } = step else {
-            return self.prepare_damage();
-        };
-        self.schedule(3 * INTERVAL, Event::Damage(DamageStep::Prepare));
+    }
+
+    fn damage_one(&mut self, victim: usize, behind: Vec<usize>, holders: Vec<usize>) {
         let crash = if self.damage_rng.random() { Crash::Kill } else { Crash::PowerLoss };
         for holder in holders {
             let away = self.damage_rng.random_range(300_000..900_000);
@@ -72,25 +87,41 @@ impl World {
         }
     }
 
+    /// Whether all repairs have ended.
+    pub(super) fn all_are_whole(&self) -> bool {
+        self.nodes
+            .iter()
+            .flat_map(|node| node.hosted.values())
+            .all(|hosted| !hosted.is_under_repair())
+    }
+
     fn prepare_damage(&mut self) {
-        let is_whole =
-            |node: &Node| node.hosted.values().all(|hosted| !hosted.disk.is_under_repair());
         let group = *self.living_groups().choose(&mut self.damage_rng).unwrap_or(&GroupId(0));
         let mut members = self.members(group);
         members.shuffle(&mut self.damage_rng);
-        let Some(victim) = members.pop().filter(|_| self.nodes.iter().all(is_whole)) else {
+        let Some(victim) = members.pop().filter(|_| self.all_are_whole()) else {
             return self.schedule(INTERVAL, Event::Damage(DamageStep::Prepare));
         };
         if !self.damage_rng.random_bool(COPIES_AWAY) {
             members.clear();
         }
         let behind = members.split_off(members.len().div_ceil(2));
+        let hits_several = self.setup.get(&DAMAGE) > 1 && self.damage_rng.random_bool(SEVERAL);
+        if hits_several {
+            // The entries behind these states are mostly of one term.
+            self.nodes.iter_mut().for_each(|node| node.flush_state());
+        }
         behind.iter().for_each(|node| self.crash_node(*node, Crash::Kill));
         let delay = self.damage_rng.random_range(50_000..400_000);
-        self.schedule(
-            delay,
-            Event::Damage(DamageStep::Strike { victim, behind, holders: members }),
-        );
+        let strike = if hits_several {
+            for node in behind {
+                self.schedule(delay + INTERVAL, Event::Undo(FaultId::Down(node)));
+            }
+            DamageStep::StrikeSeveral { group }
+        } else {
+            DamageStep::Strike { victim, behind, holders: members }
+        };
+        self.schedule(delay, Event::Damage(strike));
     }
 
     /// The only voter of a group has no copy to be repaired from.
@@ -105,33 +136,39 @@ impl World {
     fn damage_files(&mut self, node: usize) {
         let rng = &mut self.damage_rng;
         let damage = LogDamage::ALL.choose(rng).copied().filter(|_| !rng.random_bool(STATE_LOST));
-        let id = self.nodes[node].id;
         let what = damage.map_or("its state".to_owned(), |damage| format!("log data ({damage:?})"));
         self.trace.line(self.now, format_args!("n{} loses {what}", node + 1));
         self.trace.explain(self.now, format_args!("n{} loses {what}", node + 1));
         for group in Vec::from_iter(self.nodes[node].hosted.keys().copied()) {
+            self.remember_log(ReplicaId { node, group });
             let Some(hosted) = self.nodes[node].hosted.get_mut(&group) else { continue };
-            let before = hosted.disk.durable().clone();
-            // A log that is now behind its state is reset to the state's position.
-            let applied = hosted.flushed.applied();
-            if let (Some(facts), Some(digest)) =
-                (self.groups.get_mut(&group), before.get(applied.index.0))
-                && digest.term == applied.term.0
-            {
-                facts.digests.entry(applied).or_insert(digest);
-            }
-            self.lost_logs.insert((id, group), before);
-            let damaged = match damage {
-                Some(damage) => hosted.disk.damage(group, damage, &mut self.damage_rng),
-                None => hosted.lose_state(group),
+            let Some(damage) = damage else {
+                hosted.states.lose();
+                continue;
             };
-            if let Err(error) = damaged {
+            if let Err(error) = hosted.disk.damage(group, damage, &mut self.damage_rng) {
                 self.cannot_start(node, &error);
             }
         }
     }
 
-    fn cannot_start(&mut self, node: usize, error: &LogStoreError) {
+    /// Keeps the facts about a log that the invariants need after its damage.
+    pub(super) fn remember_log(&mut self, at: ReplicaId) {
+        let node = &self.nodes[at.node];
+        let Some(hosted) = node.hosted.get(&at.group) else { return };
+        let before = hosted.disk.durable().clone();
+        // A log that is now behind its state is reset to the state's position.
+        let applied = hosted.states.flushed.applied();
+        if let (Some(facts), Some(digest)) =
+            (self.groups.get_mut(&at.group), before.get(applied.index.0))
+            && digest.term == applied.term.0
+        {
+            facts.digests.entry(applied).or_insert(digest);
+        }
+        self.lost_logs.insert((node.id, at.group), before);
+    }
+
+    pub(super) fn cannot_start(&mut self, node: usize, error: &LogStoreError) {
         let node = self.nodes[node].id.0;
         self.found(Violation::Recovery { node, message: error.to_string() });
     }

@@ -9,8 +9,8 @@ use raft::eraftpb::{ConfState, Entry, HardState};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use server::log_store::{
-    LogDamage, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair, SegmentLogStore,
-    SimulatedLog,
+    EntryRecord, LogDamage, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair,
+    SegmentLogStore, SimulatedLog,
 };
 use server::replica::Persist;
 use server::types::{GroupId, LogIndex, PersistNumber, Term};
@@ -194,8 +194,33 @@ impl Disk {
         self.salvage(group, |_| Ok(()))
     }
 
-    /// Changes the log as the start of a node does after the loss of its state.
-    pub(super) fn lose_state(&mut self, group: GroupId) -> Result<(), LogStoreError> {
+    /// Brings the files up to date, so that records can be looked for.
+    pub(super) fn close_files(&mut self, group: GroupId) -> Result<(), LogStoreError> {
+        self.write_files(group).map(drop)
+    }
+
+    /// The record of an entry in the closed files.
+    pub(super) fn record_of(&self, group: GroupId, index: LogIndex) -> Option<EntryRecord> {
+        self.files.record_of(group, index)
+    }
+
+    /// Flips a bit of that record.
+    pub(super) fn flip(
+        &mut self,
+        group: GroupId,
+        record: &EntryRecord,
+    ) -> Result<(), LogStoreError> {
+        self.files.flip(record);
+        self.salvage(group, |_| Ok(()))
+    }
+
+    /// Deletes the files that were set aside.
+    pub(super) fn discard_set_aside(&self) {
+        self.files.discard_set_aside();
+    }
+
+    /// Empties the log, as earlier versions did after the loss of a state.
+    pub(super) fn empty_log(&mut self, group: GroupId) -> Result<(), LogStoreError> {
         drop(self.write_files(group)?);
         self.salvage(group, |store| server::log_store::prepare_for_empty_state(store, group))
     }
@@ -247,6 +272,11 @@ impl Disk {
     /// The first configuration of the group.
     pub(super) fn first_configuration(&self) -> &ConfState {
         &self.configuration
+    }
+
+    /// The last compacted entry of the durable log.
+    pub(super) fn base(&self) -> LogPosition {
+        self.base
     }
 
     /// The term that a restart would find.

@@ -58,6 +58,8 @@ mod sensing;
 mod setup;
 mod signal;
 mod snapshots;
+mod spread_damage;
+mod states;
 mod steering;
 mod streams;
 mod trace;

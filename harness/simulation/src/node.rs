@@ -11,7 +11,7 @@ use server::bootstrap::{Founders, FoundersRecord, Standing};
 use server::bug::Bugs;
 use server::config::Mode;
 use server::consensus::EngineKind;
-use server::driver::{Machine, MachinesConfig};
+use server::driver::{Machine, MachinesConfig, prepare_state};
 use server::layers::{Layers, ReplicaLayer};
 use server::log_store::{LogPosition, LogStoreError};
 use server::membership::Configuration;
@@ -23,8 +23,7 @@ use server::resharding::ShardMapCache;
 use server::shard::ShardMap;
 use server::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
 use server::state_machine::{
-    Changes, MemoryStateStore, SnapshotStore, StateMachineError, StateStore, StateStoreError,
-    StateStores,
+    MemoryStateStore, SnapshotStore, StateMachineError, StateStore, StateStores,
 };
 use server::transport::Directory;
 use server::types::{GroupId, NodeId, RequestId, Role};
@@ -37,6 +36,7 @@ use super::log_digest::LogDigest;
 use super::requests::Ticket;
 use super::setup::NodeSettings;
 use super::snapshots::BegunSnapshot;
+use super::states::States;
 
 pub(super) const ELECTION_TICKS: usize = 10;
 const HEARTBEAT_TICKS: usize = 2;
@@ -66,7 +66,7 @@ impl fmt::Display for ReplicaId {
 pub(super) struct Running {
     pub(super) replica: Replica,
     pub(super) layer: Box<dyn ReplicaLayer>,
-    pub(super) machine: Machine<OneState>,
+    pub(super) machine: Machine<States>,
     /// Committed entries on their way to the state machine.
     pub(super) to_apply: Vec<CommittedEntry>,
     pub(super) applying: bool,
@@ -94,9 +94,7 @@ pub(super) struct Running {
 pub(super) struct HostedReplica {
     pub(super) running: Option<Running>,
     pub(super) disk: Disk,
-    /// The state on disk: an earlier one, because the state store has no log of its own.
-    pub(super) flushed: MemoryStateStore,
-    first: Configuration,
+    pub(super) states: States,
 }
 
 /// A node that cannot start.
@@ -108,6 +106,8 @@ pub(super) enum StartError {
     Machine(#[from] StateMachineError),
     #[error("read the log: {0}")]
     Log(#[from] LogStoreError),
+    #[error("prepare the state: {0}")]
+    Prepare(#[from] server::driver::StartError),
     #[error("the log store returns another log than was written and synced")]
     OtherLog,
 }
@@ -148,22 +148,6 @@ pub(super) struct Node {
 
 /// The founders record on a node's disk.
 type Record = Arc<Mutex<FoundersRecord>>;
-
-/// Provides a state that is already open.
-#[derive(Debug)]
-pub(super) struct OneState(MemoryStateStore);
-
-impl StateStores for OneState {
-    type Store = MemoryStateStore;
-
-    fn open(&mut self, _group: GroupId) -> Result<MemoryStateStore, StateStoreError> {
-        Ok(std::mem::take(&mut self.0))
-    }
-
-    fn remove(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
-        Ok(())
-    }
-}
 
 impl Node {
     /// A node without groups. `first` is the first map of its cluster; `joins` says that the node
@@ -211,9 +195,8 @@ impl Node {
             _ => SyncMode::Sync,
         };
         let disk = Disk::new(first.to_conf_state(), mode);
-        let flushed = empty_state(first);
-        let first = first.clone();
-        self.hosted.insert(group, HostedReplica { running: None, disk, flushed, first });
+        let states = States::new(first);
+        self.hosted.insert(group, HostedReplica { running: None, disk, states });
     }
 
     /// Deletes all data, as if the node got a new disk. It then waits to be added to the groups of
@@ -266,7 +249,18 @@ impl Node {
             metrics: Arc::new(Metrics::default()),
             layers: Arc::clone(&self.layers),
         };
-        let machine = Machine::open(&mut OneState(hosted.flushed.clone()), group, &machines)?;
+        let mut log_store = hosted.disk.log_store(group)?;
+        if !hosted.states.has_data() {
+            match prepare_state(self.id, &mut *log_store, &mut hosted.states, group) {
+                // The only member waits until its files are mended.
+                Err(_) if hosted.states.is_damaged => return Ok(()),
+                prepared => prepared?,
+            }
+        }
+        if log_store.load(group)? != hosted.disk.recover() {
+            return Err(StartError::OtherLog);
+        }
+        let machine = Machine::open(&mut hosted.states, group, &machines)?;
         let store = machine.machine().store();
         let snapshots = store.snapshots();
         let staging = store.staging();
@@ -277,12 +271,12 @@ impl Node {
             leases: machine.machine().living_leases()?,
             snapshot: snapshots.first().map(|it| (it.position(), it.configuration().clone())),
         };
-        let mut log_store = hosted.disk.log_store(group)?;
-        if log_store.load(group)? != hosted.disk.recover() {
-            return Err(StartError::OtherLog);
+        let mut log_store = self.layers.log_store(log_store);
+        let mut replica = Replica::new(config, log_store.load(group)?, &state)?;
+        if replica.is_under_repair() {
+            let mut fragments = log_store.fragments([(group, replica.committed())].into());
+            replica.add_fragments(fragments.remove(&group).unwrap_or_default());
         }
-        let recovered = self.layers.log_store(log_store).load(group)?;
-        let replica = Replica::new(config, recovered, &state)?;
         hosted.running = Some(Running {
             role: replica.role(),
             replica,
@@ -315,19 +309,27 @@ impl HostedReplica {
     /// Writes the memory of the state store to disk.
     pub(super) fn flush(&mut self) {
         if let Some(running) = &self.running {
-            self.flushed = running.machine.machine().store().clone();
+            self.states.flushed = running.machine.machine().store().clone();
         }
     }
 
-    /// Deletes the state of a replica that is down.
-    pub(super) fn lose_state(&mut self, group: GroupId) -> Result<(), LogStoreError> {
-        self.flushed = empty_state(&self.first);
-        self.disk.lose_state(group)
+    /// Whether its disk lacks the state, or entries of the log.
+    pub(super) fn is_under_repair(&self) -> bool {
+        let is_behind = self.states.flushed.applied().index < self.disk.base().index;
+        self.disk.is_under_repair() || self.states.is_damaged || is_behind
+    }
+
+    /// Deletes the files that were set aside if the replica is whole, as the driver does.
+    pub(super) fn discard_set_aside(&mut self) {
+        if self.running.as_ref().is_some_and(|running| running.replica.is_whole()) {
+            self.states.discard_set_aside();
+            self.disk.discard_set_aside();
+        }
     }
 
     /// The last snapshot to which the state was switched.
     pub(super) fn installed(&self) -> Option<LogPosition> {
-        self.flushed.installed_position()
+        self.states.flushed.installed_position()
     }
 
     /// The group's configuration as of `state`, or the first one.
@@ -342,7 +344,7 @@ impl HostedReplica {
 
     /// Whether a restart would find a state that is older than the log.
     pub(super) fn state_is_stale(&self) -> bool {
-        self.flushed.applied().index.0 < self.disk.durable().len()
+        self.states.flushed.applied().index.0 < self.disk.durable().len()
     }
 }
 
@@ -354,16 +356,6 @@ impl Running {
         self.requests.insert(request, ticket);
         request
     }
-}
-
-fn empty_state(first: &Configuration) -> MemoryStateStore {
-    let mut state = MemoryStateStore::default();
-    if *first != Configuration::default() {
-        // A state from a snapshot names the members, even if no entry has changed them.
-        let changes = Changes { configuration: Some(first.clone()), ..Changes::default() };
-        state.write(changes).expect("memory takes every write");
-    }
-    state
 }
 
 fn founders(node: NodeId, lives: u64, first: &ShardMap, record: &Record) -> Founders {

@@ -115,6 +115,9 @@ impl World {
             }
             self.step(at, Input::Idle);
             self.leave_log_out(at);
+            if let Some(hosted) = self.hosted_mut(at) {
+                hosted.discard_set_aside();
+            }
         }
     }
 

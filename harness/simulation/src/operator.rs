@@ -277,8 +277,11 @@ impl World {
             }
             for node in self.members(group) {
                 let hosted = self.nodes[node].hosted.get(&group);
-                if hosted.is_some_and(|hosted| hosted.disk.is_under_repair()) {
-                    left.push(format!("node {} has not repaired its log of group {id}", node + 1));
+                if hosted.is_some_and(|hosted| hosted.is_under_repair()) {
+                    left.push(format!(
+                        "node {} has not repaired its replica of group {id}",
+                        node + 1
+                    ));
                 }
             }
             let lags = running.replica.lags();

@@ -14,7 +14,7 @@ parameters! {
     NODES, "nodes", "voters at first", [3, 5, 5], [];
     MEMBERS_CHANGE, "members-change", "do members come and go? (0 or 1)", [0, 1], [];
     LOST_DISKS, "lost-disks", "voters that lose their disk and are replaced", [0], [1];
-    DAMAGE, "damage", "are files of one node at a time damaged, and writes torn? (0 or 1)", [0], [1];
+    DAMAGE, "damage", "are files damaged, and writes torn? (0; 1: of one node at a time; 2: of several too)", [0], [1, 2];
     GROUPS, "groups", "groups at first", [1], [2, 3];
     ADDED_GROUPS, "added-groups", "groups that are added while clients write", [0], [1, 2];
     VISITORS, "visitors", "clients a second that write once in a session of their own and vanish", [0], [20, 100, 250];

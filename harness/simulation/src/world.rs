@@ -111,6 +111,8 @@ pub(super) struct World {
     pub(super) steering: Option<Steering>,
     /// Longest pause of a client between two operations (microseconds).
     pub(super) think_max: u64,
+    /// Whether nodes treat a damaged state as earlier versions did, to test the checks.
+    pub(super) start_destroys: bool,
     /// Number of events so far.
     events: u64,
 }
@@ -118,6 +120,14 @@ pub(super) struct World {
 /// Runs one simulation.
 pub fn run(options: &SimulationOptions) -> SimulationReport {
     let mut world = World::new(options.clone());
+    let recovery = world.run();
+    world.into_report(recovery)
+}
+
+/// Runs one simulation whose nodes delete a damaged state and empty its log.
+#[cfg(test)]
+pub(super) fn run_with_destroying_starts(options: &SimulationOptions) -> SimulationReport {
+    let mut world = World { start_destroys: true, ..World::new(options.clone()) };
     let recovery = world.run();
     world.into_report(recovery)
 }
@@ -204,6 +214,7 @@ impl World {
             operates,
             steering: None,
             think_max: THINK_MAX,
+            start_destroys: false,
             events: 0,
             groups,
             lost_logs: BTreeMap::new(),

@@ -67,6 +67,28 @@ fn damaged_files_and_torn_writes_are_repaired() {
     assert!(summary.coverage.completed() >= 1_000, "{summary}");
 }
 
+#[test]
+fn damage_on_several_nodes_loses_no_write_that_has_a_copy() {
+    let setup = "plain,nodes=3,damage=2".parse().expect("it is a setup");
+    let options = SimulationOptions { setup, trace: TraceMode::Text, ..with_damage(0) };
+    let mut unseen = vec!["has a bad record", "loses its state", "cannot read its state"];
+    for seed in 0..40 {
+        let report = run(&SimulationOptions { seed, ..options.clone() });
+        assert_eq!(report.violation, None, "seed {seed}");
+        let trace = report.trace.expect("the trace was asked for");
+        unseen.retain(|kind| !trace.contains(&format!("{kind}, with others")));
+    }
+    assert_eq!(unseen, [""; 0]);
+}
+
+#[test]
+#[ignore = "full size: .ci/full"]
+fn damage_on_several_nodes_is_survived_in_any_setup() {
+    let setup = "lost-disks=0,damage=2".parse().expect("it is a setup");
+    let summary = run_seeds(0..500, &SimulationOptions { setup, ..with_damage(0) }, 2);
+    assert_eq!(summary.findings, 0, "{summary}");
+}
+
 /// Checks that the run of a file in `tests/plans` is valid. Returns its trace.
 #[track_caller]
 fn valid_plan(name: &str) -> String {

@@ -158,6 +158,13 @@ pub trait Admin: Send + Sync {
     /// and lists of members still name it by its [`NodeId`].
     fn renumber(&self, _node: NodeId) {}
 
+    /// The files of a node's state, if the system promises to repair a damaged state from other nodes
+    /// and to keep its log meanwhile. They are patterns for paths in one folder of the data directory,
+    /// with at most one `*` in each name. A start must notice any damage to those of the first pattern.
+    fn state_files(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Called before a node without data starts to join. Its command line may change only then.
     fn prepare_join(&self, _node: NodeId) {}
 

@@ -68,7 +68,7 @@ pub use self::outcome::only_reads;
 pub use self::registry::{
     COMPARED, MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, description, description_text, system,
 };
-pub use self::replica::ReplicaState;
+pub use self::replica::{MemberList, ReplicaState};
 pub use self::settings::{Setting, Settings, SettingsError};
 use crate::setup::Setup;
 pub use platform::short_command;
@@ -473,6 +473,12 @@ pub trait System: Nodes {
 
     /// Reads the state that this node has itself; none if the system does not tell it.
     fn replica(&self, _address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
+        Box::pin(async { None })
+    }
+
+    /// Reads the lists of members that this node has itself; none if it does not answer. A list whose
+    /// position is uncertain is left out.
+    fn member_lists(&self, _address: SocketAddr) -> BoxFuture<'_, Option<Vec<MemberList>>> {
         Box::pin(async { None })
     }
 

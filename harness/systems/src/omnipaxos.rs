@@ -25,7 +25,13 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     ],
     parameters: &[],
     build: |options| {
-        let operators = Operators { groups: 1, added_groups: 0, has_learners: false, ids: None };
+        let operators = Operators {
+            groups: 1,
+            added_groups: 0,
+            has_learners: false,
+            ids: None,
+            state_files: &[],
+        };
         Box::new(OmniPaxos { read_mode: options.read_mode, operators })
     },
 };

@@ -14,6 +14,25 @@ pub struct ReplicaState {
     pub keys: BTreeMap<Vec<u8>, (u64, u64)>,
 }
 
+/// The members of a group, as one node knows them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberList {
+    /// The group.
+    pub group: u32,
+    /// The last entry of the group's log that has taken effect on the list.
+    pub position: u64,
+    /// The members and their roles, in words that are the same for equal lists.
+    pub members: String,
+}
+
+impl MemberList {
+    /// The list of a group at a position.
+    pub fn new(group: u32, position: u64, members: String) -> MemberList {
+        MemberList { group, position, members }
+    }
+}
+
 impl ReplicaState {
     /// A state of which only a digest is known. The empty key marks it, and the digest is the only
     /// other key.

@@ -19,6 +19,7 @@ mod bench;
 mod binary;
 mod bugs;
 mod controls;
+mod damaged_states;
 mod debugging;
 mod described;
 mod disk_bugs;
@@ -91,6 +92,7 @@ fn tests() -> Vec<test_runner::Test> {
         reruns::tests(),
         sealed::tests(),
         disk_bugs::tests(),
+        damaged_states::tests(),
         sealed_host::tests(),
         debugging::tests(),
         events::tests(),

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use raft::eraftpb::{ConfState, Entry};
-use server::log_store::{LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair};
+use server::log_store::{
+    Fragments, LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair,
+};
 use server::types::{GroupId, LogIndex};
 
 use crate::Bug;
@@ -85,6 +87,14 @@ impl LogStore for BuggyLog {
     ) -> Result<Vec<Entry>, LogStoreError> {
         self.flush(None)?;
         self.store.read(group, first, bytes_max)
+    }
+
+    fn fragments(&mut self, wanted: BTreeMap<GroupId, LogIndex>) -> Fragments {
+        self.store.fragments(wanted)
+    }
+
+    fn discard_set_aside(&mut self) {
+        self.store.discard_set_aside();
     }
 
     fn kept_bytes_max(&self) -> u64 {

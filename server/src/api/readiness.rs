@@ -19,8 +19,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The name of the key-value service in health checks. The empty name stands for the whole server.
 const SERVICE: &str = "breakwater.kv.v1.Kv";
 
-/// Readiness of a node: the node is a member of a group whose leader it knows, and is not shutting
-/// down. If a group has no leader, the other nodes cannot serve it either, and this node still
+/// Readiness of a node: the node is a member of a group whose leader it knows, has the data of all
+/// its groups, and is not shutting down. If a group has no leader, the other nodes cannot serve it either, and this node still
 /// serves the others. A node that never had a replica is ready, because it forwards requests. Cheap
 /// to clone.
 #[derive(Debug, Clone)]
@@ -64,7 +64,17 @@ impl Readiness {
             // A replica without voters waits to be added to its group.
             replicas.iter().any(|replica| !replica.voters.is_empty() && replica.is_up_to_date())
         };
-        serves && !self.draining.load(Ordering::Relaxed)
+        // A replica that lost its state does not learn of its removal.
+        let has_left = |group: GroupId| {
+            let listed = shards.group(group).zip(self.id);
+            listed.is_some_and(|(group, id)| {
+                group.left.contains(&id.0) && !group.members.contains(&id.0)
+            })
+        };
+        let lacks_data = |group| self.node.lacks_data(group) && !has_left(group);
+        serves
+            && !self.node.groups().into_iter().any(lacks_data)
+            && !self.draining.load(Ordering::Relaxed)
     }
 
     /// The state of each replica on this node.
@@ -72,7 +82,7 @@ impl Readiness {
         let draining = self.draining.load(Ordering::Relaxed);
         let view = |group: GroupId| {
             let status = self.node.status(group)?;
-            let is_healthy = !draining && status.is_up_to_date();
+            let is_healthy = !draining && status.is_up_to_date() && !self.node.lacks_data(group);
             let log_entries = (status.last_index.0 + 1).saturating_sub(status.first_index.0);
             Some(GroupView { group: group.0, status, is_healthy, log_entries })
         };

@@ -17,6 +17,9 @@ pub(crate) enum BackupError {
     /// A file or a directory is not what this program wrote.
     #[error("{} is damaged: {reason}", path.display())]
     Damaged { path: PathBuf, reason: String },
+    /// The directories of a recovery have damage that their intact parts do not make up for.
+    #[error("{0}")]
+    Survivors(String),
     /// The input is intact, but the request cannot be met.
     #[error("{0}")]
     Refused(String),
@@ -46,6 +49,7 @@ impl BackupError {
                 false
             }
             BackupError::Damaged { .. }
+            | BackupError::Survivors(_)
             | BackupError::DataDir(_)
             | BackupError::Log(_)
             | BackupError::State(_)

@@ -70,11 +70,12 @@ impl Pages {
     }
 }
 
-/// The records of one group, read from a snapshot. Calls block.
+/// The records of one group, read from a snapshot. Calls block. After an error the snapshot is
+/// checked, so that the node repairs its damage.
 pub(crate) struct SnapshotExport {
     state: Box<dyn StateStore>,
     /// Keeps the files of `state` on disk, so it is dropped after it.
-    _snapshot: Arc<dyn SnapshotSource>,
+    snapshot: Arc<dyn SnapshotSource>,
     /// None once the record is returned.
     start: Option<GroupStart>,
     pages: Pages,
@@ -88,14 +89,14 @@ impl SnapshotExport {
         group: GroupId,
         snapshot: Arc<dyn SnapshotSource>,
     ) -> Result<SnapshotExport, StateStoreError> {
-        let state = open_state(&*snapshot)?;
+        let state = open_state(&*snapshot).inspect_err(|_| snapshot.check_again())?;
         let map = state.sharding().map.clone();
         Ok(SnapshotExport {
             start: Some(GroupStart { cluster, group: group.0, revision: revision(&*state), map }),
-            pages: Pages::of(&*state)?,
+            pages: Pages::of(&*state).inspect_err(|_| snapshot.check_again())?,
             counts: Some(Counts::default()),
             state,
-            _snapshot: snapshot,
+            snapshot,
         })
     }
 
@@ -107,7 +108,9 @@ impl SnapshotExport {
     pub(crate) fn next_record(&mut self) -> Result<Option<Record>, StateStoreError> {
         let kind = if let Some(start) = self.start.take() {
             Some(Kind::GroupStart(start))
-        } else if let Some(page) = self.pages.next_page(&*self.state)? {
+        } else if let Some(page) =
+            self.pages.next_page(&*self.state).inspect_err(|_| self.snapshot.check_again())?
+        {
             self.counts.get_or_insert_default().add(&page);
             Some(Kind::Page(page))
         } else {

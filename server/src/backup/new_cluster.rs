@@ -18,7 +18,7 @@ use super::error::{BackupError, damaged};
 use super::record::{Counts, Page};
 use super::target::Target;
 use crate::bootstrap::{FoundersRecord, Standing};
-use crate::command::{LockHolder, Versioned};
+use crate::command::{COMMAND_VERSION, LockHolder, Versioned};
 use crate::config::RocksdbConfig;
 use crate::data_dir::{DataDir, new_incarnation};
 use crate::log_store::{LogBatch, LogPosition, LogStore, SegmentLogStore};
@@ -209,6 +209,7 @@ impl NewCluster {
             founders.incarnations.extend(others.map(|(other, data)| (other.0, data.incarnation())));
             data.keep_founders()(&founders)?;
             data.write_shards(&self.map)?;
+            data.allow_command_version(COMMAND_VERSION)?;
         }
         Ok(self.made)
     }

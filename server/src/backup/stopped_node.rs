@@ -6,7 +6,7 @@ use super::error::{BackupError, damaged};
 use crate::data_dir::DataDir;
 use crate::log_store::{InspectedLog, LogPosition};
 use crate::snapshot::GroupDirectory;
-use crate::state_machine::{RocksdbStateStore, StateStore};
+use crate::state_machine::{RocksdbStateStore, RocksdbStateStores, StateStore};
 use crate::types::{GroupId, LogIndex, NodeId, Term};
 
 /// A data directory that is locked against its node.
@@ -50,6 +50,11 @@ impl StoppedNode {
         self.data.state().join(group.0.to_string())
     }
 
+    /// The directories of a group that a start has set aside.
+    pub(super) fn states_aside(&self, group: GroupId) -> Result<Vec<PathBuf>, BackupError> {
+        Ok(RocksdbStateStores::set_aside_in(&self.data.state(), group)?)
+    }
+
     /// Opens the state of a group, and compares it with the log as a start does. None if the node
     /// stopped before the replica had a state or entries.
     pub(super) fn replica(
@@ -80,6 +85,12 @@ impl StoppedNode {
             // The log has lost its end, or the node stopped between the installation of a snapshot
             // and the reset of its log.
             applied
+        } else if applied.index == LogIndex(0) {
+            let reason = format!(
+                "the state is lost; the log from {} to {last} waits for its repair by a peer",
+                base.index
+            );
+            return Err(damaged(&path, reason));
         } else {
             let reason = format!(
                 "the state is at entry {} of term {}, which does not fit the log from {} to {last}",

@@ -8,17 +8,24 @@
 //!
 //! A node refuses a directory that has entries but no `meta.json`. That file moves into place last,
 //! so after an interruption a node's directory is complete or does not start.
+//!
+//! Like a backup, all of it is readable by its owner only.
 
-use std::fs;
+use std::fs::{self, DirBuilder, Permissions};
 use std::io::ErrorKind;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use super::error::{BackupError, io};
 use super::writer::sync_parent;
+use crate::removal::{self, Ground};
 use crate::types::NodeId;
 
 const UNFINISHED: &str = "unfinished";
 const META: &str = "meta.json";
+const SCRATCH: &str = "scratch";
+const DIRECTORY_MODE: u32 = 0o700;
+const FILE_MODE: u32 = 0o600;
 
 /// Dropping it before [`Target::publish`] removes what was made.
 #[derive(Debug)]
@@ -27,6 +34,8 @@ pub(super) struct Target {
     /// The directories of the nodes.
     nodes: Vec<PathBuf>,
     has_scratch: bool,
+    /// Was the directory itself created here?
+    is_new: bool,
 }
 
 impl Target {
@@ -52,9 +61,11 @@ impl Target {
         nodes: impl Iterator<Item = NodeId>,
     ) -> Result<Target, BackupError> {
         Target::check(path)?;
+        let is_new = !path.exists();
         fs::create_dir_all(path).map_err(io("create", path))?;
         sync_parent(path)?;
-        let mut target = Target { path: path.to_owned(), nodes: Vec::new(), has_scratch: false };
+        let mut target =
+            Target { path: path.to_owned(), nodes: Vec::new(), has_scratch: false, is_new };
         for node in nodes {
             let directory = path.join(node.to_string());
             create_directory(&directory)?;
@@ -69,26 +80,29 @@ impl Target {
         self.path.join(node.to_string()).join(UNFINISHED)
     }
 
-    /// A place for temporary files, which the caller creates.
-    pub(super) fn scratch(&mut self) -> PathBuf {
+    /// Creates a directory for temporary files.
+    pub(super) fn scratch(&mut self) -> Result<PathBuf, BackupError> {
+        let path = self.path.join(SCRATCH);
+        create_directory(&path)?;
         self.has_scratch = true;
-        self.path.join("scratch")
+        Ok(path)
     }
 
     /// Moves the data directories, which must be closed, into their places.
     pub(super) fn publish(mut self) -> Result<(), BackupError> {
         for directory in &self.nodes {
             let unfinished = directory.join(UNFINISHED);
+            make_private(&unfinished).map_err(io("set the modes in", &unfinished))?;
             let names = fs::read_dir(&unfinished)
                 .and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
             let mut names: Vec<_> = names.map_err(io("list", &unfinished))?;
             names.sort_by_key(|name| name == META);
             for name in names {
                 let to = directory.join(&name);
-                fs::rename(unfinished.join(&name), &to).map_err(io("create", &to))?;
+                removal::rename(&unfinished.join(&name), &to).map_err(io("create", &to))?;
                 sync_parent(&to)?;
             }
-            fs::remove_dir(&unfinished).map_err(io("remove", &unfinished))?;
+            removal::remove(&unfinished, Ground::Replaced).map_err(io("remove", &unfinished))?;
         }
         self.nodes.clear();
         Ok(())
@@ -99,16 +113,29 @@ impl Drop for Target {
     fn drop(&mut self) {
         // Errors are ignored: without `meta.json`, the rest does not start.
         for directory in &self.nodes {
-            let _ = fs::remove_file(directory.join(META));
-            let _ = fs::remove_dir_all(directory);
+            let _ = removal::remove(&directory.join(META), Ground::Unfinished);
+            let _ = removal::remove(directory, Ground::Unfinished);
         }
         if self.has_scratch {
-            let _ = fs::remove_dir_all(self.scratch());
+            let _ = removal::remove(&self.path.join(SCRATCH), Ground::Unfinished);
+        }
+        let is_empty = fs::read_dir(&self.path).is_ok_and(|mut entries| entries.next().is_none());
+        if self.is_new && is_empty {
+            let _ = removal::remove(&self.path, Ground::Unfinished);
         }
     }
 }
 
 fn create_directory(path: &Path) -> Result<(), BackupError> {
-    fs::create_dir(path).map_err(io("create", path))?;
+    DirBuilder::new().mode(DIRECTORY_MODE).create(path).map_err(io("create", path))?;
     sync_parent(path)
+}
+
+/// Takes all rights of others from a file, or from a directory and its content.
+fn make_private(path: &Path) -> std::io::Result<()> {
+    if !path.is_dir() {
+        return fs::set_permissions(path, Permissions::from_mode(FILE_MODE));
+    }
+    fs::set_permissions(path, Permissions::from_mode(DIRECTORY_MODE))?;
+    fs::read_dir(path)?.try_for_each(|entry| make_private(&entry?.path()))
 }

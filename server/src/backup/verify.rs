@@ -10,7 +10,7 @@ use super::error::{BackupError, damaged};
 use super::reader::read_backup;
 use super::stopped_node::StoppedNode;
 use crate::command::LogCommand;
-use crate::log_store::InspectedLog;
+use crate::log_store::{InspectedLog, LogPosition};
 use crate::state_machine::{RocksdbStateStore, StateMachineError, StateStore};
 use crate::types::{GroupId, LogIndex, NodeId};
 
@@ -21,6 +21,10 @@ pub(crate) struct Findings {
     pub(crate) node: NodeId,
     /// The intact replicas.
     pub(crate) replicas: Vec<ReplicaSummary>,
+    /// The groups whose logs are under repair.
+    pub(crate) under_repair: Vec<GroupId>,
+    /// The intact parts of damaged files, in words.
+    pub(crate) remains: Vec<String>,
     /// The first error of each damaged part.
     pub(crate) damage: Vec<BackupError>,
 }
@@ -47,6 +51,8 @@ pub(crate) fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
     let node = StoppedNode::open(path)?;
     let mut damage = Vec::new();
     let mut replicas = Vec::new();
+    let mut under_repair = Vec::new();
+    let mut remains = Vec::new();
     for (name, found) in [
         ("founders", node.data.read_founders().map(|record| record.is_some())),
         ("shards", node.data.read_shards().map(|map| map.is_some())),
@@ -61,6 +67,8 @@ pub(crate) fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
         Ok(mut log) => {
             damage.extend(log.damage.take().map(BackupError::from));
             for group in log.groups() {
+                under_repair.extend(log.repair(group).map(|_| group));
+                remains.extend(describe_remains(&node, &log, group)?);
                 match verify_replica(&node, &log, group) {
                     Ok(replica) => replicas.push(replica),
                     Err(error) => damage.push(error),
@@ -74,7 +82,30 @@ pub(crate) fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
         }
         Err(error) => damage.push(error),
     }
-    Ok(Findings { cluster: node.cluster, node: node.node, replicas, damage })
+    Ok(Findings { cluster: node.cluster, node: node.node, replicas, under_repair, remains, damage })
+}
+
+/// Describes the intact entries of a group in damaged files, and its states that are set aside.
+fn describe_remains(
+    node: &StoppedNode,
+    log: &InspectedLog,
+    group: GroupId,
+) -> Result<Vec<String>, BackupError> {
+    let mut lines = Vec::new();
+    for fragment in log.fragments(group) {
+        let first = fragment.base.index.0 + 1;
+        let last = fragment.last_index();
+        lines.push(format!("group {}: damaged files have the entries {first} to {last}", group.0));
+    }
+    for folder in node.states_aside(group)? {
+        let copy = RocksdbStateStore::intact_copy(std::slice::from_ref(&folder), LogIndex(1))?;
+        let content = match copy {
+            Some(copy) => format!("an intact state at entry {}", copy.applied.index),
+            None => "no intact state".to_owned(),
+        };
+        lines.push(format!("group {}: {} is set aside, with {content}", group.0, folder.display()));
+    }
+    Ok(lines)
 }
 
 fn verify_replica(
@@ -95,7 +126,16 @@ fn verify_replica(
         BackupError::State(error) => damaged(&path, error.to_string()),
         other => other,
     });
-    let Some(replica) = replica? else {
+    let replica = replica?;
+    let end = replica.as_ref().map_or(LogPosition::default(), |replica| replica.last);
+    if log.has_lost_entries(group, end) {
+        let reason = format!(
+            "the log of group {} lacks entries after entry {}, and its repair has not ended",
+            group.0, end.index
+        );
+        return Err(damaged(&node.data.log(), reason));
+    }
+    let Some(replica) = replica else {
         return Ok(ReplicaSummary { group, ..ReplicaSummary::default() });
     };
     let keys = replica.state.verify().map_err(|error| damaged(&path, error.to_string()))?;

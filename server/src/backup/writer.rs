@@ -10,6 +10,7 @@ use prost::Message;
 use super::contents::{Contents, Summary};
 use super::error::{BackupError, io};
 use super::record::{End, FORMAT, Kind, MAGIC, Record};
+use crate::removal::{self, Ground};
 
 /// An unfinished backup. Dropping it removes the file.
 #[derive(Debug)]
@@ -57,7 +58,7 @@ impl BackupWriter {
     pub(crate) fn finish(mut self) -> Result<Summary, BackupError> {
         self.append(Kind::End(End {}))?;
         self.file.sync_all().map_err(io("sync", &self.temporary))?;
-        fs::rename(&self.temporary, &self.path).map_err(io("create", &self.path))?;
+        removal::replace(&self.temporary, &self.path).map_err(io("create", &self.path))?;
         sync_parent(&self.path)?;
         Ok(std::mem::take(&mut self.contents).into_summary())
     }
@@ -71,7 +72,7 @@ impl BackupWriter {
 impl Drop for BackupWriter {
     fn drop(&mut self) {
         // After `finish` there is no such file.
-        let _ = fs::remove_file(&self.temporary);
+        let _ = removal::remove(&self.temporary, Ground::Unfinished);
     }
 }
 

@@ -1,6 +1,6 @@
 //! The command line: `server serve` runs a node, `server config` prints its settings file, `server
-//! ctl` is a client, and `server restore`, `recover` and `verify` work on files without a running
-//! node. Programs that embed a server can use it too.
+//! ctl` is a client, and `server restore`, `recover`, `verify` and `finish-upgrade` work on files
+//! without a running node. Programs that embed a server can use it too.
 
 mod ctl;
 mod network;
@@ -50,6 +50,10 @@ enum CliCommand {
     /// Exit codes: 0 intact, 1 could not be checked, 74 damaged, 254 invalid command line.
     #[cfg(feature = "rocksdb")]
     Verify(offline::VerifyArgs),
+    /// Let a stopped node use the features of this version. Once all members of a group do, the
+    /// version before may not be able to read their data directories.
+    #[cfg(feature = "rocksdb")]
+    FinishUpgrade(offline::FinishUpgradeArgs),
 }
 
 /// Parses the process's arguments, runs what they say, and returns the exit code.
@@ -64,6 +68,8 @@ pub fn main() -> i32 {
         Ok(Cli { command: CliCommand::Recover(args) }) => offline::recover(args),
         #[cfg(feature = "rocksdb")]
         Ok(Cli { command: CliCommand::Verify(args) }) => offline::verify(&args),
+        #[cfg(feature = "rocksdb")]
+        Ok(Cli { command: CliCommand::FinishUpgrade(args) }) => offline::finish_upgrade(&args),
         Err(error) => {
             let code = if error.use_stderr() { EXIT_USAGE } else { EXIT_OK };
             // If the message cannot be printed, the exit code must be enough.

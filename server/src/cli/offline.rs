@@ -1,5 +1,5 @@
-//! `server restore`, `recover` and `verify`: the commands that work on files, without a running
-//! node. Their exit codes are those of `serve`.
+//! `server restore`, `recover`, `verify` and `finish-upgrade`: the commands that work on files,
+//! without a running node. Their exit codes are those of `serve`.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,11 @@ use clap::builder::NonEmptyStringValueParser;
 
 use super::{EXIT_FAILURE, EXIT_OK, fail};
 use crate::backup::{self, BackupError, Gaps, Made, Plan};
+use crate::command::COMMAND_VERSION;
 use crate::config::{Peers, parse_peers};
+use crate::data_dir::DataDir;
 use crate::driver::EXIT_STORAGE;
+use crate::types::NodeId;
 
 const RECOVERY_WARNING: &str = "\
 warning: acknowledged writes that only the lost nodes had are lost, and writes that were never \
@@ -33,7 +36,7 @@ pub(super) struct RecoverArgs {
     survivors: Vec<PathBuf>,
     #[command(flatten)]
     new: NewClusterArgs,
-    /// Go on if the survivors lack a group; its keys are lost.
+    /// Go on although a group or writes are known or suspected to be missing.
     #[arg(long)]
     accept_missing_keys: bool,
 }
@@ -58,6 +61,12 @@ struct NewClusterArgs {
 pub(super) struct VerifyArgs {
     /// A backup, or a data directory.
     path: PathBuf,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct FinishUpgradeArgs {
+    /// The data directory.
+    data: PathBuf,
 }
 
 impl NewClusterArgs {
@@ -103,6 +112,18 @@ pub(super) fn verify(args: &VerifyArgs) -> i32 {
     verified.unwrap_or_else(|error| fail(&error, exit_code(&error)))
 }
 
+pub(super) fn finish_upgrade(args: &FinishUpgradeArgs) -> i32 {
+    let allow = || -> Result<NodeId, BackupError> {
+        let (_, cluster, node) = DataDir::inspect(&args.data)?;
+        DataDir::open(&args.data, &cluster, node)?.allow_command_version(COMMAND_VERSION)?;
+        Ok(node)
+    };
+    match allow() {
+        Ok(node) => print(&[format!("node {node} allows command version {COMMAND_VERSION}")]),
+        Err(error) => fail(&error, exit_code(&error)),
+    }
+}
+
 fn verify_file(path: &Path) -> Result<i32, BackupError> {
     let summary = backup::verify_file(path)?;
     let header = &summary.header;
@@ -124,7 +145,10 @@ fn verify_directory(path: &Path) -> Result<i32, BackupError> {
             replica.group.0, replica.last, replica.applied, replica.keys, replica.snapshots
         ));
     }
-    if findings.damage.is_empty() {
+    let repairs = findings.under_repair.iter();
+    lines.extend(repairs.map(|group| format!("group {}: its log is under repair", group.0)));
+    lines.extend(findings.remains.iter().cloned());
+    if findings.damage.is_empty() && findings.under_repair.is_empty() {
         lines.push(format!("{} is intact", path.display()));
     }
     let printed = print(&lines);

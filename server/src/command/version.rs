@@ -2,7 +2,7 @@
 //!
 //! A replica that ignored a command or a field would differ from the others for ever, and one that
 //! refused an entry could not continue. So a leader writes no command that a member does not
-//! understand.
+//! understand, or does not allow yet (`data_dir/command_version.rs`).
 
 use super::sessions::SILENT_FIRST_VERSION;
 use super::{Command, LogCommand, ShardCommand, ShardStep};

@@ -10,6 +10,10 @@ use crate::membership::Configuration;
 impl RaftEngine {
     /// May this message reach raft-rs?
     pub(super) fn admits(&mut self, message: &mut Message) -> bool {
+        if self.repair.held_commit.is_some() {
+            // There is no state to which entries could be applied.
+            message.commit = 0;
+        }
         match message.get_msg_type() {
             // Requests are never forwarded between engines: the driver forwards them.
             MessageType::MsgPropose
@@ -65,6 +69,9 @@ impl RaftEngine {
         if self.hears_of_loss(message) {
             return false;
         }
+        if is_for_repair(message) {
+            self.learn_commit(message);
+        }
         let id = message.from;
         let may_ask = self.configuration.learners.contains(&id) || is_for_repair(message);
         let Some(progress) = self.node.raft.mut_prs().get_mut(id) else { return true };
@@ -109,7 +116,7 @@ impl RaftEngine {
 }
 
 /// Can the configuration in this snapshot be read, and is it the one that raft-rs will use?
-fn is_whole(message: &Message) -> bool {
+pub(super) fn is_whole(message: &Message) -> bool {
     let snapshot = message.get_snapshot();
     let conf_state: &ConfState = snapshot.get_metadata().get_conf_state();
     Configuration::decode(&snapshot.data[..])

@@ -74,15 +74,15 @@ impl RaftEngine {
             }
             let reset = install.as_ref().map(|install| install.position);
             if has_writes {
-                hard_state = hard_state.map(|hard_state| self.repair.marked(hard_state));
-                let persist =
-                    Persist { reset, hard_state, entries, must_sync, ..Persist::default() };
                 if let Some(install) = install {
                     self.configuration = install.configuration.clone();
                     self.configured_at(install.position.index);
                     out.persist.append(&mut self.persistence.hold());
                     out.install = Some(install);
                 }
+                hard_state = hard_state.map(|hard_state| self.repair.for_log(hard_state));
+                let persist =
+                    Persist { reset, hard_state, entries, must_sync, ..Persist::default() };
                 self.persistence.write(persist);
             }
             let pending = PendingReady {
@@ -105,6 +105,7 @@ impl RaftEngine {
         }
         self.settle_repair();
         out.persist.append(&mut self.persistence.take());
+        self.store_members(&mut out.persist);
         self.after_call();
         self.send(&mut out);
         if let Some(invariants) = &mut self.invariants {
@@ -116,8 +117,9 @@ impl RaftEngine {
     /// Separates messages with snapshots from the others, also those of a leader that has just lost
     /// its role.
     fn send(&mut self, out: &mut EngineReady) {
-        for mut message in self.outbox.drain(..) {
-            self.repair.qualify_request_for_snapshot(&mut message);
+        let mut outbox = std::mem::take(&mut self.outbox);
+        for mut message in outbox.drain(..) {
+            self.qualify_request_for_snapshot(&mut message);
             accept_conditional_votes(&mut message);
             if message.get_msg_type() == MessageType::MsgSnapshot {
                 let position = position_of(message.get_snapshot());
@@ -126,6 +128,7 @@ impl RaftEngine {
                 out.messages.push(message);
             }
         }
+        self.outbox = outbox;
     }
 
     /// Makes a committed entry part of the output. A change of the configuration takes effect here,
@@ -157,6 +160,7 @@ impl RaftEngine {
     pub(super) fn configured_at(&mut self, index: LogIndex) {
         self.configuration_index = index;
         self.node.mut_store().set_learners(&self.configuration.learners, index);
+        self.note_members();
     }
 
     /// A leader that is not a voter any more stops leading at once, because raft-rs counts on its

@@ -28,6 +28,7 @@ impl RaftEngine {
         (raft.raft_log.committed, raft.raft_log.persisted, raft.raft_log.applied()).hash(hasher);
         (raft.lead_transferee, raft.pending_request_snapshot).hash(hasher);
         self.repair.fingerprint(hasher);
+        self.search.fingerprint(hasher);
         self.held_votes.iter().for_each(|(voter, vote)| (voter, &vote.context[..]).hash(hasher));
         let mut votes: Vec<_> = raft.prs().votes().iter().collect();
         votes.sort_unstable();

@@ -20,10 +20,13 @@ mod log_outline;
 mod persistence;
 mod raft_engine;
 mod repair;
+mod repair_peers;
+mod repair_state;
 mod repair_votes;
 mod solo_engine;
 
 pub use engine::{Engine, EngineKind};
 pub use engine_ready::EngineReady;
 pub use raft_engine::{EngineConfig, PeerProgress, ProposeError, RaftEngine};
+pub(crate) use repair::Lack;
 pub use solo_engine::SoloEngine;

@@ -15,7 +15,8 @@
 //! - a voter gets a snapshot by request only for a repair. Otherwise it has lost its data, including
 //!   its vote and its acknowledged entries, and has to be removed and added again;
 //! - a replica that may have lost entries which it acknowledged fetches them from the leader, and
-//!   votes as if it still had them; see `repair` and `repair_votes`.
+//!   votes as if it still had them; see `repair` and `repair_votes`. One that has lost its state
+//!   keeps its log (`repair_state`). Without a leader both ask their peers (`repair_peers`).
 
 use std::collections::BTreeMap;
 
@@ -30,14 +31,15 @@ use super::invariants::Invariants;
 use super::log_cache::LogCache;
 use super::persistence::{Done, Persistence};
 use super::repair::RepairState;
+use super::repair_peers::Search;
 use crate::bug::Bugs;
-use crate::log_store::{LogPosition, RecoveredLog, Repair};
+use crate::log_store::{LogPosition, RecoveredLog};
 use crate::membership::Configuration;
 use crate::replica::{AppliedState, Persist};
 use crate::types::{LogIndex, NodeId, PersistNumber, Role, Term};
 
 /// Entries of one append message; one entry always fits (bytes).
-const APPEND_BYTES_MAX: u64 = 1 << 20;
+pub(super) const APPEND_BYTES_MAX: u64 = 1 << 20;
 /// Append messages to one follower without an answer.
 const APPENDS_INFLIGHT_MAX: usize = 256;
 /// Proposed entries that are not committed yet (bytes); beyond it proposals are refused.
@@ -111,6 +113,7 @@ pub struct RaftEngine {
     /// ... and that entry's index, or the one of the snapshot that it came with.
     pub(super) configuration_index: LogIndex,
     pub(super) repair: RepairState,
+    pub(super) search: Search,
     /// Granted votes of this election that raft-rs must not count yet, by voter.
     pub(super) held_votes: BTreeMap<u64, Message>,
     /// None after code outside of the engine had access to raft-rs.
@@ -120,17 +123,24 @@ pub struct RaftEngine {
 
 impl RaftEngine {
     /// Resumes from the content of the log store and the state store, which must belong together.
-    /// With `reset`, the log store is told to reset the log to `recovered.base`.
+    /// With `reset`, the log store is told to reset the log to `recovered.base`. A state that is
+    /// behind the log counts as lost.
     pub fn new(
         config: &EngineConfig,
         mut recovered: RecoveredLog,
         state: &AppliedState,
         reset: bool,
     ) -> Result<RaftEngine, raft::Error> {
-        let applied = state.position.index.0;
+        let applied = state.position.index.max(recovered.base.index).0;
         // The commit index is not synced, the state machine may be: what is applied is committed.
         recovered.hard_state.commit = recovered.hard_state.commit.max(applied);
-        let repair = RepairState::new(Repair::of(&recovered.hard_state));
+        let mut repair = RepairState::new(&recovered.hard_state);
+        let mut configuration = state.configuration.clone();
+        if state.position.index < recovered.base.index {
+            repair.held_commit = Some(std::mem::replace(&mut recovered.hard_state.commit, applied));
+            configuration = Configuration::default();
+        }
+        let search = Search::new(&recovered);
         let mut persistence = Persistence::default();
         if reset {
             persistence.write(Persist {
@@ -159,7 +169,6 @@ impl RaftEngine {
             max_committed_size_per_ready: COMMITTED_BYTES_MAX,
             ..raft::Config::default()
         };
-        let configuration = state.configuration.clone();
         let base = recovered.base;
         let snapshot = state.snapshot.clone().filter(|(position, _)| *position >= base);
         let cache = LogCache::new(recovered, configuration.to_conf_state(), snapshot);
@@ -180,6 +189,7 @@ impl RaftEngine {
             configuration,
             configuration_index: state.position.index,
             repair,
+            search,
             held_votes: BTreeMap::new(),
             invariants: Some(Invariants::new(applied)),
             logger: config.logger.clone(),
@@ -199,6 +209,7 @@ impl RaftEngine {
             self.node.raft.election_elapsed += 1;
         }
         self.forget_silent_leader();
+        self.tick_search();
         self.deferred =
             self.deferred.take().and_then(|(it, left)| Some((it, left.checked_sub(1)?)));
         self.after_call();
@@ -216,11 +227,15 @@ impl RaftEngine {
 
     /// A message of a peer. What does not fit is dropped, as a network may.
     pub fn message(&mut self, mut message: Message) {
-        if self.admits(&mut message) {
+        if self.repair_between_peers(&mut message) {
+            self.after_call();
+        } else if self.admits(&mut message) {
+            let kept = self.entries_behind_snapshot(&message);
             let condition = self.condition_of_vote(&message);
             let earlier = self.node.raft.msgs.len();
             let _ = self.node.step(message);
             self.qualify_vote(earlier, condition);
+            self.continue_log(kept);
             self.after_call();
         }
     }
@@ -496,7 +511,7 @@ impl RaftEngine {
         }
         self.node.raft.set_randomized_election_timeout(self.election_timeout);
         if self.is_new() {
-            self.node.raft.pending_request_snapshot = ANY_SNAPSHOT;
+            self.node.raft.pending_request_snapshot = self.base().index.0.max(ANY_SNAPSHOT);
         }
     }
 

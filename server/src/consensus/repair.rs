@@ -8,7 +8,8 @@
 //! - it answers each heartbeat with that index, and the leader sends the entries after it;
 //! - if its target is unknown, it asks the leader for the end of the leader's log. A leader has
 //!   every entry that is committed or can still be;
-//! - it votes as if its log reached the target (`repair_votes.rs`).
+//! - it votes as if its log reached the target (`repair_votes.rs`);
+//! - without a leader it takes entries from its peers and from its damaged files (`repair_peers.rs`).
 //!
 //! The repair ends when the durable log covers the target and ends in the current term.
 
@@ -17,15 +18,42 @@ use std::hash::{Hash, Hasher};
 use raft::eraftpb::{HardState, Message, MessageType};
 
 use super::raft_engine::RaftEngine;
-use crate::log_store::{Cause, LogPosition, Repair};
+use crate::log_store::{Cause, LogPosition, Repair, record_members, recorded_members};
 use crate::replica::Persist;
-use crate::types::{LogIndex, Term};
+use crate::types::{LogIndex, NodeId, Term};
 
 /// The context of a refused append by which a replica says that it lost what it had acknowledged.
 /// Its `commit_term` is a number that the leader is asked to repeat, or 0.
 const LOST: &[u8] = b"lost";
 /// The context of a request for a snapshot from a voter that has lost its state but not its vote.
 const STATE_LOST: &[u8] = b"state lost";
+
+/// The part that a replica under repair lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lack {
+    State,
+    Log,
+}
+
+impl Lack {
+    /// The name in a status.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Lack::State => "state",
+            Lack::Log => "log",
+        }
+    }
+
+    /// The lack that a follower reports in this message to its leader.
+    pub(crate) fn reported_in(message: &Message) -> Option<Lack> {
+        match &message.context[..] {
+            _ if message.get_msg_type() != MessageType::MsgAppendResponse => None,
+            STATE_LOST => Some(Lack::State),
+            LOST => Some(Lack::Log),
+            _ => None,
+        }
+    }
+}
 
 /// The repair of one replica, if there is one.
 #[derive(Debug)]
@@ -37,36 +65,62 @@ pub(super) struct RepairState {
     matched: (u64, u64),
     /// Tells the leader's answers to this process from those to an earlier one. Never 0.
     question: u64,
+    /// The commit index of a log that waits for a state; see `repair_state.rs`.
+    pub(super) held_commit: Option<u64>,
+    /// The members that hard states record, and whether the log store lacks a change of them.
+    members: Option<Vec<NodeId>>,
+    has_new_members: bool,
 }
 
 impl RepairState {
-    pub(super) fn new(mark: Option<Repair>) -> RepairState {
-        RepairState { mark, written: mark, matched: (0, 0), question: u64::MAX }
+    pub(super) fn new(hard_state: &HardState) -> RepairState {
+        let mark = Repair::of(hard_state);
+        RepairState {
+            mark,
+            written: mark,
+            matched: (0, 0),
+            question: u64::MAX,
+            held_commit: None,
+            members: recorded_members(hard_state),
+            has_new_members: false,
+        }
     }
 
     /// A hard state as it goes to the log store. A change of the mark has a write of its own.
-    pub(super) fn marked(&self, mut hard_state: HardState) -> HardState {
+    pub(super) fn for_log(&mut self, mut hard_state: HardState) -> HardState {
         if let Some(mark) = self.written {
             mark.mark(&mut hard_state);
         }
+        if let Some(members) = &self.members {
+            record_members(&mut hard_state, members);
+        }
+        self.has_new_members = false;
+        hard_state.commit = hard_state.commit.max(self.held_commit.unwrap_or(0));
         hard_state
     }
 
     /// Did this data directory have entries of the group? Then a replica without a configuration
-    /// is a member that has lost its state, and not a new node in the place of a voter.
+    /// is a member that has lost its state, and not a new node in the place of a voter. After a loss
+    /// of unknown length, only a record without members says that it had none.
     pub(super) fn had_entries(&self) -> bool {
-        self.mark.is_some_and(|mark| mark.knows_target() && mark.target.index.0 > 0)
+        let was_member = self.members.as_ref().is_none_or(|members| !members.is_empty());
+        let has_lost =
+            |mark: Repair| mark.target.index.0 > 0 && (mark.knows_target() || was_member);
+        self.held_commit.is_some() || self.mark.is_some_and(has_lost)
     }
 
-    /// Says in a request for a snapshot that it comes from a repair.
-    pub(super) fn qualify_request_for_snapshot(&self, message: &mut Message) {
-        if message.request_snapshot != raft::INVALID_INDEX && self.had_entries() {
-            message.context = STATE_LOST.into();
-        }
+    /// The recorded members.
+    pub(super) fn members(&self) -> Option<&[NodeId]> {
+        self.members.as_deref()
+    }
+
+    /// The log has changed without an append of the leader.
+    pub(super) fn forget_match(&mut self) {
+        self.matched = (0, 0);
     }
 
     pub(super) fn fingerprint(&self, hasher: &mut impl Hasher) {
-        (self.mark, self.written, self.mark.map(|_| self.matched)).hash(hasher);
+        (self.mark, self.written, self.mark.map(|_| self.matched), self.held_commit).hash(hasher);
     }
 }
 
@@ -81,11 +135,54 @@ impl RaftEngine {
         self.repair.question = boot.max(1);
     }
 
+    /// May the log lack entries that this replica has acknowledged?
+    pub(crate) fn is_marked(&self) -> bool {
+        self.repair.mark.is_some()
+    }
+
+    /// Says in a request for a snapshot that it comes from a repair, and names a committed entry.
+    pub(super) fn qualify_request_for_snapshot(&self, message: &mut Message) {
+        if message.get_msg_type() == MessageType::MsgAppendResponse
+            && message.request_snapshot != raft::INVALID_INDEX
+            && self.repair.had_entries()
+        {
+            message.context = STATE_LOST.into();
+            (message.commit, message.commit_term) = self.node.raft.raft_log.commit_info();
+        }
+    }
+
+    /// Makes the members in force those that hard states record. A replica under repair may have
+    /// returned to an old configuration, and keeps its record.
+    pub(super) fn note_members(&mut self) {
+        if self.repair.mark.is_none() && self.repair.held_commit.is_none() {
+            let members = Some(Vec::from_iter(self.configuration.members()));
+            self.repair.has_new_members |= members != self.repair.members;
+            self.repair.members = members;
+        }
+    }
+
+    /// Adds new members to the last of the batches that leave, so that they are durable before a
+    /// compaction takes their entry. raft-rs must have no ready left.
+    pub(super) fn store_members(&mut self, batches: &mut [Persist]) {
+        if self.repair.has_new_members
+            && !self.is_installing()
+            && let Some(last) = batches.last_mut()
+        {
+            self.unwritten = None;
+            last.hard_state = Some(self.repair.for_log(self.node.raft.hard_state()));
+            last.must_sync = true;
+        }
+    }
+
     /// Tells the operator of a repair.
     pub(super) fn announce_repair(&self) {
+        if self.has_lost_state() {
+            slog::warn!(self.logger, "the state is lost; the log is kept, and waits for the snapshot \
+                of a peer"; "last" => self.node.raft.raft_log.last_index());
+        }
         if self.repair.mark.is_some() {
             slog::warn!(self.logger, "the log may lack entries that were acknowledged; they are \
-                fetched from a leader, and until then this replica may withhold its vote";
+                fetched from the peers, and until then this replica may withhold its vote";
                 "last" => self.node.raft.raft_log.last_index());
         }
     }
@@ -182,12 +279,13 @@ impl RaftEngine {
             {
                 slog::info!(self.logger, "the log is repaired"; "last" => index);
                 self.repair.mark = None;
+                self.note_members();
             }
         }
         if self.repair.mark != self.repair.written {
             self.repair.written = self.repair.mark;
             self.unwritten = None;
-            let hard_state = Some(self.repair.marked(raft.hard_state()));
+            let hard_state = Some(self.repair.for_log(self.node.raft.hard_state()));
             self.persistence.write(Persist { hard_state, must_sync: true, ..Persist::default() });
         }
     }

@@ -238,6 +238,10 @@ impl<S: StateStores> ApplyThread<S> {
                 let result = self.add(group);
                 Ok(Some(Completion::StateAdded { group, result }))
             }
+            ApplyTask::DiscardSetAside => {
+                self.leave(Chore::DiscardSetAside);
+                Ok(None)
+            }
             ApplyTask::Remove { group } => {
                 let machine = self.machines.remove(&group).map(Box::new);
                 self.leave(Chore::Remove { group, machine });
@@ -275,7 +279,11 @@ impl<S: StateStores> ApplyThread<S> {
     fn add(&mut self, group: GroupId) -> Result<Box<AddedState>, StateMachineError> {
         let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
         states.remove(group)?;
-        let machine = Machine::open(&mut *states, group, &self.config)?;
+        // The rings of the other groups keep their sizes, so a further one gets the least share.
+        let groups = if self.machines.is_empty() { 1 } else { crate::shard::SHARDS_MAX as usize };
+        let watch = super::node::watch_limits(groups);
+        let config = MachinesConfig { watch, ..self.config.clone() };
+        let machine = Machine::open(&mut *states, group, &config)?;
         drop(states);
         let added = machine.added()?;
         self.machines.insert(group, machine);

@@ -29,6 +29,7 @@ use super::inbox::{Inbox, Intake, Lane, PendingRead, Request, Taken, Urgency, re
 use super::log_budget::LogBudget;
 use super::messages::NodeError;
 use super::reclaimer::Parts;
+use super::repairs::RepairKeeper;
 use super::reply_to::WakeList;
 use super::snapshot_io::{OutgoingSnapshot, SentSnapshot};
 use super::space_keeper::SpaceKeeper;
@@ -73,6 +74,7 @@ pub(super) struct CoreThread {
     pub(super) ticker: Ticker,
     pub(super) idle_timers: IdleTimers,
     pub(super) log_budget: LogBudget,
+    pub(super) repairs: RepairKeeper,
     /// None if the node has no disk.
     pub(super) space: Option<SpaceKeeper>,
     pub(super) request_ids: RequestIds,
@@ -124,6 +126,10 @@ impl CoreThread {
             self.outbox.flush();
             for group in touched {
                 if let Some(hosted) = self.groups.get_mut(group) {
+                    if let Some(repairs) = hosted.new_repairs() {
+                        self.metrics.group(group.0).repair.set(repairs.own.is_some().into());
+                        self.directory.set_repairs(group, repairs);
+                    }
                     hosted.publish(group);
                 }
             }
@@ -169,6 +175,8 @@ impl CoreThread {
         }
         if ticks > 0 {
             self.log_budget.enforce(self.groups.replicas());
+            self.repairs.tick(&mut self.groups, &mut self.outbox);
+            self.groups.count_sessions(|group| self.metrics.group(group.0).sessions.get());
             if let Some(space) = &mut self.space {
                 space.tick(now, &mut self.groups, &mut self.outbox, &mut self.request_ids);
             }

@@ -6,7 +6,8 @@ use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use tokio::sync::watch;
 
-use crate::replica::ReplicaStatus;
+use super::snapshot_io::CountedStaging;
+use crate::replica::{Repairs, ReplicaStatus};
 use crate::snapshot::{SnapshotSource, SnapshotStaging};
 use crate::types::{GroupId, NodeId, Role, Term};
 use crate::watch::WatchHub;
@@ -33,7 +34,8 @@ pub(super) struct Directory {
 struct Entry {
     status: watch::Receiver<ReplicaStatus>,
     watches: WatchHub,
-    staging: Arc<dyn SnapshotStaging>,
+    staging: Arc<CountedStaging>,
+    repairs: Repairs,
     /// Weak, so that a snapshot that its replica gave up is removed.
     newest_snapshot: Option<Weak<dyn SnapshotSource>>,
 }
@@ -46,7 +48,9 @@ impl Directory {
         watches: WatchHub,
         staging: Arc<dyn SnapshotStaging>,
     ) {
-        let entry = Entry { status, watches, staging, newest_snapshot: None };
+        let staging = Arc::new(CountedStaging::new(staging));
+        let repairs = Repairs::default();
+        let entry = Entry { status, watches, staging, repairs, newest_snapshot: None };
         self.groups.write().unwrap_or_else(PoisonError::into_inner).insert(group, entry);
     }
 
@@ -60,7 +64,24 @@ impl Directory {
 
     pub(super) fn staging(&self, group: GroupId) -> Option<Arc<dyn SnapshotStaging>> {
         let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
-        groups.get(&group).map(|entry| Arc::clone(&entry.staging))
+        groups.get(&group).map(|entry| Arc::clone(&entry.staging) as Arc<dyn SnapshotStaging>)
+    }
+
+    pub(super) fn receives_snapshot(&self, group: GroupId) -> bool {
+        let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
+        groups.get(&group).is_some_and(|entry| entry.staging.is_receiving())
+    }
+
+    pub(super) fn set_repairs(&self, group: GroupId, repairs: Repairs) {
+        let mut groups = self.groups.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(entry) = groups.get_mut(&group) {
+            entry.repairs = repairs;
+        }
+    }
+
+    pub(super) fn repairs(&self, group: GroupId) -> Repairs {
+        let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
+        groups.get(&group).map(|entry| entry.repairs.clone()).unwrap_or_default()
     }
 
     pub(super) fn set_newest_snapshot(

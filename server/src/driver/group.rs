@@ -78,6 +78,8 @@ pub(super) enum LogTask {
     Remove { group: GroupId },
     /// Reads a page of entries that are not in memory.
     Read { group: GroupId, first: LogIndex },
+    /// Deletes the files of the log that were set aside.
+    DiscardSetAside,
 }
 
 /// A task for the apply thread. The tasks of one group are performed in order.
@@ -100,6 +102,8 @@ pub(super) enum ApplyTask {
     DropOldSnapshots { group: GroupId, retained: usize },
     /// Opens an empty state.
     Add { group: GroupId },
+    /// Deletes the states that were set aside.
+    DiscardSetAside,
     /// Closes and deletes a state.
     Remove { group: GroupId },
 }

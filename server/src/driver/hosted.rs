@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use crate::layers::ReplicaLayer;
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
-use crate::replica::{Effects, Input, Rejection, Replica, ReplicaStatus, Reply};
+use crate::replica::{Effects, Input, Rejection, Repairs, Replica, ReplicaStatus, Reply};
 use crate::shard::first_leader;
 use crate::snapshot::{ReceivedSnapshot, SnapshotSource};
 use crate::types::{GroupId, NodeId, RequestId, Role, Term};
@@ -29,6 +29,8 @@ pub(super) struct Hosted {
     pub(super) snapshots: Vec<Arc<dyn SnapshotSource>>,
     /// The members' addresses that were reported last.
     announced: BTreeMap<u64, String>,
+    /// The repairs that were reported last.
+    repairs: Option<Repairs>,
     /// A snapshot that arrived in this turn.
     received: Option<ReceivedSnapshot>,
     /// Ticks that are still held back; see [`Hosted::new`].
@@ -48,6 +50,8 @@ pub(super) struct Pending {
 /// All replicas of a node, and those that had inputs in this turn.
 #[derive(Default)]
 pub(super) struct HostedGroups {
+    /// The newest commands that the replicas admit; none: all that they know.
+    command_version: Option<u32>,
     hosted: BTreeMap<GroupId, Hosted>,
     touched: Vec<GroupId>,
 }
@@ -75,6 +79,7 @@ impl Hosted {
             status,
             snapshots: Vec::new(),
             announced: BTreeMap::new(),
+            repairs: None,
             received: None,
             held_back,
             touched: false,
@@ -120,6 +125,12 @@ impl Hosted {
         }
         self.announced = addresses.clone();
         Some(&self.announced)
+    }
+
+    /// The repairs that the replica knows of, if they changed since the last call.
+    pub(super) fn new_repairs(&mut self) -> Option<Repairs> {
+        let now = self.replica.repairs();
+        (self.repairs.as_ref() != Some(&now)).then(|| self.repairs.insert(now).clone())
     }
 
     /// Does the replica have work for the next idle moment?
@@ -185,7 +196,23 @@ impl HostedGroups {
         self.hosted.contains_key(&group)
     }
 
-    pub(super) fn insert(&mut self, group: GroupId, hosted: Hosted) {
+    /// Limits the commands of all replicas, also of those that are added later.
+    pub(super) fn allow_command_version(&mut self, version: u32) {
+        self.command_version = Some(version);
+        self.hosted.values_mut().for_each(|hosted| hosted.replica.allow_command_version(version));
+    }
+
+    /// Tells each replica the number of its open sessions.
+    pub(super) fn count_sessions(&mut self, count: impl Fn(GroupId) -> u64) {
+        for (group, hosted) in &mut self.hosted {
+            hosted.replica.set_open_sessions(count(*group));
+        }
+    }
+
+    pub(super) fn insert(&mut self, group: GroupId, mut hosted: Hosted) {
+        if let Some(version) = self.command_version {
+            hosted.replica.allow_command_version(version);
+        }
         self.hosted.insert(group, hosted);
         self.touch(group);
     }
@@ -213,6 +240,10 @@ impl HostedGroups {
                 self.touched.push(*group);
             }
         }
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (GroupId, &mut Hosted)> {
+        self.hosted.iter_mut().map(|(group, hosted)| (*group, hosted))
     }
 
     pub(super) fn replicas(&mut self) -> Vec<&mut Replica> {

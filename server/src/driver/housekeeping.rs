@@ -4,7 +4,9 @@ use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::metrics::Metrics;
-use crate::state_machine::{CompactionWork, SnapshotWork, StateMachineError, StateStores};
+use crate::state_machine::{
+    CompactionWork, SnapshotWork, StateMachineError, StateStoreError, StateStores,
+};
 use crate::types::GroupId;
 
 use super::apply_thread::Machine;
@@ -17,6 +19,8 @@ pub(super) enum Chore<S: StateStores> {
     TakeSnapshot { group: GroupId, work: SnapshotWork },
     /// Compact a part of a state.
     Compact(CompactionWork),
+    /// Delete the states that were set aside.
+    DiscardSetAside,
     /// Close and delete a state.
     Remove { group: GroupId, machine: Option<Box<Machine<S>>> },
 }
@@ -34,8 +38,12 @@ impl<S: StateStores> Housekeeping<S> {
     pub(super) fn run(self) -> Result<(), StateMachineError> {
         while let Ok(chore) = self.chores.recv() {
             let completion = match chore {
-                Chore::TakeSnapshot { group, work } => self.take_snapshot(group, work),
+                Chore::TakeSnapshot { group, work } => self.take_snapshot(group, work)?,
                 Chore::Compact(work) => Completion::Compacted(work()),
+                Chore::DiscardSetAside => {
+                    self.states.lock().unwrap_or_else(PoisonError::into_inner).discard_set_aside();
+                    continue;
+                }
                 Chore::Remove { group, machine } => {
                     drop(machine);
                     self.states.lock().unwrap_or_else(PoisonError::into_inner).remove(group)?;
@@ -47,8 +55,14 @@ impl<S: StateStores> Housekeeping<S> {
         Ok(())
     }
 
-    fn take_snapshot(&self, group: GroupId, work: SnapshotWork) -> Completion {
-        match work() {
+    /// Fails if the state is damaged: the next start repairs it.
+    fn take_snapshot(
+        &self,
+        group: GroupId,
+        work: SnapshotWork,
+    ) -> Result<Completion, StateStoreError> {
+        Ok(match work() {
+            Err(error @ StateStoreError::Corrupt(_)) => return Err(error),
             Ok(snapshots) => {
                 self.metrics.snapshots_taken.increment();
                 Completion::SnapshotTaken { group, snapshots }
@@ -60,6 +74,6 @@ impl<S: StateStores> Housekeeping<S> {
                 tracing::warn!(group = group.0, "take a snapshot: {error}");
                 Completion::SnapshotFailed { group }
             }
-        }
+        })
     }
 }

@@ -4,7 +4,7 @@ use crate::replica::Replica;
 
 /// Size of the entries in memory, of all groups. Entries that are not applied yet stay in memory in
 /// any case, and have limits of their own.
-const MEMORY_BYTES_MAX: u64 = 512 << 20;
+const MEMORY_BYTES_MAX: u64 = 128 << 20;
 
 /// The limits for the logs of all groups.
 #[derive(Debug, Clone, Copy)]

@@ -87,7 +87,10 @@ impl LogThread {
                         commit.add(writes);
                         commit.forces_sync = true;
                     }
-                    LogTask::Add { .. } | LogTask::Remove { .. } | LogTask::Read { .. } => {
+                    LogTask::Add { .. }
+                    | LogTask::Remove { .. }
+                    | LogTask::Read { .. }
+                    | LogTask::DiscardSetAside => {
                         self.write(mem::take(&mut commit))?;
                         self.perform(task)?;
                     }
@@ -133,6 +136,10 @@ impl LogThread {
             LogTask::Read { group, first } => {
                 let entries = self.store.read(group, first, PAGE_BYTES_MAX)?;
                 Completion::LogRead { group, first, entries }
+            }
+            LogTask::DiscardSetAside => {
+                self.store.discard_set_aside();
+                return Ok(());
             }
             LogTask::Write(_) | LogTask::WriteDurably(_) => {
                 unreachable!("writes are committed, not performed one by one")

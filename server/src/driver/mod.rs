@@ -42,6 +42,7 @@ mod log_thread;
 mod messages;
 mod node;
 mod reclaimer;
+mod repairs;
 mod reply_to;
 mod snapshot_io;
 mod space_keeper;
@@ -60,6 +61,8 @@ pub use messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
 pub use node::{Node, NodeConfig, NodeHandle, StartError};
 pub use reply_to::AnswerSink;
 pub use snapshot_io::{OutgoingSnapshot, SentSnapshot};
+#[doc(hidden)]
+pub use stores::prepare_state;
 
 #[cfg(test)]
 mod tests;

@@ -16,7 +16,7 @@ use crate::layers::Layers;
 use crate::log_store::{LogStore, LogStoreError, OnDamage};
 use crate::membership::Configuration;
 use crate::metrics::Metrics;
-use crate::replica::{Replica, ReplicaConfig, ReplicaError, ReplicaStatus};
+use crate::replica::{Repairs, Replica, ReplicaConfig, ReplicaError, ReplicaStatus};
 use crate::shard::Segment;
 use crate::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
 use crate::space::{FittingStaging, SpaceConfig};
@@ -38,6 +38,7 @@ use super::inbox::{Inbox, PendingRead, Request};
 use super::log_budget::LogBudget;
 use super::log_thread::{Fsync, LogThread};
 use super::messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
+use super::repairs::{RepairKeeper, add_fragments};
 use super::reply_to::{AnswerSink, ReplyTo};
 use super::snapshot_io::IncomingSnapshot;
 use super::space_keeper::SpaceKeeper;
@@ -84,15 +85,13 @@ pub enum StartError {
     Thread(#[from] std::io::Error),
 }
 
-/// Limits of the changes that watches can read. The groups share the bytes equally ...
+/// Limits of the changes that watches can read. The groups share the bytes equally.
 const WATCH_LIMITS: WatchLimits = WatchLimits {
     ring_events_max: 65_536,
     ring_bytes_max: 32 << 20,
     batch_events_max: 1_024,
     batch_bytes_max: 1 << 20,
 };
-/// ... but each group has at least this much.
-const WATCH_RING_BYTES_MIN: usize = 2 << 20;
 
 /// The replicas of a node, and the threads that run them.
 pub struct Node {
@@ -123,13 +122,22 @@ impl Node {
         states: S,
         peers: Box<dyn PeerSender>,
     ) -> Result<Node, StartError> {
-        Node::start_within(None, config, log, states, peers, OnDamage::Refuse)
+        Node::start_within(
+            None,
+            crate::command::COMMAND_VERSION,
+            config,
+            log,
+            states,
+            peers,
+            OnDamage::Refuse,
+        )
     }
 
     /// Like [`Self::start`], on states that may be damaged. With `space` the node keeps within its
-    /// disk and its quota.
+    /// disk and its quota. Its groups use no commands beyond `command_version`.
     pub(crate) fn start_within<S: StateStores>(
         space: Option<SpaceConfig>,
+        command_version: u32,
         config: NodeConfig,
         log: Box<dyn LogStore>,
         mut states: S,
@@ -147,7 +155,8 @@ impl Node {
         let log_budget = LogBudget::new(log.kept_bytes_max());
         let mut stores = Stores { log: &mut *log, states: &mut states, on_damage };
         let recovered = recover(&config, &machines_config, log_budget, groups, &mut stores)?;
-        let Recovered { groups, machines, directory } = recovered;
+        let Recovered { mut groups, machines, directory } = recovered;
+        groups.allow_command_version(command_version);
         let space_keeper = space.clone().map(|space| {
             SpaceKeeper::new(space, &config.replica, Arc::clone(&config.metrics), sizes(&machines))
         });
@@ -199,6 +208,7 @@ impl Node {
             ticker: Ticker::new(config.tick, Instant::now()),
             idle_timers: IdleTimers::default(),
             log_budget,
+            repairs: RepairKeeper::default(),
             space: space_keeper,
             request_ids: RequestIds::default(),
             metrics: config.metrics,
@@ -226,9 +236,8 @@ fn bootstrap(config: &NodeConfig, log: &mut dyn LogStore) -> Result<Vec<GroupId>
     Ok(log.groups()?)
 }
 
-fn watch_limits(groups: usize) -> WatchLimits {
-    let share = WATCH_LIMITS.ring_bytes_max / groups.max(1);
-    WatchLimits { ring_bytes_max: share.max(WATCH_RING_BYTES_MIN), ..WATCH_LIMITS }
+pub(super) fn watch_limits(groups: usize) -> WatchLimits {
+    WatchLimits { ring_bytes_max: WATCH_LIMITS.ring_bytes_max / groups.max(1), ..WATCH_LIMITS }
 }
 
 fn recover<S: StateStores>(
@@ -254,9 +263,11 @@ fn recover<S: StateStores>(
         let mut hosted = Hosted::new(group, replica, layer, config.replica.election_ticks);
         hosted.snapshots = snapshots;
         directory.insert(group, hosted.watch(), watches, staging);
+        directory.set_repairs(group, hosted.replica().repairs());
         groups.insert(group, hosted);
         machines.insert(group, machine);
     }
+    add_fragments(stores.log, &mut groups);
     Ok(Recovered { groups, machines, directory })
 }
 
@@ -400,6 +411,11 @@ impl NodeHandle {
         })
     }
 
+    /// The room for the addition of a group; none if this node has no limits on space.
+    pub(crate) fn addition_space(&self) -> Option<&crate::space::AdditionSpace> {
+        self.space.as_ref().map(|space| &*space.addition)
+    }
+
     /// The last snapshot of a group that this process took, if it is still kept.
     pub(crate) fn newest_snapshot(&self, group: GroupId) -> Option<Arc<dyn SnapshotSource>> {
         self.directory.newest_snapshot(group)
@@ -456,6 +472,16 @@ impl NodeHandle {
     /// The status of a group's replica, if it is on this node.
     pub fn status(&self, group: GroupId) -> Option<ReplicaStatus> {
         self.directory.status(group)
+    }
+
+    /// The repairs that the replica of a group knows of.
+    pub(crate) fn repairs(&self, group: GroupId) -> Repairs {
+        self.directory.repairs(group)
+    }
+
+    /// Is the replica of a group without its data: under repair, or receiving a snapshot?
+    pub(crate) fn lacks_data(&self, group: GroupId) -> bool {
+        self.directory.repairs(group).own.is_some() || self.directory.receives_snapshot(group)
     }
 
     /// The leader of a group, if a replica of it is on this node. Cheaper than [`Self::status`].

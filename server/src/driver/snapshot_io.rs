@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use raft::eraftpb;
 
-use crate::snapshot::{ReceivedSnapshot, SnapshotSource};
+use crate::snapshot::{FilePosition, ReceivedSnapshot, SnapshotError, SnapshotMeta};
+use crate::snapshot::{SnapshotSink, SnapshotSource, SnapshotStaging};
 use crate::types::{GroupId, NodeId};
 
 /// A snapshot that a replica sends to a follower.
@@ -33,5 +34,49 @@ pub(super) struct IncomingSnapshot {
 impl fmt::Debug for IncomingSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("IncomingSnapshot").field("from", &self.message.from).finish_non_exhaustive()
+    }
+}
+
+/// A staging area that knows whether a snapshot is being received.
+#[derive(Debug)]
+pub(super) struct CountedStaging {
+    staging: Arc<dyn SnapshotStaging>,
+    /// Each sink has a clone.
+    sinks: Arc<()>,
+}
+
+struct CountedSink {
+    sink: Box<dyn SnapshotSink>,
+    _counted: Arc<()>,
+}
+
+impl CountedStaging {
+    pub(super) fn new(staging: Arc<dyn SnapshotStaging>) -> CountedStaging {
+        CountedStaging { staging, sinks: Arc::default() }
+    }
+
+    pub(super) fn is_receiving(&self) -> bool {
+        Arc::strong_count(&self.sinks) > 1
+    }
+}
+
+impl SnapshotStaging for CountedStaging {
+    fn begin(&self, meta: SnapshotMeta) -> Result<Box<dyn SnapshotSink>, SnapshotError> {
+        let sink = self.staging.begin(meta)?;
+        Ok(Box::new(CountedSink { sink, _counted: Arc::clone(&self.sinks) }))
+    }
+}
+
+impl SnapshotSink for CountedSink {
+    fn position(&self) -> FilePosition {
+        self.sink.position()
+    }
+
+    fn write(&mut self, at: FilePosition, data: &[u8]) -> Result<(), SnapshotError> {
+        self.sink.write(at, data)
+    }
+
+    fn finish(self: Box<Self>) -> Result<ReceivedSnapshot, SnapshotError> {
+        self.sink.finish()
     }
 }

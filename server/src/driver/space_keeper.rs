@@ -80,7 +80,9 @@ impl SpaceKeeper {
         let is_voter = |node: NodeId| {
             members.voters.contains(&node.0) || members.voters_outgoing.contains(&node.0)
         };
-        self.ledger.admit(command.encoded_len() as u64, is_voter)
+        let waived = self.config.addition.waived_limit(command);
+        let applies = |node, limit| is_voter(node) && Some(limit) != waived;
+        self.ledger.admit(command.encoded_len() as u64, applies)
     }
 
     /// Adds this node's report to a message that it sends.
@@ -120,6 +122,8 @@ impl SpaceKeeper {
         metrics.disk_is_used_up.set(is_used_up(disk).into());
         metrics.quota_is_used_up.set(is_used_up(quota).into());
         self.room = room;
+        let largest = sizes.values().map(|size| size.bytes()).max();
+        self.config.addition.measured(room, largest.unwrap_or(0));
         self.ledger.measured(now, room);
         self.sizes = Some(sizes);
         self.next_measurement = Some(now + MEASURE_INTERVAL);

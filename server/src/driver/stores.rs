@@ -1,13 +1,37 @@
-//! Opens the log and the state of a group at the start, and replaces a state that is damaged.
+//! Opens the log and the state of a group at the start, and sets a damaged state aside.
+//!
+//! ```text
+//! the state, read without changes      the only member     a member with peers
+//! fits the log                         opens it            opens it
+//! is damaged, or behind the log        does not start      sets it aside; goes on with an intact copy
+//!                                                          in it, or with an empty state
+//! ```
+//!
+//! The log is never changed. A replica with an empty state replays a log that begins at the first
+//! entry, and otherwise waits for a snapshot (`consensus/repair_state.rs`).
 
-use crate::log_store::{LogStore, OnDamage, RecoveredLog, prepare_for_empty_state};
+use crate::log_store::{LogStore, OnDamage, RecoveredLog, Repair};
 use crate::replica::ReplicaError;
 use crate::snapshot::SnapshotError;
 use crate::state_machine::{StateMachineError, StateStoreError, StateStores};
-use crate::types::GroupId;
+use crate::types::{GroupId, LogIndex, NodeId};
 
 use super::apply_thread::{Machine, MachinesConfig};
 use super::node::StartError;
+
+/// Does to the state of a group what the start of this node does before it opens the state.
+#[doc(hidden)]
+pub fn prepare_state<S: StateStores>(
+    node: NodeId,
+    log: &mut dyn LogStore,
+    states: &mut S,
+    group: GroupId,
+) -> Result<(), StartError> {
+    let on_damage = OnDamage::RefuseIfAlone { node, has_peers: true };
+    let mut stores = Stores { log, states, on_damage };
+    let end = stores.end_of_log(group)?;
+    stores.prepare(group, &end)
+}
 
 /// The stores of a node that starts.
 pub(super) struct Stores<'a, S> {
@@ -24,18 +48,85 @@ impl<S: StateStores> Stores<'_, S> {
         config: &MachinesConfig,
         log_bytes: u64,
     ) -> Result<(Machine<S>, RecoveredLog), StartError> {
-        match self.open_as_it_is(group, config, log_bytes) {
-            Err(error) if self.on_damage == OnDamage::Repair && is_lost_state(&error) => {
-                let text = error.to_string();
-                let cause = text.lines().next().unwrap_or_default();
-                tracing::warn!(group = group.0, "{cause}; the state is built again");
-                // In this order a crash leaves a log that fits any older state.
-                prepare_for_empty_state(self.log, group)?;
-                self.states.remove(group).map_err(StateMachineError::from)?;
-                self.open_as_it_is(group, config, log_bytes)
+        let end = self.end_of_log(group)?;
+        self.prepare(group, &end)?;
+        // Some damage shows only when the state is opened for writing, also in a copy.
+        let mut error = match self.open_as_it_is(group, config, log_bytes) {
+            Ok(opened) => return Ok(opened),
+            Err(error) => error,
+        };
+        self.set_aside(group, &end, error)?;
+        self.bring_back(group)?;
+        error = match self.open_as_it_is(group, config, log_bytes) {
+            Ok(opened) => return Ok(opened),
+            Err(error) => error,
+        };
+        self.set_aside(group, &end, error)?;
+        self.open_as_it_is(group, config, log_bytes)
+    }
+
+    /// The hard state of a group, and the last position of its log.
+    fn end_of_log(&mut self, group: GroupId) -> Result<RecoveredLog, StartError> {
+        Ok(self.log.load_end(group, LogIndex(u64::MAX), 0)?)
+    }
+
+    fn prepare(&mut self, group: GroupId, end: &RecoveredLog) -> Result<(), StartError> {
+        match self.examine(group, end) {
+            Ok(Some(LogIndex(0))) => {
+                // A manifest that was cut shows an empty state, whose tables the log may not replace.
+                if Repair::of(&end.hard_state).is_some() {
+                    self.states.set_aside(group).map_err(StateMachineError::from)?;
+                    self.bring_back(group)?;
+                }
+                Ok(())
             }
-            opened => opened,
+            Ok(_) => Ok(()),
+            Err(error) => {
+                self.set_aside(group, end, error)?;
+                self.bring_back(group)
+            }
         }
+    }
+
+    /// The last entry in a state that the log continues, if the stores can tell.
+    fn examine(
+        &mut self,
+        group: GroupId,
+        end: &RecoveredLog,
+    ) -> Result<Option<LogIndex>, StartError> {
+        let found = self.states.examine(group).map_err(StateMachineError::from)?;
+        if let Some(applied) = found
+            && applied < end.last_index()
+            && self.log.read(group, LogIndex(applied.0 + 1), 0)?.is_empty()
+        {
+            return Err(ReplicaError::StateBehindLog { applied, base: self.base(group)? }.into());
+        }
+        Ok(found)
+    }
+
+    /// Sets the state aside because of this error, or returns the error.
+    fn set_aside(
+        &mut self,
+        group: GroupId,
+        end: &RecoveredLog,
+        error: StartError,
+    ) -> Result<(), StartError> {
+        if !is_lost_state(&error) || !self.on_damage.repairs(&end.hard_state) {
+            return Err(error);
+        }
+        let text = error.to_string();
+        let cause = text.lines().next().unwrap_or_default();
+        tracing::warn!(group = group.0, "{cause}; the state is built again");
+        Ok(self.states.set_aside(group).map_err(StateMachineError::from)?)
+    }
+
+    fn bring_back(&mut self, group: GroupId) -> Result<(), StartError> {
+        let least = self.base(group)?.max(LogIndex(1));
+        Ok(self.states.bring_back(group, least).map_err(StateMachineError::from)?)
+    }
+
+    fn base(&mut self, group: GroupId) -> Result<LogIndex, StartError> {
+        Ok(self.log.load_end(group, LogIndex(0), 0)?.base.index)
     }
 
     fn open_as_it_is(
@@ -47,7 +138,8 @@ impl<S: StateStores> Stores<'_, S> {
         let machine = Machine::open(self.states, group, config)?;
         let applied = machine.machine().applied().index;
         let log = self.log.load_end(group, applied, log_bytes)?;
-        if applied < log.base.index {
+        let waits_for_peers = applied.0 == 0 && self.on_damage.repairs(&log.hard_state);
+        if applied < log.base.index && !waits_for_peers {
             return Err(ReplicaError::StateBehindLog { applied, base: log.base.index }.into());
         }
         Ok((machine, log))

@@ -6,10 +6,12 @@
 //!
 //! [`SegmentLogStore`] is durable, [`MemoryLogStore`] is not. The same tests run on both.
 
+mod members;
 mod memory;
 mod repair;
 mod segments;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
@@ -17,16 +19,22 @@ use raft::eraftpb;
 
 use crate::types::{GroupId, LogIndex, Term};
 
+pub(crate) use members::{OnDamage, record_members, recorded_members};
 pub use memory::MemoryLogStore;
-pub(crate) use repair::OnDamage;
-pub use repair::{Cause, Repair, prepare_for_empty_state};
+#[doc(hidden)]
+pub use repair::prepare_for_empty_state;
+pub use repair::{Cause, Repair};
 #[cfg(feature = "rocksdb")]
 pub(crate) use segments::InspectedLog;
 pub use segments::SegmentLogStore;
 #[cfg(any(test, fuzzing))]
 pub use segments::fuzz;
 #[doc(hidden)]
-pub use segments::{LogDamage, SimulatedLog};
+pub use segments::{EntryRecord, LogDamage, SimulatedLog};
+
+/// The parts of each group's earlier log that damaged files still have. A part continues any log that
+/// has its base or one of its entries. It has no configuration and no hard state.
+pub type Fragments = BTreeMap<GroupId, Vec<RecoveredLog>>;
 
 /// A place for the log. Calls block; the driver makes them from a thread of its own.
 pub trait LogStore: Send {
@@ -84,6 +92,14 @@ pub trait LogStore: Send {
 
     /// Removes a group with its configuration, durably.
     fn remove(&mut self, group: GroupId) -> Result<(), LogStoreError>;
+
+    /// The intact entries of these groups, each from its index on, in the files that were set aside.
+    fn fragments(&mut self, _wanted: BTreeMap<GroupId, LogIndex>) -> Fragments {
+        Fragments::new()
+    }
+
+    /// Deletes the files that were set aside. The logs of all groups must be repaired.
+    fn discard_set_aside(&mut self) {}
 }
 
 /// Changes of one group's log. They are made in the order of the fields.
@@ -115,6 +131,11 @@ impl LogPosition {
     /// The position of an entry.
     pub(crate) fn of(entry: &eraftpb::Entry) -> LogPosition {
         LogPosition { index: LogIndex(entry.index), term: Term(entry.term) }
+    }
+
+    /// Orders the logs that end here as an election does (Raft §5.4.1).
+    pub(crate) fn recency(self) -> (Term, LogIndex) {
+        (self.term, self.index)
     }
 }
 

@@ -33,15 +33,6 @@ pub enum Cause {
     Damage,
 }
 
-/// The reaction of a node to damage of its log or its state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnDamage {
-    /// It starts, and fetches the lost data from its peers.
-    Repair,
-    /// It does not start, because it has no peers.
-    Refuse,
-}
-
 impl Repair {
     /// The repair of a log that ended anywhere in this term or before it.
     pub(crate) fn up_to_end_of(term: Term, cause: Cause) -> Repair {
@@ -60,7 +51,7 @@ impl Repair {
     /// Makes this the mark of a hard state.
     pub fn mark(self, hard_state: &mut HardState) {
         let fields = hard_state.mut_unknown_fields();
-        *fields = protobuf::UnknownFields::new();
+        [TARGET_INDEX, TARGET_TERM, IS_DAMAGE].into_iter().for_each(|field| fields.remove(field));
         fields.add_varint(TARGET_INDEX, self.target.index.0);
         fields.add_varint(TARGET_TERM, self.target.term.0);
         fields.add_varint(IS_DAMAGE, u64::from(self.cause == Cause::Damage));
@@ -75,7 +66,7 @@ impl Repair {
 
     /// Is a log that ends here at least as up to date as the lost one (Raft §5.4.1)?
     pub(crate) fn is_covered_by(self, end: LogPosition) -> bool {
-        (end.term, end.index) >= (self.target.term, self.target.index)
+        end.recency() >= self.target.recency()
     }
 
     /// Is the end of the lost log known?
@@ -84,9 +75,8 @@ impl Repair {
     }
 }
 
-/// Prepares the log of a group whose state is lost. A log that begins at the first entry rebuilds
-/// the state. Any other is useless without it, and is emptied and marked, so that the leader sends
-/// a snapshot.
+/// Empties and marks a log that does not begin at the first entry, as earlier versions did after the
+/// loss of a state. That may destroy the last copy of an entry, so the store does not call it.
 pub fn prepare_for_empty_state(
     log: &mut dyn LogStore,
     group: GroupId,

@@ -112,6 +112,12 @@ impl Scrape {
             .iter()
             .map(|view| (group(view.group), self.metrics.group(view.group).sessions.get()));
         gauges(encoder, "breakwater_sessions", "Sessions that are remembered", sessions)?;
+        let repairs = self
+            .groups
+            .iter()
+            .map(|view| (group(view.group), self.metrics.group(view.group).repair.get()));
+        let help = "1 while the replica lacks its state or entries of its log, after damage";
+        gauges(encoder, "breakwater_repair", help, repairs)?;
         let lags = self.groups.iter().flat_map(|view| {
             let lags = self.metrics.group(view.group).lags();
             lags.into_iter().map(|(peer, lag)| {
@@ -193,6 +199,11 @@ impl Scrape {
                 "breakwater_state_bytes",
                 "Size of the state that counts for the quota",
                 &space.state_bytes,
+            ),
+            (
+                "breakwater_set_aside_bytes",
+                "Size of the damaged files that are kept until a repair ends",
+                &space.set_aside_bytes,
             ),
             ("breakwater_quota_bytes", "Quota for the state; 0: none", &space.quota_bytes),
             ("breakwater_disk_size_bytes", "Size of the disk; 0: unknown", &space.disk_size_bytes),

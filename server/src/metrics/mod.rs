@@ -10,10 +10,12 @@
 //! - values in a replica's status are read when the metrics are requested, and never copied before;
 //! - labels come from fixed lists, so that clients cannot create series.
 
+mod classic_text;
 mod exposition;
 mod instruments;
 mod registry;
 
+pub(crate) use classic_text::classic_text;
 pub use exposition::{GroupView, exposition};
 pub use instruments::{Counter, Gauge, Histogram};
 pub use registry::{

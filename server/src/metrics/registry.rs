@@ -100,6 +100,8 @@ pub struct GroupMetrics {
     failures: [Counter; OPERATIONS.len()],
     /// Sessions that its state machine remembers.
     pub sessions: Gauge,
+    /// 1 while its replica is under repair.
+    pub(crate) repair: Gauge,
     /// Entries by which each follower is behind, as the leader knows; empty elsewhere.
     lags: RwLock<BTreeMap<NodeId, u64>>,
 }
@@ -151,6 +153,8 @@ pub(crate) struct SpaceMetrics {
     pub(crate) log_directory_bytes: Gauge,
     /// With the snapshots.
     pub(crate) state_directory_bytes: Gauge,
+    /// The damaged files in both directories.
+    pub(crate) set_aside_bytes: Gauge,
     /// The size that counts towards the quota.
     pub(crate) state_bytes: Gauge,
     pub(crate) quota_bytes: Gauge,

@@ -128,7 +128,7 @@ pub enum ReplicaError {
     /// The log was compacted beyond the applied entries: the state was lost, or is an older copy.
     #[error(
         "the state has applied {applied} entries, but the log begins after {base}\n\
-         hint: remove the node from its group, delete its data, and add it again"
+         hint: no file was changed; make a new cluster with `recover`, or restore a backup"
     )]
     StateBehindLog {
         /// The state machine's applied index.

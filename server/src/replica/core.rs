@@ -11,7 +11,8 @@ use super::leases::Leases;
 use super::members::Members;
 use super::proposals::Proposals;
 use super::reads::{Purpose, Reads};
-use super::recovery::fit;
+use super::recovery::{FittingLog, fit};
+use super::repairs::Reports;
 use super::session_expiry::SessionExpiry;
 use super::snapshots::Snapshots;
 use super::status::{MemberStatus, ReplicaStatus};
@@ -19,7 +20,7 @@ use super::transfer::{Transfer, candidate};
 use super::versions::Versions;
 use crate::bug::Bugs;
 use crate::command::{Command, LogCommand};
-use crate::consensus::{Engine, EngineConfig, ProposeError};
+use crate::consensus::{Engine, EngineConfig, EngineKind, ProposeError};
 use crate::log_store::{LogPosition, RecoveredLog};
 use crate::membership::Configuration;
 use crate::state_machine::LeaseChange;
@@ -38,6 +39,9 @@ pub struct Replica {
     pub(super) snapshots: Snapshots,
     pub(super) session_expiry: SessionExpiry,
     pub(super) versions: Versions,
+    pub(super) reports: Reports,
+    /// Does it wait for a snapshot in the place of its lost state?
+    pub(super) lacks_state: bool,
     applied: LogIndex,
     pub(super) ticks: u64,
     pub(super) effects: Effects,
@@ -53,13 +57,18 @@ struct Seen {
 }
 
 impl Replica {
-    /// Resumes a replica from the content of its log store and state store.
+    /// Resumes a replica from the content of its log store and state store. With Raft and an empty
+    /// state, a compacted log waits for the snapshot of a peer.
     pub fn new(
         config: ReplicaConfig,
         recovered: RecoveredLog,
         state: &AppliedState,
     ) -> Result<Replica, ReplicaError> {
-        let fitting = fit(recovered, state)?;
+        let fitting = if config.engine == EngineKind::Raft && state.position.index.0 == 0 {
+            FittingLog { log: recovered, reset: false }
+        } else {
+            fit(recovered, state)?
+        };
         let engine_config = EngineConfig {
             id: config.id,
             election_ticks: config.election_ticks,
@@ -76,6 +85,8 @@ impl Replica {
         }
         let newest = engine.newest_snapshot().map_or(engine.base().index, |newest| newest.index);
         let mut replica = Replica {
+            lacks_state: matches!(&engine, Engine::Raft(raft) if raft.has_lost_state()),
+            reports: Reports::default(),
             engine,
             proposals: Proposals::default(),
             reads: Reads::new(config.boot),
@@ -103,6 +114,7 @@ impl Replica {
             Input::Message(message) => {
                 self.members.heard_of(NodeId(message.from), self.ticks);
                 self.versions.hear(&message);
+                self.reports.hear(&message, self.ticks);
                 self.engine.message(message);
             }
             Input::Write { request, mut command } => {
@@ -139,6 +151,9 @@ impl Replica {
                 self.effects.replies.extend(self.snapshots.failed(self.ticks));
             }
             Input::SnapshotSent { to, position, ok } => {
+                if let Engine::Raft(raft) = &mut self.engine {
+                    raft.transfer_ended(to);
+                }
                 // The result of an earlier snapshot says nothing about the one that is on its way.
                 let awaited = self.engine.progress(to).and_then(|progress| progress.snapshot);
                 if awaited == Some(position.index) {
@@ -199,7 +214,7 @@ impl Replica {
         assert!(applied <= committed, "entry {applied} is applied, and {committed} is committed");
         let base = self.engine.base().index;
         assert!(
-            base <= applied || self.engine.is_installing(),
+            base <= applied || self.engine.is_installing() || self.lacks_state,
             "the log is compacted up to {base}, but the state ends at {applied}"
         );
         assert!(
@@ -255,6 +270,11 @@ impl Replica {
         self.engine.has_unannounced_commit()
     }
 
+    /// Asks for a new snapshot, in the place of one that is damaged.
+    pub(crate) fn want_snapshot(&mut self) {
+        self.snapshots.want();
+    }
+
     /// The current term.
     pub fn term(&self) -> Term {
         self.engine.term()
@@ -302,6 +322,7 @@ impl Replica {
         self.ticks += 1;
         self.engine.tick();
         self.members.tick(&self.engine);
+        self.reports.forget_before(self.ticks.saturating_sub(self.config.election_ticks as u64));
         self.see_members();
         self.versions.common(&self.engine);
         self.revoke_leases();
@@ -381,6 +402,7 @@ impl Replica {
 
     fn installed(&mut self, position: LogPosition, leases: &[LeaseChange]) {
         self.applied = position.index;
+        self.lacks_state = false;
         self.engine.installed();
         self.snapshots.installed(position);
         self.leases = Leases::new(leases, self.config.tick);

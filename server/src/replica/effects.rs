@@ -167,7 +167,7 @@ pub enum Rejection {
     /// A member does not know the command yet.
     #[error(
         "a member of the group has an older version, which does not know this\n\
-         hint: bring all nodes to the same version"
+         hint: bring all nodes to the same version, and run `finish-upgrade` on each"
     )]
     NotUnderstood,
     /// The lease has ended, is about to end, or never existed.

@@ -37,6 +37,7 @@ mod plan;
 mod proposals;
 mod reads;
 mod recovery;
+mod repairs;
 mod session_expiry;
 mod snapshots;
 mod status;
@@ -50,6 +51,7 @@ pub use effects::{
     CommittedEntry, Effects, InstallSnapshot, Persist, Rejection, Reply, SendSnapshot,
 };
 pub use input::{AppliedEntry, Input};
+pub(crate) use repairs::Repairs;
 pub use status::{MemberProgress, MemberRole, MemberStatus, ReplicaStatus};
 
 #[cfg(test)]

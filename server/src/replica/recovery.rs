@@ -1,7 +1,8 @@
 //! Checks at the start whether the log and the state belong together.
 //!
 //! ```text
-//! applied      before the log      StateBehindLog: the entries that it lacks were compacted
+//! applied      before the log      StateBehindLog: the entries that it lacks were compacted. Only
+//!                                  an empty state waits for a peer's, and is not checked here
 //!              within the log      accepted, if the terms agree
 //!              after the log       LogBehindState, unless a snapshot was installed there: then the
 //!                                  process crashed between the installation and the reset of the

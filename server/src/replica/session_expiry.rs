@@ -32,6 +32,8 @@ pub(super) struct SessionExpiry {
     marks: VecDeque<(u64, u64)>,
     /// A revision that was old enough before this replica started.
     inherited: u64,
+    /// May a new session have to replace another one soon?
+    pub(super) is_near_limit: bool,
 }
 
 impl SessionExpiry {
@@ -46,6 +48,7 @@ impl SessionExpiry {
             interval: ticks(SILENCE_MS / MARKS, tick),
             marks: VecDeque::new(),
             inherited: inherited.unwrap_or(0),
+            is_near_limit: true,
         }
     }
 

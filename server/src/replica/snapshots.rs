@@ -65,6 +65,11 @@ impl Snapshots {
         None
     }
 
+    /// Takes a snapshot soon, also if there is one of the present state.
+    pub(super) fn want(&mut self) {
+        self.wanted = true;
+    }
+
     /// Counts the bytes of entries that were given to the state machine.
     pub(super) fn handed_out(&mut self, bytes: u64) {
         self.bytes += bytes;

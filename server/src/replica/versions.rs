@@ -1,6 +1,9 @@
-//! The command version that all members of a group understand.
+//! The command version that all members of a group understand and allow.
 //!
-//! A replica sends its [`COMMAND_VERSION`] with its answers to the leader. The leader sends the
+//! A replica that an operator may still take back to an older program claims only the version of
+//! that program, and otherwise [`COMMAND_VERSION`].
+//!
+//! A replica sends its version with its answers to the leader. The leader sends the
 //! version that all members understand with its own messages, so that the next leader knows it too,
 //! even while a member is down. After a restart of all members the leader must hear from each once.
 //!
@@ -11,14 +14,17 @@ use std::collections::BTreeMap;
 
 use raft::eraftpb::{Message, MessageType};
 
+use super::core::Replica;
 use super::plan::MEMBERS_MAX;
 use crate::command::COMMAND_VERSION;
 use crate::consensus::Engine;
 use crate::types::NodeId;
 
 /// The versions that the members sent.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Versions {
+    /// The version that this replica allows.
+    own: u32,
     /// The last version that each member sent.
     heard: BTreeMap<NodeId, u32>,
     /// The version that all members understand, according to the last leader, which may be this
@@ -26,12 +32,25 @@ pub(super) struct Versions {
     common: u32,
 }
 
+impl Default for Versions {
+    fn default() -> Versions {
+        Versions { own: COMMAND_VERSION, heard: BTreeMap::new(), common: 0 }
+    }
+}
+
+impl Replica {
+    /// Keeps newer commands than those of this version out of the group's log.
+    pub(crate) fn allow_command_version(&mut self, version: u32) {
+        self.versions.own = version.min(COMMAND_VERSION);
+    }
+}
+
 impl Versions {
     /// Adds the version to a message.
     pub(super) fn sign(&self, message: &mut Message) {
         match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
-                message.priority = COMMAND_VERSION.into();
+                message.priority = self.own.into();
             }
             MessageType::MsgAppend | MessageType::MsgHeartbeat => {
                 message.priority = self.common.into();
@@ -65,7 +84,7 @@ impl Versions {
             // Members that this leader has not heard from were heard by the last one.
             let of = |member: NodeId| {
                 if member == engine.id() {
-                    COMMAND_VERSION
+                    self.own
                 } else {
                     self.heard.get(&member).copied().unwrap_or(self.common)
                 }

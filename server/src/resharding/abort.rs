@@ -24,7 +24,9 @@ pub enum AbortError {
     NotAdding,
     /// The new group already serves keys.
     #[error(
-        "group {group} has keys already\nhint: it is added as soon as its members can be reached"
+        "group {group} serves keys already, so its addition cannot be cancelled\n\
+         hint: it goes on once all groups have leaders and room on their disks; `ctl group list` \
+         shows what it waits for"
     )]
     HasKeys {
         /// The group.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::bootstrap::Founders;
 use crate::shard::{AddGroupError, Placement, ShardMap};
+use crate::space::Shortage;
 use crate::types::{GroupId, NodeId};
 
 use super::coordinator::{StepError, change_map, current_map, first_leader_elsewhere, leads};
@@ -63,6 +64,15 @@ pub enum AddError {
 }
 
 impl Resharding {
+    /// Refuses the addition of a group if this node would coordinate it, and has no room for it.
+    pub(crate) fn check_room(&self) -> Result<(), Shortage> {
+        let shared = &*self.0;
+        let shards = shared.view.get();
+        let would_begin = leads(shared) && shards.map().migration.is_none();
+        let space = shared.node.addition_space().filter(|_| would_begin);
+        space.map_or(Ok(()), |space| space.check(shards.map().groups.len()))
+    }
+
     /// Adds a group, and waits until it has all its keys and the old groups have deleted them.
     pub async fn add_group(&self, timeout: Duration) -> Result<GroupId, AddError> {
         let shared = &*self.0;

@@ -205,6 +205,12 @@ pub async fn step(shared: &impl Groups) -> Result<(), StepError> {
                 tracing::info!(from = from.0, to = group.0, keys, "moved keys");
                 map.moved(from, keys)
             } else {
+                // The keys of one source at most exist twice.
+                let last =
+                    sources.iter().find(|last| migration.moved.last() == Some(&last.group.0));
+                if let Some(last) = last {
+                    forget(shared, migration, last).await?;
+                }
                 // Copies most of the keys while the source still serves them.
                 copy(shared, id, source.group, group, &source.leaving).await?;
                 map.hand_over()
@@ -219,9 +225,7 @@ pub async fn step(shared: &impl Groups) -> Result<(), StepError> {
         }
         (MigrationStage::Forgetting, _) => {
             for source in &sources {
-                // Each group was frozen under another name.
-                keep_only(shared, id, source.group, source.keep.clone()).await?;
-                forget(shared, migration, source.group).await?;
+                forget(shared, migration, source).await?;
             }
             tracing::info!(group = group.0, keys = migration.keys, "added a group");
             map.complete()
@@ -297,8 +301,11 @@ async fn serve_again(
 async fn forget(
     shared: &impl Groups,
     migration: &Migration,
-    from: GroupId,
+    source: &Source,
 ) -> Result<(), StepError> {
+    let from = source.group;
+    // The group may have been frozen under another name.
+    keep_only(shared, migration.id, from, source.keep.clone()).await?;
     let mut after = None;
     loop {
         let page = leaving(shared, migration.id, from, after).await?;
@@ -349,5 +356,93 @@ pub(super) fn done(group: GroupId, outcome: &Outcome) -> Result<(), StepError> {
     match outcome.kind() {
         OutcomeKind::Done => Ok(()),
         _ => Err(StepError::OutOfStep { group: group.0 }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::Mutex;
+
+    use super::*;
+    use crate::command::{Command, LogCommand, Put, ShardQuery};
+    use crate::replica::CommittedEntry;
+    use crate::resharding::ShardMapCache;
+    use crate::shard::Placement;
+    use crate::state_machine::{MemoryStateStore, Query, QueryReply, StateMachine, StateStore};
+    use crate::types::{LogIndex, Term};
+
+    /// Groups that apply each command at once.
+    struct Machines {
+        view: ShardMapCache,
+        machines: Mutex<[StateMachine<MemoryStateStore>; 3]>,
+    }
+
+    impl Machines {
+        fn apply(&self, group: GroupId, command: Command) -> Outcome {
+            let machine = &mut self.machines.lock().unwrap()[group.0 as usize];
+            let index = LogIndex(machine.applied().index.0 + 1);
+            let data = LogCommand::new(0, 0, command).encode_entry().into();
+            let entry = CommittedEntry { index, term: Term(1), data, configuration: None };
+            machine.apply(&[entry]).unwrap().entries.remove(0).outcome
+        }
+
+        /// The groups that have a copy of a key.
+        fn holders(&self, key: &[u8]) -> Vec<u32> {
+            let machines = self.machines.lock().unwrap();
+            let has = |group: &u32| machines[*group as usize].store().get(key).unwrap().is_some();
+            (0..3).filter(has).collect()
+        }
+    }
+
+    impl Groups for Machines {
+        fn view(&self) -> &ShardMapCache {
+            &self.view
+        }
+
+        fn leads(&self) -> bool {
+            true
+        }
+
+        async fn perform(&self, group: GroupId, step: ShardStep) -> Result<Outcome, Unreached> {
+            Ok(self.apply(group, step.into()))
+        }
+
+        async fn question(
+            &self,
+            group: GroupId,
+            question: ShardQuestion,
+        ) -> Result<Option<ShardAnswer>, Unreached> {
+            let query = Query::Shards(ShardQuery { question: Some(question) });
+            match self.machines.lock().unwrap()[group.0 as usize].query(&query).unwrap() {
+                QueryReply::Shards(reply) => Ok(reply.answer),
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn the_keys_of_one_source_at_most_exist_twice() {
+        let nodes = BTreeSet::from([NodeId(1)]);
+        let first = ShardMap::first(&nodes, 2);
+        let machine =
+            |_| StateMachine::new(MemoryStateStore::default(), Default::default()).unwrap();
+        let view = ShardMapCache::new(first.clone()).unwrap();
+        let groups = Machines { view, machines: Mutex::new([0, 1, 2].map(machine)) };
+        let keys: Vec<Bytes> = (0..100).map(|number| number.to_string().into()).collect();
+        let ring = first.ring().unwrap();
+        for key in &keys {
+            let put = Put { key: key.clone(), ..Put::default() };
+            groups.apply(ring.group_of(key), Command::Put(put));
+        }
+        let begun = first.begin(&Placement::new(), &nodes, |_| "a".to_owned()).unwrap();
+        assert!(change_map(&groups, &first, begun).await.unwrap());
+        while groups.view.get().map().migration.is_some() {
+            step(&groups).await.unwrap();
+            let copied = keys.iter().map(|key| groups.holders(key)).filter(|all| all.len() > 1);
+            assert!(copied.collect::<BTreeSet<_>>().len() <= 1);
+        }
+        let shards = groups.view.get();
+        assert!(keys.iter().all(|key| groups.holders(key) == [shards.group_of(key).0]));
     }
 }

@@ -41,6 +41,10 @@ async fn look(shared: &Shared) -> Result<(), String> {
         shared.view.learn(map).map_err(|error| error.to_string())?;
     }
     let shards = shared.view.get();
+    if let Some(space) = shared.node.addition_space() {
+        let migration = shards.map().migration.as_ref();
+        space.set_irreversible(migration.is_some_and(|migration| !migration.moved.is_empty()));
+    }
     let config = &shared.config;
     let is_removed = |group| shared.node.status(group).is_some_and(|it| it.removed);
     for group in surplus(config.node, &shared.node.groups(), &shards, is_removed) {

@@ -17,7 +17,8 @@
 //!                                  what changed, its sessions ───────────> Ingest, Forget
 //!                                                                          Activate: serves them
 //!            map: requests go there
-//! Forgetting map                   Forget, page by page
+//!                                  Forget, page by page, before the next source
+//! Forgetting map                   Forget, page by page, whatever is left
 //! (none)     map: it is one of the groups
 //! ```
 //!

@@ -15,6 +15,7 @@ use bytes::Bytes;
 
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
+use crate::removal::Ground;
 use crate::types::{LogIndex, Term};
 
 use super::error::io;
@@ -37,6 +38,7 @@ pub(super) struct FileSnapshot {
     described: Mutex<Option<Arc<SnapshotMeta>>>,
     /// Must the directory be removed when this is dropped?
     retired: AtomicBool,
+    damaged: AtomicBool,
 }
 
 /// Files that are whole, and do not count yet.
@@ -55,7 +57,7 @@ impl FileSnapshot {
         checkpoint: impl FnOnce(&Path) -> Result<(LogPosition, Configuration), SnapshotError>,
     ) -> Result<UnfinishedSnapshot, SnapshotError> {
         let directory = with_end(&snapshots.join(TAKEN), UNFINISHED);
-        files.remove(&directory)?;
+        files.remove(&directory, Ground::Unfinished)?;
         files.create_directory(&directory)?;
         let (position, configuration) = checkpoint(&directory.join(FILES))?;
         let meta = SnapshotMeta { position, configuration, files: Vec::new() };
@@ -91,12 +93,23 @@ impl FileSnapshot {
             configuration,
             described: Mutex::new(described),
             retired: AtomicBool::new(false),
+            damaged: AtomicBool::new(false),
         }
     }
 
     /// Removes the directory when the last reference to the snapshot is dropped.
     pub(super) fn retire(&self) {
         self.retired.store(true, Ordering::Release);
+    }
+
+    /// Removes a damaged snapshot at once, so that its replacement can take its name.
+    pub(super) fn remove_replaced(&self) -> Result<(), SnapshotError> {
+        self.files.remove(&self.directory, Ground::Replaced)
+    }
+
+    fn note_damage(&self, error: &SnapshotError) {
+        tracing::warn!("the snapshot {} is replaced: {error}", self.directory.display());
+        self.damaged.store(true, Ordering::Release);
     }
 
     fn measure_files(&self) -> Result<SnapshotMeta, SnapshotError> {
@@ -130,7 +143,7 @@ impl UnfinishedSnapshot {
 
     /// Removes the snapshot.
     pub(super) fn remove(self) -> Result<(), SnapshotError> {
-        self.files.remove(&self.directory)
+        self.files.remove(&self.directory, Ground::Unfinished)
     }
 }
 
@@ -145,10 +158,13 @@ impl SnapshotSource for FileSnapshot {
 
     fn describe(&self) -> Result<Arc<SnapshotMeta>, SnapshotError> {
         let mut described = self.described.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.is_damaged() {
+            return Err(SnapshotError::Corrupt(format!("{} is damaged", self.directory.display())));
+        }
         if let Some(meta) = &*described {
             return Ok(Arc::clone(meta));
         }
-        let meta = Arc::new(self.measure_files()?);
+        let meta = Arc::new(self.measure_files().inspect_err(|error| self.note_damage(error))?);
         self.files.write_whole(&self.directory.join(META), &meta.to_file())?;
         Ok(Arc::clone(described.insert(meta)))
     }
@@ -170,6 +186,22 @@ impl SnapshotSource for FileSnapshot {
 
     fn directory(&self) -> Option<PathBuf> {
         Some(self.directory.join(FILES))
+    }
+
+    fn check_again(&self) {
+        let described = self.described.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.is_damaged() {
+            return;
+        }
+        match self.measure_files() {
+            Ok(found) if described.as_ref().is_none_or(|meta| meta.files == found.files) => {}
+            Ok(_) => self.note_damage(&SnapshotError::Corrupt("its files have changed".to_owned())),
+            Err(error) => self.note_damage(&error),
+        }
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.damaged.load(Ordering::Acquire)
     }
 }
 

@@ -12,7 +12,7 @@ use super::SnapshotError;
 use super::error::io;
 #[cfg(test)]
 use super::fuse::Fuse;
-use crate::data_dir::create_anew;
+use crate::removal::{self, Ground};
 
 /// Ends of names of what is not finished, and of what is being removed. A start removes both.
 pub(super) const UNFINISHED: &str = ".new";
@@ -83,10 +83,13 @@ impl Files {
     /// Writes a file such that it is whole, or as it was before.
     pub(super) fn write_whole(&self, path: &Path, bytes: &[u8]) -> Result<(), SnapshotError> {
         let new = with_end(path, UNFINISHED);
-        let mut file = create_anew(&new).map_err(io("create", &new))?;
+        let mut file = removal::create_unfinished(&new).map_err(io("create", &new))?;
         self.append(&mut file, &new, bytes)?;
         self.sync_file(&new)?;
-        self.rename(&new, path)
+        self.step(Step::Rename(&new, path))
+            .and_then(|()| removal::replace(&new, path))
+            .map_err(io("move to its place", path))?;
+        self.sync_directory(parent(path))
     }
 
     /// Writes at the end of an open file.
@@ -115,37 +118,34 @@ impl Files {
             .map_err(io("sync directory", path))
     }
 
-    /// Moves a file or a directory within one file system, durably.
+    /// Moves a file or a directory to a free name within one file system, durably.
     pub(super) fn rename(&self, from: &Path, to: &Path) -> Result<(), SnapshotError> {
         self.step(Step::Rename(from, to))
-            .and_then(|()| fs::rename(from, to))
+            .and_then(|()| removal::rename(from, to))
             .map_err(io("move to its place", to))?;
         self.sync_directory(parent(to))
     }
 
     /// Removes a file, or a directory with all that is in it, if it is there.
-    pub(super) fn remove(&self, path: &Path) -> Result<(), SnapshotError> {
-        let removed = self.step(Step::Remove(path)).and_then(|()| {
-            if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
-        });
-        match removed {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed.map_err(io("remove", path)),
-        }
+    pub(super) fn remove(&self, path: &Path, ground: Ground) -> Result<(), SnapshotError> {
+        self.step(Step::Remove(path))
+            .and_then(|()| removal::remove(path, ground))
+            .map_err(io("remove", path))
     }
 
-    /// Removes a file or directory that is not needed any more. If that fails, the next start does it.
+    /// Removes a file or directory that was replaced. If that fails, the next start does it.
     pub(super) fn discard(&self, path: &Path) {
-        if let Err(error) = self.remove(path) {
+        if let Err(error) = self.remove(path, Ground::Replaced) {
             tracing::warn!("{error}; the next start tries again");
         }
     }
 
-    /// Removes a directory without keeping the caller waiting. What a crash leaves is removed by
-    /// the next start.
+    /// Removes a replaced directory without keeping the caller waiting. The next start removes the
+    /// rest that a crash leaves.
     pub(super) fn remove_later(&self, path: &Path) {
         let old = with_end(path, REMOVED);
-        let renamed = self.step(Step::Rename(path, &old)).and_then(|()| fs::rename(path, &old));
+        let renamed =
+            self.step(Step::Rename(path, &old)).and_then(|()| removal::rename(path, &old));
         if let Err(error) = renamed {
             tracing::warn!("move {} out of the way: {error}", path.display());
             return;

@@ -12,6 +12,8 @@
 //! behind besides the state that CURRENT names.
 
 #[cfg(feature = "rocksdb")]
+mod copies;
+#[cfg(feature = "rocksdb")]
 mod inspect;
 
 use std::path::{Path, PathBuf};
@@ -21,8 +23,11 @@ use prost::Message;
 
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
+use crate::removal::Ground;
 use crate::types::{LogIndex, Term};
 
+#[cfg(feature = "rocksdb")]
+pub(crate) use self::copies::FileUse;
 use super::file_snapshot::FileSnapshot;
 use super::files::{Files, REMOVED, UNFINISHED, names, read_if_there};
 use super::retained::Retained;
@@ -68,6 +73,8 @@ pub struct SnapshotTaker {
     files: Files,
     state: u64,
     kept: Arc<Mutex<Kept>>,
+    /// The snapshots that the new one replaces.
+    damaged: Vec<Arc<FileSnapshot>>,
 }
 
 /// The content of the file CURRENT.
@@ -85,6 +92,8 @@ struct Current {
 }
 
 impl Current {
+    const FIRST: Current = Current { directory: 1, installed_index: 0, installed_term: 0 };
+
     fn installed(&self) -> Option<LogPosition> {
         let (index, term) = (self.installed_index, self.installed_term);
         (index > 0).then_some(LogPosition { index: LogIndex(index), term: Term(term) })
@@ -193,7 +202,10 @@ impl GroupDirectory {
 
     /// Takes a snapshot later.
     pub fn taker(&self) -> SnapshotTaker {
+        let kept = lock(&self.kept);
+        let damaged = kept.snapshots.newest_first().filter(|snapshot| snapshot.is_damaged());
         SnapshotTaker {
+            damaged: damaged.cloned().collect(),
             directory: self.path.join(SNAPSHOTS),
             files: self.files.clone(),
             state: self.current.directory,
@@ -211,6 +223,7 @@ impl GroupDirectory {
     ) -> Result<Arc<dyn SnapshotSource>, SnapshotError> {
         if let Some(newest) = lock(&self.kept).newest_first().into_iter().next()
             && newest.position() == position
+            && !newest.is_damaged()
         {
             return Ok(newest);
         }
@@ -241,12 +254,12 @@ impl GroupDirectory {
             installed_term: position.term.0,
         };
         let new = self.path.join(current.directory.to_string());
-        self.files.remove(&new)?;
+        self.files.remove(&new, Ground::Unfinished)?;
         self.files.rename(received.directory()?, &new)?;
         let opened = match open(&new) {
             Ok(opened) => opened,
             Err(error) => {
-                self.files.remove(&new)?;
+                self.files.remove(&new, Ground::Unfinished)?;
                 return Err(error);
             }
         };
@@ -264,6 +277,12 @@ impl GroupDirectory {
 }
 
 impl SnapshotTaker {
+    /// Does the new snapshot replace a damaged one? Then the caller checks the checkpoint.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn replaces_damaged(&self) -> bool {
+        !self.damaged.is_empty()
+    }
+
     /// Takes a snapshot. `checkpoint` creates the given directory durably, and returns the last
     /// entry in it with the configuration as of that entry. Snapshots beyond the number that is
     /// kept are removed when their last reader has finished. Returns all that are kept, newest
@@ -278,6 +297,10 @@ impl SnapshotTaker {
             unfinished.remove()?;
             let reason = "the state was replaced while its snapshot was taken".to_owned();
             return Err(SnapshotError::Refused(reason));
+        }
+        for damaged in &self.damaged {
+            damaged.remove_replaced()?;
+            kept.snapshots.forget(damaged);
         }
         let newest = kept.snapshots.newest_first().next();
         if newest.is_some_and(|newest| newest.position() == unfinished.position()) {
@@ -301,28 +324,33 @@ fn lock(kept: &Mutex<Kept>) -> MutexGuard<'_, Kept> {
     kept.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn read_or_create(files: &Files, directory: &Path) -> Result<Current, SnapshotError> {
+/// Reads CURRENT, and checks that its state is there. None in a directory that never had a state.
+fn read_current(directory: &Path) -> Result<Option<Current>, SnapshotError> {
     let path = directory.join(CURRENT);
-    let first = Current { directory: 1, installed_index: 0, installed_term: 0 };
-    let current: Current = match read_if_there(&path)? {
-        Some(bytes) => unseal(Kind::Current, &path, &bytes)?,
-        None => {
-            // CURRENT is written before any state, so a state without it means damage.
-            if names(directory)?.iter().any(|name| name.parse::<u64>().is_ok()) {
-                let reason = format!("{} is missing, but there is a state", path.display());
-                return Err(SnapshotError::Corrupt(reason));
-            }
-            files.write_whole(&path, &seal(Kind::Current, &first))?;
-            first
+    let Some(bytes) = read_if_there(&path)? else {
+        // CURRENT is written before any state, so a state without it means damage.
+        if names(directory)?.iter().any(|name| name.parse::<u64>().is_ok()) {
+            let reason = format!("{} is missing, but there is a state", path.display());
+            return Err(SnapshotError::Corrupt(reason));
         }
+        return Ok(None);
     };
+    let current: Current = unseal(Kind::Current, &path, &bytes)?;
     let state = directory.join(current.directory.to_string());
-    if current == first {
-        files.create_directory(&state)?;
-    } else if !state.is_dir() {
+    if current != Current::FIRST && !state.is_dir() {
         let reason = format!("{} names {}, which is missing", path.display(), state.display());
         return Err(SnapshotError::Corrupt(reason));
     }
+    Ok(Some(current))
+}
+
+fn read_or_create(files: &Files, directory: &Path) -> Result<Current, SnapshotError> {
+    let found = read_current(directory)?;
+    let current = found.unwrap_or(Current::FIRST);
+    if found.is_none() {
+        files.write_whole(&directory.join(CURRENT), &seal(Kind::Current, &current))?;
+    }
+    files.create_directory(&directory.join(current.directory.to_string()))?;
     Ok(current)
 }
 
@@ -338,7 +366,7 @@ fn open_snapshots(
         let path = directory.join(name);
         match FileSnapshot::open(files, path.clone())? {
             Some(snapshot) if Some(snapshot.position()) >= installed => found.push(snapshot),
-            Some(_) | None => files.remove(&path)?,
+            Some(_) | None => files.remove(&path, Ground::Replaced)?,
         }
     }
     found.sort_by_key(FileSnapshot::position);

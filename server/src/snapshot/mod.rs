@@ -18,6 +18,8 @@
 //! - taking a snapshot waits for the checkpoint only. Files are read and checksums computed when
 //!   the description is first requested, on the thread that requests it;
 //! - a snapshot is installed only after the size and the checksum of every file were verified;
+//! - a snapshot that is found damaged is not sent again. It is removed when a new one has passed the
+//!   check; if that fails too, the state is damaged;
 //! - an installation replaces the whole state, so that deleted keys stay deleted;
 //! - a crash or a power loss at any point leaves the old state or the new one.
 //!
@@ -40,6 +42,8 @@ mod source;
 mod staging;
 
 pub use error::SnapshotError;
+#[cfg(feature = "rocksdb")]
+pub(crate) use group_directory::FileUse;
 pub use group_directory::{DirectoryOptions, GroupDirectory, OldState, SnapshotTaker};
 pub use memory::{MemorySnapshot, MemoryStaging};
 pub use meta::{FilePosition, SnapshotFile, SnapshotLimits, SnapshotMeta};

@@ -31,6 +31,11 @@ impl<S: ?Sized> Retained<S> {
         std::mem::take(&mut self.snapshots)
     }
 
+    /// Gives up this one.
+    pub(crate) fn forget(&mut self, snapshot: &Arc<S>) {
+        self.snapshots.retain(|kept| !Arc::ptr_eq(kept, snapshot));
+    }
+
     /// Newest first.
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Arc<S>> {
         self.snapshots.iter().rev()

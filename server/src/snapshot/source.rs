@@ -30,6 +30,14 @@ pub trait SnapshotSource: std::fmt::Debug + Send + Sync {
     fn directory(&self) -> Option<PathBuf> {
         None
     }
+
+    /// Reads all its files again, after a reader has found a sign of damage.
+    fn check_again(&self) {}
+
+    /// Has a check failed? Then it cannot be read any more, and the next snapshot replaces it.
+    fn is_damaged(&self) -> bool {
+        false
+    }
 }
 
 /// The staging area for a group's next snapshot. It has room for one.

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crate::log_store::LogPosition;
+use crate::removal::{self, Ground};
 
 use super::error::io;
 use super::files::{Files, measure, read_if_there};
@@ -72,7 +73,7 @@ impl FileStaging {
     /// leaves a part of one of the two.
     fn switch_offer(&self, old: &SnapshotMeta, new: &SnapshotMeta) -> Result<(), SnapshotError> {
         for file in old.files.iter().filter(|file| !new.files.contains(file)) {
-            self.files.remove(&self.content().join(&file.name))?;
+            self.files.remove(&self.content().join(&file.name), Ground::Unfinished)?;
         }
         self.files.write_whole(&self.directory.join(OFFER), &new.to_file())
     }
@@ -86,8 +87,8 @@ impl FileStaging {
 
     /// Forgets what was received: the offer first, so that half of the rest is never gone on with.
     pub(super) fn clear(&self) -> Result<(), SnapshotError> {
-        self.files.remove(&self.directory.join(OFFER))?;
-        self.files.remove(&self.directory)
+        self.files.remove(&self.directory.join(OFFER), Ground::Unfinished)?;
+        self.files.remove(&self.directory, Ground::Unfinished)
     }
 
     /// The position of the next byte. None if a file is too long, which this program never causes.
@@ -158,7 +159,7 @@ impl FileSink {
         let path = self.path(self.at.file);
         let open = || {
             let mut file = File::options().create(true).truncate(false).write(true).open(&path)?;
-            file.set_len(self.at.offset)?;
+            removal::resize(&file, self.at.offset, Ground::Unfinished)?;
             file.seek(SeekFrom::Start(self.at.offset))?;
             Ok(file)
         };
@@ -171,7 +172,7 @@ impl FileSink {
         for (place, file) in self.meta.files.iter().enumerate() {
             let path = self.path(place);
             if file.bytes == 0 {
-                File::create(&path).map_err(io("create", &path))?;
+                removal::create_unfinished(&path).map_err(io("create", &path))?;
             }
             if measure(&path)? != (file.bytes, file.crc32c) {
                 let reason = format!("file {} has a wrong checksum", file.name);

@@ -13,6 +13,7 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 use crate::metrics::Metrics;
+use crate::removal::ASIDE;
 
 /// Interval at which the free space is measured.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -62,6 +63,8 @@ fn run(watched: &Weak<Shared>) {
             let metrics = &shared.metrics.space;
             metrics.log_directory_bytes.set(directory_bytes(&shared.log));
             metrics.state_directory_bytes.set(directory_bytes(&shared.state));
+            let aside = [&shared.log, &shared.state].map(|path| directory_bytes(&path.join(ASIDE)));
+            metrics.set_aside_bytes.set(aside.iter().sum());
         }
     }
 }

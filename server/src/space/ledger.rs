@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::room::Room;
+use super::room::{Room, SpaceLimit};
 use crate::command::{Command, LogCommand, ShardStep, TxnStep};
 use crate::replica::Rejection;
 use crate::types::NodeId;
@@ -89,14 +89,14 @@ impl Ledger {
         };
     }
 
-    /// Counts a write of this size for a group with these voters, or refuses it. A write needs some
-    /// room, but not room for all of it; the reserve takes the rest.
+    /// Counts a write of this size, or refuses it by a limit of a node that `applies` to it. A write
+    /// needs some room, but not room for all of it; the reserve takes the rest.
     pub(crate) fn admit(
         &mut self,
         bytes: u64,
-        is_voter: impl Fn(NodeId) -> bool,
+        applies: impl Fn(NodeId, SpaceLimit) -> bool,
     ) -> Result<(), Rejection> {
-        let voters = self.rooms.iter().filter(|(node, _)| is_voter(**node));
+        let voters = self.rooms.iter().filter(|(node, known)| applies(**node, known.room.limit));
         let rooms = voters.map(|(_, known)| (known.room, self.admitted - known.settled));
         let used_up = rooms.filter(|(room, unmeasured)| room.bytes <= *unmeasured);
         match used_up.map(|(room, _)| room).min_by_key(|room| room.bytes) {
@@ -117,7 +117,6 @@ impl Ledger {
 mod tests {
     use super::*;
     use crate::command::{Delete, Put, Txn, TxnOperation};
-    use crate::space::SpaceLimit;
 
     const LIFETIME: Duration = Duration::from_secs(1);
     const FULL: Rejection = Rejection::AtLimit { limit: "disk-reserve-bytes", max: 9 };
@@ -131,13 +130,13 @@ mod tests {
         let now = Instant::now();
         let mut ledger = Ledger::new(NodeId(1), LIFETIME);
         ledger.set(now, NodeId(2), room(0));
-        assert_eq!(ledger.admit(1, |_| true), Err(FULL));
-        assert_eq!(ledger.admit(1, |node| node != NodeId(2)), Ok(()));
+        assert_eq!(ledger.admit(1, |_, _| true), Err(FULL));
+        assert_eq!(ledger.admit(1, |node, _| node != NodeId(2)), Ok(()));
         ledger.set(now, NodeId(2), None);
-        assert_eq!(ledger.admit(1, |_| true), Ok(()));
+        assert_eq!(ledger.admit(1, |_, _| true), Ok(()));
         ledger.set(now, NodeId(2), room(0));
         ledger.measured(now + LIFETIME, None);
-        assert_eq!(ledger.admit(1, |_| true), Ok(()));
+        assert_eq!(ledger.admit(1, |_, _| true), Ok(()));
     }
 
     #[test]
@@ -145,14 +144,14 @@ mod tests {
         let now = Instant::now();
         let mut ledger = Ledger::new(NodeId(1), LIFETIME);
         ledger.measured(now, room(100));
-        let admitted = (0..100).filter(|_| ledger.admit(30, |_| true).is_ok()).count();
+        let admitted = (0..100).filter(|_| ledger.admit(30, |_, _| true).is_ok()).count();
         assert_eq!(admitted, 4);
         for _ in 0..SETTLING_MEASUREMENTS {
             let unmeasured = Rejection::AtLimit { limit: "room-bytes", max: 100 };
-            assert_eq!(ledger.admit(30, |_| true), Err(unmeasured));
+            assert_eq!(ledger.admit(30, |_, _| true), Err(unmeasured));
             ledger.measured(now, room(100));
         }
-        assert_eq!(ledger.admit(30, |_| true), Ok(()));
+        assert_eq!(ledger.admit(30, |_, _| true), Ok(()));
     }
 
     #[test]

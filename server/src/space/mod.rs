@@ -19,12 +19,16 @@
 //!   room;
 //! - this only prevents a full disk. A write that fails nevertheless still ends the process.
 
+mod addition;
 mod disk;
 mod ledger;
 mod report;
 mod room;
 mod staging;
 
+use std::sync::Arc;
+
+pub(crate) use addition::{AdditionSpace, Shortage};
 pub(crate) use disk::Disk;
 pub(crate) use ledger::{Ledger, adds_data};
 pub(crate) use report::Report;
@@ -71,4 +75,5 @@ pub(crate) struct SpaceConfig {
     pub(crate) disk: Disk,
     /// Snapshots that a group keeps while there is room.
     pub(crate) snapshots_retained: usize,
+    pub(crate) addition: Arc<AdditionSpace>,
 }

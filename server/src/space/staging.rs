@@ -49,7 +49,12 @@ mod tests {
         let disk = Disk::watch(path.into(), path.into(), Arc::default()).unwrap();
         let begin = |disk_reserve_bytes| {
             let limits = SpaceLimits { disk_reserve_bytes, ..SpaceLimits::STANDARD };
-            let space = SpaceConfig { limits, disk: disk.clone(), snapshots_retained: 1 };
+            let space = SpaceConfig {
+                limits,
+                disk: disk.clone(),
+                snapshots_retained: 1,
+                addition: Default::default(),
+            };
             let meta = SnapshotMeta {
                 position: LogPosition { index: LogIndex(1), term: Term(1) },
                 configuration: Default::default(),

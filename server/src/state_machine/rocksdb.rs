@@ -8,9 +8,11 @@
 
 mod checkpoint;
 mod compaction;
+mod copies;
 mod damage;
 mod inspect;
 mod recent_keys;
+mod write_buffers;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -25,6 +27,8 @@ use rocksdb::{WriteBatch, WriteOptions};
 use self::checkpoint::DIRECTORY;
 use self::damage::{Damage, open_error};
 use self::recent_keys::RecentKeys;
+pub(super) use self::write_buffers::Sharers;
+use self::write_buffers::WriteBuffer;
 use super::query::KeyRange;
 use super::rocksdb_records::{
     APPLIED, CONFIGURATION, KIND_KEY, KIND_LEASE, KIND_LEASE_KEY, KIND_LEASE_LOCK, KIND_LOCK,
@@ -66,6 +70,7 @@ pub struct RocksdbStateStore {
     /// See [`super::StateSize::deleted_keys`].
     deleted_keys: u64,
     recent_keys: RecentKeys,
+    write_buffer: WriteBuffer,
 }
 
 /// An open state, and what is kept of it in memory.
@@ -117,16 +122,14 @@ impl RocksdbStateStore {
         options.set_keep_log_file_num(2);
         let damage = Arc::new(Damage::new(directory));
         let was_damaged = damage.was_noted();
-        let finder = Arc::clone(&damage);
-        let reading = options.clone();
-        let check = move |checkpoint: &Path| finder.check_snapshot(&reading, checkpoint);
-        let group = GroupDirectory::open_checked(directory, DIRECTORY, check)?;
+        let group = GroupDirectory::open_checked(directory, DIRECTORY, damage::check_snapshot)?;
+        copies::is_created(&group.state())?;
         let Opened { db, applied, configuration, sharding } =
             Opened::open(&options, &group.state())?;
         if was_damaged {
-            // The damage may be in a file that only a snapshot has.
-            group.drop_snapshots();
             damage.clear_if_intact(&db)?;
+            // An earlier version leaves a note for damage that only a snapshot has, too.
+            group.drop_snapshots();
         }
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
@@ -143,6 +146,7 @@ impl RocksdbStateStore {
             written_bytes: 0,
             deleted_keys: 0,
             recent_keys: RecentKeys::new(config.write_buffer_bytes / RECENT_KEYS_SHARE),
+            write_buffer: WriteBuffer::new(config.write_buffer_bytes),
         })
     }
 
@@ -305,6 +309,7 @@ impl StateStore for RocksdbStateStore {
 
     fn write(&mut self, changes: Changes) -> Result<(), StateStoreError> {
         self.damage.check()?;
+        self.fit_memory();
         let mut batch = WriteBatch::default();
         let scratch = &mut self.scratch;
         for (key, versioned) in &changes.keys {

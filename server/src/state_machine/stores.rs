@@ -1,6 +1,6 @@
 //! The state stores of all groups of a node.
 
-use crate::types::GroupId;
+use crate::types::{GroupId, LogIndex};
 
 use super::memory::MemoryStateStore;
 use super::snapshots::SnapshotStore;
@@ -16,6 +16,26 @@ pub trait StateStores: Send + 'static {
 
     /// Deletes the state of a group, which is not open, if there is one.
     fn remove(&mut self, group: GroupId) -> Result<(), StateStoreError>;
+
+    /// The last entry in the state of a group, read without changing anything; 0 if it is empty or
+    /// missing. None if only [`Self::open`] can tell.
+    fn examine(&mut self, _group: GroupId) -> Result<Option<LogIndex>, StateStoreError> {
+        Ok(None)
+    }
+
+    /// Keeps the state of a group, which is not open, in another place. The next one is empty.
+    fn set_aside(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
+        Ok(())
+    }
+
+    /// Replaces the empty state of a group by the newest intact copy among those that were set aside,
+    /// if that has the entry `least`.
+    fn bring_back(&mut self, _group: GroupId, _least: LogIndex) -> Result<(), StateStoreError> {
+        Ok(())
+    }
+
+    /// Deletes the states that were set aside. All groups must be repaired.
+    fn discard_set_aside(&mut self) {}
 }
 
 /// States of which so many snapshots are kept.
@@ -38,6 +58,22 @@ impl<S: StateStores> StateStores for KeepingSnapshots<S> {
 
     fn remove(&mut self, group: GroupId) -> Result<(), StateStoreError> {
         self.stores.remove(group)
+    }
+
+    fn examine(&mut self, group: GroupId) -> Result<Option<LogIndex>, StateStoreError> {
+        self.stores.examine(group)
+    }
+
+    fn set_aside(&mut self, group: GroupId) -> Result<(), StateStoreError> {
+        self.stores.set_aside(group)
+    }
+
+    fn bring_back(&mut self, group: GroupId, least: LogIndex) -> Result<(), StateStoreError> {
+        self.stores.bring_back(group, least)
+    }
+
+    fn discard_set_aside(&mut self) {
+        self.stores.discard_set_aside();
     }
 }
 

@@ -115,7 +115,14 @@ impl Shared {
         let mut attempt = 1;
         loop {
             let Err(error) = self.attempt(transfer, &meta).await else { return Ok(()) };
-            if !error.is_transient() || attempt >= self.options.attempts_max {
+            if error.suggests_damage() {
+                let source = Arc::clone(&transfer.source);
+                tokio::task::spawn_blocking(move || source.check_again()).await?;
+            }
+            if transfer.source.is_damaged()
+                || !error.is_transient()
+                || attempt >= self.options.attempts_max
+            {
                 return Err(error);
             }
             let (to, group) = (transfer.to.0, transfer.group.0);

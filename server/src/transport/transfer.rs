@@ -102,6 +102,12 @@ pub enum TransferError {
 }
 
 impl TransferError {
+    /// May the files of the snapshot have changed since their checksums were computed?
+    pub(super) fn suggests_damage(&self) -> bool {
+        matches!(self, TransferError::Source(_))
+            || matches!(self, TransferError::Peer(status) if status.code() == Code::DataLoss)
+    }
+
     /// Can a retry succeed soon?
     pub(super) fn is_transient(&self) -> bool {
         match self {

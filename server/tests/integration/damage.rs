@@ -15,12 +15,12 @@ use crate::eventually::eventually;
 
 const LAST_VALUE: &str = "the last acknowledged value";
 
-fn directory(cluster: &Cluster, node: u64) -> PathBuf {
+pub(crate) fn directory(cluster: &Cluster, node: u64) -> PathBuf {
     let Storage::Rocksdb { data } = cluster.config(node).storage else { panic!("it is in memory") };
     data
 }
 
-fn files_ending(directory: &Path, suffix: &str) -> Vec<PathBuf> {
+pub(crate) fn files_ending(directory: &Path, suffix: &str) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
     let found: Vec<PathBuf> =
         paths.filter(|path| path.to_str().unwrap().ends_with(suffix)).collect();
@@ -87,7 +87,7 @@ async fn is_survived(damage: fn(&Path)) {
     cluster.client(3).put("key", "later").await.unwrap();
 }
 
-fn with_short_tail(mut config: server::ServerConfig) -> server::ServerConfig {
+pub(crate) fn with_short_tail(mut config: server::ServerConfig) -> server::ServerConfig {
     config.snapshot.entries = 100;
     config
 }

@@ -348,3 +348,19 @@ async fn tokens_count_over_http_too() {
     let long = ask(address, &with("PUT /v1/kv/123456789", "writer-token"), b"v").await;
     assert!((400..500).contains(&long.status) && !long.json()["indefinite"].as_bool().unwrap());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_metric_has_a_help_text_under_the_name_that_its_format_expects() {
+    let cluster = start(1).await;
+    let address = http(&cluster, 1);
+    let text = ask(address, "GET /metrics", b"").await.text();
+    assert!(text.contains("# TYPE breakwater_compactions_total counter\n"), "{text}");
+    for sample in text.lines().filter(|line| !line.starts_with('#')) {
+        let name = sample.split('{').next().unwrap();
+        let parts = ["_bucket", "_sum", "_count"].map(|part| name.strip_suffix(part));
+        let family = parts.into_iter().flatten().next().unwrap_or(name);
+        assert!(text.contains(&format!("# HELP {family} ")), "{name}");
+    }
+    let open = ask(address, "GET /metrics\nAccept: application/openmetrics-text", b"").await.text();
+    assert!(open.contains("# TYPE breakwater_compactions counter\n") && open.ends_with("# EOF\n"));
+}

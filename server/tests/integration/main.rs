@@ -25,6 +25,8 @@ mod features;
 #[cfg(feature = "rocksdb")]
 mod filling;
 mod groups;
+#[cfg(feature = "rocksdb")]
+mod groups_at_quota;
 mod hostile;
 mod http;
 mod load;
@@ -45,6 +47,8 @@ mod processes;
 mod proxy;
 mod rebalance;
 mod removed_nodes;
+#[cfg(feature = "rocksdb")]
+mod repair;
 mod security;
 mod sessions;
 mod several_keys;

@@ -19,7 +19,7 @@ use crate::timeouts::client_options;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-async fn readiness(cluster: &Cluster, node: u64) -> u16 {
+pub(crate) async fn readiness(cluster: &Cluster, node: u64) -> u16 {
     ask(cluster.server(node).http_address().unwrap(), "GET /readyz", b"").await.status
 }
 

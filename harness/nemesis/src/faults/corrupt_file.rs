@@ -9,9 +9,11 @@ use platform::{NodeId, ProcessState};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
+use super::last_copy::LastCopy;
 use super::lost_copy;
 use super::on_disks::choose;
 use super::selector::Selector;
+use super::spread_damage::SpreadDamage;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, ClusterShape, Fault, FaultKind, Requirement};
 use crate::footprint::Footprint;
@@ -37,13 +39,20 @@ one of those is damaged. It starts with the lagging nodes; the nodes with the go
 when the fault heals. `flip-newest` and `zero-newest` hit the last bytes that the node wrote, which \
 are found by comparing its files with their content before the writes. `remove-file` and \
 `remove-folder` mostly take a file with such bytes or a folder around it, and otherwise any. The \
-data is put back only if the node does not serve. These variants are drawn only for a turn of \
+data is put back only if the node does not serve.
+`spread`: a majority takes a snapshot, and the others are killed. After 0.4 s of writes the majority \
+is killed, and a bit flips in another file of the state on each of those. All start again. The \
+lagging nodes have the old data and the logs of the others have the new writes, so the cluster must \
+serve with the damage in place. A node that has taken another snapshot meanwhile is spared.
+`last-copy`: all members but one are removed, and that one restarts with a flipped bit in its state. \
+When the fault heals, the bit is put right and the members are added again; nothing may be lost.
+Systems other than the store get `others-away` for these two. All these variants are drawn only for a turn of \
 2.8 s without other faults, and not with --keep-quorum.
 Evidence: the file on the disk differs, or is gone. The record also has whether the node started on it. \
 Damage in a place that is never read rightly stays unnoticed.
 Finds: records and blocks without checksums, or with checksums that are not checked; and logs \
 that are silently truncated at the damage, which loses votes and entries.
-Damages at most a minority, and only after the nodes that were damaged before have caught up, so \
+Except for `spread` and `last-copy` it damages at most a minority, and always only after the nodes that were damaged before have caught up, so \
 that good copies remain. Needs --storage rocksdb and FUSE \
 (see `doctor`).",
     nodes_min: 3,
@@ -63,7 +72,11 @@ fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
     let selectors = Selector::variants(ClusterShape { keep_quorum: true, ..cluster });
     let of_kind = |kind| selectors.iter().map(move |&selector| CorruptFile { selector, kind });
     let all = of_kind(DamageKind::Flip).chain(of_kind(DamageKind::Cut));
-    all.map(|fault| Arc::new(fault) as Arc<dyn Fault>).chain(lost_copy::variants(cluster)).collect()
+    let plain = all.map(|fault| Arc::new(fault) as Arc<dyn Fault>);
+    let of_states: [Arc<dyn Fault>; 3] =
+        [Arc::new(SpreadDamage), Arc::new(SpreadDamage), Arc::new(LastCopy)];
+    let of_states = of_states.into_iter().filter(|_| !cluster.keep_quorum);
+    plain.chain(lost_copy::variants(cluster)).chain(of_states).collect()
 }
 
 /// A planned damage.

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use platform::disk::{DataLoss, Disk, LossKind};
 use platform::{NodeId, PlatformError};
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
@@ -37,11 +38,11 @@ const KINDS: [(&str, LossKind); 4] = [
     ("remove-folder", LossKind::Folder),
 ];
 /// Time in which writes are acknowledged without the lagging nodes.
-const LAG: Duration = Duration::from_millis(400);
+pub(super) const LAG: Duration = Duration::from_millis(400);
 /// Time for the lag, the restarts, an election and some operations.
-const LENGTH_MIN: Duration = Duration::from_millis(2_800);
+pub(super) const LENGTH_MIN: Duration = Duration::from_millis(2_800);
 /// Time for the damaged node to serve or end before the fault counts as installed.
-const START_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(2);
 /// Least time without the good copies after that, also on a machine so slow that the heal is due.
 const ELECTION_TIME: Duration = Duration::from_millis(1_500);
 
@@ -49,6 +50,12 @@ const ELECTION_TIME: Duration = Duration::from_millis(1_500);
 pub(super) fn variants(cluster: ClusterShape) -> impl Iterator<Item = Arc<dyn Fault>> {
     let kinds = KINDS.into_iter().filter(move |_| !cluster.keep_quorum);
     kinds.map(|(name, kind)| Arc::new(LostCopy { name, kind }) as Arc<dyn Fault>)
+}
+
+/// The variant that replaces another staged one which the system or the cluster does not allow.
+pub(super) fn substitute(rng: &mut ChaCha8Rng) -> impl Fault + use<> {
+    let (name, kind) = KINDS[rng.random_range(0..KINDS.len())];
+    LostCopy { name, kind }
 }
 
 #[derive(Debug)]
@@ -76,17 +83,7 @@ impl Fault for LostCopy {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let leader = context.control.leader();
-        let mut nodes = context.holds.take(context.index, |held| match held.first() {
-            Some(node) => Err(format!("another fault holds {node}")),
-            None => Ok(context.nodes.to_vec()),
-        })?;
-        if let Some(node) = nodes.iter().find(|&&node| has_ended(node, context)) {
-            return Err(Skipped::new(format!("{node} is not running")));
-        }
-        // The leader stays, so that the writes need no election.
-        nodes.shuffle(rng);
-        nodes.sort_by_key(|&node| Some(node) == leader);
+        let mut nodes = take_all(context, rng)?;
         let (lagging, rest) = nodes.split_at_mut(Selector::Minority.count(context.nodes.len()));
         rest.shuffle(rng);
         let damaged = rest[0];
@@ -193,13 +190,32 @@ impl ActiveFault for Away {
     }
 }
 
+/// Holds all nodes, which must run. Returns them in random order, but the leader last: if it stays,
+/// the writes need no election.
+pub(super) fn take_all(
+    context: &FaultContext<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Result<Vec<NodeId>, Skipped> {
+    let leader = context.control.leader();
+    let mut nodes = context.holds.take(context.index, |held| match held.first() {
+        Some(node) => Err(format!("another fault holds {node}")),
+        None => Ok(context.nodes.to_vec()),
+    })?;
+    if let Some(node) = nodes.iter().find(|&&node| has_ended(node, context)) {
+        return Err(Skipped::new(format!("{node} is not running")));
+    }
+    nodes.shuffle(rng);
+    nodes.sort_by_key(|&node| Some(node) == leader);
+    Ok(nodes)
+}
+
 /// Kills nodes at the same time. Returns the errors.
-fn kill(nodes: &[NodeId], context: &FaultContext<'_>) -> Vec<String> {
+pub(super) fn kill(nodes: &[NodeId], context: &FaultContext<'_>) -> Vec<String> {
     errors("kill", each_at_once(nodes, |node| context.platform.process().kill(node)))
 }
 
 /// Starts nodes at the same time. Returns the errors.
-fn start(nodes: &[NodeId], context: &FaultContext<'_>) -> Vec<String> {
+pub(super) fn start(nodes: &[NodeId], context: &FaultContext<'_>) -> Vec<String> {
     errors("start", each_at_once(nodes, |node| context.control.restart(node)))
 }
 
@@ -210,6 +226,6 @@ fn errors<T>(verb: &str, results: Vec<(NodeId, Result<T, PlatformError>)>) -> Ve
     results.into_iter().filter_map(describe).collect()
 }
 
-fn names(nodes: &[NodeId]) -> String {
+pub(super) fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join("+")
 }

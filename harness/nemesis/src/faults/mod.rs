@@ -10,6 +10,7 @@
 //! wipe, membership ── roster              who belongs to the cluster ── selector
 //! membership ── newcomer                  a voter misses the addition of its next leader
 //! corrupt_file ── lost_copy               damage while the other good copies are away
+//! corrupt_file ── spread_damage, last_copy ── state_files   damage to states, whose logs must stay
 //! transfer, snapshot ── admin_loop        commands of operators ── background
 //! power_loss, disk_full, ... ── on_disks  disks of some nodes ── selector
 //! clock_jump, clock_drift, clock_strobe ── on_clocks   clocks of some nodes ── selector
@@ -39,6 +40,7 @@ mod flapping;
 mod grudge;
 mod half_open;
 mod kill;
+mod last_copy;
 mod link_selector;
 mod loss;
 mod lost_copy;
@@ -62,6 +64,8 @@ mod selector;
 mod slow;
 mod slow_disk;
 mod snapshot;
+mod spread_damage;
+mod state_files;
 mod stuck_disk;
 mod swizzle;
 #[cfg(test)]

@@ -55,6 +55,17 @@ impl Roster {
         Ok(roster)
     }
 
+    /// The numbers of the groups.
+    pub(super) fn groups(&self) -> impl Iterator<Item = u32> {
+        self.0.keys().copied()
+    }
+
+    /// Whether each of these nodes votes in every group.
+    pub(super) fn all_vote(&self, nodes: &[NodeId]) -> bool {
+        let votes = |members: &Members, node| members.get(node).is_some_and(|role| role.votes());
+        self.0.values().all(|members| nodes.iter().all(|node| votes(members, node)))
+    }
+
     /// The groups that a node is a member of.
     fn groups_of(&self, node: NodeId) -> Vec<u32> {
         let groups = self.0.iter().filter(|(_, members)| members.contains_key(&node));

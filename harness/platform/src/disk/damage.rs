@@ -59,12 +59,26 @@ impl Damage {
         let mut files = Vec::new();
         collect(data, &mut files)?;
         files.sort_unstable();
-        let Some((path, size)) = choose(&files, rng) else { return Ok(None) };
+        let chosen = choose(&files, rng);
+        chosen.map(|(path, _)| Damage::inflict_on(data, path, kind, rng)).transpose()
+    }
+
+    /// Damages a file below `data`, which must not be empty.
+    pub(super) fn inflict_on(
+        data: &Path,
+        path: &Path,
+        kind: DamageKind,
+        rng: &mut ChaCha8Rng,
+    ) -> io::Result<Damage> {
         let file = File::options().read(true).write(true).open(path)?;
-        let offset = place(&file, *size, rng)?;
+        let size = file.metadata()?.len();
+        if size == 0 {
+            return Err(io::Error::other(format!("{} is empty", path.display())));
+        }
+        let offset = place(&file, size, rng)?;
         let (from, until) = match kind {
-            DamageKind::Flip => window(offset, *size),
-            DamageKind::Cut => (offset, *size),
+            DamageKind::Flip => window(offset, size),
+            DamageKind::Cut => (offset, size),
         };
         let mut old = vec![0; usize::try_from(until - from).map_err(io::Error::other)?];
         file.read_exact_at(&mut old, from)?;
@@ -80,7 +94,7 @@ impl Damage {
         }
         let size = file.metadata()?.len();
         let name = path.strip_prefix(data).unwrap_or(path).to_owned();
-        Ok(Some(Damage { file: name, offset, size, bit, old, open: file }))
+        Ok(Damage { file: name, offset, size, bit, old, open: file })
     }
 
     /// Repairs the damage. Returns false if the file is gone or was written again.

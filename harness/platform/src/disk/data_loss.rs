@@ -234,6 +234,16 @@ fn new_bytes(before: &[u8], now: &[u8]) -> Vec<Range<usize>> {
     runs.into_iter().filter_map(trim).collect()
 }
 
+/// The relative paths of the files below a folder that are not empty, ascending.
+pub(super) fn file_names(data: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut entries = list(data)?;
+    entries.retain(|entry| entry.metadata.is_file() && entry.metadata.len() > 0);
+    let names = entries.iter().filter_map(|entry| entry.path.strip_prefix(data).ok());
+    let mut names: Vec<PathBuf> = names.map(Path::to_owned).collect();
+    names.sort();
+    Ok(names)
+}
+
 /// All files and folders below a folder, those that changed last first.
 fn list(data: &Path) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 
 use super::damage::{Damage, DamageKind};
-use super::data_loss::{Baseline, DataLoss, LossKind};
+use super::data_loss::{Baseline, DataLoss, LossKind, file_names};
 use super::device::Device;
 use super::fuse_device::FuseDevice;
 use super::usage::{Usage, UsageMeter};
@@ -178,6 +178,18 @@ impl Disk {
         rng: &mut ChaCha8Rng,
     ) -> Result<Option<Damage>, PlatformError> {
         self.alter(|data| Damage::inflict(data, kind, rng))
+    }
+
+    /// The files in the data directory that are not empty, by their paths in it, ascending. The node
+    /// may be running.
+    pub fn files(&self) -> Result<Vec<PathBuf>, PlatformError> {
+        let data = self.device.content().join("data");
+        file_names(&data).map_err(os("list the files in", &data))
+    }
+
+    /// Flips a random bit in one of [`Disk::files`], under the same conditions as [`Disk::damage`].
+    pub fn flip_bit(&self, file: &Path, rng: &mut ChaCha8Rng) -> Result<Damage, PlatformError> {
+        self.alter(|data| Damage::inflict_on(data, &data.join(file), DamageKind::Flip, rng))
     }
 
     /// Repairs a damage, under the same conditions as [`Disk::damage`]. Returns false if the file

@@ -4,6 +4,7 @@ mod client_programs;
 pub(crate) mod each_leader;
 pub(crate) mod exercised;
 pub(crate) mod final_reads;
+pub(crate) mod member_lists;
 pub(crate) mod proof_of_service;
 pub(crate) mod recording;
 pub(crate) mod recovery;

@@ -1,4 +1,5 @@
-//! The check `replicas`: after the last operation, nodes at the same revision have the same keys.
+//! The check `replicas`: after the last operation, nodes at the same revision have the same keys,
+//! and the same lists of members.
 //!
 //! A replica can be wrong in keys that no client reads from it any more, so the history may not show it.
 
@@ -28,6 +29,9 @@ pub(crate) async fn check(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
 ) -> Option<Check> {
+    if let Some(difference) = super::member_lists::difference(system, nodes).await {
+        return Some(difference);
+    }
     let began = Instant::now();
     let mut states = read(system, nodes).await;
     for _ in 1..ATTEMPTS {

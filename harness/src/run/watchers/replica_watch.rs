@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use workloads::checker::{Check, Verdict};
 
+use crate::run::phases::member_lists::{self, SeenMembers};
 use crate::run::phases::replicas::{States, compare};
 
 /// Time limit for reading one state. A node under a fault must not hold up the others for long.
@@ -45,11 +46,14 @@ impl ReplicaWatch {
         let task = tokio::spawn(async move {
             let mut compared = Compared::default();
             let mut earlier = States::new();
+            let mut members = SeenMembers::default();
             while compared.difference.is_none()
                 && tokio::time::timeout(pause, &mut stopped).await.is_err()
             {
                 let states = read(system.as_ref(), &nodes).await;
                 compared.add(&mut earlier, states, began.elapsed());
+                let lists = member_lists::read(system.as_ref(), &nodes, TIMEOUT).await;
+                compared.difference = compared.difference.or_else(|| members.add(&lists));
             }
             compared
         });

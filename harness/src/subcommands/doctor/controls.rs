@@ -29,7 +29,7 @@ use crate::run::process::stop::Stop;
 
 /// Most clusters for one workload. By chance, its operations may leave the initial state.
 const ATTEMPTS_MAX: u64 = 3;
-/// Least time for nodes without their data to serve again.
+/// Time for nodes without their data to serve again, beside twice that of their first start.
 const RECOVERY_MIN: Duration = Duration::from_secs(3);
 /// Most files that a reason names.
 const FILES_SHOWN: usize = 3;
@@ -112,7 +112,7 @@ fn attempt(trial: &Trial) -> Result<Observed, String> {
     // Many systems never serve again, and a wait for them should be short.
     let limit = match stray {
         Some(_) => trial.system.start_limit(),
-        None => (2 * start_time).max(RECOVERY_MIN),
+        None => Duration::from_secs(2 * start_time.as_secs()) + RECOVERY_MIN,
     };
     Ok(match judge_loss(trial, &mut session, &state, limit) {
         Ok(reads) => explain(trial, reads, stray),

@@ -227,6 +227,10 @@ impl System for Described {
         self.replica_failure.lock().clone()
     }
 
+    fn member_lists(&self, address: SocketAddr) -> BoxFuture<'_, Option<Vec<crate::MemberList>>> {
+        self.wire.member_lists(address)
+    }
+
     fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
         self.wire.progress(address)
     }

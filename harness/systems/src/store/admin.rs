@@ -27,6 +27,8 @@ pub(crate) struct Operators {
     pub(crate) has_learners: bool,
     /// None if the id of a node is always its number.
     pub(crate) ids: Option<NodeIds>,
+    /// See [`Admin::state_files`].
+    pub(crate) state_files: &'static [&'static str],
 }
 
 impl Operators {
@@ -69,6 +71,10 @@ impl Admin for Operators {
         if let Some(ids) = &self.ids {
             ids.renumber(node);
         }
+    }
+
+    fn state_files(&self) -> &'static [&'static str] {
+        self.state_files
     }
 
     fn prepare_join(&self, node: NodeId) {

@@ -29,11 +29,15 @@ use self::admin::Operators;
 use self::client::StoreClient;
 use self::node_ids::NodeIds;
 use super::{
-    Admin, BackgroundClients, BoxFuture, Client, NodeContext, NodeStatus, Nodes, ReplicaState,
-    System, SystemOptions,
+    Admin, BackgroundClients, BoxFuture, Client, MemberList, NodeContext, NodeStatus, Nodes,
+    ReplicaState, System, SystemOptions,
 };
 use crate::protocol::Protocol;
 use crate::setup::processes;
+
+/// The file that names the state of a group, and the files of RocksDB.
+const STATE_FILES: &[&str] =
+    &["state/*/CURRENT", "state/*/*/CURRENT", "state/*/*/MANIFEST-*", "state/*/*/*.sst"];
 
 pub(super) const PROTOCOL: Protocol = Protocol {
     name: "store",
@@ -43,7 +47,13 @@ pub(super) const PROTOCOL: Protocol = Protocol {
         let setup = options.setup.as_ref();
         let added_groups = setup.map_or(0, |setup| setup.get(&processes::ADDED_GROUPS));
         let ids = Some(NodeIds::default());
-        let operators = Operators { groups: options.shards, added_groups, has_learners: true, ids };
+        let operators = Operators {
+            groups: options.shards,
+            added_groups,
+            has_learners: true,
+            ids,
+            state_files: STATE_FILES,
+        };
         Box::new(Store { options, operators })
     },
 };
@@ -105,6 +115,10 @@ impl System for Store {
 
     fn replica(&self, address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
         Box::pin(replica::read(address))
+    }
+
+    fn member_lists(&self, address: SocketAddr) -> BoxFuture<'_, Option<Vec<MemberList>>> {
+        Box::pin(replica::member_lists(address))
     }
 
     fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {

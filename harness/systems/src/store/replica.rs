@@ -1,23 +1,42 @@
-//! Reads the state of one node, and its position in each log.
+//! Reads the state of one node, its lists of members, and its position in each log.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Bound;
 
+use proto::admin::StatusResponse;
 use proto::client::{Client, ClientOptions, Keys, ReadMode};
 
-use crate::{ReplicaState, STATUS_PATIENCE};
+use crate::{MemberList, ReplicaState, STATUS_PATIENCE};
 
 /// The last applied entry of each group that has a replica on this node.
 pub(super) async fn applied(address: SocketAddr) -> Option<BTreeMap<String, u64>> {
+    let position =
+        |status: StatusResponse| (format!("group {}, entry", status.group), status.applied);
+    Some(statuses(address).await?.into_iter().map(position).collect())
+}
+
+pub(super) async fn member_lists(address: SocketAddr) -> Option<Vec<MemberList>> {
+    Some(statuses(address).await?.iter().filter_map(member_list).collect())
+}
+
+/// A change of members takes effect between its commit and its application, so the list belongs to
+/// an entry only while the two agree. A replica that waits for its state has no list.
+fn member_list(status: &StatusResponse) -> Option<MemberList> {
+    let StatusResponse { group, applied, committed, voters, learners, .. } = status;
+    let members = format!("the voters {voters:?} and the learners {learners:?}");
+    let is_settled = *applied > 0 && applied == committed && !voters.is_empty();
+    is_settled.then(|| MemberList::new(*group, *applied, members))
+}
+
+async fn statuses(address: SocketAddr) -> Option<Vec<StatusResponse>> {
     let options = ClientOptions::single_attempt(STATUS_PATIENCE);
     let mut client = Client::new(vec![address.to_string()], options);
-    let mut positions = BTreeMap::new();
+    let mut statuses = Vec::new();
     for group in client.status().await.ok()?.groups {
-        let status = client.status_of_group(group).await.ok()?;
-        positions.insert(format!("group {group}, entry"), status.applied);
+        statuses.push(client.status_of_group(group).await.ok()?);
     }
-    Some(positions)
+    Some(statuses)
 }
 
 /// None if the state changes between two pages, or if the store has several groups and therefore no
@@ -37,4 +56,19 @@ pub(super) async fn read(address: SocketAddr) -> Option<ReplicaState> {
         page = client.scan_page(rest, 0, ReadMode::Local).await.ok()?;
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_is_told_only_while_all_committed_entries_are_applied() {
+        let list = |applied, committed| {
+            let voters = vec![1, 2];
+            member_list(&StatusResponse { applied, committed, voters, ..Default::default() })
+        };
+        assert_eq!(list(7, 7).map(|list| list.position), Some(7));
+        assert_eq!([list(6, 7), list(0, 0)], [None, None]);
+    }
 }

@@ -12,10 +12,11 @@ use proto::admin::{
     StatusResponse, TransferLeaderRequest, TransferLeaderResponse,
 };
 use proto::kv::ErrorKind;
+use proto::repairs::respond;
 use tonic::{Request, Response, Status};
 
 use crate::driver::{Administer, Administered};
-use crate::replica::{MemberChange, MemberRole, MemberStatus};
+use crate::replica::{MemberChange, MemberRole, MemberStatus, Repairs};
 use crate::resharding::{AbortError, AddError, Nodes, RebalanceError};
 use crate::types::{GroupId, NodeId, Role};
 
@@ -67,10 +68,14 @@ impl Admin for AdminService {
             wall_clock: wall_clock(),
             ..StatusResponse::default()
         };
+        let repairs =
+            self.0.node.groups().into_iter().filter_map(|group| {
+                Some((u64::from(group.0), self.0.node.repairs(group).own?.name()))
+            });
         let Some(replica) = self.0.node.status(group) else {
-            return Ok(Response::new(about_node));
+            return Ok(respond(about_node, repairs));
         };
-        Ok(Response::new(StatusResponse {
+        let status = StatusResponse {
             role: replica.role.name().to_owned(),
             term: replica.term.0,
             leader: replica.leader.map_or(0, |leader| leader.0),
@@ -83,7 +88,8 @@ impl Admin for AdminService {
             first_index: replica.first_index.0,
             snapshot_index: replica.snapshot.map_or(0, |it| it.index.0),
             ..about_node
-        }))
+        };
+        Ok(respond(status, repairs))
     }
 
     async fn list_members(
@@ -95,12 +101,15 @@ impl Admin for AdminService {
         if replica.role != Role::Leader {
             return Err(self.0.status_of(Refusal::not_leader(replica.leader)));
         }
-        Ok(Response::new(ListMembersResponse {
+        let list = ListMembersResponse {
             group: group.0,
             leader: replica.id.0,
             term: replica.term.0,
             members: replica.members.iter().map(member).collect(),
-        }))
+        };
+        let Repairs { own, followers } = self.0.node.repairs(group);
+        let repairs = own.map(|lack| (replica.id, lack)).into_iter().chain(followers);
+        Ok(respond(list, repairs.map(|(node, lack)| (node.0, lack.name()))))
     }
 
     async fn change_members(
@@ -159,6 +168,11 @@ impl Admin for AdminService {
         request: Request<AddGroupRequest>,
     ) -> Result<Response<AddGroupResponse>, Status> {
         let timeout = change_timeout(request.into_inner().timeout_ms);
+        self.0.resharding.check_room().map_err(|shortage| {
+            let refusal =
+                Refusal::over_limit(shortage.room.limit.name(), shortage.room.limit_bytes, 0);
+            self.0.status_of(Refusal { message: shortage.to_string(), ..refusal })
+        })?;
         let added = self.0.resharding.add_group(timeout).await;
         let group = added.map_err(|error| self.0.status_of(add_refusal(&error)))?;
         Ok(Response::new(AddGroupResponse { group: group.0 }))

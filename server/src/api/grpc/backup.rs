@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message;
 use proto::admin::backup_server::{Backup, BackupServer};
 use proto::admin::{BackupChunk, ReadGroupRequest};
@@ -31,7 +32,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// A request for a snapshot may be answered by one that began earlier, but not twice.
 const SNAPSHOT_ATTEMPTS: usize = 3;
 
-type Chunks = mpsc::Sender<Result<BackupChunk, Status>>;
+type Chunks = mpsc::Sender<BackupChunk>;
+type BoxedChunks = stream::BoxStream<'static, Result<BackupChunk, Refusal>>;
 
 /// The gRPC service `Backup`.
 #[derive(Debug)]
@@ -64,19 +66,32 @@ impl Backup for BackupService {
         };
         let export = open(&api, group).await.map_err(|refusal| api.status_of(refusal))?;
         tracing::info!(group = group.0, revision = export.revision(), "sending a backup");
-        let (chunks, stream) = mpsc::channel(CHUNKS_MAX);
-        tokio::spawn(async move {
+        let stopping = api.clone();
+        let stream = spawn_stream(move |chunks| async move {
             let _permit = permit;
             tokio::select! {
-                () = send(&api, export, &chunks) => {}
-                () = api.streams_close() => {
-                    let stopping = Refusal::definite(ErrorKind::Stopping, "the node is shutting down");
-                    let _ = chunks.try_send(Err(api.status_of(stopping)));
-                }
+                sent = send(export, chunks, STALL_TIMEOUT) => sent,
+                () = stopping.streams_close() => Err(shutting_down()),
             }
         });
-        Ok(Response::new(revocable(ReceiverStream::new(stream), credential, Right::Admin)))
+        let stream = stream.map_err(move |refusal| api.status_of(refusal));
+        Ok(Response::new(revocable(stream, credential, Right::Admin)))
     }
+}
+
+/// The chunks that a task sends, and then its error. The error needs no room among the chunks, so
+/// that a stream ends without one only if it is complete.
+fn spawn_stream<F: Future<Output = Result<(), Refusal>> + Send + 'static>(
+    task: impl FnOnce(Chunks) -> F,
+) -> BoxedChunks {
+    let (chunks, received) = mpsc::channel(CHUNKS_MAX);
+    let end = stream::once(tokio::spawn(task(chunks)))
+        .filter_map(async |ended| ended.unwrap_or_else(|_| Err(shutting_down())).err().map(Err));
+    ReceiverStream::new(received).map(Ok).chain(end).boxed()
+}
+
+fn shutting_down() -> Refusal {
+    Refusal::definite(ErrorKind::Stopping, "the node is shutting down")
 }
 
 /// Opens a snapshot that has every write that was acknowledged before the call.
@@ -104,25 +119,21 @@ async fn open(api: &Api, group: GroupId) -> Result<SnapshotExport, Refusal> {
     Err(Refusal::definite(ErrorKind::Busy, "the node has no recent snapshot"))
 }
 
-/// Sends chunks until the snapshot or the client ends.
-async fn send(api: &Api, mut export: SnapshotExport, chunks: &Chunks) {
+/// Sends chunks until the snapshot ends, or the client reads nothing for `stall_timeout`.
+async fn send(
+    mut export: SnapshotExport,
+    chunks: Chunks,
+    stall_timeout: Duration,
+) -> Result<(), Refusal> {
     loop {
-        let next = blocking(move || Ok((export.next_record()?.map(chunk), export))).await;
-        let chunk = match next {
-            Ok((Some(chunk), rest)) => {
-                export = rest;
-                chunk
-            }
-            Ok((None, _)) => return,
-            Err(refusal) => {
-                // An error means that the client is gone.
-                let _ = chunks.send_timeout(Err(api.status_of(refusal)), STALL_TIMEOUT).await;
-                return;
-            }
-        };
-        if let Err(error) = chunks.send_timeout(Ok(chunk), STALL_TIMEOUT).await {
+        let (next, rest) = blocking(move || Ok((export.next_record()?.map(chunk), export))).await?;
+        let Some(chunk) = next else { return Ok(()) };
+        export = rest;
+        if let Err(error) = chunks.send_timeout(chunk, stall_timeout).await {
             tracing::warn!("the client of a backup does not read it: {error}");
-            return;
+            let message =
+                format!("the backup is incomplete: it was not read for {stall_timeout:?}");
+            return Err(Refusal::definite(ErrorKind::Timeout, message));
         }
     }
 }
@@ -147,4 +158,42 @@ async fn blocking<T: Send + 'static>(
     );
     tracing::error!("{message}");
     Err(Refusal::definite(ErrorKind::Unspecified, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+    use crate::command::Versioned;
+    use crate::log_store::LogPosition;
+    use crate::membership::Configuration;
+    use crate::state_machine::{Changes, MemoryStateStore, SnapshotStore, StateStore};
+    use crate::types::{LogIndex, Term};
+
+    /// Three records: the start, a page and the end.
+    fn export() -> SnapshotExport {
+        let mut state = MemoryStateStore::default();
+        let applied = LogPosition { index: LogIndex(1), term: Term(1) };
+        let mut changes = Changes { applied, ..Changes::default() };
+        changes.keys.insert("key".into(), Some(Versioned::default()));
+        state.write(changes).unwrap();
+        let snapshot = state.take_snapshot(&Configuration::default()).unwrap();
+        SnapshotExport::open("test".to_owned(), GroupId(0), snapshot).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_stream_ends_with_an_error_unless_it_is_complete() {
+        let whole = spawn_stream(|chunks| send(export(), chunks, STALL_TIMEOUT));
+        assert_eq!(whole.try_collect::<Vec<_>>().await.unwrap().len(), 3);
+
+        let (gave_up, has_given_up) = oneshot::channel();
+        let stalled = spawn_stream(|chunks| async move {
+            let sent = send(export(), chunks, Duration::from_millis(1)).await;
+            gave_up.send(()).unwrap();
+            sent
+        });
+        has_given_up.await.unwrap();
+        assert_eq!(stalled.try_collect::<Vec<_>>().await.unwrap_err().kind, ErrorKind::Timeout);
+    }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{Extension, State};
-use axum::http::{HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
 use bytes::Bytes;
@@ -15,11 +15,12 @@ use proto::admin::admin_server::Admin;
 use proto::admin::{StatusRequest, StatusResponse};
 use proto::kv::kv_server::Kv;
 use proto::kv::{ErrorKind, RequestContext};
+use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
 use crate::api::grpc::LargeRequests;
 use crate::api::readiness::Readiness;
-use crate::metrics::{Metrics, Operation, exposition};
+use crate::metrics::{Metrics, Operation, classic_text, exposition};
 use crate::security::{Caller, Guard};
 use crate::transport::Directory;
 use crate::types::NodeId;
@@ -177,11 +178,15 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
         })
     }
 
-    async fn status(&self, caller: Caller, group: u32) -> Result<StatusResponse, Failure> {
+    async fn status(
+        &self,
+        caller: Caller,
+        group: u32,
+    ) -> Result<WithRepairs<StatusResponse>, Failure> {
         let mut request = tonic::Request::new(StatusRequest { group });
         request.extensions_mut().insert(caller);
         let status = self.admin.status(request).await;
-        status.map(tonic::Response::into_inner).map_err(|status| Failure::from_status(&status))
+        status.map(WithRepairs::of).map_err(|status| Failure::from_status(&status))
     }
 
     /// Reads the body, up to the limit.
@@ -216,7 +221,7 @@ async fn status<K: Kv, A: Admin>(
     Extension(caller): Extension<Caller>,
 ) -> Result<Response, Failure> {
     // Without a replica of the group, the status of the node is reported.
-    let node = gateway.status(caller, 0).await?;
+    let node = gateway.status(caller, 0).await?.answer;
     let mut groups = Vec::new();
     for group in &node.groups {
         groups.push(group_json(&gateway.status(caller, *group).await?));
@@ -232,7 +237,7 @@ async fn status<K: Kv, A: Admin>(
     Ok(Json(body).into_response())
 }
 
-fn group_json(status: &StatusResponse) -> Value {
+fn group_json(WithRepairs { answer: status, repairs, .. }: &WithRepairs<StatusResponse>) -> Value {
     json!({
         "group": status.group,
         "role": status.role,
@@ -246,6 +251,7 @@ fn group_json(status: &StatusResponse) -> Value {
         "snapshot_index": status.snapshot_index,
         "voters": status.voters,
         "learners": status.learners,
+        "repair": repairs.get(&u64::from(status.group)),
     })
 }
 
@@ -257,9 +263,18 @@ async fn ready<K: Kv, A: Admin>(State(gateway): Shared<K, A>) -> Response {
     }
 }
 
-async fn metrics<K: Kv, A: Admin>(State(gateway): Shared<K, A>) -> Result<Response, Failure> {
+async fn metrics<K: Kv, A: Admin>(
+    State(gateway): Shared<K, A>,
+    headers: HeaderMap,
+) -> Result<Response, Failure> {
     let config = &gateway.config;
+    let mut accepted = headers.get_all(header::ACCEPT).iter().flat_map(HeaderValue::to_str);
+    let wants_open_metrics = accepted.any(|kinds| kinds.contains("application/openmetrics-text"));
     match exposition(config.node, &config.metrics, config.readiness.groups()) {
+        Ok(text) if !wants_open_metrics => {
+            let kind = "text/plain; version=0.0.4; charset=utf-8";
+            Ok(([(header::CONTENT_TYPE, kind)], classic_text(&text)).into_response())
+        }
         Ok(text) => {
             let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
             Ok(([(header::CONTENT_TYPE, kind)], text).into_response())

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use proto::client::{Client, ClientError, StatusResponse};
+use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
 use super::connect::ConnectArgs;
@@ -40,7 +41,7 @@ pub(super) async fn status(
 ) -> Result<Answer, CtlError> {
     let mut asked = Vec::new();
     for (address, mut client) in connect.clients()? {
-        let status = tokio::spawn(async move { client.status_of_group(args.group).await });
+        let status = tokio::spawn(async move { client.status_and_repairs(args.group).await });
         asked.push((address, status));
     }
     let mut answers = Vec::new();
@@ -54,6 +55,13 @@ pub(super) async fn status(
     let names = ["address", "node", "role", "term", "leader", "committed", "applied", "version"];
     let mut rows = vec![names.map(str::to_owned).to_vec()];
     rows.extend(answers.iter().map(status_row));
+    if answers.iter().any(|(_, status)| status.as_ref().is_ok_and(|node| !node.repairs.is_empty()))
+    {
+        rows[0].push("repair".to_owned());
+        for (row, (_, status)) in rows[1..].iter_mut().zip(&answers) {
+            row.extend(status.as_ref().map(describe_repairs));
+        }
+    }
     output.answer(&json, |out| table(out, &rows))?;
     let is_answered = answers.iter().any(|(_, status)| status.is_ok());
     match answers.into_iter().find_map(|(_, status)| status.err()) {
@@ -97,9 +105,20 @@ pub(super) async fn transfer_leader(
     Ok(Answer::Yes)
 }
 
-fn status_json((address, status): &(String, Result<StatusResponse, ClientError>)) -> Value {
+/// The answer of a node.
+type NodeStatus = Result<WithRepairs<StatusResponse>, ClientError>;
+
+/// The part that the replica of the group lacks, or else the node's first group under repair.
+fn describe_repairs(status: &WithRepairs<StatusResponse>) -> String {
+    let own = status.repairs.get(&u64::from(status.answer.group)).cloned();
+    let other =
+        status.repairs.iter().next().map(|(group, part)| format!("{part} of group {group}"));
+    own.or(other).unwrap_or_else(|| "none".to_owned())
+}
+
+fn status_json((address, status): &(String, NodeStatus)) -> Value {
     match status {
-        Ok(status) => json!({
+        Ok(WithRepairs { answer: status, repairs, .. }) => json!({
             "address": address,
             "node": status.node,
             "cluster": status.cluster,
@@ -116,6 +135,8 @@ fn status_json((address, status): &(String, Result<StatusResponse, ClientError>)
             "snapshot_index": status.snapshot_index,
             "group": status.group,
             "groups": status.groups,
+            "repair": repairs.get(&u64::from(status.group)),
+            "groups_under_repair": repairs.keys().collect::<Vec<_>>(),
             "map_version": status.map_version,
             "migration": Some(&status.migration).filter(|it| !it.is_empty()),
             "storage": status.storage,
@@ -126,9 +147,9 @@ fn status_json((address, status): &(String, Result<StatusResponse, ClientError>)
     }
 }
 
-fn status_row((address, status): &(String, Result<StatusResponse, ClientError>)) -> Vec<String> {
+fn status_row((address, status): &(String, NodeStatus)) -> Vec<String> {
     match status {
-        Ok(status) => vec![
+        Ok(WithRepairs { answer: status, .. }) => vec![
             address.clone(),
             status.node.to_string(),
             status.role.clone(),

@@ -4,7 +4,8 @@ use clap::{Args, Subcommand};
 use proto::admin::{
     AddMember, DemoteMember, PromoteMember, RemoveMember, ReplaceMember, UpdateMember,
 };
-use proto::client::{Client, ClientError, Group, Member, MemberChange};
+use proto::client::{Client, ClientError, Group, ListMembersResponse, Member, MemberChange};
+use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
 use super::output::{Output, table};
@@ -89,15 +90,7 @@ pub(super) async fn member(
 ) -> Result<Answer, CtlError> {
     let (only, change) = match command {
         MemberCommand::List { group } => {
-            let list = client.list_members(group).await?;
-            let json = json!({
-                "group": list.group,
-                "leader": list.leader,
-                "term": list.term,
-                "members": list.members.iter().map(member_json).collect::<Vec<_>>(),
-            });
-            output.answer(&json, |out| table(out, &rows(&list.members)))?;
-            return Ok(Answer::Yes);
+            return list(&client.members_and_repairs(group).await?, output);
         }
         MemberCommand::Add { node, address, learner, only } => {
             (only, MemberChange::Add(AddMember { node, address, stay_learner: learner }))
@@ -134,6 +127,34 @@ pub(super) async fn member(
         }
         Ok(())
     })?;
+    Ok(Answer::Yes)
+}
+
+/// Prints the members. The table has a column for repairs only while there is one.
+fn list(
+    found: &WithRepairs<ListMembersResponse>,
+    output: &mut Output<'_>,
+) -> Result<Answer, CtlError> {
+    let WithRepairs { answer: list, repairs, .. } = found;
+    let members = list.members.iter().map(|member| {
+        let mut json = member_json(member);
+        json["repair"] = json!(repairs.get(&member.node));
+        json
+    });
+    let json = json!({
+        "group": list.group,
+        "leader": list.leader,
+        "term": list.term,
+        "members": members.collect::<Vec<_>>(),
+    });
+    let mut rows = rows(&list.members);
+    if !repairs.is_empty() {
+        rows[0].push("repair".to_owned());
+        for (row, member) in rows[1..].iter_mut().zip(&list.members) {
+            row.push(repairs.get(&member.node).map_or("none", String::as_str).to_owned());
+        }
+    }
+    output.answer(&json, |out| table(out, &rows))?;
     Ok(Answer::Yes)
 }
 

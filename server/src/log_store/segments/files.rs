@@ -7,10 +7,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::super::LogStoreError;
+use crate::removal::{self, ASIDE, Aside, Ground};
 
 const SUFFIX: &str = ".segment";
-/// The folder for the files of a journal that could not be read.
-const ASIDE: &str = "damaged";
 
 /// A flat directory of files.
 pub(super) trait FileSystem: Send + Sync {
@@ -20,15 +19,22 @@ pub(super) trait FileSystem: Send + Sync {
     fn open(&self, name: &str) -> io::Result<Box<dyn RawFile>>;
     /// Makes an empty file that did not exist.
     fn create(&self, name: &str) -> io::Result<Box<dyn RawFile>>;
-    /// Removes a file.
+    /// Removes a file without live data.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Takes a damaged file out of the directory. A real directory keeps it for an operator.
-    fn set_aside(&self, name: &str) -> io::Result<()> {
-        self.remove(name)
-    }
-    /// Deletes the files that were set aside.
-    fn clear_aside(&self) -> io::Result<()> {
+    /// Moves damaged files into a new folder, durably. A directory that is only read ignores this,
+    /// and the next two.
+    fn move_aside(&self, _names: &[String]) -> io::Result<()> {
         Ok(())
+    }
+    /// Copies damaged files into a new folder, durably.
+    fn copy_aside(&self, _names: &[String]) -> io::Result<()> {
+        Ok(())
+    }
+    /// Deletes those folders.
+    fn discard_aside(&self) {}
+    /// Those folders.
+    fn folders_aside(&self) -> io::Result<Vec<Box<dyn FileSystem>>> {
+        Ok(Vec::new())
     }
     /// Makes creations and removals durable.
     fn sync_directory(&self) -> io::Result<()>;
@@ -54,6 +60,19 @@ pub(super) trait RawFile: Send {
 #[derive(Debug)]
 pub(super) struct Directory(pub(super) PathBuf);
 
+impl Directory {
+    /// The folders with damaged files. Earlier versions put the files into the one above the others.
+    pub(super) fn paths_aside(&self) -> io::Result<Vec<PathBuf>> {
+        let aside = self.aside();
+        let folders = aside.folders()?;
+        Ok([aside.0].into_iter().chain(folders).filter(|folder| folder.is_dir()).collect())
+    }
+
+    fn aside(&self) -> Aside {
+        Aside(self.0.join(ASIDE))
+    }
+}
+
 impl FileSystem for Directory {
     fn list(&self) -> io::Result<Vec<String>> {
         let names = fs::read_dir(&self.0)?.map(|file| Ok(file?.file_name().into_string().ok()));
@@ -73,19 +92,24 @@ impl FileSystem for Directory {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.0.join(name))
+        removal::remove(&self.0.join(name), Ground::Replaced)
     }
 
-    fn set_aside(&self, name: &str) -> io::Result<()> {
-        fs::create_dir_all(self.0.join(ASIDE))?;
-        fs::rename(self.0.join(name), self.0.join(ASIDE).join(name))
+    fn move_aside(&self, names: &[String]) -> io::Result<()> {
+        self.aside().take_files(&self.0, names)
     }
 
-    fn clear_aside(&self) -> io::Result<()> {
-        match fs::remove_dir_all(self.0.join(ASIDE)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed,
-        }
+    fn copy_aside(&self, names: &[String]) -> io::Result<()> {
+        self.aside().copy_files(&self.0, names)
+    }
+
+    fn discard_aside(&self) {
+        self.aside().discard(Ground::Replaced);
+    }
+
+    fn folders_aside(&self) -> io::Result<Vec<Box<dyn FileSystem>>> {
+        let folder = |path| Box::new(Directory(path)) as Box<dyn FileSystem>;
+        Ok(self.paths_aside()?.into_iter().map(folder).collect())
     }
 
     fn sync_directory(&self) -> io::Result<()> {
@@ -115,7 +139,7 @@ impl RawFile for File {
     }
 
     fn set_size(&self, size: u64) -> io::Result<()> {
-        self.set_len(size)
+        removal::resize(self, size, Ground::Replaced)
     }
 }
 

@@ -7,10 +7,13 @@ use std::path::Path;
 
 use raft::eraftpb::Entry;
 
-use crate::log_store::{Cause, LogPosition, LogStoreError, OnDamage, Repair};
+use crate::log_store::{
+    Cause, Fragments, LogPosition, LogStoreError, OnDamage, RecoveredLog, Repair,
+};
 use crate::types::{GroupId, LogIndex};
 
 use super::files::{Directory, FileSystem, RawFile};
+use super::fragments::Collector;
 use super::groups::{GroupLog, Segments};
 use super::promises::{self, Promised};
 use super::reader::EntryReader;
@@ -21,6 +24,7 @@ use super::salvage::salvage;
 pub(crate) struct InspectedLog {
     groups: BTreeMap<GroupId, GroupLog>,
     segments: Segments,
+    fragments: Fragments,
     /// Damage that the start of a node with peers would repair.
     pub(crate) damage: Option<LogStoreError>,
 }
@@ -33,12 +37,22 @@ impl InspectedLog {
         let (Recovered { mut groups, segments, .. }, mut damage) =
             salvage(&files, promised.as_ref(), OnDamage::Repair)?;
         groups.retain(|_, log| log.configuration.is_some());
+        let mut collector = Collector::new(groups.keys().map(|id| (*id, LogIndex(0))).collect());
+        collector.read_aside(&files);
+        if damage.is_some() {
+            collector.read(&files);
+        }
         let path = outside.join(promises::FILE);
         if promised.is_none() && path.exists() {
             let reason = "its checksum is wrong; the next start writes it again".to_owned();
             damage = Some(LogStoreError::Damaged { path, offset: 0, reason });
         }
-        Ok(InspectedLog { groups, segments, damage })
+        Ok(InspectedLog { groups, segments, fragments: collector.finish(), damage })
+    }
+
+    /// The intact entries of a group in damaged files, whether a start has set them aside or not.
+    pub(crate) fn fragments(&self, group: GroupId) -> &[RecoveredLog] {
+        self.fragments.get(&group).map_or(&[], Vec::as_slice)
     }
 
     /// The mark of a group whose log has to be repaired.
@@ -95,6 +109,11 @@ impl FileSystem for ReadOnlyDirectory {
 
     fn remove(&self, _name: &str) -> io::Result<()> {
         Ok(())
+    }
+
+    fn folders_aside(&self) -> io::Result<Vec<Box<dyn FileSystem>>> {
+        let folder = |path| Box::new(ReadOnlyDirectory(Directory(path))) as Box<dyn FileSystem>;
+        Ok(self.0.paths_aside()?.into_iter().map(folder).collect())
     }
 
     fn sync_directory(&self) -> io::Result<()> {

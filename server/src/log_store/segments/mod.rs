@@ -27,7 +27,8 @@
 //! - each sync includes a trailer that names the last record (`trailer.rs`), and votes have a second
 //!   copy outside of the directory (`promises.rs`). So the loss of the last records is noticed too;
 //! - after damage a node with peers starts from the intact part, and its groups are marked for
-//!   repair (`salvage.rs`). Any other store refuses to open, naming the file and the byte;
+//!   repair (`salvage.rs`). The damaged files are set aside, and their intact entries are read again
+//!   (`fragments.rs`). Any other store refuses to open, naming the file and the byte;
 //! - a segment is synced before the next one begins, and the head of the next one lists all live
 //!   segments with their ends. A head also repeats each group's first configuration, hard state,
 //!   base and last index, so that older segments are needed only for their entries;
@@ -49,6 +50,7 @@
 
 mod compaction;
 mod files;
+mod fragments;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod groups;
@@ -70,7 +72,7 @@ mod trailer;
 
 #[cfg(feature = "rocksdb")]
 pub(crate) use inspect::InspectedLog;
-pub use simulated_log::{LogDamage, SimulatedLog};
+pub use simulated_log::{EntryRecord, LogDamage, SimulatedLog};
 pub use store::SegmentLogStore;
 #[cfg(test)]
 pub(super) use store::{Options, Preparation};

@@ -123,6 +123,13 @@ pub(super) fn search(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
     None
 }
 
+/// All records of a file but trailers, stale ones included.
+pub(super) fn intact(bytes: &[u8], seed: u32) -> impl Iterator<Item = Record> {
+    let next = move |record: &Record| search(bytes, record.end, seed);
+    let records = std::iter::successors(search(bytes, 0, seed), next);
+    records.filter(|record| record.header.kind != Kind::End)
+}
+
 pub(super) fn integer(bytes: &[u8], offset: usize) -> u32 {
     u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("four bytes"))
 }

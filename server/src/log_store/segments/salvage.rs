@@ -5,23 +5,28 @@
 //! ends where its trailer says                   goes on
 //! ends earlier, or has no trailer               Doubt: keeps it, and marks the groups
 //! ends before a record that was surely synced   Damage: keeps it, and marks the groups
-//! cannot be read, has gaps, or is gone          Damage: sets its files aside, and marks the groups
+//! cannot be read, has gaps, or is gone          Damage: moves its files aside, and marks the groups
 //! ```
 //!
-//! Terms and votes come from the promises. Without promises, or without peers, damage is refused.
+//! The files of a journal that is kept are used again. So the one with the damage, and any with an
+//! intact record behind the end, are copied aside first.
+//!
+//! Terms, votes and members come from the promises. Without promises, or if this node is the only
+//! member of a group, damage is refused and no file is changed.
 
 use std::collections::BTreeMap;
 
 use raft::eraftpb::HardState;
 
-use crate::log_store::{Cause, LogStoreError, OnDamage, Repair};
+use crate::log_store::{Cause, LogStoreError, OnDamage, Repair, record_members, recorded_members};
 use crate::types::{GroupId, Term};
 
-use super::files::{FileSystem, io_error};
+use super::files::{FileSystem, Slot, io_error};
 use super::groups::GroupLog;
 use super::promises::Promised;
+use super::record;
 use super::recovery::{Recovered, read, without_segments};
-use super::trailer::{Ends, Trailer};
+use super::trailer::Ends;
 
 /// The journal to start from, and the damage that was found. Groups that may have lost entries have
 /// a mark in their hard state.
@@ -31,7 +36,11 @@ pub(super) fn salvage(
     on_damage: OnDamage,
 ) -> Result<(Recovered, Option<LogStoreError>), LogStoreError> {
     let (journal, damage) = examine(files, promised)?;
-    let Some(promised) = promised.filter(|_| damage.is_none() || on_damage == OnDamage::Repair)
+    let is_repaired = |promised: &&Promised| {
+        let mut hard_states = promised.groups.values().map(|(_, hard_state)| hard_state);
+        on_damage != OnDamage::Refuse && hard_states.all(|hard_state| on_damage.repairs(hard_state))
+    };
+    let Some(promised) = promised.filter(|promised| damage.is_none() || is_repaired(promised))
     else {
         let intact = || Ok((journal.expect("a journal without damage was read"), None));
         return damage.map_or_else(intact, Err);
@@ -41,8 +50,11 @@ pub(super) fn salvage(
         Some(journal) if cause == Cause::Doubt && !is_in_doubt(&journal, promised) => {
             return Ok((journal, None));
         }
-        Some(journal) if journal.sequence >= promised.freed => journal,
-        Some(_) | None => set_aside(files)?,
+        Some(journal) if journal.sequence >= promised.freed => {
+            copy_aside(files, &journal, cause)?;
+            journal
+        }
+        Some(_) | None => move_aside(files)?,
     };
     if cause == Cause::Doubt {
         tracing::warn!(
@@ -50,10 +62,8 @@ pub(super) fn salvage(
             files.directory().display()
         );
     }
-    let is_current = |trailer: &Trailer| {
-        trailer.number >= promised.segment && trailer.sequence >= promised.durable
-    };
-    let ends = journal.trailer.take().filter(is_current).map(|trailer| trailer.ends);
+    let trailer = journal.trailer.take().filter(|trailer| trailer.number >= promised.segment);
+    let ends = trailer.map(|trailer| trailer.ends_since(promised.durable));
     mark(&mut journal, promised, &ends.unwrap_or_default(), cause)?;
     // The next head must come after every trace of the lost records.
     journal.sequence = journal.sequence.max(journal.traced).max(promised.durable);
@@ -110,13 +120,50 @@ fn is_trailer_ahead(journal: &Recovered) -> bool {
 }
 
 /// An empty journal in the place of one that cannot be used.
-fn set_aside(files: &dyn FileSystem) -> Result<Recovered, LogStoreError> {
+fn move_aside(files: &dyn FileSystem) -> Result<Recovered, LogStoreError> {
     let mut journal = without_segments(files)?;
-    for slot in journal.free.drain(..) {
-        files.set_aside(&slot.name).map_err(io_error("set aside", &slot.path))?;
+    let names: Vec<String> = journal.free.drain(..).map(|slot| slot.name).collect();
+    if !names.is_empty() {
+        files.move_aside(&names).map_err(io_error("set aside the files in", files.directory()))?;
     }
-    files.sync_directory().map_err(io_error("sync directory", files.directory()))?;
     Ok(journal)
+}
+
+/// Saves the files that may have more than the journal which is kept.
+fn copy_aside(
+    files: &dyn FileSystem,
+    journal: &Recovered,
+    cause: Cause,
+) -> Result<(), LogStoreError> {
+    let newest = journal.segments.0.get(&journal.newest).map(|segment| &segment.slot);
+    let mut names = Vec::new();
+    let mut bytes = Vec::new();
+    for slot in newest.into_iter().chain(&journal.free) {
+        slot.read_all(&mut bytes)?;
+        let has_damage = cause == Cause::Damage && slot.path == journal.end.0;
+        let has_later_record = record::intact(&bytes, slot.seed).any(|record| {
+            record.header.number >= journal.newest && record.header.sequence > journal.sequence
+        });
+        if (has_damage || has_later_record) && !is_aside(files, &slot.name, &bytes)? {
+            names.push(slot.name.clone());
+        }
+    }
+    if !names.is_empty() {
+        files.copy_aside(&names).map_err(io_error("set aside the files in", files.directory()))?;
+    }
+    Ok(())
+}
+
+/// Has a start that was interrupted saved this file already?
+fn is_aside(files: &dyn FileSystem, name: &str, bytes: &[u8]) -> Result<bool, LogStoreError> {
+    let folders = files.folders_aside().map_err(io_error("list", files.directory()))?;
+    let Some(last) = folders.last() else { return Ok(false) };
+    let Some(copy) = Slot::open_if_there(&**last, name)? else { return Ok(false) };
+    let mut copied = Vec::new();
+    copy.read_all(&mut copied)?;
+    copy.sync()?;
+    last.sync_directory().map_err(io_error("sync directory", last.directory()))?;
+    Ok(copied == bytes)
 }
 
 /// Gives the journal the groups and the votes of the promises, and marks the logs that do not end
@@ -140,15 +187,22 @@ fn mark(
             log.hard_state =
                 HardState { term: kept.term, vote: kept.vote, ..log.hard_state.clone() };
         }
+        if let Some(members) = recorded_members(kept) {
+            record_members(&mut log.hard_state, &members);
+        }
         let term = Term(log.hard_state.term);
-        let repair = match ends.get(group) {
-            _ if term.0 == 0 => None,
-            Some(end) if *end == log.last_position(&journal.segments)? => earlier,
-            Some(end) => Some(Repair { target: *end, cause }.including(earlier)),
-            None => Some(Repair::up_to_end_of(term, cause).including(earlier)),
+        let last = log.last_position(&journal.segments)?;
+        let new = match ends.get(group) {
+            Some(end) if *end == last => None,
+            Some(end) => Some(Repair { target: *end, cause }),
+            None => Some(Repair::up_to_end_of(term, cause)),
         };
-        if let Some(repair) = repair {
-            repair.including(Repair::of(&log.hard_state)).mark(&mut log.hard_state);
+        // An earlier loss that the log has made up for is no reason to call this one damage.
+        let earlier = [earlier, Repair::of(&log.hard_state)].into_iter().flatten();
+        let open = earlier.filter(|mark| new.is_none() || !mark.is_covered_by(last));
+        let repair = open.chain(new).reduce(|one, other| one.including(Some(other)));
+        if let Some(repair) = repair.filter(|_| term.0 > 0) {
+            repair.mark(&mut log.hard_state);
         }
     }
     Ok(())

@@ -23,6 +23,8 @@ struct Disk {
     inodes: Vec<Inode>,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
+    /// The folders with damaged files.
+    aside: Vec<SimulatedDisk>,
     faults: Faults,
     counts: Counts,
 }
@@ -129,7 +131,8 @@ impl SimulatedDisk {
         let disk = self.lock();
         let (inodes, names) = (disk.inodes.clone(), disk.names.clone());
         let durable_names = disk.durable_names.clone();
-        let copy = Disk { inodes, names, durable_names, ..Disk::default() };
+        let copy =
+            Disk { inodes, names, durable_names, aside: disk.aside.clone(), ..Disk::default() };
         SimulatedDisk(Arc::new(Mutex::new(copy)))
     }
 }
@@ -237,6 +240,36 @@ impl FileSystem for SimulatedDisk {
         disk.change()?;
         disk.names.remove(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(())
+    }
+
+    fn move_aside(&self, names: &[String]) -> io::Result<()> {
+        self.copy_aside(names)?;
+        names.iter().try_for_each(|name| self.remove(name))?;
+        self.sync_directory()
+    }
+
+    fn copy_aside(&self, names: &[String]) -> io::Result<()> {
+        let mut disk = self.lock();
+        if !disk.change()? {
+            return power_off();
+        }
+        let mut folder = Disk::default();
+        for name in names {
+            let now = disk.inodes[disk.names[name]].now.clone();
+            folder.names.insert(name.clone(), folder.inodes.len());
+            folder.inodes.push(Inode { durable: now.clone(), now, ..Inode::default() });
+        }
+        disk.aside.push(SimulatedDisk(Arc::new(Mutex::new(folder))));
+        Ok(())
+    }
+
+    fn discard_aside(&self) {
+        self.lock().aside.clear();
+    }
+
+    fn folders_aside(&self) -> io::Result<Vec<Box<dyn FileSystem>>> {
+        let folder = |folder: &SimulatedDisk| Box::new(folder.clone()) as Box<dyn FileSystem>;
+        Ok(self.lock().aside.iter().map(folder).collect())
     }
 
     fn sync_directory(&self) -> io::Result<()> {

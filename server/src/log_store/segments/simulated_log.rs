@@ -12,8 +12,9 @@ use super::files::{FileSystem, Slot};
 use super::marker::Marker;
 use super::simulated_disk::{Faults, Loss, SimulatedDisk};
 use super::store::{Options, Preparation};
-use super::{promises, record};
+use super::{promises, record, recovery};
 use crate::log_store::{LogBatch, LogStore, LogStoreError, OnDamage};
+use crate::types::{GroupId, LogIndex};
 
 /// Segments are small, so that a short run fills, compacts and reuses them.
 pub(super) const SMALL: Options = Options { segment_bytes: 4096, preparation: Preparation::AtOnce };
@@ -59,7 +60,49 @@ impl LogDamage {
     ];
 }
 
+/// The record that has an entry.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct EntryRecord {
+    /// All entries of the group that it has.
+    pub entries: Vec<LogIndex>,
+    file: String,
+    offset: usize,
+}
+
 impl SimulatedLog {
+    /// Finds the record of an entry, in an intact log that is closed.
+    pub fn record_of(&self, group: GroupId, index: LogIndex) -> Option<EntryRecord> {
+        let journal = recovery::recover(&self.journal).ok()?;
+        let log = journal.groups.get(&group)?;
+        let indices = log.base.index.0 + 1..=log.last();
+        let location = indices.contains(&index.0).then(|| log.location(index.0))?;
+        let slot = &journal.segments.get(location.segment).slot;
+        let offset = location.piece.offset as usize;
+        let bytes = self.journal.bytes(&slot.name);
+        let mut records = record::intact(&bytes, slot.seed);
+        let payload = records.find(|record| record.payload.contains(&offset))?.payload;
+        let entries = indices.filter(|other| {
+            let other = log.location(*other);
+            other.segment == location.segment && payload.contains(&(other.piece.offset as usize))
+        });
+        Some(EntryRecord {
+            entries: entries.map(LogIndex).collect(),
+            file: slot.name.clone(),
+            offset,
+        })
+    }
+
+    /// Flips a bit of a record.
+    pub fn flip(&self, record: &EntryRecord) {
+        self.journal.damage(&record.file, |bytes| bytes[record.offset] ^= 1);
+    }
+
+    /// Deletes the files that were set aside, as a node does after its repair.
+    pub fn discard_set_aside(&self) {
+        self.journal.discard_aside();
+    }
+
     /// Opens the store, as the process of a node with peers does when it starts.
     pub fn open(&self) -> Result<SegmentLogStore, LogStoreError> {
         self.open_to(OnDamage::Repair)
@@ -110,6 +153,7 @@ impl SimulatedLog {
             LogDamage::RemoveDirectory => {
                 let names = self.journal.names().into_iter().chain(self.journal.markers());
                 names.for_each(|name| remove(&self.journal, &name));
+                self.discard_set_aside();
             }
             LogDamage::RemovePromises => remove(&self.outside, promises::FILE),
         }

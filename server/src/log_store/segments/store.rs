@@ -8,12 +8,14 @@ use std::sync::Arc;
 use raft::eraftpb;
 
 use crate::log_store::{
-    Extent, LogBatch, LogPosition, LogStore, LogStoreError, OnDamage, RecoveredLog, Repair,
+    Extent, Fragments, LogBatch, LogPosition, LogStore, LogStoreError, OnDamage, RecoveredLog,
+    Repair,
 };
 use crate::types::{GroupId, LogIndex, Term};
 
 use super::compaction::{self, Moves};
-use super::files::{Directory, FileSystem, Slot, io_error};
+use super::files::{Directory, FileSystem, Slot};
+use super::fragments::Collector;
 use super::groups::{GroupLog, Location, Segments};
 use super::item::{self, Piece};
 use super::marker::MarkerWriter;
@@ -23,7 +25,7 @@ use super::record::{self, Header, Kind};
 use super::recovery::{Recovered, recover};
 use super::salvage::salvage;
 use super::spares::Spares;
-use super::trailer::{Ends, TRAILER_BYTES, Trailer};
+use super::trailer::{Ends, SECTOR_BYTES, Trailer};
 
 pub(in crate::log_store) use super::spares::Preparation;
 
@@ -56,6 +58,7 @@ impl Options {
 /// A durable log.
 pub struct SegmentLogStore {
     options: Options,
+    files: Arc<dyn FileSystem>,
     groups: BTreeMap<GroupId, GroupLog>,
     segments: Segments,
     spares: Spares,
@@ -67,7 +70,7 @@ pub struct SegmentLogStore {
     durable_segment: u64,
     /// Files were given back when this sequence number was durable.
     freed: u64,
-    /// The ends of the logs, for the trailer.
+    /// The ends of the logs, for the trailer. No group leaves them, so that it never shrinks.
     ends: Ends,
     /// Files without live data once the record with this sequence number is durable.
     given_up: Vec<(u64, Slot)>,
@@ -135,9 +138,6 @@ impl SegmentLogStore {
             let path = files.directory().to_owned();
             return Err(LogStoreError::Damaged { path, offset: 0, reason });
         }
-        if journal.groups.values().all(|log| Repair::of(&log.hard_state).is_none()) {
-            files.clear_aside().map_err(io_error("delete damaged files in", files.directory()))?;
-        }
         SegmentLogStore::resume(files, options, journal, Some(PromiseFile::open(outside)?))
     }
 
@@ -157,11 +157,12 @@ impl SegmentLogStore {
         }
         let Options { segment_bytes, preparation } = options;
         let marker = MarkerWriter::new(Arc::clone(&files));
-        let mut spares = Spares::start(files, segment_bytes, preparation, last_id)?;
+        let mut spares = Spares::start(Arc::clone(&files), segment_bytes, preparation, last_id)?;
         spares.prepare_now(free.pop())?;
         free.into_iter().for_each(|slot| spares.give_back(slot));
         let mut store = SegmentLogStore {
             options,
+            files,
             groups,
             segments,
             spares,
@@ -206,8 +207,7 @@ impl SegmentLogStore {
     }
 
     fn write_record(&mut self, batches: &[LogBatch], sync: bool) -> Result<usize, LogStoreError> {
-        let room = self.options.segment_bytes - TRAILER_BYTES;
-        if self.place + self.buffer.len() > room && self.place > self.head_end {
+        if self.place + self.buffer.len() > self.room() && self.place > self.head_end {
             self.sync()?;
             self.start_segment(SPARSE_SEGMENTS_MAX)?;
         }
@@ -269,6 +269,11 @@ impl SegmentLogStore {
         Ok(())
     }
 
+    /// The bytes of a segment before its trailer.
+    fn room(&self) -> usize {
+        self.options.segment_bytes.saturating_sub(Trailer::bytes(&self.ends))
+    }
+
     fn header(&self, kind: Kind, number: u64, sequence: u64) -> Header {
         Header { kind, number, sequence, durable: self.durable }
     }
@@ -278,8 +283,7 @@ impl SegmentLogStore {
         if self.durable < self.sequence {
             let slot = &self.segments.get(self.newest).slot;
             // A record that is larger than a segment moves the trailer.
-            let usual = self.options.segment_bytes - TRAILER_BYTES;
-            let offset = usual.max(self.place.next_multiple_of(TRAILER_BYTES));
+            let offset = self.room().max(self.place.next_multiple_of(SECTOR_BYTES));
             let header = self.header(Kind::End, self.newest, self.sequence);
             Trailer::write(slot, offset, header, &self.ends)?;
             slot.sync()?;
@@ -360,7 +364,7 @@ impl LogStore for SegmentLogStore {
         self.begin_record();
         item::encode_removal(&mut self.buffer, group);
         self.commit(&[], true)?;
-        self.ends.remove(&group);
+        self.ends.entry(group).and_modify(|end| *end = LogPosition::default());
         self.has_new_promise = true;
         let removed = self.groups.insert(group, GroupLog::default());
         for entry in removed.into_iter().flat_map(|log| log.entries) {
@@ -414,6 +418,16 @@ impl LogStore for SegmentLogStore {
             end += 1;
         }
         self.read_entries(log, first.0..end)
+    }
+
+    fn fragments(&mut self, wanted: BTreeMap<GroupId, LogIndex>) -> Fragments {
+        let mut collector = Collector::new(wanted);
+        collector.read_aside(&*self.files);
+        collector.finish()
+    }
+
+    fn discard_set_aside(&mut self) {
+        self.files.discard_aside();
     }
 
     fn kept_bytes_max(&self) -> u64 {

@@ -1,9 +1,9 @@
 //! Replicas whose log store has marked their log for repair.
 
 use super::cluster::{Cluster, ELECTION_TICKS};
-use crate::log_store::{Cause, RecoveredLog, Repair};
+use crate::log_store::{Cause, LogPosition, RecoveredLog, Repair};
 use crate::replica::{CompactionConfig, Input, Reply};
-use crate::types::RequestId;
+use crate::types::{LogIndex, RequestId, Term};
 
 #[track_caller]
 fn put(cluster: &mut Cluster, leader: u64, value: &str) {
@@ -164,4 +164,130 @@ fn an_added_voter_that_lost_its_state_votes_and_gets_a_snapshot() {
     start(&mut cluster, &[3]);
     is_repaired(&mut cluster, "new");
     assert!(cluster.node(3).disk.installed.is_some());
+}
+
+/// All have a snapshot with `old` and a compacted log. Only nodes 1 and 2 have `new`. All are down.
+fn compacted_with_node_3_behind() -> Cluster {
+    let compaction = CompactionConfig { tail_entries: 0, ..CompactionConfig::STANDARD };
+    let mut cluster = Cluster::with_compaction(3, compaction);
+    cluster.elect(1);
+    put(&mut cluster, 1, "old");
+    is_repaired(&mut cluster, "old");
+    for node in 1..=3 {
+        cluster.step(node, Input::TakeSnapshot { request: RequestId(99) });
+    }
+    cluster.stop(3);
+    put(&mut cluster, 1, "new");
+    cluster.stop(1);
+    cluster.stop(2);
+    cluster
+}
+
+#[test]
+fn the_logs_of_two_nodes_without_states_continue_the_state_of_the_third() {
+    let mut cluster = compacted_with_node_3_behind();
+    for node in [1, 2] {
+        cluster.stopped(node).state = Default::default();
+    }
+    start(&mut cluster, &[1, 2]);
+    elects_no_leader(&mut cluster);
+    assert!(cluster.node(1).replica.is_under_repair());
+    start(&mut cluster, &[3]);
+    is_repaired(&mut cluster, "new");
+    assert!(!cluster.node(1).replica.is_under_repair());
+}
+
+#[test]
+fn a_log_is_kept_through_a_crash_in_the_installation_of_its_state() {
+    let mut cluster = compacted_with_node_3_behind();
+    cluster.stopped(1).state = Default::default();
+    let last = cluster.stopped(1).log.last_position();
+    cluster.installs_wait = true;
+    start(&mut cluster, &[1, 3]);
+    cluster.until("a snapshot has come", |cluster| {
+        !cluster.node(1).replica.status().voters.is_empty()
+    });
+    cluster.stop_after_switch(1);
+    assert_eq!(cluster.stopped(1).log.last_position(), last);
+    cluster.install();
+    start(&mut cluster, &[1]);
+    is_repaired(&mut cluster, "new");
+}
+
+/// The leader cannot commit without the others, and they acknowledge nothing without a state.
+#[test]
+fn a_leader_learns_from_nodes_without_states_how_far_it_may_apply() {
+    let compaction = CompactionConfig { tail_entries: 0, ..CompactionConfig::STANDARD };
+    let mut cluster = Cluster::with_compaction(3, compaction);
+    cluster.elect(1);
+    put(&mut cluster, 1, "new");
+    is_repaired(&mut cluster, "new");
+    for node in [1, 2] {
+        cluster.step(node, Input::TakeSnapshot { request: RequestId(99) });
+    }
+    (1..=3).for_each(|node| cluster.stop(node).state = Default::default());
+    cluster.stopped(3).log.hard_state.commit = 0;
+    start(&mut cluster, &[1, 2, 3]);
+    cluster.elect(3);
+    is_repaired(&mut cluster, "new");
+}
+
+/// Stops a node, and takes its state and one entry. Returns the entries behind that one.
+fn lose_entry(cluster: &mut Cluster, node: u64, index: u64) -> RecoveredLog {
+    let disk = cluster.stop(node);
+    let target = disk.log.last_position();
+    let entries = disk.log.entries.split_off(index as usize);
+    disk.log.entries.pop();
+    disk.log.hard_state.commit = 0;
+    disk.state = Default::default();
+    Repair { target, cause: Cause::Damage }.mark(&mut disk.log.hard_state);
+    let base = LogPosition { index: LogIndex(index), term: Term(entries[0].term) };
+    RecoveredLog { base, entries, ..RecoveredLog::default() }
+}
+
+#[test]
+fn two_logs_with_different_bad_records_repair_each_other() {
+    for (bad, is_complete) in [([3, 5], true), ([4, 4], false)] {
+        let mut cluster = Cluster::led(3);
+        cluster.stop(3);
+        ["a", "b", "c", "d", "e", "new"].iter().for_each(|value| put(&mut cluster, 1, value));
+        let fragments = [lose_entry(&mut cluster, 1, bad[0]), lose_entry(&mut cluster, 2, bad[1])];
+        start(&mut cluster, &[1, 2, 3]);
+        for (node, fragment) in cluster.nodes.values_mut().zip(fragments) {
+            node.replica.add_fragments(vec![fragment]);
+        }
+        if is_complete { is_repaired(&mut cluster, "new") } else { elects_no_leader(&mut cluster) }
+    }
+}
+
+#[test]
+fn adopted_entries_commit_all_changes_of_members_but_the_last() {
+    let mut cluster = Cluster::led(3);
+    cluster.add(1, 4);
+    cluster.add(1, 5);
+    let disk = cluster.stop(2);
+    let fragment = disk.log.clone();
+    let target = fragment.last_position();
+    (disk.log.entries, disk.state) = Default::default();
+    disk.log.hard_state.commit = 0;
+    Repair { target, cause: Cause::Damage }.mark(&mut disk.log.hard_state);
+    cluster.isolated.insert(2);
+    start(&mut cluster, &[2]);
+    cluster.nodes.get_mut(&2).unwrap().replica.add_fragments(vec![fragment]);
+    cluster.tick(1);
+    assert!(cluster.node(2).replica.configuration().voters.contains(&4));
+}
+
+#[test]
+fn an_added_voter_that_lost_its_log_and_its_state_gets_a_snapshot() {
+    let mut cluster = Cluster::led(2);
+    cluster.add(1, 3);
+    put(&mut cluster, 1, "new");
+    let disk = cluster.stop(3);
+    let mut hard_state = raft::eraftpb::HardState { commit: 0, ..disk.log.hard_state.clone() };
+    Repair::up_to_end_of(Term(hard_state.term), Cause::Damage).mark(&mut hard_state);
+    disk.log = RecoveredLog { hard_state, ..RecoveredLog::default() };
+    (disk.state, disk.installed) = (Default::default(), None);
+    start(&mut cluster, &[3]);
+    is_repaired(&mut cluster, "new");
 }

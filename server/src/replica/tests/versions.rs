@@ -1,7 +1,9 @@
 //! Commands that not every version understands.
 
+use std::time::Duration;
+
 use super::cluster::{Cluster, rejected};
-use crate::command::{CloseSession, Command};
+use crate::command::{CloseSession, Command, LogCommand, OpenSession};
 use crate::replica::{Rejection, Reply};
 
 /// Needs version 1.
@@ -43,4 +45,42 @@ fn the_next_leader_knows_the_common_version_while_a_member_is_down() {
     cluster.until("another one leads", |cluster| cluster.leader().is_some());
     let leader = cluster.leader().unwrap();
     assert!(matches!(close(&mut cluster, leader), Some(Reply::Applied { .. })));
+}
+
+#[test]
+fn a_new_command_waits_until_the_last_member_allows_it() {
+    for holding_back in [1, 3] {
+        let mut cluster = Cluster::new(3);
+        cluster.nodes.get_mut(&holding_back).unwrap().replica.allow_command_version(0);
+        cluster.elect(1);
+        cluster.tick(10);
+        assert_eq!(rejected(close(&mut cluster, 1)), Some(Rejection::NotUnderstood));
+        cluster.nodes.get_mut(&holding_back).unwrap().replica.allow_command_version(1);
+        cluster.tick(10);
+        assert!(matches!(close(&mut cluster, 1), Some(Reply::Applied { .. })));
+    }
+}
+
+#[test]
+fn the_passing_of_time_alone_writes_no_entry_of_a_newer_version() {
+    let needs = |allowed: u32, open_sessions: u64| {
+        let mut cluster = Cluster::new(3);
+        cluster.tick_length = Duration::from_secs(1);
+        for id in 1..=3 {
+            cluster.stop(id);
+            cluster.start(id).unwrap();
+        }
+        cluster.nodes.get_mut(&2).unwrap().replica.allow_command_version(allowed);
+        cluster.nodes.get_mut(&1).unwrap().replica.set_open_sessions(open_sessions);
+        cluster.elect(1);
+        for _ in 0..9 {
+            cluster.tick(10);
+            cluster.put(1, "k", "v");
+        }
+        cluster.write(1, Command::OpenSession(OpenSession::default()));
+        let (_, entries) = cluster.node(1).replica.log();
+        let (_, data) = entries.last().unwrap();
+        LogCommand::decode_entry(data.to_vec().into()).unwrap().needs
+    };
+    assert_eq!([needs(1, 10), needs(2, 1), needs(2, 10)], [0, 0, 2]);
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use super::{CURRENT, Current, DirectoryOptions, GroupDirectory, INCOMING, Kept, SNAPSHOTS};
 use crate::log_store::LogPosition;
+use crate::removal;
 use crate::snapshot::error::io;
 use crate::snapshot::file_snapshot::{FILES, META, directory_position};
 use crate::snapshot::files::{Files, measure, names};
@@ -64,14 +65,21 @@ impl GroupDirectory {
 
     /// Copies the state, which must be closed, durably into a new directory of a group.
     pub(crate) fn copy_state(&self, to: &Path) -> Result<(), SnapshotError> {
-        let state = to.join(self.current.directory.to_string());
-        self.files.create_directory(&state)?;
-        for name in names(&self.state())? {
+        GroupDirectory::create_from(&self.state(), to)
+    }
+
+    /// Creates the directory of a group durably, with a copy of a closed state or of a checkpoint.
+    pub(crate) fn create_from(from: &Path, to: &Path) -> Result<(), SnapshotError> {
+        let files = Files::default();
+        let current = Current { directory: 1, ..Current::default() };
+        let state = to.join(current.directory.to_string());
+        files.create_directory(&state)?;
+        for name in names(from)? {
             let copy = state.join(&name);
-            fs::copy(self.state().join(&name), &copy).map_err(io("copy a file to", &copy))?;
-            self.files.sync_file(&copy)?;
+            removal::copy(&from.join(&name), &copy).map_err(io("copy a file to", &copy))?;
+            files.sync_file(&copy)?;
         }
-        self.files.sync_directory(&state)?;
-        self.files.write_whole(&to.join(CURRENT), &seal(Kind::Current, &self.current))
+        files.sync_directory(&state)?;
+        files.write_whole(&to.join(CURRENT), &seal(Kind::Current, &current))
     }
 }

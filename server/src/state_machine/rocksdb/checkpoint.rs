@@ -9,6 +9,8 @@ use prost::Message;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, Options, WriteOptions};
 
+use super::copies::read_whole;
+use super::damage::failed_check;
 use super::{Opened, RocksdbStateStore, applied_in, compaction, configuration_in};
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
@@ -37,19 +39,29 @@ impl SnapshotStore for RocksdbStateStore {
             return Err(SnapshotError::Refused("the state is empty".to_owned()).into());
         }
         let snapshots = self.group.snapshots();
-        if snapshots.first().is_some_and(|newest| newest.position() == self.applied) {
+        let (taker, first) = (self.group.taker(), first.clone());
+        let must_check = taker.replaces_damaged();
+        if snapshots.first().is_some_and(|newest| newest.position() == self.applied) && !must_check
+        {
             return Ok(Box::new(move || Ok(snapshots)));
         }
         let (db, options) = (Arc::clone(&self.db), self.options.clone());
-        let (taker, first) = (self.group.taker(), first.clone());
+        let damage = Arc::clone(&self.damage);
         Ok(Box::new(move || {
             let taken = taker.take(|to| {
                 // This flushes first, because there is no write-ahead log. Entries are applied
                 // meanwhile, so only the checkpoint itself has its last position.
                 let checkpoint = Checkpoint::new(&*db).and_then(|it| it.create_checkpoint(to));
                 checkpoint.map_err(|error| engine("make a checkpoint", &error))?;
-                look_into(&options, to, first)
+                let found = look_into(&options, to, first);
+                if must_check || found.is_err() {
+                    // A checkpoint has the files of the state, so its damage is that of the state.
+                    let read = read_whole(to).inspect_err(|error| damage.note(error));
+                    read.map_err(|error| failed_check(&error))?;
+                }
+                found
             });
+            damage.check()?;
             Ok(taken?)
         }))
     }

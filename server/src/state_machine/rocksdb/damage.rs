@@ -2,16 +2,18 @@
 //!
 //! The process that finds damage leaves a note in the group's directory and ends. The next start
 //! reads the whole state, and fails if the damage is still there. A snapshot is read whole before it
-//! is first sent, so that damage never spreads to a peer.
+//! is first sent, so that damage never spreads to a peer. If it is damaged, the next one is read whole
+//! when it is taken, which shows whether the state shares the damage.
 
-use std::fs;
-use std::io::ErrorKind;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use rocksdb::{DB, Options, ReadOptions};
+use rocksdb::{DB, ReadOptions};
 
+use super::copies::read_whole;
 use super::engine;
+use crate::removal::{self, Ground};
 use crate::snapshot::SnapshotError;
 use crate::state_machine::StateStoreError;
 
@@ -40,7 +42,8 @@ impl Damage {
         if let StateStoreError::Corrupt(reason) = error
             && self.found.set(reason.clone()).is_ok()
             && let Some(note) = &self.note
-            && let Err(error) = fs::write(note, reason)
+            && let Err(error) = removal::create_unfinished(note)
+                .and_then(|mut file| file.write_all(reason.as_bytes()))
         {
             tracing::warn!("write {}: {error}", note.display());
         }
@@ -60,28 +63,21 @@ impl Damage {
     pub(super) fn clear_if_intact(&self, db: &DB) -> Result<(), StateStoreError> {
         read_all(db)?;
         let Some(note) = &self.note else { return Ok(()) };
-        match fs::remove_file(note) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                let reason = format!("{}: {error}", note.display());
-                Err(StateStoreError::Engine { what: "delete the note of damage", reason })
-            }
-            Ok(()) | Err(_) => Ok(()),
-        }
-    }
-
-    /// Reads a checkpoint whole.
-    pub(super) fn check_snapshot(
-        &self,
-        options: &Options,
-        checkpoint: &Path,
-    ) -> Result<(), SnapshotError> {
-        let opened = DB::open_for_read_only(options, checkpoint, false);
-        let read = opened.map_err(|error| open_error(&error)).and_then(|db| read_all(&db));
-        read.inspect_err(|error| self.note(error)).map_err(|error| SnapshotError::Engine {
-            what: "check a snapshot",
-            reason: error.to_string(),
+        removal::remove(note, Ground::Replaced).map_err(|error| StateStoreError::Engine {
+            what: "delete the note of damage",
+            reason: format!("{}: {error}", note.display()),
         })
     }
+}
+
+/// Reads a checkpoint whole.
+pub(super) fn check_snapshot(checkpoint: &Path) -> Result<(), SnapshotError> {
+    read_whole(checkpoint).map_err(|error| failed_check(&error))
+}
+
+/// The error of a snapshot that has failed its check.
+pub(super) fn failed_check(error: &StateStoreError) -> SnapshotError {
+    SnapshotError::Engine { what: "check a snapshot", reason: error.to_string() }
 }
 
 /// RocksDB reports a missing manifest or table as an error of the file system.
@@ -106,6 +102,8 @@ fn read_all(db: &DB) -> Result<(), StateStoreError> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use bytes::Bytes;
 
     use super::*;
@@ -150,9 +148,50 @@ mod tests {
         let mut store = open(directory.path()).unwrap();
         let error = store.snapshots()[0].describe().unwrap_err();
         assert!(error.to_string().contains("checksum"), "{error}");
+        let replaced = store.take_snapshot(&Configuration::default());
+        assert!(matches!(replaced, Err(StateStoreError::Corrupt(_))), "{replaced:?}");
         assert!(matches!(store.write(Changes::default()), Err(StateStoreError::Corrupt(_))));
         drop(store);
         assert!(matches!(open(directory.path()), Err(StateStoreError::Corrupt(_))));
+    }
+
+    fn manifest(files: &Path) -> PathBuf {
+        files.join(fs::read_to_string(files.join("CURRENT")).unwrap().trim())
+    }
+
+    #[test]
+    fn a_snapshot_with_damage_of_its_own_is_replaced_before_or_after_its_first_transfer() {
+        for was_sent in [false, true] {
+            let directory = tempfile::tempdir().unwrap();
+            written(directory.path());
+            let mut store = open(directory.path()).unwrap();
+            let damaged = store.snapshots().remove(0);
+            if was_sent {
+                damaged.describe().unwrap();
+            }
+            flip_middle(&manifest(&damaged.directory().unwrap()));
+            if was_sent {
+                damaged.check_again();
+            }
+            assert!(damaged.describe().is_err() && damaged.is_damaged());
+            let new = store.take_snapshot(&Configuration::default()).unwrap();
+            assert_eq!(new.position(), damaged.position());
+            drop(damaged);
+            new.describe().unwrap();
+            assert_eq!(store.snapshots().len(), 1);
+            assert!(!directory.path().join(NOTE).exists());
+        }
+    }
+
+    #[test]
+    fn tables_without_the_name_of_their_manifest_are_refused_and_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let table = written(directory.path());
+        fs::remove_file(directory.path().join("1/CURRENT")).unwrap();
+        for _ in 0..2 {
+            assert!(matches!(open(directory.path()), Err(StateStoreError::Corrupt(_))));
+        }
+        assert!(table.exists());
     }
 
     #[test]

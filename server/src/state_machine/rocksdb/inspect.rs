@@ -6,9 +6,9 @@ use std::sync::Arc;
 use rocksdb::{BlockBasedOptions, Cache, DB, Options, WriteOptions};
 
 use super::checkpoint::DIRECTORY;
-use super::damage::Damage;
+use super::damage::{Damage, open_error};
 use super::recent_keys::RecentKeys;
-use super::{RocksdbStateStore, applied_in, configuration_in, engine, get};
+use super::{RocksdbStateStore, applied_in, configuration_in, get};
 use crate::command::LockHolder;
 use crate::shard::Sharding;
 use crate::snapshot::GroupDirectory;
@@ -39,8 +39,9 @@ impl RocksdbStateStore {
         let mut options = Options::default();
         options.set_block_based_table_factory(&blocks);
         options.set_max_open_files(OPEN_FILES_MAX);
+        options.set_max_file_opening_threads(1);
         let db = DB::open_for_read_only(&options, directory, false)
-            .map_err(|error| engine("open the state", &error))?;
+            .map_err(|error| open_error(&error))?;
         let sharding = match get(&db, SHARDING)? {
             None => Sharding::default(),
             Some(bytes) => decode(&bytes, "record of shards")?,
@@ -57,6 +58,7 @@ impl RocksdbStateStore {
             written_bytes: 0,
             deleted_keys: 0,
             recent_keys: RecentKeys::new(0),
+            write_buffer: super::WriteBuffer::new(0),
             damage: Arc::new(Damage::in_memory()),
         })
     }

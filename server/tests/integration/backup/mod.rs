@@ -1,7 +1,10 @@
 //! `ctl backup`, `restore`, `recover` and `verify`, as an operator uses them.
 
+mod damage;
 mod recover;
 mod restore;
+mod survivors;
+mod upgrade;
 mod verify;
 
 use std::collections::BTreeMap;

@@ -102,6 +102,10 @@ impl NodeControl for ClusterControl {
         }
     }
 
+    fn state_files(&self) -> &'static [&'static str] {
+        self.cluster.system.admin().map_or(&[], Admin::state_files)
+    }
+
     fn disk(&self, node: NodeId) -> Result<Arc<Disk>, String> {
         self.cluster.disks.get(node).cloned()
     }

@@ -1,5 +1,7 @@
 //! A log with promises: no damage and no power loss hides a synced write or a vote.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -130,6 +132,81 @@ fn a_removed_group_does_not_come_back_with_a_repair() {
     log.open().unwrap().remove(GROUP).unwrap();
     log.damage(LogDamage::FlipLast, &mut ChaCha8Rng::seed_from_u64(0)).unwrap();
     assert_eq!(log.open().unwrap().groups().unwrap(), []);
+}
+
+fn fragments(store: &mut SegmentLogStore) -> Vec<RecoveredLog> {
+    store.fragments(BTreeMap::from([(GROUP, LogIndex(0))])).remove(&GROUP).unwrap_or_default()
+}
+
+#[test]
+fn a_bad_record_costs_no_entry_of_another_record_until_the_files_are_discarded() {
+    for (last, bad) in [(12, 1), (12, 6), (69, 50), (69, 58), (69, 68)] {
+        let log = written(last);
+        let before = log.open().unwrap().load(GROUP).unwrap();
+        log.open().unwrap().write(&[in_new_term(last + 1)], true).unwrap();
+        for log in [written(last), log] {
+            let record = log.record_of(GROUP, LogIndex(bad)).unwrap();
+            log.flip(&record);
+            drop(log.open().unwrap());
+            log.lose_power();
+            let mut store = log.open().unwrap();
+            let mut parts = fragments(&mut store);
+            parts.push(store.load(GROUP).unwrap());
+            for kept in &before.entries {
+                let is_there = parts.iter().any(|part| part.entries.contains(kept));
+                let is_lost = record.entries.contains(&LogIndex(kept.index));
+                assert!(is_there || is_lost, "entry {} of {last}, without {bad}", kept.index);
+            }
+            store.discard_set_aside();
+            assert_eq!(fragments(&mut store), []);
+        }
+    }
+}
+
+#[test]
+fn entries_on_both_sides_of_a_bad_record_are_not_joined() {
+    let log = written(2);
+    let mut store = log.open().unwrap();
+    // The bad record replaces entry 3 of term 3.
+    for (index, term) in [(3, 3), (3, 4), (4, 4)] {
+        let entries = vec![entry(index, term, 100)];
+        store.write(&[LogBatch { entries, ..in_new_term(term) }], true).unwrap();
+    }
+    drop(store);
+    log.flip(&log.record_of(GROUP, LogIndex(3)).unwrap());
+    let found = fragments(&mut log.open().unwrap());
+    let with_last = found.iter().filter(|part| part.last_index() == LogIndex(4));
+    let bases: BTreeSet<LogPosition> = with_last.map(|part| part.base).collect();
+    assert_eq!(bases, [LogPosition { index: LogIndex(3), term: Term(4) }].into());
+}
+
+#[test]
+fn of_many_groups_only_the_one_with_the_lost_write_is_marked() {
+    for is_torn in [false, true] {
+        let log = SimulatedLog::default();
+        let options = Options { segment_bytes: 64 << 10, ..SMALL };
+        let open = || {
+            let journal = Arc::new(log.journal.clone());
+            SegmentLogStore::open_guarded(journal, &log.outside, options, OnDamage::Repair, false)
+        };
+        let groups = (0..64).map(GroupId);
+        let mut store = open().unwrap();
+        for group in groups.clone() {
+            store.bootstrap(group, &voters()).unwrap();
+            store.write(&[LogBatch { group, ..in_new_term(1) }], true).unwrap();
+        }
+        if is_torn {
+            log.tear(store, append(GROUP, 2..=2));
+        } else {
+            store.write(&[append(GROUP, 2..=2)], true).unwrap();
+            drop(store);
+            log.flip(&log.record_of(GROUP, LogIndex(2)).unwrap());
+        }
+        let mut store = open().unwrap();
+        let is_marked =
+            |group: &GroupId| Repair::of(&store.load(*group).unwrap().hard_state).is_some();
+        assert_eq!(groups.filter(is_marked).collect::<Vec<_>>(), [GROUP]);
+    }
 }
 
 fn cut_power_soon(log: &SimulatedLog, rng: &mut ChaCha8Rng, changes_max: usize) {

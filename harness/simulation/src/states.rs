@@ -1,0 +1,95 @@
+//! The state of a replica on its disk, and the damaged states that its starts have set aside.
+
+use server::membership::Configuration;
+use server::state_machine::{Changes, MemoryStateStore, StateStore, StateStoreError, StateStores};
+use server::types::{GroupId, LogIndex};
+
+/// The states of one replica.
+#[derive(Debug)]
+pub(super) struct States {
+    /// The state on disk: an earlier one, because the state store has no log of its own.
+    pub(super) flushed: MemoryStateStore,
+    /// Whether it is unreadable until it is mended.
+    pub(super) is_damaged: bool,
+    aside: Vec<AsideState>,
+    first: Configuration,
+}
+
+#[derive(Debug)]
+struct AsideState {
+    state: MemoryStateStore,
+    is_damaged: bool,
+}
+
+impl States {
+    /// An empty state of a group with this first configuration.
+    pub(super) fn new(first: &Configuration) -> States {
+        let flushed = empty_state(first);
+        States { flushed, is_damaged: false, aside: Vec::new(), first: first.clone() }
+    }
+
+    /// Deletes the state, and those that are set aside.
+    pub(super) fn lose(&mut self) {
+        *self = States::new(&self.first);
+    }
+
+    /// Ends all damage, wherever the files are now.
+    pub(super) fn mend(&mut self) {
+        self.is_damaged = false;
+        self.aside.iter_mut().for_each(|aside| aside.is_damaged = false);
+    }
+
+    /// Whether the state is readable and not empty.
+    pub(super) fn has_data(&self) -> bool {
+        !self.is_damaged && self.flushed.applied().index.0 > 0
+    }
+}
+
+impl StateStores for States {
+    type Store = MemoryStateStore;
+
+    fn open(&mut self, group: GroupId) -> Result<MemoryStateStore, StateStoreError> {
+        self.examine(group).map(|_| self.flushed.clone())
+    }
+
+    fn remove(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
+        self.lose();
+        Ok(())
+    }
+
+    fn examine(&mut self, _group: GroupId) -> Result<Option<LogIndex>, StateStoreError> {
+        if self.is_damaged {
+            return Err(StateStoreError::Corrupt("a bit has flipped".to_owned()));
+        }
+        Ok(Some(self.flushed.applied().index))
+    }
+
+    fn set_aside(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
+        let state = std::mem::replace(&mut self.flushed, empty_state(&self.first));
+        self.aside.push(AsideState { state, is_damaged: std::mem::take(&mut self.is_damaged) });
+        Ok(())
+    }
+
+    fn bring_back(&mut self, _group: GroupId, least: LogIndex) -> Result<(), StateStoreError> {
+        let intact = self.aside.iter().filter(|aside| !aside.is_damaged).map(|aside| &aside.state);
+        let newest = intact.max_by_key(|state| state.applied());
+        if let Some(state) = newest.filter(|state| state.applied().index >= least) {
+            self.flushed = state.clone();
+        }
+        Ok(())
+    }
+
+    fn discard_set_aside(&mut self) {
+        self.aside.clear();
+    }
+}
+
+fn empty_state(first: &Configuration) -> MemoryStateStore {
+    let mut state = MemoryStateStore::default();
+    if *first != Configuration::default() {
+        // A state from a snapshot names the members, even if no entry has changed them.
+        let changes = Changes { configuration: Some(first.clone()), ..Changes::default() };
+        state.write(changes).expect("memory takes every write");
+    }
+    state
+}

@@ -1,0 +1,49 @@
+//! A replica that has lost its state and keeps its log.
+//!
+//! Its log may have the last copy of acknowledged entries, so it is not emptied. The configuration was
+//! a part of the state, so raft-rs runs without one, as on a new member. Until a snapshot has come that
+//! reaches the base of the log, from the leader or from any peer (`repair_peers.rs`), the replica
+//! - votes by its log, which is all that a vote needs;
+//! - never campaigns, takes no entries, and acknowledges nothing;
+//! - keeps the commit index of raft-rs at the base, so that no entry is applied. Its hard state has
+//!   the true one, without which it could return to a configuration that is two changes old;
+//! - names the base as committed in its requests. A leader among such replicas can commit nothing,
+//!   and would otherwise never have a snapshot for them.
+//!
+//! If the log has the last entry of the snapshot, it keeps the entries behind it, so its end and its
+//! votes never change. Otherwise the snapshot has all its entries that can ever be committed (Raft §7).
+//! The state is installed first, and one write then resets the log and repeats those entries.
+
+use raft::eraftpb::{Entry, Message, MessageType};
+
+use super::raft_engine::RaftEngine;
+use crate::log_store::LogPosition;
+use crate::types::{LogIndex, Term};
+
+impl RaftEngine {
+    /// Is this a member that waits for a snapshot in the place of its lost state?
+    pub(crate) fn has_lost_state(&self) -> bool {
+        self.is_new() && self.repair.had_entries()
+    }
+
+    /// The entries that continue the snapshot in this message, if the log waits for one and has its
+    /// last entry.
+    pub(super) fn entries_behind_snapshot(&self, message: &Message) -> Option<Vec<Entry>> {
+        self.repair.held_commit.filter(|_| message.get_msg_type() == MessageType::MsgSnapshot)?;
+        let metadata = message.get_snapshot().get_metadata();
+        let last = LogPosition { index: LogIndex(metadata.index), term: Term(metadata.term) };
+        self.has(last).then(|| self.log().after(last.index.0).cloned().collect())
+    }
+
+    /// Puts those entries back, if raft-rs has taken the snapshot and emptied its log.
+    pub(super) fn continue_log(&mut self, kept: Option<Vec<Entry>>) {
+        if !self.is_new()
+            && let Some(commit) = self.repair.held_commit.take()
+            && let Some(entries) = kept
+        {
+            let log = &mut self.node.raft.raft_log;
+            log.append(&entries);
+            log.commit_to(commit);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The repair of a replica, and those that its followers report.
+
+use std::collections::BTreeMap;
+
+use raft::eraftpb::Message;
+
+use super::core::Replica;
+use super::plan::MEMBERS_MAX;
+use crate::consensus::{Engine, Lack};
+use crate::log_store::RecoveredLog;
+use crate::types::NodeId;
+
+/// The repairs that a replica knows of.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Repairs {
+    pub(crate) own: Option<Lack>,
+    /// Only a leader knows these.
+    pub(crate) followers: BTreeMap<NodeId, Lack>,
+}
+
+/// The last report of each follower under repair. A follower repeats it for each heartbeat.
+#[derive(Debug, Default)]
+pub(super) struct Reports(BTreeMap<NodeId, Report>);
+
+#[derive(Debug, Clone, Copy)]
+struct Report {
+    lack: Lack,
+    tick: u64,
+}
+
+impl Reports {
+    pub(super) fn hear(&mut self, message: &Message, tick: u64) {
+        let from = NodeId(message.from);
+        if let Some(lack) = Lack::reported_in(message)
+            && (self.0.len() < 2 * MEMBERS_MAX || self.0.contains_key(&from))
+        {
+            self.0.insert(from, Report { lack, tick });
+        }
+    }
+
+    pub(super) fn forget_before(&mut self, tick: u64) {
+        self.0.retain(|_, report| report.tick >= tick);
+    }
+}
+
+impl Replica {
+    /// Has it lost its state, or may its log lack entries that it has acknowledged?
+    pub fn is_under_repair(&self) -> bool {
+        self.lack().is_some()
+    }
+
+    /// Can it do without the files that were set aside? It must be repaired, and have a leader unless
+    /// it is no member.
+    pub fn is_whole(&self) -> bool {
+        let is_member = || self.configuration().members().contains(&self.config.id);
+        !self.is_under_repair() && (self.engine.leader().is_some() || !is_member())
+    }
+
+    /// Gives a replica under repair the fragments of its earlier log; see
+    /// [`crate::log_store::LogStore::fragments`].
+    pub fn add_fragments(&mut self, fragments: Vec<RecoveredLog>) {
+        if let Engine::Raft(raft) = &mut self.engine {
+            raft.add_fragments(fragments);
+        }
+    }
+
+    pub(crate) fn repairs(&self) -> Repairs {
+        let reports = self.reports.0.iter().filter(|_| self.engine.is_leader());
+        let followers = reports.map(|(node, report)| (*node, report.lack)).collect();
+        Repairs { own: self.lack(), followers }
+    }
+
+    fn lack(&self) -> Option<Lack> {
+        match &self.engine {
+            _ if self.lacks_state => Some(Lack::State),
+            Engine::Raft(raft) => raft.is_marked().then_some(Lack::Log),
+            Engine::Solo(_) => None,
+        }
+    }
+}
