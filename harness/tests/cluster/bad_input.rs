@@ -2,7 +2,7 @@
 //! code.
 
 use std::fs;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 
 use test_runner::Requirement::{Namespaces, OrdinaryUser};
 use test_runner::Test;
@@ -155,24 +155,16 @@ fn a_folder_that_cannot_be_written() {
     dir.assert_nothing_runs();
 }
 
-/// The file names of the nodes are too long for the kernel, while those of the run just fit.
 fn a_dead_node_is_quoted(platform: &str) {
-    const LONGEST_PATH: usize = 4095;
-    const ROOM_IN_RUN_FOLDER: usize = 20;
     let dir = TestFolder::new();
-    let name = "/register-none/20261122T130501Z-1/";
-    let length = LONGEST_PATH - ROOM_IN_RUN_FOLDER - name.len();
-    let mut out = format!("{}/results", dir.path().display());
-    while length - out.len() > 200 {
-        out = format!("{out}/{}", "d".repeat(150));
-    }
-    out = format!("{out}/{}", "e".repeat(length - out.len() - 1));
+    let server = dir.path().join("breakwater-server");
+    let script = "#!/bin/sh\n[ $1 = serve ] || exec echo server 0.1.0\necho no licence; exit 1\n";
+    fs::write(&server, script).expect("the folder is ours");
+    fs::set_permissions(server, fs::Permissions::from_mode(0o755)).expect("the file is ours");
     let options = ["--nodes", "3", "--faults", "none", "--time-limit", "5s", "--seed", "1"];
-    let platform = ["--platform", platform, "--out", &out];
+    let platform = ["--platform", platform, "--programs", "."];
     let ended = dir.expect_run(HARNESS_FAILURE, &[&options[..], &platform[..]].concat());
-    for words in
-        [" ended at start with status 1; its log ends with:", "File name too long", "hint: "]
-    {
+    for words in [" ended at start with status 1; its log ends with:", "no licence", "hint: "] {
         assert!(ended.stderr.contains(words), "{words:?} in {}", ended.stderr);
     }
     dir.assert_nothing_runs();

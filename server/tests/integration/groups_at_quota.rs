@@ -59,10 +59,15 @@ async fn assert_serves(client: &mut Client, address: &str, keys: &[String], dire
 async fn an_addition_that_cannot_be_cancelled_any_more_is_completed_beyond_the_quota() {
     let directory = tempfile::tempdir().unwrap();
     let (_process, address, mut client) = start(&directory.path().join("data")).await;
-    // There is room for 56 more values, and the second source gives 90.
-    let keys = [keys(0, 0, 90), keys(0, 2, 10), keys(1, 1, 10), keys(1, 2, 90)].concat();
+    // There is room for 120 more values, and the second source gives 132.
+    let keys = [keys(0, 2, 4), keys(1, 2, 132)].concat();
     put(&mut client, &keys).await;
-    let (out, err, code) = ctl(&["--endpoints", &address, "--timeout=60s", "group", "add"]).await;
+    let add = async || {
+        let ended = ctl(&["--endpoints", &address, "--timeout=60s", "group", "add"]).await;
+        (!ended.1.contains("moving keys to a new group takes")).then_some(ended)
+    };
+    // The size of a state is an estimate, which is too high while writes become a file.
+    let (out, err, code) = eventually("the addition begins", add).await;
     assert_eq!(code, 0, "{out}{err}");
     assert_serves(&mut client, &address, &keys, directory.path()).await;
 }
