@@ -112,9 +112,10 @@ fn workloads(plan: &Plan) -> Vec<&'static Workload> {
 mod tests {
     use super::*;
     use crate::campaign::controls::Observed;
+    use crate::search::state::State;
 
     #[test]
-    fn a_control_that_failed_in_one_shard_has_failed() {
+    fn a_control_that_failed_in_one_shard_keeps_valid_runs_from_passing() {
         let of = |observed: &Observed| {
             Controls(vec![Control { workload: "set".to_owned(), observed: observed.clone() }])
         };
@@ -124,6 +125,11 @@ mod tests {
             let mut whole = of(first);
             whole.join(of(second));
             assert_eq!(whole.failures(), ["the control of set was not made: no start"]);
+            let mut state = State::new("store".to_owned(), None, 1);
+            state.runs = 20;
+            assert_eq!(state.tally().exit_code(), 0);
+            state.controls = whole;
+            assert_eq!(state.tally().exit_code(), 2);
         }
     }
 }

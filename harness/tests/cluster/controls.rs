@@ -74,13 +74,14 @@ fn a_search_does_not_pass() {
     let options = "options = { nodes = [1], workload = ['register'], faults = ['pause'] }";
     let narrow = (ADAPTER, "options = { nodes = [3] }", options);
     let hunt = |dir: &TestFolder, code| {
-        let line = "hunt --adapter=adapter.toml --world=real --jobs=1 --time-limit=7s --budget=12s";
+        let line = "hunt --adapter=adapter.toml --world=real --jobs=1 --time-limit=7s --budget=20s";
         dir.expect_run(code, &line.split(' ').collect::<Vec<_>>())
     };
     let dir = edited_example(&[BESIDE, CREATES, narrow]);
     let ended = hunt(&dir, 2);
     let reason = "the control of register was unnoticed";
     assert!(ended.stderr.contains(reason) && ended.stdout.contains(reason), "{ended:?}");
+    assert!(!ended.stderr.contains("no run fits"), "{}", ended.stderr);
     let nights = std::fs::read_dir(dir.path().join("results/hunt")).expect("it has searched");
     let night = nights.flatten().find(|night| night.path().join("hunt.json").exists());
     let night = night.expect("it has searched").path();
