@@ -67,6 +67,19 @@ fn damaged_files_and_torn_writes_are_repaired() {
     assert!(summary.coverage.completed() >= 1_000, "{summary}");
 }
 
+/// In these runs the only copy of an entry is on a node that keeps no log in memory.
+#[test]
+fn a_peer_without_memory_for_its_log_answers_a_repair() {
+    for seed in [2273, 2943, 2976] {
+        let setup = "damage=2".parse().expect("it is a setup");
+        let standard = SimulationOptions::standard(seed);
+        let report = run(&SimulationOptions { setup, trace: TraceMode::Text, ..standard });
+        assert_eq!(report.violation, None, "seed {seed}");
+        let trace = report.trace.expect("the trace was asked for");
+        assert!(trace.contains("has a bad record, with others"), "seed {seed}");
+    }
+}
+
 #[test]
 fn damage_on_several_nodes_loses_no_write_that_has_a_copy() {
     let setup = "plain,nodes=3,damage=2".parse().expect("it is a setup");

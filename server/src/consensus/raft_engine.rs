@@ -376,6 +376,7 @@ impl RaftEngine {
     /// A page was read.
     pub fn end_log_read(&mut self, first: LogIndex, entries: Vec<Entry>) {
         if let Some(context) = self.node.mut_store().end_read(first, entries) {
+            self.answer_with_page(first);
             self.node.on_entries_fetched(context);
             self.after_call();
         }

@@ -25,7 +25,7 @@
 //!   the one before is committed, so all changes in a log but the last are, and count as such at once.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
@@ -51,6 +51,8 @@ pub(super) struct Search {
     questions: usize,
     /// The peers to which a snapshot is on its way.
     sending: BTreeSet<NodeId>,
+    /// For each peer whose answer waits for the log store, the entry that the answer follows.
+    reading: BTreeMap<NodeId, LogPosition>,
 }
 
 impl Search {
@@ -60,7 +62,8 @@ impl Search {
     }
 
     pub(super) fn fingerprint(&self, hasher: &mut impl Hasher) {
-        (self.fragments.len(), self.ticks, self.questions, &self.sending).hash(hasher);
+        (self.fragments.len(), self.ticks, self.questions, &self.sending, &self.reading)
+            .hash(hasher);
     }
 }
 
@@ -76,6 +79,19 @@ impl RaftEngine {
     /// The transfer of a snapshot to this peer has ended, in any way.
     pub(crate) fn transfer_ended(&mut self, to: NodeId) {
         self.search.sending.remove(&to);
+    }
+
+    /// Answers the peers that wait for the page which begins with this entry. With little memory the
+    /// page is dropped again before their next questions.
+    pub(super) fn answer_with_page(&mut self, first: LogIndex) {
+        let is_served = |_: &NodeId, after: &mut LogPosition| after.index.0 + 1 == first.0;
+        let waiting: Vec<_> = self.search.reading.extract_if(.., is_served).collect();
+        for (peer, after) in waiting {
+            if self.has(after) && !self.is_installing() && self.node.raft.snap().is_none() {
+                self.send_entries(peer.0, after);
+                self.search.reading.remove(&peer);
+            }
+        }
     }
 
     /// Asks the next member, twice in an election timeout.
@@ -185,8 +201,8 @@ impl RaftEngine {
         }
     }
 
-    /// Sends durable entries only, whose terms are durable too. Those that are not in memory are read
-    /// for the next question.
+    /// Sends durable entries only, whose terms are durable too. Those that are not in memory are sent
+    /// once they have been read.
     fn send_entries(&mut self, to: u64, after: LogPosition) {
         let first = after.index.0 + 1;
         let end = self.node.raft.raft_log.persisted + 1;
@@ -200,6 +216,8 @@ impl RaftEngine {
                 entries: entries.into(),
                 ..self.to_peer(MessageType::MsgReadIndexResp, to)
             });
+        } else if first < end {
+            self.search.reading.insert(NodeId(to), after);
         }
     }
 
