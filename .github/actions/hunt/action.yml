@@ -14,6 +14,9 @@ inputs:
   settings:
     description: Settings that all runs have, NAME=VALUE separated by commas
     default: ""
+  accepted:
+    description: The file with your accepted findings; by default accepted-findings.toml, if it exists
+    default: ""
   name:
     description: Tells several searches of one repository apart, in caches and artifacts
     default: hunt
@@ -61,6 +64,7 @@ runs:
         BUDGET: ${{ inputs.budget }}
         WORLD: ${{ inputs.world }}
         SETTINGS: ${{ inputs.settings }}
+        ACCEPTED: ${{ inputs.accepted }}
 
     - name: Save the searches
       if: always() && hashFiles('breakwater-results/hunt/*/hunt.json') != ''

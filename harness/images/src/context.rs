@@ -97,15 +97,16 @@ pub fn environment() -> Option<(&'static str, String)> {
     CONTEXT.lock().variable()
 }
 
-/// The same for a process that sees the loaded images in `cache`, and whose containers need the folder
-/// `shared`, which is memory.
+/// The same for a process that sees the loaded and the pinned images in `cache`, and whose containers
+/// need the folder `shared`, which is memory.
 pub fn environment_within(cache: &Path, shared: &Path) -> Option<(&'static str, String)> {
-    let digests =
-        loaded().into_iter().map(|image| (image.source().to_string(), image.digest().to_owned()));
+    let loaded = loaded();
+    let mut digests = CONTEXT.lock().digests.clone();
+    digests.retain(|_, digest| loaded.iter().any(|image| image.digest() == digest));
     let context = Context {
         cache: Some(cache.to_owned()),
         shared: Some(shared.to_owned()),
-        digests: digests.collect(),
+        digests,
         loaded: BTreeMap::new(),
     };
     context.variable()

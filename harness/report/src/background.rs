@@ -46,7 +46,9 @@ pub(crate) fn of(
     let latest = &events[events.len().saturating_sub(EVENTS_MAX)..];
     let told: Vec<String> =
         latest.iter().map(|(time, text)| format!("{text} at {}", words::moment(*time))).collect();
-    (!told.is_empty()).then(|| format!("On its nodes {}", words::list(&told)))
+    (!told.is_empty()).then(|| {
+        format!("Shortly before, on the nodes of these operations: {}", words::list(&told))
+    })
 }
 
 #[cfg(test)]
@@ -74,7 +76,7 @@ mod tests {
         let installed = [(3_200_000_000, NodeId(1)), (3_300_000_000, NodeId(2))];
         assert_eq!(
             of(operations, &[kill(1, 3)], &roles, &installed).unwrap(),
-            "On its nodes `kill n1` ended at 3.000 s, n1 installed a snapshot at 3.200 s and n1 \
+            "Shortly before, on the nodes of these operations: `kill n1` ended at 3.000 s, n1 installed a snapshot at 3.200 s and n1 \
             became the leader at 3.500 s"
         );
         assert_eq!(of(operations, &[kill(2, 3), kill(1, 9)], &roles[1..], &installed[1..]), None);

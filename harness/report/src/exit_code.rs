@@ -14,6 +14,9 @@
 //! | 2 | the work was stopped, a planned part or some input is missing, or nothing was valid |
 //! | 2 | a run is undecided; in a search, more than a tenth have no verdict |
 //! | 0 | otherwise |
+//!
+//! `git bisect run` takes every code below 125 for a bad commit. So work that is made for it has
+//! 130 if it was stopped, 1 in place of 3, and 125 in place of 2 and 255.
 
 use workloads::checker::Verdict;
 
@@ -30,6 +33,8 @@ pub const BAD_USAGE: i32 = 254;
 /// The harness itself failed: set-up, permissions, or a defect of the harness. Says nothing about
 /// the store.
 pub const HARNESS_FAILURE: i32 = 255;
+/// The programs could not be tested, so `git bisect run` skips their commit.
+pub const UNTESTABLE: i32 = 125;
 /// The second Ctrl-C: the run was abandoned at once. Also a shard that was stopped.
 pub const INTERRUPTED_TWICE: i32 = 130;
 
@@ -54,9 +59,12 @@ pub enum Exit {
     HarnessFailure,
     /// [`INTERRUPTED_TWICE`].
     Abandoned,
+    /// [`UNTESTABLE`].
+    Untestable,
 }
 
 impl Exit {
+    /// The results that a piece of work can have.
     const ALL: [Exit; 7] = [
         Exit::Valid,
         Exit::Invalid,
@@ -72,6 +80,12 @@ impl Exit {
         Exit::ALL.into_iter().find(|exit| exit.code() == code).unwrap_or(Exit::HarnessFailure)
     }
 
+    /// Its position in [`Exit::ALL`]. A piece of work that could not be tested is undecided.
+    fn position(self) -> usize {
+        let result = if self == Exit::Untestable { Exit::Unknown } else { self };
+        result as usize
+    }
+
     /// The number, for the end of a process and for files.
     pub fn code(self) -> i32 {
         match self {
@@ -82,6 +96,7 @@ impl Exit {
             Exit::BadUsage => BAD_USAGE,
             Exit::HarnessFailure => HARNESS_FAILURE,
             Exit::Abandoned => INTERRUPTED_TWICE,
+            Exit::Untestable => UNTESTABLE,
         }
     }
 
@@ -95,6 +110,7 @@ impl Exit {
             Exit::BadUsage => "bad usage",
             Exit::HarnessFailure => "harness failure",
             Exit::Abandoned => "stopped",
+            Exit::Untestable => "untestable",
         }
     }
 
@@ -131,6 +147,7 @@ pub struct Tally {
     is_stopped: bool,
     is_shard: bool,
     is_search: bool,
+    is_for_bisect: bool,
 }
 
 impl Tally {
@@ -149,6 +166,11 @@ impl Tally {
         Tally { is_search: true, ..Tally::default() }
     }
 
+    /// An empty tally of work for `git bisect run` that has so many pieces.
+    pub fn for_bisect(pieces: u64) -> Tally {
+        Tally { is_for_bisect: true, ..Tally::planned(pieces) }
+    }
+
     /// Counts a piece of work.
     pub fn add(&mut self, result: Exit) {
         self.add_many(result, 1);
@@ -156,7 +178,7 @@ impl Tally {
 
     /// Counts several pieces with the same result.
     pub fn add_many(&mut self, result: Exit, pieces: u64) {
-        let count = &mut self.counts[result as usize];
+        let count = &mut self.counts[result.position()];
         *count = count.saturating_add(pieces);
     }
 
@@ -178,7 +200,7 @@ impl Tally {
 
     /// Number of pieces with this result.
     pub fn count(&self, result: Exit) -> u64 {
-        self.counts[result as usize]
+        self.counts[result.position()]
     }
 
     /// Number of pieces that have a result.
@@ -199,6 +221,16 @@ impl Tally {
 
     /// Applies the rule of this module.
     pub fn exit(&self) -> Exit {
+        match self.plain_exit() {
+            exit if !self.is_for_bisect => exit,
+            Exit::NotRecovered => Exit::Invalid,
+            Exit::Unknown | Exit::HarnessFailure if self.is_stopped => Exit::Abandoned,
+            Exit::Unknown | Exit::HarnessFailure => Exit::Untestable,
+            exit => exit,
+        }
+    }
+
+    fn plain_exit(&self) -> Exit {
         if self.is_shard {
             return Exit::Abandoned;
         }

@@ -55,6 +55,8 @@ mod scheduler;
 mod tracer;
 
 pub use api::error::WorldError;
+pub use api::fixed_places::FixedPlaces;
+pub use api::node_data::NodeData;
 pub use api::options::{Branch, OwnTmp, PrepareTmp, Setup, WorldOptions};
 pub use api::outcome::{Ended, Outcome, Refused, Spin};
 pub use api::places::{CALLS, IMAGES, NODES, OUTPUT, ROOT, RUN, TEMPORARY, address, is_of_host};
@@ -65,13 +67,22 @@ pub use record::compare::{Difference, compare};
 pub use record::fingerprint::Fingerprint;
 pub use record::host_files::HostFiles;
 #[cfg(target_arch = "x86_64")]
-pub use tracer::run::run_world;
+pub use tracer::run::trace_world;
 
 /// Returns an error, because only x86-64 is supported.
 ///
 /// # Errors
 /// Always fails.
 #[cfg(not(target_arch = "x86_64"))]
-pub fn run_world(_: WorldOptions, _: Setup) -> Result<Outcome, WorldError> {
+pub fn trace_world(_: WorldOptions, _: Setup) -> Result<(Outcome, NodeData), WorldError> {
     Err(WorldError::Forbidden("sealed worlds need x86-64\nhint: --world real".to_owned()))
+}
+
+/// The same as [`trace_world`], for a caller that decides beforehand whether the data of the nodes is
+/// kept.
+///
+/// # Errors
+/// Fails as [`trace_world`] does.
+pub fn run_world(options: WorldOptions, setup: Setup) -> Result<Outcome, WorldError> {
+    trace_world(options, setup).map(|(outcome, _)| outcome)
 }

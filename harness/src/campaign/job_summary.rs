@@ -51,8 +51,8 @@ impl JobSummary {
     }
 
     /// Adds a section, unless there are no lines.
-    pub(crate) fn list(&mut self, heading: &str, lines: &[&str]) {
-        self.section(heading, lines, |line| format!("- {}\n", escaped(line)));
+    pub(crate) fn list(&mut self, heading: &str, lines: &[impl AsRef<str>]) {
+        self.section(heading, lines, |line| format!("- {}\n", escaped(line.as_ref())));
     }
 
     fn section<T>(&mut self, heading: &str, items: &[T], render: impl Fn(&T) -> String) {

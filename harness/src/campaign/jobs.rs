@@ -198,10 +198,13 @@ impl Job {
 /// The next job that would end before the deadline; without a deadline, the next job.
 fn next_in_time(waiting: &mut VecDeque<Job>, limits: Limits) -> Option<Job> {
     let Some(deadline) = limits.deadline else { return waiting.pop_front() };
-    let left = deadline.saturating_duration_since(Instant::now());
-    let time = |job: &Job| if job.is_short { SHORT_RUN } else { expected(&job.spec) };
-    let position = waiting.iter().position(|job| time(job) <= left)?;
+    let position = waiting.iter().position(|job| ends_by(&job.spec, job.is_short, deadline))?;
     waiting.remove(position)
+}
+
+/// Whether a run that starts now is expected to end in time. See [`Job::is_short`].
+pub(crate) fn ends_by(spec: &RunSpec, is_short: bool, deadline: Instant) -> bool {
+    Instant::now() + if is_short { SHORT_RUN } else { expected(spec) } <= deadline
 }
 
 /// Expected duration of a run in real time.

@@ -48,16 +48,22 @@ impl Request {
         Request::InFolder { spec: Box::new(spec), out: out.to_owned() }
     }
 
-    /// Empties the folder `out`, and writes the run there as a scenario, in which its steps keep their
-    /// seeds.
+    /// The same for a run whose steps have seeds; see [`through_scenario`].
     pub(crate) fn with_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<Request> {
-        empty_folder(out)?;
-        let path = out.join(scenario::FILE);
-        spec.to_scenario(about).write(&path).map_err(io::Error::other)?;
-        let mut from_file = RunSpec::from_scenario(path).map_err(io::Error::other)?;
-        from_file.observe.clone_from(&spec.observe);
-        Ok(Request::new(from_file, out))
+        Ok(Request::new(through_scenario(spec, about, out)?, out))
     }
+}
+
+/// Empties the folder `out`, and writes the run there as a scenario, in which its steps keep their
+/// seeds. Returns the run of that file.
+pub(crate) fn through_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<RunSpec> {
+    empty_folder(out)?;
+    let path = out.join(scenario::FILE);
+    spec.to_scenario(about).write(&path).map_err(io::Error::other)?;
+    let mut from_file = RunSpec::from_scenario(path).map_err(io::Error::other)?;
+    from_file.observe.clone_from(&spec.observe);
+    from_file.near.clone_from(&spec.near);
+    Ok(from_file)
 }
 
 /// A run that has ended.

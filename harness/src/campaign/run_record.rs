@@ -54,6 +54,9 @@ pub(crate) struct RunRecord {
     /// The kind of its first violation, as a search tells findings apart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) violation: Option<String>,
+    /// The accepted finding that it has failed by, with its link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) accepted: Option<String>,
 }
 
 impl RunRecord {
@@ -78,6 +81,7 @@ impl RunRecord {
             operations: 0,
             faults_installed: 0,
             coverage: Vec::new(),
+            accepted: None,
             violation: match &outcome {
                 Outcome::Invalid(violations) => violations.first().map(|first| first.kind()),
                 _ => None,

@@ -32,7 +32,7 @@ const COMMANDS: &[Group] = &[
     Group {
         heading: "Examine results",
         common: &["shrink", "why", "trace", "replay", "serve"],
-        further: &["debug", "compare", "report", "merge", "site", "prune"],
+        further: &["accept", "confirm", "debug", "compare", "report", "merge", "site", "prune"],
     },
     Group {
         heading: "Judge histories",
@@ -89,6 +89,7 @@ const RUN_OPTIONS: &[Group] = &[
             "disk_model",
             "first_start",
             "steps",
+            "near",
             "ending",
         ],
     },

@@ -10,9 +10,9 @@ use crate::explain::why::WhySpec;
 use crate::run::RunSpec;
 use crate::search::HuntSpec;
 use crate::subcommands::{
-    bench, compare, crash_points, debug, describe, doctor, exec, findings, hunt, init, list,
-    manual, merge, partial, prune, replay, report, run, sealed_check, serve, shrink, site, suite,
-    trace, why,
+    accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, findings, hunt,
+    init, list, manual, merge, partial, prune, replay, report, run, sealed_check, serve, shrink,
+    site, suite, trace, why,
 };
 use crate::suites::night::SuiteSpec;
 use crate::usage::bad_usage;
@@ -45,6 +45,15 @@ pub(super) enum Subcommand {
     ///
     /// Takes an invalid run in a sealed world.
     Why(WhySpec),
+    /// Add a finding to the file of known defects, which no longer fail a night
+    ///
+    /// `hunt`, `suite` and `merge` read that file, and exit with 0 if they find nothing else.
+    Accept(accept::AcceptArgs),
+    /// Test whether a finding is repaired, with as many seeds as its rate needs
+    ///
+    /// Exits with 0 if it is, with 1 if it is still there, and with 125 if the programs cannot be
+    /// tested, as `git bisect run` expects.
+    Confirm(confirm::ConfirmArgs),
     /// Crash a sealed run at every moment that matters for durability
     ///
     /// Reports the crashes that lose data.
@@ -142,6 +151,8 @@ impl Subcommand {
             Subcommand::Replay(spec) => replay::run(&spec).map_err(unreadable_run),
             Subcommand::Shrink(spec) => shrink::run(&spec).map_err(unreadable_run),
             Subcommand::Why(spec) => why::run(&spec).map_err(unreadable_run),
+            Subcommand::Accept(args) => accept::run(&args).map_err(unreadable_run),
+            Subcommand::Confirm(args) => confirm::run(&args).map_err(unreadable_run),
             Subcommand::CrashPoints(spec) => crash_points::run(&spec).map_err(unreadable_run),
             Subcommand::Trace(args) => trace::run(&args).map_err(unreadable_run),
             Subcommand::Debug(args) => debug::run(&args).map_err(unreadable_run),

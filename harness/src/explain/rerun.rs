@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::pool::cores;
 use crate::run::RunSpec;
+use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
 use crate::run::records::recorded_images;
 
@@ -69,7 +70,7 @@ impl RerunOptions {
         Ok(Rerun { info, jobs: self.jobs_for(&spec), spec, subject })
     }
 
-    fn jobs_for(&self, spec: &RunSpec) -> usize {
+    pub(crate) fn jobs_for(&self, spec: &RunSpec) -> usize {
         if spec.system == "external" {
             if self.jobs > 1 {
                 output::note("warning: --jobs has no effect: the runs would meet in one cluster");
@@ -84,9 +85,9 @@ impl RerunOptions {
     }
 }
 
-/// The run in this folder, from its own scenario file.
+/// The run in this folder, from its own scenario file, with the paths that its files have now.
 pub(crate) fn unchanged(run: &Path) -> Result<RunSpec, crate::usage::BadUsage> {
-    RunSpec::from_scenario(run.join(crate::scenario::FILE))
+    RunSpec::from_scenario(run.join(crate::scenario::FILE)).map(moved::followed)
 }
 
 /// The signal for a run that is no longer needed. A real run must heal its faults first.

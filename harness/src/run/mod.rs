@@ -258,13 +258,24 @@ pub(crate) async fn operate(
 }
 
 /// Phase 5: judges the recorded data, and writes and prints the report.
-pub(crate) async fn conclude(
+async fn conclude(
     options: &ResolvedRun,
     info: &RunInfo,
     mut recorded: Recorded,
     run_folder: &RunFolder,
 ) -> Finished {
-    let mut results = judge(options, info, &mut recorded, &run_folder.path()).await;
+    let results = judge(options, info, &mut recorded, &run_folder.path()).await;
+    publish(options, info, recorded, results, run_folder)
+}
+
+/// Writes and prints the results.
+fn publish(
+    options: &ResolvedRun,
+    info: &RunInfo,
+    mut recorded: Recorded,
+    mut results: Results,
+    run_folder: &RunFolder,
+) -> Finished {
     let written = files::write_results(
         &run_folder.path(),
         info,

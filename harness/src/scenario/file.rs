@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use report::files::{self, WriteError};
 use serde::{Deserialize, Serialize};
 
+use super::identity::Identity;
 use super::options::Options;
 use super::step::Step;
 use crate::bundled;
@@ -28,6 +29,9 @@ pub struct Scenario {
     /// The faults, in any order.
     #[serde(default, rename = "step")]
     pub steps: Vec<Step>,
+    /// The defect that it shows, for `accept` and `confirm`. A run ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) finding: Option<Identity>,
 }
 
 /// A scenario that cannot be used.
@@ -79,7 +83,7 @@ pub enum ScenarioError {
 impl Scenario {
     /// A scenario of these steps.
     pub fn new(about: String, options: Options, steps: Vec<Step>) -> Scenario {
-        Scenario { format: FORMAT, about, options, steps }
+        Scenario { format: FORMAT, about, options, steps, finding: None }
     }
 
     /// Reads a file, or a built-in scenario.
@@ -92,22 +96,27 @@ impl Scenario {
             }
         };
         let path = path.to_owned();
-        let mut scenario: Scenario = match toml::from_str(&text) {
+        let scenario: Scenario = match toml::from_str(&text) {
             Ok(scenario) => scenario,
             Err(source) => return Err(ScenarioError::Syntax { path, source: Box::new(source) }),
         };
-        if scenario.format != FORMAT {
-            return Err(ScenarioError::Format { path, found: scenario.format });
+        scenario.checked(path)
+    }
+
+    /// Checks and completes a scenario that was read from this file.
+    pub(crate) fn checked(mut self, path: PathBuf) -> Result<Scenario, ScenarioError> {
+        if self.format != FORMAT {
+            return Err(ScenarioError::Format { path, found: self.format });
         }
-        if scenario.steps.len() > STEPS_MAX {
+        if self.steps.len() > STEPS_MAX {
             return Err(ScenarioError::TooLong { path });
         }
-        if let Err(name) = scenario.options.arguments() {
+        if let Err(name) = self.options.arguments() {
             return Err(ScenarioError::Option { path, name });
         }
-        scenario.options.keep_earlier_defaults();
-        scenario.steps.sort_by_key(|step| step.at);
-        Ok(scenario)
+        self.options.keep_earlier_defaults();
+        self.steps.sort_by_key(|step| step.at);
+        Ok(self)
     }
 
     /// Writes the file.

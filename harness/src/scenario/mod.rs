@@ -23,12 +23,14 @@
 
 mod expand;
 mod file;
+mod identity;
 mod options;
 mod plan;
 mod step;
 
 pub use expand::expand;
 pub use file::{Scenario, ScenarioError};
+pub(crate) use identity::{Damage, FaultClass, Identity, Needs, Rate, Symptom};
 pub(crate) use options::{INTERNAL, table_arguments};
 pub use options::{Options, of_run};
 pub use plan::{Setting, StepError, planned, steps};

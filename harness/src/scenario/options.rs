@@ -12,7 +12,7 @@ const NOT_KEPT: [&str; 8] =
 /// Options with which commands steer the runs that they start.
 pub(crate) const INTERNAL: [&str; 5] = ["full-log", "leak-clock", "branch", "observe", "halt"];
 /// Options whose faults the scenario of a run has as steps.
-const IN_STEPS: [&str; 2] = ["ending", "step"];
+const IN_STEPS: [&str; 3] = ["ending", "near", "step"];
 
 /// Values by long name, without the dashes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -40,6 +40,11 @@ impl Options {
     /// Removes an option, so that it has its default.
     pub fn unset(&mut self, name: &str) {
         self.values.remove(name);
+    }
+
+    /// Removes the options for whose name and value `is_kept` is false.
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(&str, Option<String>) -> bool) {
+        self.values.retain(|name, value| is_kept(name, text(value)));
     }
 
     /// Gives the scenario of a run that an earlier release recorded the behaviour that it had then. Runs

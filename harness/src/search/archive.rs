@@ -87,8 +87,13 @@ pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<Expor
             copy_file(file, &search, &site.night(night.name()).path)?;
         }
         let findings = &state.findings.0;
-        let runs: Vec<String> =
-            findings.iter().filter_map(|finding| finding.folder.clone()).collect();
+        let mut runs: Vec<String> = findings
+            .iter()
+            .flat_map(|finding| [&finding.smallest().folder, &finding.folder])
+            .flatten()
+            .cloned()
+            .collect();
+        runs.dedup();
         let kept = find_runs(&search);
         let kept = kept.iter().filter_map(|run| run.strip_prefix(&search).ok()?.to_str());
         nights.push(ExportedNight {
@@ -97,7 +102,7 @@ pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<Expor
             exit: state.tally().exit(),
             word: state.word(),
             totals: format!("Runs of {}: {}", state.system, state.effort()),
-            failures: findings.iter().map(|finding| finding.summary.clone()).collect(),
+            failures: state.findings.counting().map(|finding| finding.title().to_owned()).collect(),
             further_runs: kept.map(str::to_owned).filter(|run| !runs.contains(run)).collect(),
             runs,
         });

@@ -28,7 +28,7 @@ pub(super) struct Coverage {
 /// The combinations of one kind of fault that no run has reached.
 pub(super) struct Gap<'a> {
     pub(super) fault: &'static str,
-    /// The reason, if the fault never acted.
+    /// The reason, if the fault never acted; empty if no run had it.
     pub(super) never_acted: Option<String>,
     pub(super) workloads: Vec<&'a str>,
     pub(super) events: Vec<&'static str>,
@@ -48,7 +48,7 @@ impl Coverage {
         for (kind, fault) in skipped {
             let (runs, reason) = self.skipped.entry(kind.clone()).or_default();
             *runs += 1;
-            *reason = fault.reason.clone().unwrap_or_default();
+            *reason = fault.reason.clone().unwrap_or_else(|| "its effect was not seen".to_owned());
         }
         let span = |fault: &FaultRecord| {
             fault.installed_time.unwrap_or(0)..fault.healed_time.unwrap_or(u64::MAX)

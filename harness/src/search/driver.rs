@@ -14,12 +14,14 @@ use report::{files, node_log};
 use super::behaviour::behaviour;
 use super::explain::explain;
 use super::finding::{Finding, JudgedRun};
-use super::findings::Novelty;
+
 use super::hunted::Hunted;
 use super::state::State;
 use super::status::{self, Status};
+use super::steering::Steering;
 use super::strategy::{Plan, REACHED, Search, Started};
-use super::{junit, page, summary, terminal};
+use super::triage::{Deadlines, Triage};
+use super::{bug_report, junit, page, summary, terminal};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::{INDEX, JUNIT};
 use crate::campaign::jobs::{EndedJob, Job, Limits, execute, expected};
@@ -27,14 +29,17 @@ use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::pool::cores;
 use crate::campaign::run_record::RunRecord;
 use crate::campaign::shards::ShardRun;
+use crate::explain::accepted::Accepted;
 use crate::run::World;
-use crate::run::process::command_line;
-use crate::run::sealed_world;
+use crate::run::sealed_world::{self, repetition};
 
 /// The search ends after so many runs in a row that could not be made.
 const FAILURES_MAX: u32 = 8;
 /// Time after which the files of the search are written again.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Time after the search for the runs on which its exit code depends, in runs and at least.
+const DECIDING_RUNS: u32 = 8;
+const DECIDING_MIN: Duration = Duration::from_secs(300);
 /// The functions that sealed runs need not watch.
 pub(super) const SKIPPED: &str = "ordinary-functions.json";
 
@@ -54,6 +59,14 @@ pub(super) struct Budget {
 struct Shared {
     state: State,
     search: Search,
+    triage: Triage,
+}
+
+impl Shared {
+    /// Takes the violations of a run. Returns whether its folder is needed.
+    fn admit(&mut self, found: Vec<Finding>) -> bool {
+        self.triage.admit(&mut self.state, &mut self.search.steering, found)
+    }
 }
 
 /// A search that is running.
@@ -82,19 +95,25 @@ impl Hunt {
         folder: PathBuf,
         mut state: State,
         plan: Plan,
+        accepted: Accepted,
         shard: Option<ShardRun>,
         origin: Option<PathBuf>,
     ) -> Hunt {
         state.corpus.function_coverage.read_names();
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
+        state.acceptance.update(&accepted, &mut state.findings);
+        let mut search = Search::new(plan);
+        search.steering = Steering::new(&accepted);
+        let is_tried_here = |entry| shard.as_ref().is_none_or(|shard| shard.shard().has(entry));
+        let triage = Triage::new(folder.clone(), &search.plan, &state, accepted, is_tried_here);
         Hunt {
             shard,
             origin,
             folder,
             began: Instant::now(),
             earlier: state.seconds,
-            shared: Mutex::new(Shared { state, search: Search::new(plan) }),
+            shared: Mutex::new(Shared { state, search, triage }),
             has_ended: AtomicBool::new(false),
             has_lost_simulation: AtomicBool::new(false),
             failures: AtomicU32::new(0),
@@ -115,14 +134,16 @@ impl Hunt {
         };
         let runs_before = self.lock().state.runs;
         let was_unfinished = std::mem::replace(&mut self.lock().state.is_unfinished, true);
-        add_findings(&mut self.lock().state, &self.folder, found);
+        self.lock().admit(found);
         self.search(runs, budget)?;
+        let explained_by = Instant::now() + budget.explaining;
+        self.finish_triage(runs, budget)?;
 
         let shared = &mut *self.lock();
         let is_idle = shared.state.runs == runs_before && !runs.is_stopped();
         // A shard may have used its budget before it was stopped, and a budget of 0 s only explains.
         let needs_runs = runs_before == 0 || self.shard.is_none() && !budget.search.is_zero();
-        if is_idle && needs_runs && shared.state.findings.0.is_empty() {
+        if is_idle && needs_runs && shared.state.findings.counting().next().is_none() {
             output::note("no run fits into the budget\nhint: a larger --budget");
         }
         let stays_unfinished =
@@ -132,16 +153,11 @@ impl Hunt {
             || self.has_lost_simulation.load(Ordering::Relaxed)
             || stays_unfinished;
         self.save(shared, false)?;
-        explain(
-            runs,
-            &self.folder,
-            &mut shared.state,
-            budget.explaining,
-            shared.search.plan.jobs.min(cores()),
-        )?;
+        let jobs = shared.search.plan.jobs.min(cores());
+        explain(runs, &self.folder, &mut shared.state, explained_by, jobs)?;
         self.save(shared, true)?;
 
-        let Shared { state, search } = shared;
+        let Shared { state, search, .. } = shared;
         summary::render(state, &known, &std::env::current_dir()?).publish(&self.folder)?;
         files::write_atomically(&self.folder.join(JUNIT), junit::render(state)?.as_bytes())?;
         let mut tally = state.tally();
@@ -169,7 +185,13 @@ impl Hunt {
         let mut next_save = Instant::now();
         let mut saved_findings = 0;
         let done = |ended: EndedJob| {
-            self.learn(&ended);
+            let is_experiment = {
+                let Shared { state, search, triage } = &mut *self.lock();
+                triage.end(state, search, &ended)
+            };
+            if !is_experiment {
+                self.learn(&ended);
+            }
             let shared = &mut *self.lock();
             if Instant::now() >= next_save || shared.state.findings.0.len() > saved_findings {
                 self.save(shared, false)?;
@@ -198,13 +220,47 @@ impl Hunt {
             }
             #[cfg(not(feature = "simulation"))]
             let _ = scope;
-            let more = || self.next(budget.search, budget.findings).into_iter().collect();
+            let more = || self.next(budget).into_iter().collect();
             let made = execute(runs, &self.folder, self.retries(), limits, more, done);
             self.has_ended.store(true, Ordering::Relaxed);
             made
         });
         status::clear();
         made
+    }
+
+    /// Makes the experiments that the search has left, and files the runs for which no time remains.
+    /// They take half of the time for explaining at most; sealed ones get the grace time in any case.
+    fn finish_triage(&self, runs: &ChildRuns, budget: Budget) -> anyhow::Result<()> {
+        let now = Instant::now();
+        let mut shared = self.lock();
+        shared.triage.forget_running();
+        let trials = shared.state.filed_or_not().filter_map(Finding::trial);
+        let longest = trials.map(|trial| expected(&shared.search.plan.common.run(trial))).max();
+        let jobs = shared.search.plan.jobs;
+        drop(shared);
+        let deadlines = Deadlines {
+            sealed: now + (budget.explaining / 2).max(budget.grace),
+            real: now + budget.explaining / 2,
+            deciding: now + (longest.unwrap_or_default() * DECIDING_RUNS).max(DECIDING_MIN),
+            retries: false,
+        };
+        let deadline = Some(deadlines.deciding.max(deadlines.sealed));
+        let limits = Limits { jobs, deadline, grace: Some(budget.grace), reruns: 0 };
+        let more = || {
+            let Shared { state, search, triage } = &mut *self.shared.lock();
+            triage.next(state, search, deadlines).into_iter().collect()
+        };
+        execute(runs, &self.folder, Vec::new(), limits, more, |ended| {
+            let Shared { state, search, triage } = &mut *self.shared.lock();
+            triage.end(state, search, &ended);
+            Ok(state.write(&self.folder)?)
+        })?;
+        let Shared { state, search, triage } = &mut *self.shared.lock();
+        triage.forget_running();
+        triage.advance(state, &mut search.steering);
+        triage.give_up(state, &mut search.steering);
+        Ok(())
     }
 
     /// Whether too many runs in a row could not be made.
@@ -219,10 +275,13 @@ impl Hunt {
 
     /// The runs of the origin's findings, with which a new search begins.
     fn retries(&self) -> Vec<Job> {
-        let Shared { state, search } = &mut *self.lock();
+        let Shared { state, search, triage } = &mut *self.lock();
         let findings =
             if state.runs == 0 { state.inherited_findings().to_vec() } else { Vec::new() };
-        let own = (0..).zip(&findings).filter(|(number, _)| self.retries_finding(*number));
+        // The scenario of its entry stands for an accepted one.
+        let own = (0..)
+            .zip(&findings)
+            .filter(|(number, finding)| self.retries_finding(*number) && !triage.accepts(finding));
         own.filter_map(|(_, finding)| search.retry(&mut state.corpus, finding)).collect()
     }
 
@@ -233,17 +292,24 @@ impl Hunt {
         shared
     }
 
-    fn next(&self, budget: Duration, enough: Option<usize>) -> Option<Job> {
+    fn next(&self, budget: Budget) -> Option<Job> {
         if self.has_given_up() {
             return None;
         }
-        let Shared { state, search } = &mut *self.lock();
-        let wants_more = enough.is_none_or(|enough| state.findings.0.len() < enough);
+        let Shared { state, search, triage } = &mut *self.lock();
+        let wants_more =
+            budget.findings.is_none_or(|enough| state.findings.counting().count() < enough);
+        let end = self.began + budget.search;
+        let deadlines = Deadlines { sealed: end, real: end, deciding: end, retries: true };
+        if let Some(job) = wants_more.then(|| triage.next(state, search, deadlines)).flatten() {
+            return Some(job);
+        }
+        let wants_more = wants_more && !triage.is_congested(state, search.plan.jobs);
         let State { corpus, findings, .. } = state;
         let repetition = search.next_repetition(corpus, findings);
         let job = repetition.or_else(|| wants_more.then(|| search.next(corpus, findings)))?;
         let Some(start) = search.plan.space.slow_start else { return Some(job) };
-        (self.began.elapsed() + start + expected(&job.spec) <= budget).then_some(job)
+        (self.began.elapsed() + start + expected(&job.spec) <= budget.search).then_some(job)
     }
 
     /// Learns from a run, and removes its folder unless a person will want to read it.
@@ -263,9 +329,12 @@ impl Hunt {
                 command: &run.command,
                 seed: run.seed,
             };
-            Finding::from_run(&run, &outcome)
+            Finding::from_run(&run)
         });
         self.count(run, &started, &outcome, &found);
+        if let Some(folder) = folder.as_ref().filter(|_| outcome == Outcome::Valid) {
+            self.lock().state.harmless_refusals.extend(repetition::refused_calls(folder));
+        }
         for counts in child.results.iter().flat_map(|results| &results.operations) {
             let state = &mut self.lock().state;
             state.operations += counts.invoked;
@@ -289,8 +358,10 @@ impl Hunt {
     }
 
     fn count(&self, run: &RunRecord, started: &Started, outcome: &Outcome, found: &[Finding]) {
-        let Shared { state, search } = &mut *self.lock();
+        let Shared { state, search, .. } = &mut *self.lock();
         state.runs += 1;
+        state.valid += u64::from(*outcome == Outcome::Valid);
+        search.steering.add_run(&started.trial);
         if *outcome != Outcome::Valid && found.is_empty() {
             state.unjudged.add(outcome, run);
         }
@@ -327,7 +398,7 @@ impl Hunt {
         let Ok(read) = RecordedRun::read(folder) else {
             // Its violations count, although the search cannot learn from it.
             let found = found.into_iter().map(|one| one.with_trial(started.trial.clone(), false));
-            add_findings(&mut self.lock().state, &self.folder, found.collect());
+            self.lock().admit(found.collect());
             return true;
         };
         let mut seen = behaviour(folder, &read);
@@ -344,7 +415,8 @@ impl Hunt {
 
         let observed = sealed_world::observed(folder).ok();
 
-        let state = &mut self.lock().state;
+        let shared = &mut *self.lock();
+        let state = &mut shared.state;
         state.corpus.note_misses(started, &read.faults);
         let further = observed.map_or(0, |observed| {
             state.corpus.observe(started, run.seed, run.seconds, &observed, !found.is_empty())
@@ -355,15 +427,16 @@ impl Hunt {
         state.novelties.extend((new > 0).then_some((state.seconds, new)));
         let with_trial =
             |found: Finding| found.with_trial(started.trial.clone(), !installed.is_empty());
-        add_findings(state, &self.folder, found.into_iter().map(with_trial).collect())
+        shared.admit(found.into_iter().map(with_trial).collect())
     }
 
     /// Writes the files of the search, so that an interrupted one loses only its last runs.
     fn save(
         &self,
-        Shared { state, search }: &mut Shared,
+        Shared { state, search, .. }: &mut Shared,
         has_ended: bool,
-    ) -> Result<(), files::WriteError> {
+    ) -> anyhow::Result<()> {
+        bug_report::write_all(&self.folder, state)?;
         state.write(&self.folder)?;
         self.shard.iter().try_for_each(|shard| shard.save(false))?;
         let coverage = &state.corpus.function_coverage;
@@ -380,7 +453,7 @@ impl Hunt {
             )?;
         }
         let page = page::render(state, &search.gaps(&state.corpus), has_ended);
-        files::write_atomically(&self.folder.join(INDEX), page.as_bytes())
+        Ok(files::write_atomically(&self.folder.join(INDEX), page.as_bytes())?)
     }
 
     /// Searches simulated clusters of the store on one core until the search ends.
@@ -418,32 +491,13 @@ impl Hunt {
             let earlier = |finding: &Finding| self.lock().state.findings.runs_like(finding);
             let finding = Finding::simulated(found, &self.folder, earlier);
             let state = &mut self.lock().state;
-            if let Novelty::Finding(text) = state.findings.add(finding, state.seconds) {
+            if let super::findings::Novelty::Finding(text) =
+                state.findings.add(finding, state.seconds)
+            {
                 status::clear();
                 output::result(&text);
             }
         }
         Ok(())
     }
-}
-
-/// Adds the violations of a run, and prints the new ones. Returns whether its folder is needed.
-fn add_findings(state: &mut State, root: &Path, found: Vec<Finding>) -> bool {
-    let mut is_needed = false;
-    for mut found in found {
-        let run = root.join(found.folder.as_deref().unwrap_or_default());
-        let report = run.join("report.html");
-        if found.trial().is_some_and(|trial| !trial.spec.steps.is_empty()) {
-            // The steps would fill the screen.
-            let scenario = command_line::quoted(run.join(crate::scenario::FILE).as_os_str());
-            found.command = command_line::with_arguments(&[format!("--scenario {scenario}")]);
-        }
-        let novelty = state.findings.add(found, state.seconds);
-        if let Novelty::Finding(text) | Novelty::Symptom(text) = &novelty {
-            status::clear();
-            output::result(&format!("{text}  report  {}\n", report.display()));
-        }
-        is_needed |= novelty != Novelty::None;
-    }
-    is_needed
 }

@@ -1,27 +1,77 @@
-//! Prepares the findings for a maintainer after a search: shrinks each, and gathers its cause.
+//! Prepares the findings for a maintainer after a search. All findings get one pass before any gets
+//! the next, so that a small budget leaves none of them out.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use platform::output;
-use report::exit_code::Exit;
-use report::recorded_run;
+use report::trace::Trace;
 
-use super::bug_report::BugReport;
-use super::finding::{Finding, JudgedRun};
+use super::bug_report;
+use super::finding::{Finding, Stage};
 use super::state::State;
 use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::outcome::{Faults, Outcome};
-use crate::campaign::run_record::relative;
-use crate::explain::shrink::{self, ShrinkSpec};
+use crate::campaign::file_tree::remove_folder;
+use crate::explain::seeds::{Seeds, is_measured};
+use crate::explain::shrink::{self, Goal, ShrinkSpec};
 use crate::explain::why::{self, WhySpec};
-use crate::explain::{Progress, trace};
+use crate::explain::{Progress, kept_test, trace};
+use crate::run::RunSpec;
 
-/// Least time in which a sealed run, and a real one, can be shrunk.
-const SEALED_SHRINKING_MIN: Duration = Duration::from_secs(8);
-const REAL_SHRINKING_MIN: Duration = Duration::from_secs(120);
-/// Least time for `why`.
-const WHY_MIN: Duration = Duration::from_secs(15);
+/// One kind of work on all findings.
+struct Pass {
+    /// Its name for the user.
+    doing: &'static str,
+    /// The share of the remaining time that it may take.
+    share: f64,
+    /// Least time in which it is of use, for a sealed run and for a real one.
+    sealed_min: Duration,
+    real_min: Duration,
+    is_due: fn(&Explainer<'_>, &Finding) -> bool,
+    work: fn(&Explainer<'_>, &mut Finding, Duration) -> anyhow::Result<()>,
+}
+
+const SHRINKING: Pass = Pass {
+    doing: "shrinking",
+    share: 0.6,
+    sealed_min: Duration::from_secs(5),
+    real_min: Duration::from_secs(120),
+    is_due: |_, finding| finding.progress() < Some(Stage::Shrunk),
+    work: |explainer, finding, time| explainer.shrink(finding, time),
+};
+
+const PASSES: [Pass; 5] = [
+    SHRINKING,
+    Pass { share: 0.4, ..SHRINKING },
+    Pass {
+        doing: "tracing",
+        share: 1.0,
+        sealed_min: Duration::from_secs(2),
+        real_min: Duration::MAX,
+        is_due: |explainer, finding| Trace::read(&explainer.run_of(finding)).is_none(),
+        work: |explainer, finding, _| {
+            trace::trace(explainer.runs, &explainer.run_of(finding), &[]).map(drop)
+        },
+    },
+    Pass {
+        doing: "measuring the rate of",
+        share: 0.6,
+        is_due: |_, finding| finding.rate.is_none_or(|rate| !is_measured(rate)),
+        work: |explainer, finding, time| explainer.measure(finding, time),
+        ..SHRINKING
+    },
+    Pass {
+        doing: "gathering the cause of",
+        share: 1.0,
+        sealed_min: Duration::from_secs(15),
+        real_min: Duration::MAX,
+        is_due: |explainer, finding| !explainer.run_of(finding).join("why.txt").exists(),
+        work: |explainer, finding, time| explainer.why(finding, time),
+    },
+];
+
+/// The share of its time in which `why` starts futures. It compares and traces them afterwards.
+const BISECTING: f64 = 0.6;
 
 /// Explains the findings of the search in `root`.
 struct Explainer<'a> {
@@ -31,105 +81,98 @@ struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
-    /// Shrinks a finding and gathers its cause, in about this time.
-    fn explain(&self, number: usize, finding: &mut Finding, mut run: PathBuf, time: Duration) {
-        let deadline = Instant::now() + time;
-        let shrinking = match finding.is_sealed() {
-            true => Some(time / 2).filter(|time| *time >= SEALED_SHRINKING_MIN),
-            false => Some(time).filter(|time| *time >= REAL_SHRINKING_MIN),
-        };
-        if let Some(budget) = shrinking {
-            output::note(&format!("shrinking finding {number}"));
-            if let Some(smaller) = warned(self.shrink(finding, &run, budget)).flatten() {
-                run = smaller.folder.as_ref().map_or(run, |folder| self.root.join(folder));
-                finding.shrunk = Some(Box::new(smaller));
+    fn run_of(&self, finding: &Finding) -> PathBuf {
+        self.root.join(finding.smallest().folder.as_deref().unwrap_or_default())
+    }
+
+    fn shrink(&self, finding: &mut Finding, budget: Duration) -> anyhow::Result<()> {
+        let run = self.run_of(finding);
+        let mut spec = ShrinkSpec { budget, tries: 2, ..ShrinkSpec::new(&run) };
+        spec.rerun.jobs = self.jobs;
+        let needs = finding.needs.clone().unwrap_or_default();
+        let goal = Goal { symptom: finding.symptom.clone(), needs };
+        let smaller = shrink::shrink_finding(self.runs, &spec, &goal)?;
+        match smaller.run {
+            _ if smaller.is_complete => {
+                finding.set_smallest(self.root, &smaller.run.unwrap_or(run), Stage::Shrunk)
             }
-        }
-        if finding.is_sealed() && !self.runs.is_stopped() {
-            output::note(&format!("gathering the cause of finding {number}"));
-            warned(self.gather(&run, deadline.saturating_duration_since(Instant::now())));
-        }
-    }
-
-    /// The violation in a smaller run, if that is still the same.
-    fn shrink(
-        &self,
-        finding: &Finding,
-        run: &Path,
-        budget: Duration,
-    ) -> anyhow::Result<Option<Finding>> {
-        let mut spec = ShrinkSpec { budget, tries: 2, runs: 1, ..ShrinkSpec::new(run) };
-        spec.rerun.jobs = self.jobs;
-        let shrunk = shrink::shrink(self.runs, &spec, Progress::Silent);
-        // The user may delete a folder that is left.
-        let _ = std::fs::remove_dir_all(shrink::candidates(run));
-        let shrunk = shrunk?;
-        let Some(smallest) = shrunk.run.filter(|_| shrunk.tally.exit() == Exit::Valid) else {
-            return Ok(None);
-        };
-        let Some(folder) = relative(self.root, &smallest) else { return Ok(None) };
-        let results = recorded_run::results(&smallest)?;
-        let run = JudgedRun {
-            root: self.root,
-            folder: &folder,
-            results: &results,
-            command: "",
-            seed: finding.seed,
-        };
-        let found = Finding::from_run(&run, &Outcome::from_results(&results, Faults::Optional));
-        Ok(found.into_iter().find(|found| found.is_like(finding)))
-    }
-
-    /// Adds a trace to the report of a sealed run, with its point of no return if there is time.
-    fn gather(&self, run: &Path, budget: Duration) -> anyhow::Result<()> {
-        let mut spec = WhySpec { budget, futures: 2, ..WhySpec::new(run) };
-        spec.rerun.jobs = self.jobs;
-        let why = (budget >= WHY_MIN)
-            .then(|| warned(why::why(self.runs, &spec, Progress::Silent)))
-            .flatten();
-        if why.is_none_or(|explained| explained.report.is_none()) {
-            trace::trace(self.runs, run, &[])?;
+            Some(run) => finding.set_smallest(self.root, &run, Stage::PartlyShrunk),
+            None => {}
         }
         Ok(())
     }
+
+    /// Adds runs with further seeds to its rate.
+    fn measure(&self, finding: &mut Finding, time: Duration) -> anyhow::Result<()> {
+        let run = self.run_of(finding);
+        let mut rate = finding.rate.unwrap_or_default();
+        let mut spec = RunSpec::with_steps_of(&kept_test::scenario(&run, None)?)?;
+        spec.seed = spec.seed.map(|seed| seed.wrapping_add(1 + u64::from(rate.runs)));
+        let folder = run.join("seeds");
+        let seeds = Seeds {
+            spec,
+            symptoms: &finding.forms().cloned().collect::<Vec<_>>(),
+            is_known: &|_| true,
+            folder: &folder,
+            jobs: self.jobs.into(),
+            deadline: Instant::now() + time,
+            progress: Progress::Silent,
+        };
+        let added = seeds.repeat(self.runs, |repeated| is_measured(repeated.rate))?.rate;
+        rate.failed += added.failed;
+        rate.runs += added.runs;
+        finding.rate = Some(rate).filter(|rate| rate.runs > 0);
+        remove_folder(&folder)
+    }
+
+    fn why(&self, finding: &Finding, time: Duration) -> anyhow::Result<()> {
+        let budget = time.mul_f64(BISECTING);
+        let mut spec = WhySpec { budget, futures: 2, ..WhySpec::new(self.run_of(finding)) };
+        spec.rerun.jobs = self.jobs;
+        why::why(self.runs, &spec, Progress::Silent).map(drop)
+    }
 }
 
-/// A finding stays one if it cannot be explained.
-fn warned<T>(result: anyhow::Result<T>) -> Option<T> {
-    result
-        .map_err(|error| output::note(&format!("warning: {}", output::chain(error.as_ref()))))
-        .ok()
-}
-
-/// Explains the findings that have no shrunk run yet within about `budget`, unless the user stops
-/// that, and writes the page and the text of every finding.
+/// Explains the findings that count until the deadline, unless the user stops that. Their pages
+/// follow each step.
 pub(super) fn explain(
     runs: &ChildRuns,
     root: &Path,
     state: &mut State,
-    budget: Duration,
+    deadline: Instant,
     jobs: usize,
 ) -> anyhow::Result<()> {
-    let deadline = Instant::now() + budget;
     let explainer = Explainer { runs, root, jobs: u16::try_from(jobs).unwrap_or(u16::MAX) };
-    let mut open =
-        state.findings.0.iter().filter(|finding| finding.awaits_explanation()).count() as u32;
-    for (number, finding) in (1..).zip(&mut state.findings.0) {
-        let is_due = finding.awaits_explanation() && !budget.is_zero() && !runs.is_stopped();
-        let Some(run) = finding.folder.as_ref().filter(|_| is_due).map(|folder| root.join(folder))
-        else {
-            continue;
+    let left = |end: Instant| end.saturating_duration_since(Instant::now());
+    for pass in &PASSES {
+        let end = Instant::now() + left(deadline).mul_f64(pass.share);
+        let least =
+            |finding: &Finding| if finding.is_sealed() { pass.sealed_min } else { pass.real_min };
+        let is_due = |finding: &Finding| {
+            finding.counts()
+                && finding.can_be_varied()
+                && least(finding) <= left(deadline)
+                && (pass.is_due)(&explainer, finding)
         };
-        explainer.explain(
-            number,
-            finding,
-            run,
-            deadline.saturating_duration_since(Instant::now()) / open,
-        );
-        open -= 1;
-    }
-    for (number, finding) in (1..).zip(&state.findings.0) {
-        BugReport::new(root, number, finding, state).write(root)?;
+        let mut due: Vec<usize> = (0..state.findings.0.len())
+            .filter(|position| is_due(&state.findings.0[*position]))
+            .collect();
+        due.reverse();
+        while let Some(position) = due.pop() {
+            let finding = &mut state.findings.0[position];
+            let time = (left(end) / (due.len() as u32 + 1)).max(least(finding));
+            if runs.is_stopped() || time > left(deadline) + Duration::from_millis(100) {
+                continue;
+            }
+            output::note(&format!("{} finding {}", pass.doing, position + 1));
+            // A finding stays one if it cannot be explained.
+            if let Err(error) = (pass.work)(&explainer, finding, time) {
+                output::note(&format!("warning: {}", output::chain(error.as_ref())));
+            }
+            finding.is_written = false;
+            bug_report::write_all(root, state)?;
+            state.write(root)?;
+        }
     }
     Ok(())
 }

@@ -1,13 +1,14 @@
-//! Violations that were found, each kind once.
+//! The defects that were found, each once.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use platform::output;
 use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::bug_report;
-use super::finding::Finding;
+use super::finding::{Finding, Id};
 use super::trial::Trial;
 
 /// Most steps of an explanation that are printed.
@@ -44,7 +45,7 @@ impl Findings {
         finding.also.retain(|symptom, _| !seen.contains(symptom));
         let also = finding.others().map(|(text, _)| text).collect::<Vec<_>>().join("; ");
         if let Some((number, known)) =
-            (1..).zip(&mut self.0).find(|(_, known)| known.is_like(&finding))
+            (1..).zip(&mut self.0).find(|(_, known)| known.is_same(&finding))
         {
             let is_milder = finding.is_better_than(known) && finding.severity < known.severity;
             let milder = is_milder.then(|| {
@@ -55,6 +56,9 @@ impl Findings {
                 )
             });
             let is_example = known.merge(finding);
+            if known.accepted.is_some() {
+                return if is_example { Novelty::Example } else { Novelty::None };
+            }
             if let Some(text) = milder {
                 return Novelty::Symptom(text);
             }
@@ -65,11 +69,16 @@ impl Findings {
                 "\nafter {took}: a run with finding {number} also violates {also}\n"
             ));
         }
-        let text =
-            format!("\nfinding {} after {took}: {}", self.0.len() + 1, details(&finding, &also));
+        let text = match &finding.accepted {
+            Some(label) => format!("\naccepted, after {took}: {label}\n"),
+            None => {
+                format!("\nfinding {} after {took}: {}", self.0.len() + 1, details(&finding, &also))
+            }
+        };
         let own = finding.own_symptoms();
         for known in &mut self.0 {
             known.also.retain(|symptom, _| !own.contains(symptom));
+            known.is_written = false;
         }
         finding.after = after;
         finding.times = 1;
@@ -77,13 +86,59 @@ impl Findings {
         Novelty::Finding(text)
     }
 
+    pub(super) fn get_mut(&mut self, id: Id) -> Option<&mut Finding> {
+        self.0.iter_mut().find(|finding| finding.id == id)
+    }
+
+    /// The number of a finding, from 1.
+    pub(super) fn number(&self, id: Id) -> Option<usize> {
+        Some(1 + self.0.iter().position(|finding| finding.id == id)?)
+    }
+
+    /// Those that fail the search.
+    pub(super) fn counting(&self) -> impl Iterator<Item = &Finding> {
+        self.0.iter().filter(|finding| finding.counts())
+    }
+
+    /// Joins a finding whose needs have changed with one that has the same. The result has the lower
+    /// number. Returns a sentence about that.
+    pub(super) fn reunite(&mut self, id: Id) -> Option<String> {
+        let changed = self.number(id)? - 1;
+        let is_same = |other: &Finding| {
+            other.id != id && other.needs.is_some() && other.is_same(&self.0[changed])
+        };
+        let same = self.0.iter().position(is_same)?;
+        let first = changed.min(same);
+        let second = changed.max(same);
+        let removed = self.0.remove(second);
+        self.0[first].join(removed);
+        self.0.iter_mut().for_each(|finding| finding.is_written = false);
+        Some(format!(
+            "\nfindings {} and {} are one defect, and now finding {0}\n",
+            first + 1,
+            second + 1
+        ))
+    }
+
+    /// Marks the findings that a refused call may have caused. `harmless` are the calls that valid
+    /// runs were refused too.
+    pub(super) fn mark_suspects(&mut self, harmless: &BTreeSet<String>) {
+        for finding in &mut self.0 {
+            let is_suspected = finding.accepted.is_none()
+                && !finding.refused.is_subset(harmless)
+                && finding.in_real_world.failed == 0;
+            finding.is_written &= finding.is_suspected == is_suspected;
+            finding.is_suspected = is_suspected;
+        }
+    }
+
     /// Adds the findings of another shard.
     pub(super) fn join(&mut self, other: Findings) {
         for finding in other.0 {
             let same = self.0.iter().position(|known| {
-                known.own_symptoms() == finding.own_symptoms() && known.is_like(&finding)
+                known.own_symptoms() == finding.own_symptoms() && known.is_same(&finding)
             });
-            match same.or_else(|| self.0.iter().position(|known| known.is_like(&finding))) {
+            match same.or_else(|| self.0.iter().position(|known| known.is_same(&finding))) {
                 Some(position) => self.0[position].join(finding),
                 None => self.0.push(finding),
             }
@@ -97,7 +152,7 @@ impl Findings {
     /// Number of runs with the finding that this violation belongs to; 0 if it is new.
     #[cfg(feature = "simulation")]
     pub(super) fn runs_like(&self, finding: &Finding) -> u64 {
-        self.0.iter().find(|known| known.is_like(finding)).map_or(0, |known| known.times)
+        self.0.iter().find(|known| known.is_same(finding)).map_or(0, |known| known.times)
     }
 
     /// Number of runs with the findings whose choices this trial has too.
@@ -126,22 +181,64 @@ impl Findings {
         }
     }
 
-    /// The last lines: each kind with its number of runs, and its page in the folder `root`.
+    /// The last lines: each finding that is not accepted with its number of runs, and its page in the
+    /// folder `root`.
     pub(super) fn summary(&self, root: &Path) -> String {
-        let mut text = String::new();
-        for (number, finding) in (1..).zip(&self.0) {
-            text += &format!("  {} ({})\n", finding.summary, finding.frequency());
-            text.extend(finding.others().map(|(symptom, _)| format!("    also {symptom}\n")));
-            text +=
-                &format!("    page {}\n", root.join(bug_report::file(number, "html")).display());
+        let mut text = format!("findings    {}\n", self.counting().count());
+        let numbered = || (1..).zip(&self.0);
+        text.extend(
+            numbered()
+                .filter(|(_, finding)| finding.counts())
+                .map(|(number, finding)| lines(number, finding, root)),
+        );
+        let suspects: Vec<_> = numbered().filter(|(_, finding)| finding.is_suspected).collect();
+        if !suspects.is_empty() {
+            text += &format!(
+                "suspected   {}, for which the sealed world may be to blame\n",
+                suspects.len()
+            );
         }
+        text.extend(suspects.into_iter().map(|(number, finding)| lines(number, finding, root)));
         text
     }
 }
 
+fn lines(number: usize, finding: &Finding, root: &Path) -> String {
+    let mut text = format!("  {number}. {}\n", output::one_line(finding.title()));
+    text += &format!("    {} ({})\n", finding.summary, finding.frequency());
+    text.extend(finding.needs.iter().map(|needs| format!("    needs {needs}\n")));
+    text.extend(finding.others().map(|(symptom, _)| format!("    also {symptom}\n")));
+    text.extend(refusal(finding).map(|sentence| format!("    {sentence}\n")));
+    text + &format!("    page {}\n", root.join(bug_report::file(number, "html")).display())
+}
+
+/// A sentence about the calls that the sealed world has refused in the runs of a finding, if any.
+pub(super) fn refusal(finding: &Finding) -> Option<String> {
+    let calls: Vec<&String> = finding.refused.iter().collect();
+    let real = finding.in_real_world;
+    let in_real_world = match real.runs {
+        0 => "It was not tried in the real world".to_owned(),
+        _ => format!("In the real world it failed in {real} runs"),
+    };
+    let conclusion = match real.failed {
+        0 if finding.is_suspected => ", so it does not count: a correct system may fail after that",
+        0 => ", but valid runs were refused the same",
+        _ => "",
+    };
+    (!calls.is_empty()).then(|| {
+        output::one_line(&format!(
+            "The sealed world refused {}. {in_real_world}{conclusion}.",
+            words::list(&calls)
+        ))
+    })
+}
+
 /// A violation for the terminal. `also` names the others of its run.
 fn details(finding: &Finding, also: &str) -> String {
-    let mut text = format!("{}\n", finding.summary);
+    let mut text = format!("{}\n", output::one_line(finding.title()));
+    if finding.title() != finding.summary {
+        text += &format!("  {}\n", finding.summary);
+    }
     for operation in &finding.operations {
         text += &format!("{operation}\n");
     }
@@ -151,6 +248,10 @@ fn details(finding: &Finding, also: &str) -> String {
     if !also.is_empty() {
         text += &format!("  also    {also}\n");
     }
+    text.extend(finding.needs.iter().map(|needs| format!("  needs   {needs}\n")));
+    text.extend(finding.refused.iter().map(|call| {
+        format!("  refused {}, so it is tried in the real world too\n", output::one_line(call))
+    }));
     text + &format!("  repeat  {}\n", finding.command)
 }
 
@@ -162,9 +263,9 @@ mod tests {
 
     fn finding(kind: &str, anomalies: &[&str], also: &[&str]) -> Finding {
         let mut finding = Finding::default();
-        finding.kind = kind.to_owned();
+        finding.symptom = crate::scenario::Symptom::example(kind, anomalies, None);
         finding.summary = kind.to_owned();
-        finding.anomalies = anomalies.iter().map(|&anomaly| anomaly.to_owned()).collect();
+
         finding.also =
             also.iter().map(|&symptom| (symptom.to_owned(), "runs/1".to_owned())).collect();
         finding.explanation = vec!["A was lost.".to_owned()];
@@ -211,7 +312,7 @@ mod tests {
         assert!(
             findings
                 .summary(Path::new(""))
-                .starts_with("  append (in 2 runs, and in 1 of 2 repetitions)")
+                .contains("  append (in 2 runs, and in 1 of 2 repetitions)")
         );
     }
 
@@ -260,11 +361,46 @@ mod tests {
         let shown = whole
             .0
             .iter()
-            .map(|found| (found.kind.as_str(), found.seed, found.times, found.also.len()));
+            .map(|found| (found.symptom.kind.as_str(), found.seed, found.times, found.also.len()));
         assert_eq!(
             shown.collect::<Vec<_>>(),
             [("set", 2, 3, 0), ("watch", 0, 1, 0), ("crash", 0, 1, 0)]
         );
+    }
+
+    #[test]
+    fn needs_tell_violations_of_one_check_apart_and_join_those_of_several() {
+        let lost = |kind: &str, needs: &[&str]| {
+            let mut found = finding(kind, &[], &[]);
+            found.symptom.damage = Some(crate::scenario::Damage::Lost);
+            found.needs = Some(crate::scenario::Needs::example(needs));
+            found
+        };
+        let mut findings = Findings::default();
+        for (kind, needs) in [("set", &[][..]), ("set", &["kill"]), ("linearizable", &["kill"])] {
+            findings.add(lost(kind, needs), 1.0);
+        }
+        assert_eq!(
+            findings.0.iter().map(|found| found.forms().count()).collect::<Vec<_>>(),
+            [1, 2]
+        );
+        assert!(!findings.0[1].was_found_as(&lost("set", &[])));
+        assert!(!findings.0[1].was_found_as(&finding("set", &[], &[])), "its needs are not known");
+        assert!(findings.0[1].was_found_as(&lost("set", &["kill"])));
+    }
+
+    #[test]
+    fn a_refused_call_that_no_valid_run_has_needs_the_real_world() {
+        let mut findings = Findings(vec![finding("crash", &[], &[])]);
+        let calls = BTreeSet::from(["futex of db".to_owned()]);
+        findings.0[0].refused.clone_from(&calls);
+        let mut counts = |harmless: &BTreeSet<String>, failed| {
+            findings.0[0].in_real_world.failed = failed;
+            findings.mark_suspects(harmless);
+            findings.0[0].counts()
+        };
+        let none = BTreeSet::new();
+        assert_eq!([counts(&none, 0), counts(&calls, 0), counts(&none, 1)], [false, true, true]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub struct Hunted {
     pub folder: PathBuf,
     /// Number of runs, with those of earlier commands in this folder.
     pub runs: u64,
-    /// One for each kind of violation.
+    /// One for each defect that is not accepted.
     pub findings: Vec<Found>,
     /// The last lines that the command line prints.
     pub summary: String,
@@ -30,6 +30,8 @@ pub struct Hunted {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Found {
+    /// Such as `Stale read on n2 during a partition`.
+    pub title: String,
     /// The violation, in a line.
     pub summary: String,
     /// The shell command that repeats it.
@@ -41,7 +43,7 @@ pub struct Found {
 }
 
 impl Hunted {
-    /// Passes if the search has used its budget, has judged its runs, and has found nothing.
+    /// Passes if the search has used its budget, has judged its runs, and has found nothing new.
     ///
     /// # Panics
     /// Otherwise, with its summary.
@@ -55,7 +57,9 @@ impl Hunted {
     }
 
     pub(super) fn new(folder: &Path, state: &State, tally: Tally, summary: String) -> Hunted {
-        let findings = (1..).zip(&state.findings.0).map(|(number, finding)| Found {
+        let counting = (1..).zip(&state.findings.0).filter(|(_, finding)| finding.counts());
+        let findings = counting.map(|(number, finding)| Found {
+            title: finding.title().to_owned(),
             summary: finding.summary.clone(),
             command: finding.command.clone(),
             run: finding.smallest().folder.as_ref().map(|run| folder.join(run)),

@@ -12,13 +12,13 @@ use report::{files, recorded_run};
 
 use super::archive::{plans, searches};
 
-use super::bug_report::BugReport;
 use super::state::State;
-use super::{junit, page, summary, terminal};
+use super::{bug_report, junit, page, summary, terminal};
 use crate::campaign::file_tree::copy_file;
 use crate::campaign::folder::{INDEX, JUNIT, Nights};
 use crate::campaign::shards::{Merged, MergedNight, Part};
 
+use crate::explain::accepted::Accepted;
 use crate::run::process::command_line;
 use crate::run::records::recorded_images;
 
@@ -42,6 +42,7 @@ pub(super) fn join_maps<K: Ord, V>(
 pub(crate) fn merge(
     parts: &[Part],
     mut merged: Merged,
+    accepted: &Accepted,
     folder: &Nights,
     night: &Path,
 ) -> anyhow::Result<MergedNight> {
@@ -57,6 +58,13 @@ pub(crate) fn merge(
         if !state.has_verdicts() {
             merged.problems.push(format!("{} has judged no run: {}", part.name(), state.word()));
         }
+        // The shard was killed before it had filed them.
+        for found in std::mem::take(&mut state.unfiled) {
+            state.findings.add(found, state.seconds);
+        }
+        let fixed = state.settings.split(',').filter_map(|setting| setting.trim().split_once('='));
+        let fixed = fixed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        state.acceptance.add(&accepted.of(&state.system, &fixed), &mut state.findings);
         for finding in &mut state.findings.0 {
             finding.move_runs(&|run| part.merged_folder(run), &|command| {
                 part.merged_command(command, night)
@@ -85,16 +93,15 @@ pub(crate) fn merge(
     let known = searches(folder.dated())
         .map(|earlier| earlier.state)
         .find(|earlier| earlier.has_system_of(&whole));
-    write(&whole, night)?;
+    write(&mut whole, night)?;
     let known = known.map(|earlier| earlier.findings.0).unwrap_or_default();
     summary::render(&whole, &known, &std::env::current_dir()?).publish(night)?;
     let text = format!(
-        "runs        {}\n{}{}findings    {}\n{}",
+        "runs        {}\n{}{}{}",
         whole.effort(),
         terminal::unjudged_lines(&whole),
         whole.controls.lines(),
-        whole.findings.0.len(),
-        whole.findings.summary(night)
+        terminal::finding_lines(&whole, night)
     );
     Ok(MergedNight { merged, tally: whole.tally(), headline: None, text })
 }
@@ -118,10 +125,8 @@ fn take_over_runs(whole: &mut State, parts: &[Part], night: &Path) -> anyhow::Re
     Ok(())
 }
 
-fn write(whole: &State, night: &Path) -> anyhow::Result<()> {
-    for (number, finding) in (1..).zip(&whole.findings.0) {
-        BugReport::new(night, number, finding, whole).write(night)?;
-    }
+fn write(whole: &mut State, night: &Path) -> anyhow::Result<()> {
+    bug_report::write_all(night, whole)?;
     let faults: Vec<_> =
         whole.faults.iter().filter_map(|name| Some(fault_kind(name).ok()?.name)).collect();
     let workloads: Vec<_> = whole.workloads.iter().map(String::as_str).collect();

@@ -10,9 +10,11 @@
 //!
 //! The description of the system gives all choices (`space`); no name of a system matters.
 //! Runs that show nothing new are forgotten. Combinations that no run has reached are preferred
-//! (`coverage`). Violations of one kind are one finding. The `State` is written every few seconds, and
-//! a later command can continue from it.
+//! (`coverage`). `triage` files each failed run under a finding, by experiments between the other runs,
+//! and `steering` keeps the search away from accepted ones. The `State` is written every few seconds,
+//! and a later command can continue from it.
 
+mod acceptance;
 pub(crate) mod archive;
 mod behaviour;
 mod bug_report;
@@ -33,15 +35,19 @@ pub(crate) mod merge;
 mod page;
 mod preflight;
 mod severity;
+#[cfg(feature = "simulation")]
+mod simulated;
 mod space;
 mod spec;
 mod start;
 mod state;
 mod status;
+mod steering;
 mod strategy;
 mod summary;
 mod sweep;
 mod terminal;
+mod triage;
 mod trial;
 mod triggered_faults;
 mod unjudged;

@@ -2,12 +2,14 @@
 //! reached.
 
 use maud::{Markup, html};
+use report::html::words_apart;
 use report::words;
 use workloads::checker::Verdict;
 
 use super::bug_report;
 use super::coverage::Gap;
 use super::finding::Finding;
+use super::findings::refusal;
 use super::function_coverage::FunctionCoverage;
 use super::state::State;
 use crate::campaign::page::{page, report_link};
@@ -18,12 +20,13 @@ pub(super) const FUNCTIONS: &str = "functions.txt";
 const NAMES_IN_MODULE_MAX: usize = 60;
 const NAMES_MAX: usize = 8_000;
 
-/// Renders the page. The functions and the pages of findings are there once the search `has_ended`.
+/// Renders the page. The functions are there once the search `has_ended`.
 pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String {
     let State { system, findings, .. } = state;
     let runs = state.effort();
     let news = state.curve();
-    let mut title = format!("{} in {system}", words::counted(findings.0.len() as u64, "finding"));
+    let mut title =
+        format!("{} in {system}", words::counted(findings.counting().count() as u64, "finding"));
     if state.tally().exit().verdict() == Verdict::Unknown {
         title = format!("{}: {title}", words::sentence(state.word()));
     }
@@ -31,7 +34,10 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
     let body = html! {
         header.hero { p.run { "Breakwater hunt" } h1 { (title) } p.summary { "Runs: " (runs) "." } }
         @if let Some(merged) = &state.merged { (merged.section()) }
-        @for (number, found) in (1..).zip(&findings.0) { (finding(number, found, has_ended)) }
+        @for (number, found) in (1..).zip(&findings.0).filter(|(_, found)| found.accepted.is_none()) {
+            (finding(number, found))
+        }
+        (accepted(state))
         @let failed_controls = state.controls.failures();
         @if !failed_controls.is_empty() {
             section #controls {
@@ -45,7 +51,7 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
                 h2 { "Runs without a verdict" }
                 p { (lack) "." }
                 ul { @for reason in state.unjudged.reasons() {
-                    li { (reason.sentence) br; code { (reason.command) } }
+                    li { (reason.sentence) (command(reason.command)) }
                 } }
             }
         }
@@ -61,7 +67,7 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
         }
         section #progress {
             h2 { "New behaviours over time" }
-            p { "If the last parts have none, more time will hardly help." }
+            p { "The number of log lines, functions and other things that a run showed for the first time." }
             table { tbody { @for (part, new) in (1..).zip(news) {
                 tr {
                     th scope="row" { "up to " (100 * part / news.len()) " %" }
@@ -119,16 +125,35 @@ fn functions(coverage: &FunctionCoverage) -> Markup {
     }
 }
 
-fn finding(number: usize, finding: &Finding, has_page: bool) -> Markup {
+fn accepted(state: &State) -> Markup {
+    let Some(totals) = state.accepted_totals() else { return html! {} };
+    let number =
+        |label| state.findings.0.iter().position(|found| found.accepted.as_ref() == Some(label));
+    html! {
+        section #accepted {
+            h2 { "Accepted findings " span.muted { (totals) } }
+            ul { @for standing in state.acceptance.standings(&state.findings) {
+                li {
+                    (standing)
+                    @if let Some(position) = number(standing.label) {
+                        "; " a href=(bug_report::file(position + 1, "html")) { "its page" }
+                    }
+                }
+            } }
+        }
+    }
+}
+
+fn finding(number: usize, finding: &Finding) -> Markup {
     html! {
         section #{ "finding-" (number) } {
-            h2 { (number) ". " (finding.summary) }
-            p { "First seen after " (words::duration((finding.after * 1e9) as u64)) "; seen " (finding.frequency()) "." }
-            @if has_page {
-                p {
-                    a href=(bug_report::file(number, "html")) { "Its page" } " has the cause, and "
-                    a href=(bug_report::file(number, "md")) { "its text" } " is ready for a maintainer."
-                }
+            h2 { (number) ". " a href=(bug_report::file(number, "html")) { (finding.title()) } }
+            @if let Some(sentence) = refusal(finding) { div.callout { (sentence) } }
+            p { (finding.summary) }
+            p {
+                @if let Some(needs) = &finding.needs { "It needs " (needs) ". " }
+                "First seen after " (words::duration((finding.after * 1e9) as u64)) "; seen " (finding.frequency()) ". "
+                a href=(bug_report::file(number, "md")) { "Its text" } " is for an issue tracker."
             }
             h3 { "Promise" }
             p { (finding.promise) }
@@ -137,7 +162,7 @@ fn finding(number: usize, finding: &Finding, has_page: bool) -> Markup {
                 ul.plain { @for operation in &finding.operations { li { code { (operation) } } } }
                 ol { @for step in &finding.explanation { li { (step) } } }
             }
-            @if !finding.conditions().is_empty() {
+            @if finding.needs.is_none() && !finding.conditions().is_empty() {
                 h3 { "Conditions" }
                 p { "All its runs had these. With few runs, some are there by chance." }
                 ul { @for condition in finding.conditions() { li { code { (condition) } } } }
@@ -150,11 +175,11 @@ fn finding(number: usize, finding: &Finding, has_page: bool) -> Markup {
                 } }
             }
             h3 { "Reproduction" }
-            p { (command(&finding.command)) }
+            (command(&finding.command))
             @if !finding.further_plans.is_empty() {
                 p { "These runs broke the same check, perhaps for another reason." }
                 ul { @for (further, summary) in &finding.further_plans {
-                    li { (summary) br; (command(further)) }
+                    li { (summary) (command(further)) }
                 } }
             }
             @if let Some(folder) = &finding.folder {
@@ -168,9 +193,11 @@ fn finding(number: usize, finding: &Finding, has_page: bool) -> Markup {
 fn command(text: &str) -> Markup {
     let path = text.rsplit_once(".toml").filter(|_| text.contains(" explore --plan "));
     html! {
-        code { (text) }
-        @if let Some((_, name)) = path.and_then(|(path, _)| path.rsplit_once('/')) {
-            " " a href={ "./" (name) ".toml" } { "The plan" }
+        div.command {
+            code { (words_apart(text)) }
+            @if let Some((_, name)) = path.and_then(|(path, _)| path.rsplit_once('/')) {
+                a href={ "./" (name) ".toml" } { "The plan" }
+            }
         }
     }
 }
@@ -180,7 +207,7 @@ fn gap(gap: &Gap<'_>) -> Markup {
         tr {
             th scope="row" { (gap.fault) }
             @if let Some(reason) = &gap.never_acted {
-                td colspan="2" { strong { "never acted" } " " (reason) }
+                td colspan="2" { strong { @if reason.is_empty() { "never drawn" } @else { "never acted" } } " " (reason) }
             } @else {
                 td { (gap.workloads.join(", ")) }
                 td { (gap.events.join(", ")) }

@@ -203,7 +203,7 @@ fn attempt(
         && let Some(results) = &run.results
     {
         let judged = JudgedRun { root, folder: &folder, results, command: &attempt.command, seed };
-        let found = Finding::from_run(&judged, &attempt.outcome);
+        let found = Finding::from_run(&judged);
         attempt.found =
             found.into_iter().map(|found| found.with_trial(trial.clone(), false)).collect();
     }

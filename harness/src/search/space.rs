@@ -11,6 +11,7 @@ use rand_chacha::rand_core::SeedableRng;
 use systems::{Adapter, Settings};
 
 use super::trial::{Preset, Trial};
+use crate::explain::isolate::Baseline;
 use crate::run::{RunSpec, World};
 
 use crate::run::prepare::fit::missing_fault;
@@ -95,6 +96,33 @@ impl Space {
     pub(super) fn faults(&self, world: World) -> Vec<&'static str> {
         let exists = |kind: &&&FaultKind| world == World::Real || !kind.needs_adapter();
         self.faults.iter().filter(exists).map(|kind| kind.name).collect()
+    }
+
+    /// The values and faults to which experiments may change a run.
+    pub(super) fn baseline(&self) -> Baseline {
+        let mut baseline = Baseline::new(&self.description);
+        baseline.restrict_faults(&self.faults(World::Real));
+        for (name, values) in &self.options {
+            let values: Vec<&str> = values.iter().map(String::as_str).collect();
+            baseline.restrict(&format!("--{name}"), &values);
+        }
+        for choices in &self.settings {
+            let (names, values): (Vec<&str>, Vec<&str>) =
+                choices.iter().filter_map(|choice| choice.split_once('=')).unzip();
+            baseline.restrict(names.first().unwrap_or(&""), &values);
+        }
+        baseline
+    }
+
+    /// The settings that have one value in all runs, by their names.
+    pub(super) fn constant_settings(&self) -> BTreeMap<String, String> {
+        let mut constant =
+            self.baseline().settings_of(&applied(RunSpec::default(), &self.accepted));
+        let drawn = self.settings.iter().filter(|choices| choices.len() > 1).flatten();
+        for (name, _) in drawn.filter_map(|choice| choice.split_once('=')) {
+            constant.remove(name);
+        }
+        constant
     }
 
     /// Whether the description has values for this option.

@@ -7,6 +7,7 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::shards::ShardArgs;
+use crate::explain::accepted::AcceptedFile;
 use crate::run::World;
 use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::usage::{duration, with_defaults};
@@ -63,6 +64,9 @@ pub struct HuntSpec {
     /// quarter of the budget, at least 1m]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub explain_budget: Option<Duration>,
+    #[command(flatten)]
+    #[serde(default)]
+    pub(crate) accepted: AcceptedFile,
     /// Draw every run at random, and only measure what it reaches; for comparisons
     #[arg(long, hide = true)]
     pub(crate) unguided: bool,
@@ -81,5 +85,11 @@ impl HuntSpec {
     /// A search of the system that this file describes, with the defaults of the command line.
     pub fn new(adapter: impl Into<PathBuf>) -> HuntSpec {
         HuntSpec { adapter: Some(adapter.into()), ..HuntSpec::default() }
+    }
+
+    /// Sets `--accepted`.
+    #[must_use]
+    pub fn accepted(self, file: impl Into<PathBuf>) -> HuntSpec {
+        HuntSpec { accepted: AcceptedFile { path: Some(file.into()) }, ..self }
     }
 }

@@ -69,6 +69,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     }
     let mut plan = plan(spec, &subject, &state)?;
     preflight::check(&plan)?;
+    let accepted = spec.accepted.read()?.of(&state.system, &plan.space.constant_settings());
     if shard.is_some() && subject.description.external.is_none() {
         needs(&plan).check(&spec.out)?;
     }
@@ -104,7 +105,8 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         None => earlier.night(&origin.name).path,
     });
     let is_shard = shard.is_some();
-    let mut hunted = Hunt::new(folder, state, plan, shard, origin).run(&runs, found, budget)?;
+    let mut hunted =
+        Hunt::new(folder, state, plan, accepted, shard, origin).run(&runs, found, budget)?;
     if !is_shard {
         hunted.summary += &format!("continue    {}\n", continuation(spec, &hunted.folder));
     }
@@ -125,6 +127,8 @@ fn continuation(spec: &HuntSpec, folder: &Path) -> String {
         words.push(format!("--time-limit {}", command_line::quoted(limit.as_ref())));
     }
     words.extend((spec.jobs > 0).then(|| format!("--jobs {}", spec.jobs)));
+    let accepted = spec.accepted.path.iter().map(|path| command_line::quoted(path.as_os_str()));
+    words.extend(accepted.map(|path| format!("--accepted {path}")));
     words.push(format!("--continue {}", command_line::quoted(folder.as_os_str())));
     command_line::with_arguments(&words)
 }

@@ -1,5 +1,6 @@
 //! `hunt.json`: everything that a later command needs to continue a search.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use platform::output;
@@ -7,6 +8,7 @@ use report::exit_code::{Exit, Tally};
 use report::{files, words};
 use serde::{Deserialize, Serialize};
 
+use super::acceptance::Acceptance;
 use super::controls::Controls;
 use super::finding::Finding;
 use super::findings::Findings;
@@ -63,6 +65,20 @@ pub(super) struct State {
     /// For each run with new behaviours: its time in the search, and their number.
     pub(super) novelties: Vec<(f64, usize)>,
     pub(super) findings: Findings,
+    /// Failed runs whose experiments have not yet shown to which finding they belong.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) unfiled: Vec<Finding>,
+    /// Number of the further runs that told findings apart or tried accepted ones.
+    #[serde(default)]
+    pub(super) experiments: u64,
+    /// Number of valid runs. Searches of earlier releases have not counted them.
+    #[serde(default)]
+    pub(super) valid: u64,
+    #[serde(default)]
+    pub(super) acceptance: Acceptance,
+    /// The calls that a sealed world has refused in valid runs.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) harmless_refusals: BTreeSet<String>,
     pub(super) corpus: Corpus,
     #[serde(default)]
     pub(super) goals: Goals,
@@ -123,6 +139,21 @@ impl State {
         self.origin.as_ref().map_or(&[], |origin| &origin.findings)
     }
 
+    /// The findings, and then the failed runs that wait to be filed.
+    pub(super) fn filed_or_not(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.0.iter().chain(&self.unfiled)
+    }
+
+    /// Such as `2 of 3 occurred; they cost 8 % of the runs`; none without accepted findings.
+    pub(super) fn accepted_totals(&self) -> Option<String> {
+        self.acceptance.totals(&self.findings, self.runs + self.experiments)
+    }
+
+    /// Whether accepted findings have left no run that was valid.
+    pub(super) fn has_only_accepted_runs(&self) -> bool {
+        self.valid == 0 && self.findings.0.iter().any(|finding| finding.accepted.is_some())
+    }
+
     /// Adds another shard, which ran at the same time.
     pub(super) fn join(&mut self, other: State) {
         self.seconds = self.seconds.max(other.seconds);
@@ -135,7 +166,12 @@ impl State {
         self.controls.join(other.controls);
         self.simulated += other.simulated;
         self.novelties.extend(other.novelties);
+        self.experiments += other.experiments;
+        self.valid += other.valid;
+        self.acceptance.join(other.acceptance);
+        self.harmless_refusals.extend(other.harmless_refusals);
         self.findings.join(other.findings);
+        self.findings.mark_suspects(&self.harmless_refusals);
         self.corpus.join(other.corpus);
         self.goals.join(other.goals);
     }
@@ -153,6 +189,8 @@ impl State {
         let mut tally = self.tally_of_runs();
         tally.add_gaps(self.merged.as_ref().map_or(0, |merged| merged.problems.len()));
         tally.add_gaps(self.controls.failures().len());
+        tally.add_gaps(self.findings.0.iter().filter(|finding| finding.is_suspected).count());
+        tally.add_gaps(self.has_only_accepted_runs().into());
         if self.is_unfinished {
             tally.stop();
         }
@@ -161,7 +199,10 @@ impl State {
 
     pub(super) fn tally(&self) -> Tally {
         let mut tally = self.tally_of_work();
-        tally.add_many(Exit::Invalid, self.findings.0.len() as u64);
+        tally.add_many(
+            Exit::Invalid,
+            (self.findings.counting().count() + self.unfiled.len()) as u64,
+        );
         tally
     }
 
@@ -184,7 +225,8 @@ impl State {
     /// Its result in a few words.
     pub(super) fn word(&self) -> &'static str {
         match self.tally().exit() {
-            Exit::Valid => "no findings",
+            Exit::Valid if self.findings.0.is_empty() => "no findings",
+            Exit::Valid => "no new findings",
             Exit::Unknown if self.is_unfinished => "not finished",
             exit => exit.word(),
         }
@@ -234,8 +276,11 @@ impl State {
     pub(super) fn effort(&self) -> String {
         let time = words::duration((self.seconds * 1e9) as u64);
         let [runs, unknown, failed] = [self.runs, self.unknown, self.failed].map(words::count);
-        let runs =
+        let mut runs =
             format!("{runs} in {time}, of which {unknown} unknown and {failed} could not be made");
+        if self.experiments > 0 {
+            runs += &format!("; {} on findings", words::counted(self.experiments, "experiment"));
+        }
         match self.simulated {
             0 => runs,
             count => format!("{runs}; {}", words::counted(count, "simulated cluster")),

@@ -34,7 +34,7 @@ impl Status {
                 Some(totals) => format!("functions: {totals}"),
                 None => format!("{} behaviours", count(state.corpus.behaviours.len() as u64)),
             };
-            let findings = counted(state.findings.0.len() as u64, "finding");
+            let findings = counted(state.findings.counting().count() as u64, "finding");
             format!("{used} of {budget} | {} | {reached} | {findings}", counted(state.runs, "run"))
         };
         match self.plain {

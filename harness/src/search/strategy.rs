@@ -25,6 +25,7 @@ use super::function_coverage::FunctionCoverage;
 use super::injection_points::{InjectionPoints, Source};
 use super::merge::join_maps;
 use super::space::Space;
+use super::steering::Steering;
 use super::sweep::{SweepRun, sweep};
 use super::trial::{Course, INTERVAL_MIN, Ranges, Trial};
 use super::triggered_faults::{self, Drawn};
@@ -47,6 +48,10 @@ const VIOLATED: f64 = 1.0;
 const WATCHED_FROM_START: u32 = 32;
 /// Number of random trials of which the best is made.
 const CANDIDATES: usize = 3;
+/// The same for a run that avoids accepted findings.
+const STEERED_CANDIDATES: usize = 8;
+/// A run with triggered faults that should avoid them is not made if its risk is greater.
+const TRIGGERED_RISK_MAX: f64 = 0.12;
 /// A trial whose combinations are all known counts like one with so many percent of new ones.
 const WORTH_OF_KNOWN: usize = 50;
 /// Kinds of fault take turns until each was in so many trials, so that a short search has them all.
@@ -229,6 +234,7 @@ pub(super) struct Search {
     sweeping: BTreeSet<String>,
     /// Number of sealed runs in a row that may still fail.
     sealed_attempts: u32,
+    pub(super) steering: Steering,
 }
 
 impl Search {
@@ -243,6 +249,7 @@ impl Search {
             sweep,
             sweeping: BTreeSet::new(),
             sealed_attempts: 1,
+            steering: Steering::default(),
         }
     }
 
@@ -284,6 +291,7 @@ impl Search {
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
         rng.set_stream(corpus.trials);
         let world = self.world(corpus.trials);
+        let steers = self.steering.avoiding().is_some_and(|chance| rng.random_bool(chance));
         let may_trigger = self.plan.is_guided
             && world == World::Sealed
             && corpus.function_coverage.runs >= RUNS_BEFORE_TRIGGERS;
@@ -295,6 +303,7 @@ impl Search {
                 &self.plan.space,
                 &mut rng,
             )
+            && (!steers || self.steering.risk(&started.trial) <= TRIGGERED_RISK_MAX)
         {
             corpus.repeated += 1;
             return self.start(corpus, started, seed);
@@ -308,7 +317,15 @@ impl Search {
                 let ranges = Ranges { space, world, workload, faults, due: &[], course };
                 Trial::draw(&mut rng, &ranges)
             }
-            None => self.draw(corpus, findings, world, untried, &mut rng),
+            None => {
+                let draws = if steers { STEERED_CANDIDATES } else { 1 };
+                let drawn =
+                    (0..draws).map(|_| self.draw(corpus, findings, world, untried, &mut rng));
+                let risk = |trial: &Trial| self.steering.risk(trial);
+                drawn
+                    .min_by(|one, other| risk(one).total_cmp(&risk(other)))
+                    .expect("there are candidates")
+            }
         };
         trial.fit(&self.plan.space);
         let drawn = rng.random_range(0..SEEDS);
@@ -366,7 +383,7 @@ impl Search {
         let space = &self.plan.space;
         let mut faults = space.faults(world);
         faults.retain(|kind| corpus.coverage.is_usable(kind));
-        let near = findings.0.iter().filter_map(|finding| Some((finding, finding.trial()?)));
+        let near = findings.counting().filter_map(|finding| Some((finding, finding.trial()?)));
         let near = near.filter(|(_, trial)| space.allows(trial)).choose(rng);
         let near = near.filter(|_| untried.is_none() && rng.random_bool(NEAR_FINDINGS));
         let given = untried.or(near.map(|(_, trial)| trial.spec.workload.as_str()));

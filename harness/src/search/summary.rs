@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::finding::Finding;
+use super::findings::refusal;
 use super::state::State;
 use crate::campaign::job_summary::{Failure, JobSummary};
 use crate::campaign::page::sign;
@@ -19,16 +20,35 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
     let prefix = format!("{}/", working_folder.display());
     let mut new = Vec::new();
     let mut again = Vec::new();
-    for finding in &state.findings.0 {
-        let is_known = known.iter().any(|earlier| earlier.is_like(finding));
+    for finding in state.findings.counting() {
+        let is_known = known.iter().any(|earlier| finding.was_found_as(earlier));
+        let needs = finding.needs.as_ref().map(|needs| format!(" It needs {needs}."));
+        let refusal = refusal(finding).map(|sentence| format!(" {sentence}"));
         if is_known { &mut again } else { &mut new }.push(Failure {
-            title: finding.summary.clone(),
-            details: format!("Seen {}. Broken promise: {}", finding.frequency(), finding.promise),
+            title: finding.title().to_owned(),
+            details: format!(
+                "Seen {}.{}{} Broken promise: {} {}",
+                finding.frequency(),
+                needs.unwrap_or_default(),
+                refusal.unwrap_or_default(),
+                finding.promise,
+                finding.summary,
+            ),
             command: finding.command.replacen(&prefix, "", 1),
         });
     }
     summary.failures("New findings", &new);
     summary.failures("Known findings", &again);
+    let suspects = state.findings.0.iter().filter(|finding| finding.is_suspected);
+    let suspects = suspects
+        .map(|finding| format!("{}. {}", finding.title(), refusal(finding).unwrap_or_default()));
+    summary.list("Suspected of the sealed world", &suspects.collect::<Vec<_>>());
+    let standings = state.acceptance.standings(&state.findings);
+    summary
+        .list("Accepted findings", &standings.iter().map(ToString::to_string).collect::<Vec<_>>());
+    if let Some(totals) = state.accepted_totals() {
+        summary.paragraph(&format!("Of these, {totals}."));
+    }
     let failures = state.controls.failures();
     summary.list("Controls that failed", &failures.iter().map(String::as_str).collect::<Vec<_>>());
     if let Some(lack) = state.lack_of_verdicts() {
@@ -40,8 +60,15 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
 
     let unseen: Vec<&str> = known
         .iter()
-        .filter(|earlier| !state.findings.0.iter().any(|finding| finding.is_like(earlier)))
-        .map(|earlier| earlier.summary.as_str())
+        .filter(|earlier| earlier.accepted.is_none())
+        .filter(|earlier| {
+            let is_now = |finding: &Finding| {
+                finding.was_found_as(earlier)
+                    || finding.accepted.is_some() && finding.is_related(&earlier.symptom)
+            };
+            !state.findings.0.iter().any(is_now)
+        })
+        .map(Finding::title)
         .collect();
     summary.list("Found by the search before, and not seen now", &unseen);
     let never_reached = state.goals.never_reached();
@@ -65,7 +92,7 @@ mod tests {
 
     fn finding(kind: &str) -> Finding {
         let mut finding = Finding::default();
-        finding.kind = kind.to_owned();
+        finding.symptom.kind = kind.to_owned();
         finding.summary = kind.to_owned();
         finding.command = format!("harness explore --plan /job/results/{kind}.toml");
         finding

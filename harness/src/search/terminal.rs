@@ -38,7 +38,7 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
         state.corpus.injection_points.totals().map(|totals| format!("sites       {totals}\n")),
     );
     text += &goal_lines(state);
-    text += &format!("findings    {}\n{}", state.findings.0.len(), state.findings.summary(folder));
+    text += &finding_lines(state, folder);
     if state.is_unfinished {
         text += "unfinished  the search ended before it had used its budget\n";
     }
@@ -47,6 +47,20 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
         folder.display(),
         folder.join(INDEX).display()
     )
+}
+
+/// The accepted findings, and then the others with their pages in this folder.
+pub(super) fn finding_lines(state: &State, folder: &Path) -> String {
+    let mut text = String::new();
+    if let Some(totals) = state.accepted_totals() {
+        text += &format!("accepted    {totals}\n");
+        let standings = state.acceptance.standings(&state.findings);
+        text.extend(standings.iter().map(|standing| format!("  {standing}\n")));
+    }
+    if state.has_only_accepted_runs() {
+        text += "unknown     no run was valid, so the search has tested nothing else\n";
+    }
+    text + &state.findings.summary(folder)
 }
 
 /// The reasons, if too many runs have no verdict.

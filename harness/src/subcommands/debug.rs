@@ -13,6 +13,7 @@ use platform::{find_program, output};
 use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
 use report::words;
+use sealed::FixedPlaces;
 use sealed::halt::{HALTED, Halt, Halted};
 
 use crate::campaign::child_runs::ChildRuns;
@@ -79,12 +80,14 @@ pub(crate) fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
         .map_err(|_| BadUsage("debug needs gdb\nhint: apt-get install gdb".to_owned()))?;
     recorded_images::pin(&info);
     repetition::warn_of_maker(&args.run);
-    repetition::warn_of_changes(&args.run);
+    let again = rerun::unchanged(&args.run)?;
+    repetition::warn_of_changes(&args.run, again.adapter.as_deref());
+    let places = repetition::places_now(&args.run, again.adapter.as_deref()).unwrap_or_default();
     let out = args.run.join("debug");
     let _lock = FolderLock::create(&out)?;
     let replay = out.join("replay");
     empty_folder(&replay)?;
-    let request = Request::new(rerun::unchanged(&args.run)?.halt(halt), &replay);
+    let request = Request::new(again.halt(halt), &replay);
     let runs = ChildRuns::prepare()?;
     let mut pool = Pool::new(&runs, 1);
     output::note(&format!("replaying {}", info.run));
@@ -104,7 +107,7 @@ pub(crate) fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
             ));
             let mut gdb = Command::new(gdb);
             runs.unblock_signals_for(&mut gdb);
-            attach(args, gdb, process, thread)
+            attach(args, gdb, &places, process, thread)
         }
         Some(missed) => Err(BadUsage(why_missed(args.node, &missed)).into()),
     };
@@ -175,14 +178,21 @@ fn why_missed(node: u16, missed: &Halted) -> String {
 fn attach(
     args: &DebugArgs,
     mut command: Command,
+    places: &FixedPlaces,
     process: i32,
     thread: i32,
 ) -> anyhow::Result<Tally> {
     // gdb cannot enter the namespaces of the world, so it gets the same files outside.
     let outside = |link: &str| {
-        fs::read_link(format!("/proc/{process}/{link}")).map(|path| sealed_world::on_machine(&path))
+        fs::read_link(format!("/proc/{process}/{link}"))
+            .map(|path| sealed_world::on_machine(places, &path))
     };
-    let sysroot = format!("set sysroot {}", outside("root")?.display());
+    let mut root = outside("root")?;
+    // Only the world has the project's libraries at the paths by which the process knows them.
+    if places.project.is_some() && root.parent().is_none() {
+        root = format!("/proc/{process}/root").into();
+    }
+    let sysroot = format!("set sysroot {}", root.display());
     command
         .args(["-quiet", "-iex", &sysroot, "-iex", "set print thread-events off"])
         .arg(outside("exe")?);

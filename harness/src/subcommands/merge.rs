@@ -13,6 +13,7 @@ use crate::campaign::file_tree::{entries, remove_folder};
 use crate::campaign::folder::{FolderLock, INDEX, Night, Nights};
 use crate::campaign::shards::round::{Round, rounds, without_earlier};
 use crate::campaign::shards::{MERGED, Merged, MergedNight, Part, SHARD, ShardRecord};
+use crate::explain::accepted::{Accepted, AcceptedFile};
 use crate::usage::BadUsage;
 use crate::{search, suites};
 
@@ -28,6 +29,8 @@ pub(crate) struct MergeArgs {
     /// Folder for results, with those of earlier nights
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     out: PathBuf,
+    #[command(flatten)]
+    accepted: AcceptedFile,
 }
 
 /// The shards in some folders, and the reasons why others cannot be read.
@@ -63,6 +66,7 @@ impl Found {
 
 /// Merges each suite and search of which there are shards.
 pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
+    let accepted = args.accepted.read()?;
     let mut found = Found::default();
     for folder in &args.folders {
         let before = found.parts.len() + found.problems.len();
@@ -99,7 +103,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
         tally.add_gaps(current.stale.len());
         for mut round in rounds(current.parts) {
             round.problems.extend(found.problems.iter().cloned());
-            tally.add(merge_round(&group, round, &folder)?);
+            tally.add(merge_round(&group, round, &accepted, &folder)?);
         }
     }
     output::result(&format!("exit code {}\n", tally.exit_code()));
@@ -116,6 +120,7 @@ fn merged_nights(folder: &Nights) -> Vec<Merged> {
 fn merge_round(
     group: &str,
     Round { parts, problems }: Round,
+    accepted: &Accepted,
     folder: &Nights,
 ) -> anyhow::Result<Exit> {
     let night = folder.create()?;
@@ -123,7 +128,7 @@ fn merge_round(
     let merged =
         Merged { shards: parts.iter().map(|part| part.record.clone()).collect(), problems };
     let outcome = match group {
-        search::GROUP => search::merge::merge(&parts, merged, folder, &night.path),
+        search::GROUP => search::merge::merge(&parts, merged, accepted, folder, &night.path),
         _ => suites::merge::merge(&parts, merged, folder, &night),
     };
     let MergedNight { merged, tally, headline, text } = outcome.inspect_err(|_| {

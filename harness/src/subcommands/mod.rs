@@ -1,8 +1,10 @@
 //! The subcommands, one module for each. Each has one struct of options and one function `run`, which
 //! prints the result and returns the tally of its work. None imports another.
 
+pub(crate) mod accept;
 pub(crate) mod bench;
 pub(crate) mod compare;
+pub(crate) mod confirm;
 pub(crate) mod crash_points;
 pub(crate) mod debug;
 pub(crate) mod describe;

@@ -11,6 +11,7 @@ use report::recorded_run::RecordedRun;
 use sealed::events::PACKETS;
 
 use crate::campaign::child_runs::ChildRuns;
+use crate::explain::rerun;
 use crate::explain::trace::trace;
 use crate::run::records::recorded_images;
 use crate::run::sealed_world::{self, repetition};
@@ -39,7 +40,7 @@ pub(crate) fn run(args: &TraceArgs) -> anyhow::Result<Tally> {
     }
     recorded_images::pin(&run.info);
     repetition::warn_of_maker(&args.run);
-    repetition::warn_of_changes(&args.run);
+    repetition::warn_of_changes(&args.run, rerun::unchanged(&args.run)?.adapter.as_deref());
     let Some(trace) = trace(&ChildRuns::prepare()?, &args.run, &args.at)? else {
         return Ok(Tally::planned(1));
     };

@@ -93,7 +93,11 @@ fn hero(record: &Record) -> Markup {
 
 fn failures(record: &Record) -> Markup {
     let failed = record.failures();
+    let accepted = record.accepted_lines();
     html! {
+        @if !accepted.is_empty() {
+            section #accepted { h2 { "Accepted findings" } ul { @for line in &accepted { li { (line) } } } }
+        }
         @if !failed.is_empty() {
             section #failures {
                 h2 { "Runs that were not valid" }

@@ -56,11 +56,14 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
 fn test_case(run: &RunRecord) -> TestCase {
     let verdict = run.exit().verdict();
     let mut status = match verdict {
+        _ if run.accepted.is_some() => TestCaseStatus::skipped(),
         Verdict::Valid => TestCaseStatus::success(),
         Verdict::Invalid => TestCaseStatus::non_success(NonSuccessKind::Failure),
         Verdict::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
-    if verdict != Verdict::Valid {
+    if let Some(label) = &run.accepted {
+        status.set_message(format!("accepted: {label}"));
+    } else if verdict != Verdict::Valid {
         status.set_type(run.exit().word()).set_message(run.summary.as_str());
         status.set_description(format!("repeat: {}", run.command));
     }

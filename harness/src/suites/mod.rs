@@ -10,6 +10,7 @@
 //! with the same inputs, and the page shows how often it was invalid again; no result is ever
 //! dropped. A suite that was stopped continues where it was.
 
+mod acceptance;
 pub(crate) mod archive;
 mod coverage;
 pub(crate) mod definition;

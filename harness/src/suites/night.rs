@@ -14,13 +14,14 @@ use super::definition::{self, Case, Suite};
 use super::files::records;
 use super::record::{CaseRecord, FORMAT, NightRecord, Record, Skipped};
 use super::rounds::{Rounds, failed_seeds};
-use super::{names, order, select, split, summary, terminal};
+use super::{acceptance, names, order, select, split, summary, terminal};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::{FolderLock, Night, Nights, now};
 use crate::campaign::jobs::{Job, Limits, execute};
 use crate::campaign::pool::cores;
 use crate::campaign::shards::privileges::Needs;
 use crate::campaign::shards::{ShardArgs, ShardRecord, ShardRun};
+use crate::explain::accepted::AcceptedFile;
 use crate::run::prepare::subject::Subject;
 use crate::run::random_seed;
 use crate::usage::{BadUsage, check_bug, duration};
@@ -58,6 +59,8 @@ pub(crate) struct SuiteSpec {
     /// Plant a defect in the store in every run; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
+    #[command(flatten)]
+    pub(crate) accepted: AcceptedFile,
     #[command(flatten)]
     pub(crate) shard: ShardArgs,
 }
@@ -121,6 +124,7 @@ impl Selection {
     /// Makes the runs, and writes their pages. Must be called while the process has one thread.
     pub(crate) fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
         let Selection { suite, skipped, shard } = self;
+        let accepted = spec.accepted.read()?;
         let has_external = has_external_cluster(&suite.cases, &spec.out)?;
         let nights = Nights::new(spec.shard.earlier(&spec.out), &suite.name)?;
         if shard.is_some() && !has_external {
@@ -171,6 +175,7 @@ impl Selection {
                 record.write_pages(&home, &night, &earlier)
             },
         )?;
+        acceptance::mark(&runs, &night.path, &mut record, &accepted, limits.jobs)?;
         record.finished = (!runs.is_stopped()).then(now);
         record.save(&night)?;
         record.write_pages(&home, &night, &earlier)?;

@@ -153,7 +153,7 @@ impl Record {
         }
         let mut failures: Vec<Failure<'_>> = Vec::new();
         let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
-        for run in self.runs.iter().filter(|run| !run.repetition && run.exit() != Exit::Valid) {
+        for run in self.not_accepted().filter(|run| !run.repetition && run.exit() != Exit::Valid) {
             let kind = run.violation.as_deref().filter(|_| self.merged.is_some());
             let first = kind.map(|kind| *positions.entry(kind).or_insert(failures.len()));
             match first.and_then(|position| failures.get_mut(position)) {
@@ -174,9 +174,13 @@ impl Record {
     /// Such as `3 runs: 1 valid, 2 invalid, 0 neither; 1 of 4 cases not run`.
     pub(super) fn totals(&self) -> String {
         let counts = self.counts().map(|count| count as u64);
-        let runs = words::counted(counts.iter().sum::<u64>(), "run");
+        let accepted: usize = self.accepted().values().sum();
+        let runs = words::counted(counts.iter().sum::<u64>() + accepted as u64, "run");
         let [valid, invalid, other] = counts.map(words::count);
         let mut text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
+        if accepted > 0 {
+            text += &format!(", {accepted} accepted");
+        }
         if !self.skipped.is_empty() {
             text += &format!("; {} skipped", words::counted(self.skipped.len() as u64, "case"));
         }
@@ -188,12 +192,34 @@ impl Record {
 
     /// Counts its runs. A suite that finished has made all that its budget allowed.
     pub(super) fn tally(&self) -> Tally {
-        let mut tally: Tally = self.runs.iter().map(RunRecord::exit).collect();
+        let mut tally: Tally = self.not_accepted().map(RunRecord::exit).collect();
         tally.add_gaps(self.merged.as_ref().map_or(0, |merged| merged.problems.len()));
         if self.finished.is_none() {
             tally.stop();
         }
         tally
+    }
+
+    fn not_accepted(&self) -> impl Iterator<Item = &RunRecord> {
+        self.runs.iter().filter(|run| run.accepted.is_none())
+    }
+
+    /// The accepted findings that occurred, each with its number of runs without repetitions.
+    pub(super) fn accepted(&self) -> BTreeMap<&str, usize> {
+        let mut counts = BTreeMap::new();
+        let first_runs = self.runs.iter().filter(|run| !run.repetition);
+        first_runs
+            .filter_map(|run| run.accepted.as_deref())
+            .for_each(|label| *counts.entry(label).or_default() += 1);
+        counts
+    }
+
+    /// A line for each of them.
+    pub(super) fn accepted_lines(&self) -> Vec<String> {
+        let line = |(label, runs): (&str, usize)| {
+            format!("{label}: occurred in {}", words::counted(runs as u64, "run"))
+        };
+        self.accepted().into_iter().map(line).collect()
     }
 
     /// The runs of each case that has any.
@@ -213,10 +239,10 @@ impl Record {
         self.cases.iter().filter(|case| !made.contains(case.id.as_str())).collect()
     }
 
-    /// Number of valid, invalid and other runs, without repetitions.
+    /// Number of valid, invalid and other runs, without repetitions and accepted ones.
     pub(super) fn counts(&self) -> [usize; 3] {
         let mut counts = [0; 3];
-        for run in self.runs.iter().filter(|run| !run.repetition) {
+        for run in self.not_accepted().filter(|run| !run.repetition) {
             counts[match run.exit() {
                 Exit::Valid => 0,
                 Exit::Invalid => 1,
@@ -253,6 +279,7 @@ pub(super) mod fixtures {
             faults_installed: 6,
             coverage: Vec::new(),
             violation: None,
+            accepted: None,
         }
     }
 

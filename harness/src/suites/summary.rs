@@ -21,11 +21,14 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> JobSummary {
     let mut known = Vec::new();
     for failed in record.failures() {
         let before = last.get(failed.run.case.as_str());
-        let is_known = before.is_some_and(|before| before.exit_code == failed.run.exit_code);
+        let is_known = before.is_some_and(|before| {
+            before.exit_code == failed.run.exit_code && before.accepted.is_none()
+        });
         if is_known { &mut known } else { &mut new }.push(failure(&failed));
     }
     summary.failures("New failures", &new);
     summary.failures("Cases that failed the last time too", &known);
+    summary.list("Accepted findings", &record.accepted_lines());
 
     let has_failed = |run: &&RunRecord| run.exit() != Exit::Valid;
     let now = record.by_case();

@@ -45,7 +45,8 @@ fn skipped_lines(skipped: &[Skipped]) -> String {
 /// The lines about the runs that were not valid.
 pub(super) fn failure_lines(record: &Record) -> String {
     let failures = record.failures();
-    let mut text = String::new();
+    let mut text: String =
+        record.accepted_lines().iter().map(|line| format!("accepted: {line}\n")).collect();
     for Failure { run, repetitions: (again, times), alike } in failures.iter().take(FAILURES_SHOWN)
     {
         let word = run.exit().word();
@@ -83,9 +84,11 @@ pub(super) fn last_lines(record: &Record, night: &Night, exit: Exit) -> String {
     } else if not_run > 0 {
         text += &format!("not run, out of time: {}\n", words::counted(not_run as u64, "case"));
     }
+    let accepted: usize = record.accepted().values().sum();
+    let of_accepted = if accepted > 0 { format!(", {accepted} accepted") } else { String::new() };
     text + &format!(
-        "{}: {valid} valid, {invalid} invalid, {other} other\nexit code {}\nindex       {}\n",
-        words::counted((valid + invalid + other) as u64, "run"),
+        "{}: {valid} valid, {invalid} invalid, {other} other{of_accepted}\nexit code {}\nindex       {}\n",
+        words::counted((valid + invalid + other + accepted) as u64, "run"),
         exit.code(),
         night.path.join(INDEX).display(),
     )

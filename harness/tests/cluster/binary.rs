@@ -187,7 +187,7 @@ impl Running<'_> {
 
     /// Waits for a condition. Returns false if the process ended before.
     #[track_caller]
-    fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) -> bool {
+    pub(crate) fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) -> bool {
         let deadline = Instant::now() + END_TIMEOUT;
         loop {
             if condition(self) {

@@ -35,6 +35,7 @@ mod images;
 mod interrupted;
 mod liar;
 mod lies;
+mod living_with_findings;
 mod machine;
 mod nights;
 mod program_name;
@@ -90,6 +91,7 @@ fn tests() -> Vec<test_runner::Test> {
         program_name::tests(),
         bench::tests(),
         reruns::tests(),
+        living_with_findings::tests(),
         sealed::tests(),
         disk_bugs::tests(),
         damaged_states::tests(),

@@ -8,6 +8,7 @@ use crate::html::evidence::prose;
 use crate::html::lanes::{self, Lanes};
 use crate::html::operation_table::operation_table;
 use crate::html::plot::px;
+use crate::numbers::FaultWindow;
 use crate::words;
 
 /// Number of anomalies that are unfolded when the page opens.
@@ -49,6 +50,15 @@ fn body(anomaly: &Anomaly, position: usize) -> Markup {
         @if !anomaly.explanation.is_empty() {
             ol.explanation { @for step in &anomaly.explanation { li { (prose(step)) } } }
         }
+
+        (figure(anomaly, &[], position))
+        @if !anomaly.operations.is_empty() { (operation_table(&anomaly.operations, None)) }
+    }
+}
+
+/// The drawing of the cycle, or of the operations. `position` tells several drawings on a page apart.
+pub(super) fn figure(anomaly: &Anomaly, faults: &[FaultWindow], position: usize) -> Markup {
+    html! {
         @if !anomaly.edges.is_empty() {
             figure {
                 div.scroll tabindex="0" role="region" aria-label="cycle" { (cycle(anomaly, position)) }
@@ -64,7 +74,7 @@ fn body(anomaly: &Anomaly, position: usize) -> Markup {
                     operations: &anomaly.operations,
                     order: &[],
                     stuck: &anomaly.wrong,
-                    faults: &[],
+                    faults,
                 }))
                 p.legend {
                     @if !anomaly.wrong.is_empty() {
@@ -77,7 +87,6 @@ fn body(anomaly: &Anomaly, position: usize) -> Markup {
                 }
             }
         }
-        @if !anomaly.operations.is_empty() { (operation_table(&anomaly.operations, None)) }
     }
 }
 

@@ -18,6 +18,11 @@ const NAME_MAX: usize = 160;
 
 /// Renders the sections.
 pub fn cause(trace: &Trace) -> Markup {
+    html! { (places(trace)) (course(trace)) }
+}
+
+/// The code at which faults struck, and the files that they took.
+pub(super) fn places(trace: &Trace) -> Markup {
     html! {
         @if !trace.strikes.is_empty() {
             section #strikes {
@@ -26,6 +31,12 @@ pub fn cause(trace: &Trace) -> Markup {
             }
         }
         @if !trace.losses.is_empty() { section #losses { h2 { (LOSSES) } (events(&trace.losses)) } }
+    }
+}
+
+/// The futures and the diagrams.
+pub(super) fn course(trace: &Trace) -> Markup {
+    html! {
         @if let Some(found) = &trace.contrast { (contrast(found)) }
         @if !trace.panels.is_empty() {
             section #diagrams {

@@ -47,7 +47,7 @@ fn body(
     position: usize,
 ) -> Markup {
     let operations = &counterexample.operations;
-    let stuck: Vec<usize> = counterexample.stuck.iter().map(|it| it.operation).collect();
+
     html! {
         @if !operations.is_empty() {
             p {
@@ -61,28 +61,41 @@ fn body(
             ol.explanation { @for step in &counterexample.explanation { li { (step) } } }
         }
         @if !operations.is_empty() {
-            figure {
-                (lanes::drawing(&Lanes {
-                    id: &format!("counterexample-{position}"),
-                    title: "The operations that no order explains",
-                    explanation: &counterexample.explanation,
-                    operations,
-                    order: &counterexample.longest_prefix,
-                    stuck: &stuck,
-                    faults: faults.unwrap_or_default(),
-                }))
-                p.legend {
-                    span { "① ② the valid order so far; below, the stored value after each step" }
-                    span.key.stuck { "✕ cannot come next" }
-                    @if operations.iter().any(|it| it.complete_time.is_none()) {
-                        span.key.open { "open end: unknown outcome" }
-                    }
-                    span.muted { "Time goes to the right; distances are stretched where text needs room." }
-                }
-            }
+            (figure(counterexample, faults.unwrap_or_default(), position))
             (operation_table(operations, Some(&|position| place(counterexample, position))))
         }
         @if let Some(faults) = faults { (faults_around(counterexample, faults)) }
+    }
+}
+
+/// The drawing of the operations. `position` tells several drawings on a page apart.
+pub(super) fn figure(
+    counterexample: &Counterexample,
+    faults: &[FaultWindow],
+    position: usize,
+) -> Markup {
+    let operations = &counterexample.operations;
+    let stuck: Vec<usize> = counterexample.stuck.iter().map(|stuck| stuck.operation).collect();
+    html! {
+        figure {
+            (lanes::drawing(&Lanes {
+                id: &format!("counterexample-{position}"),
+                title: "The operations that no order explains",
+                explanation: &counterexample.explanation,
+                operations,
+                order: &counterexample.longest_prefix,
+                stuck: &stuck,
+                faults,
+            }))
+            p.legend {
+                span { "① ② the valid order so far; below, the stored value after each step" }
+                span.key.stuck { "✕ cannot come next" }
+                @if operations.iter().any(|operation| operation.complete_time.is_none()) {
+                    span.key.open { "open end: unknown outcome" }
+                }
+                span.muted { "Time goes to the right; distances are stretched where text needs room." }
+            }
+        }
     }
 }
 

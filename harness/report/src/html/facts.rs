@@ -83,7 +83,7 @@ fn options_of(run: &RunInfo) -> Value {
 }
 
 /// A command that may only be wrapped between its words; copying it gives the original text.
-fn words_apart(command: &str) -> Markup {
+pub fn words_apart(command: &str) -> Markup {
     html! {
         @for (position, word) in command.split(' ').enumerate() {
             @if position > 0 { " " }

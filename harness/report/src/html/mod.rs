@@ -43,18 +43,32 @@ mod tables;
 mod tests;
 mod timeline;
 
+use maud::Markup;
 use record::FaultRecord;
+use workloads::checker::Check;
 use workloads::history::Event;
 
 use crate::node_log::LogLine;
+use crate::numbers::FaultWindow;
 use crate::results::{Results, RunFacts, RunInfo};
 
 pub use cause::{cause, events as event_list};
 pub use check_page::{CheckPage, render_check};
 pub use document::document;
+pub use facts::words_apart;
 pub use page::render;
 pub(crate) use page::render_with;
 pub use page::{verdict_class, verdict_mark};
+
+/// The drawing of the first anomaly of a check, or else of its first counterexample, with these
+/// faults behind the operations. Empty if the check has nothing to draw.
+pub fn picture(check: &Check, faults: &[FaultWindow]) -> Markup {
+    let check = crate::shown::check(check);
+    let of_anomaly = check.anomalies.first().map(|first| anomaly::figure(first, faults, 0));
+    let example = check.counterexamples.iter().find(|example| !example.operations.is_empty());
+    let of_example = || Some(counterexample::figure(example?, faults, 0));
+    of_anomaly.or_else(of_example).unwrap_or_default()
+}
 
 /// Input of the page.
 #[derive(Debug, Clone, Copy)]

@@ -33,6 +33,7 @@ pub(crate) fn render_with(input: &ReportInput<'_>, trace: Option<&Trace>) -> Str
     let body = html! {
         main {
             (hero(input))
+            @if let Some(trace) = trace { (super::cause::places(trace)) }
             (facts::key_facts(input))
             @for check in invalid {
                 @let check = &shown::check(check);
@@ -40,7 +41,7 @@ pub(crate) fn render_with(input: &ReportInput<'_>, trace: Option<&Trace>) -> Str
                 (anomaly::section(check))
             }
             @if let Some(trace) = trace {
-                (super::cause(trace))
+                (super::cause::course(trace))
                 p.note { a href="trace.pcap" { "trace.pcap" } " has all packets of the run, for Wireshark." }
             } @else if verdict == Verdict::Invalid && run.world == "sealed" {
                 p.note { "The command " code { "trace" } " with the folder of this run adds diagrams of what the nodes did." }

@@ -5,8 +5,10 @@
 
 pub(crate) mod error;
 pub mod events;
+pub(crate) mod fixed_places;
 pub mod functions;
 pub mod halt;
+pub(crate) mod node_data;
 pub(crate) mod options;
 pub mod orders;
 pub(crate) mod outcome;

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::FixedPlaces;
 use crate::events::Observe;
 use crate::halt::Halt;
 use crate::triggers::Strike;
@@ -71,6 +72,9 @@ pub struct Setup {
     /// Gives each node its own /tmp, /dev/shm and IPC namespace, and a pipe for its output. The tracer
     /// calls it once, among the files of the world.
     pub own_machines: Option<fn(&WorldOptions) -> PrepareTmp>,
+    /// Makes the world the same in another checkout, and for another user. It shows these files at
+    /// fixed paths, has a fixed umask, and its log leaves out addresses, owners and permissions.
+    pub fixed_places: Option<FixedPlaces>,
 }
 
 /// Prepares the /tmp for one start of a node, given its command and its log; none lets the node share

@@ -10,8 +10,10 @@ use std::path::Path;
 use libc::*;
 
 use super::{answer, perform, refuse};
-use crate::api::places::{SHARED_TEMPORARY, is_of_host, removed_files};
+use crate::api::fixed_places::{is_input, is_of_project, is_own_bytecode};
+use crate::api::places::{SHARED_TEMPORARY, removed_files};
 use crate::clock::SECOND;
+use crate::enclosure::node_machine::TMP;
 use crate::enclosure::roots::{is_of_proc, is_of_root};
 use crate::record::host_files::Use;
 use crate::record::log::hash;
@@ -67,7 +69,7 @@ impl World {
         let path = self.named_path(id);
         // The files of an overlay may have other devices than its folders.
         let is_of_machine =
-            self.enclosure.is_host_device(status.file.0) || path.is_some_and(is_of_host);
+            self.enclosure.is_host_device(status.file.0) || path.is_some_and(is_input);
         let is_of_image = path.is_some_and(is_of_root);
         let known = self.files.get(if is_launcher && !is_of_machine {
             Key::default()
@@ -77,10 +79,13 @@ impl World {
         let (number, mut times, is_changed) = (known.number, known.times, known.is_changed);
         // Links on the machine come and go with other installations. For a folder, one link means
         // that they are not counted.
-        let hides_links = (is_of_machine || is_of_image) && (is_folder || !is_changed);
+        let hides_links = (is_of_machine || is_of_image) && (is_folder || !is_changed)
+            || is_folder
+                && self.fixed_places.is_some()
+                && self.named_path(id) == Some(TMP.as_ref());
         let dated = self.named_path(id).filter(|path| !is_changed && has_compiled_form(path));
         if let Some(path) = dated.map(Path::to_owned) {
-            if is_of_host(&path) {
+            if is_input(&path) {
                 self.files.of_host.note(&path, Use::Time);
             }
             times.modified = Time::from(status.modified.cast_signed()) * Time::from(SECOND);
@@ -150,7 +155,12 @@ impl World {
             let times = [times.accessed, times.modified, times.changed].map(words);
             status[9..15].copy_from_slice(times.as_flattened());
         }
-        self.show(id, at, status, is_installed.then_some(without_owner))
+        let without_rights: fn(&mut [u64; 18]) = |status| {
+            status[3] &= u64::from(S_IFMT);
+            status[4] &= !0xffff_ffff;
+        };
+        let for_log = self.fixed_places.as_ref().map(|_| without_rights);
+        self.show(id, at, status, for_log.or(is_installed.then_some(without_owner)))
     }
 
     /// `struct statx`, with fields of other sizes.
@@ -182,7 +192,12 @@ impl World {
         // The device 0:1, and no further fields.
         status[17] = 1 << 32;
         status[18..].fill(0);
-        self.show(id, at, status, is_installed.then_some(without_owner))
+        let without_rights: fn(&mut [u64; 32]) = |status| {
+            status[2] &= 0xffff_ffff;
+            status[3] &= u64::from(S_IFMT) << 32;
+        };
+        let for_log = self.fixed_places.as_ref().map(|_| without_rights);
+        self.show(id, at, status, for_log.or(is_installed.then_some(without_owner)))
     }
 
     /// `struct statfs`.
@@ -215,8 +230,10 @@ impl World {
         if shared.is_some_and(|shared| !self.files.temporary_in_use.contains(shared)) {
             return self.list_own_files(id, &path);
         }
-        if is_of_host(&path) {
-            self.files.of_host.note(&path, Use::Content);
+        if is_input(&path) {
+            // A new file in the project is no change of an input, unless a program uses it.
+            let used = if is_of_project(&path) { Use::Status } else { Use::Content };
+            self.files.of_host.note(&path, used);
         } else if !is_of_root(&path) {
             return perform();
         }
@@ -228,7 +245,8 @@ impl World {
     fn list_by_hash(&mut self, id: Id, path: &Path) -> Result<Action, Trouble> {
         // The kernel reports a file that is no folder, and lists one that was removed.
         let Ok(listed) = fs::read_dir(path) else { return perform() };
-        let names = listed.flatten().map(|entry| entry.file_name());
+        let listed = listed.flatten().filter(|entry| !is_own_bytecode(&entry.path()));
+        let names = listed.map(|entry| entry.file_name());
         let mut entries =
             Vec::from_iter(names.map(|name| (hash(0, name.as_bytes()) >> POSITION_SHIFT, name)));
         entries.sort_unstable();
@@ -281,9 +299,12 @@ impl World {
                 }
                 break;
             }
-            bytes.extend(
-                [self.files.get(file).number, position].map(u64::to_le_bytes).as_flattened(),
-            );
+            // A further entry must not move the numbers of all files that are seen later.
+            let number = match is_of_project(path) {
+                true => hash(0, name.as_bytes()) >> 32 | 1,
+                false => self.files.get(file).number,
+            };
+            bytes.extend([number, position].map(u64::to_le_bytes).as_flattened());
             bytes.extend((length as u16).to_le_bytes());
             bytes.push(kind);
             bytes.extend(name.into_vec());
@@ -292,7 +313,9 @@ impl World {
         }
         tracee.write(at, &bytes)?;
         folder.seek(SeekFrom::Start(last))?;
-        self.saw(id, &bytes);
+        if !is_of_project(path) {
+            self.saw(id, &bytes);
+        }
         answer(bytes.len() as i64)
     }
 
@@ -328,7 +351,9 @@ impl World {
 /// is valid only with the true time of the source. All other files of the machine are as old as the
 /// world, so that touching one changes no run.
 fn has_compiled_form(path: &Path) -> bool {
+    let compiled = path.with_file_name("__pycache__");
     path.extension().is_some_and(|extension| extension == "py")
-        && (is_of_host(path) || is_of_root(path))
-        && path.with_file_name("__pycache__").is_dir()
+        && (is_input(path) || is_of_root(path))
+        && !is_own_bytecode(&compiled)
+        && compiled.is_dir()
 }

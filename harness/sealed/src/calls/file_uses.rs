@@ -10,7 +10,8 @@ use libc::*;
 
 use super::files::stand_in_file;
 use super::{answer, refuse};
-use crate::api::places::{SHARED_TEMPORARY, is_of_host};
+use crate::api::fixed_places::{is_input, is_own_bytecode};
+use crate::api::places::SHARED_TEMPORARY;
 use crate::clock::SECOND;
 use crate::enclosure::roots::is_of_proc;
 use crate::events::Kind;
@@ -118,6 +119,9 @@ impl World {
             _ => {
                 if let Some((name, effect)) = named(number, arguments) {
                     self.begin_named(id, name, effect);
+                    if self.named_path(id).is_some_and(is_own_bytecode) {
+                        return refuse(ENOENT);
+                    }
                 }
             }
         }
@@ -158,7 +162,7 @@ impl World {
             Effect::Opens(flags) => flags & O_CREAT != 0 && is_missing(&path),
             _ => false,
         };
-        if name.1 != 0 && is_of_host(&path) {
+        if name.1 != 0 && is_input(&path) && !is_own_bytecode(&path) {
             let used = if matches!(effect, Effect::Executes) { Use::Content } else { Use::Status };
             self.files.of_host.note(&path, used);
         }
@@ -233,7 +237,7 @@ impl World {
         descriptor: u64,
     ) -> Result<(), Trouble> {
         let path = &call.path;
-        let is_read = is_of_host(path) && flags & (O_WRONLY | O_PATH | O_DIRECTORY) == 0;
+        let is_read = is_input(path) && flags & (O_WRONLY | O_PATH | O_DIRECTORY) == 0;
         if !call.creates && flags & O_TRUNC == 0 && !is_read {
             return Ok(());
         }

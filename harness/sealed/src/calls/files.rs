@@ -14,6 +14,8 @@ use crate::tracer::world::{Action, Trouble, World};
 
 /// The area below the stack pointer that a function may use (System V ABI).
 const RED_ZONE: u64 = 128;
+/// The length to which the status of a process is padded.
+const STATUS_BYTES: usize = 900;
 
 /// The file that a thread opens instead of another one. It is removed at the end of the call.
 pub(super) fn stand_in_file(id: Id) -> PathBuf {
@@ -25,11 +27,17 @@ impl World {
     pub(super) fn open(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let path = self.named_path(id).filter(|path| is_of_proc(path));
         let Some(path) = path.map(Path::to_owned) else { return perform() };
-        let Some(content) = self.stand_in(id, &path)? else { return perform() };
+        let Some(mut content) = self.stand_in(id, &path)? else { return perform() };
+        // It has the ids of the user. Its length decides the number of reads.
+        if self.fixed_places.is_some() && path.ends_with("status") {
+            let missing = STATUS_BYTES.saturating_sub(content.len());
+            content += &format!("Padding:\t{}\n", "0".repeat(missing));
+        } else {
+            self.saw(id, content.as_bytes());
+        }
         let file = stand_in_file(id);
         fs::write(&file, &content)?;
         self.files.calls.entry(id).and_modify(|call| call.has_stand_in = true);
-        self.saw(id, content.as_bytes());
         let file = [file.as_os_str().as_bytes(), &[0]].concat();
         // The path is lent to the program below its stack until the end of the call.
         let (tracee, mut arguments) = self.call_of(id)?;

@@ -4,6 +4,7 @@
 //! ```text
 //! /               the files of the machine; writes go to memory (`layers`)
 //! /mnt            memory: files of the world itself
+//! /mnt/bin        the harness, and /mnt/home the project (`project`)
 //! /mnt/images     the images, read-only
 //! /mnt/run        the folder of the run
 //! /mnt/run/nodes  memory: the data of the nodes
@@ -16,20 +17,22 @@
 mod layers;
 mod machine;
 pub(crate) mod node_machine;
+pub(crate) mod project;
 pub(crate) mod roots;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::Signal;
 use nix::sys::statvfs::{FsFlags, statvfs};
-use nix::unistd::{ForkResult, chroot, fork, getgid, getuid, pipe, sethostname};
+use nix::unistd::{ForkResult, Whence, chroot, fork, getgid, getuid, lseek, pipe, sethostname};
 
 pub(crate) use self::layers::unescape;
 use self::layers::{Layers, Mounts};
@@ -202,10 +205,30 @@ fn copy(from: &Path, to: &Path, all: bool) -> io::Result<()> {
             fs::create_dir_all(&target)?;
             copy(&path, &target, all)?;
         } else if kind.is_file() {
-            fs::copy(&path, &target)?;
+            copy_file(&path, &target)?;
         }
     }
     Ok(())
+}
+
+/// Copies a file without filling its holes. Servers reserve large files, and write little of them.
+fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
+    let mut source = File::open(from)?;
+    let mut target = File::create(to)?;
+    let metadata = source.metadata()?;
+    let mut position = 0;
+    loop {
+        let start = match lseek(&source, position, Whence::SeekData) {
+            Err(Errno::ENXIO) => break,
+            start => start?,
+        };
+        position = lseek(&source, start, Whence::SeekHole)?;
+        source.seek(SeekFrom::Start(start.cast_unsigned()))?;
+        target.seek(SeekFrom::Start(start.cast_unsigned()))?;
+        io::copy(&mut (&source).take((position - start).cast_unsigned()), &mut target)?;
+    }
+    target.set_len(metadata.len())?;
+    target.set_permissions(metadata.permissions())
 }
 
 fn mounted(source: Option<&str>, target: &str, flags: MsFlags) -> io::Result<()> {

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
 use nix::sys::stat::Mode;
 
+use crate::api::fixed_places::joined;
 use crate::enclosure::{Enclosure, unescape};
 
 /// Most symbolic links in a row that the kernel follows.
@@ -48,11 +49,6 @@ fn mounts(table: &[u8]) -> impl Iterator<Item = Mount<'_>> {
             point: unescape(words.next()?),
         })
     })
-}
-
-/// Appends a relative path, which may be empty.
-fn joined(folder: &Path, below: &Path) -> PathBuf {
-    folder.components().chain(below.components()).collect()
 }
 
 /// The mount points of a process, given its table and that of the tracer.

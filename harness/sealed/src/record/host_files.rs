@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use crate::record::cache::Cache;
-use crate::record::fingerprint::content;
+use crate::record::fingerprint::{content, moved};
 use crate::record::log::hash;
 
 /// The files, by the paths that the programs used.
@@ -64,10 +64,16 @@ impl HostFiles {
         HostFiles(files.collect())
     }
 
+    /// Replaces the paths of the files.
+    pub fn move_files(&mut self, new_path: impl Fn(&Path) -> PathBuf) {
+        self.0 = moved(std::mem::take(&mut self.0), new_path);
+    }
+
     /// The changes since the world ran, one sentence each.
     pub fn changes(&self) -> Vec<String> {
         let now = self.now(&Cache::open());
-        let pairs = self.0.iter().zip(now.0.values()).filter(|((_, before), now)| before != now);
+        let pairs =
+            self.0.iter().zip(now.0.values()).filter(|((_, before), now)| before.differs_from(now));
         let sentences = pairs.map(|((path, before), now)| match (before.mode, now.mode) {
             (None, _) => format!("{path} is new"),
             (_, None) => format!("{path} is gone"),
@@ -81,6 +87,13 @@ impl HostFiles {
 }
 
 impl Seen {
+    /// Permissions of the group and of others do not count. They follow from the umask of a checkout.
+    fn differs_from(&self, other: &Seen) -> bool {
+        let of_owner =
+            |seen: &Seen| Seen { mode: seen.mode.map(|mode| mode & !0o077), ..seen.clone() };
+        of_owner(self) != of_owner(other)
+    }
+
     fn now(&self, path: &Path, cache: &Cache) -> Seen {
         let Ok(metadata) = fs::metadata(path) else { return Seen::default() };
         let content = || match () {

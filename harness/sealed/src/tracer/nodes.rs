@@ -194,7 +194,11 @@ impl World {
             Entry::Vacant(new) => new.insert(NodeMachine::new(&self.enclosure, node)?),
         };
         let arguments = program.arguments.iter().skip(1).cloned();
-        let command = Vec::from_iter([program.file.clone().into()].into_iter().chain(arguments));
+        let mut command =
+            Vec::from_iter([program.file.clone().into()].into_iter().chain(arguments));
+        // Its files may name each other by their paths on the machine.
+        let project = self.fixed_places.as_ref().and_then(|places| places.project.clone());
+        command.extend(project.map(OsString::from));
         machine.tmp = prepare_tmp(&command, &program.log)?;
         let tmpdir = program.environment.iter_mut().find(|(name, _)| name == "TMPDIR");
         if let Some((_, value)) = tmpdir.filter(|_| machine.tmp.is_some()) {

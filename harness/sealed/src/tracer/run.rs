@@ -3,19 +3,22 @@
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
+use nix::fcntl::OFlag;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::personality::{self, Persona};
 use nix::sys::signal::{Signal, kill};
-use nix::sys::wait::waitpid;
-use nix::unistd::{ForkResult, Pid, fork, pipe, setpgid};
+
+use nix::unistd::{ForkResult, Pid, fork, pipe2, setpgid};
 use serde::{Deserialize, Serialize};
 
+use crate::api::node_data::wait;
 use crate::ptrace::{signals, switches};
 use crate::record::cache::Cache;
 use crate::tracer::world::World;
-use crate::{Fingerprint, IMAGES, Outcome, Setup, WorldError, WorldOptions};
+use crate::{Fingerprint, FixedPlaces, IMAGES, NodeData, Outcome, Setup, WorldError, WorldOptions};
 
 /// Time between two looks for a request to stop, in milliseconds.
 const LOOK: u16 = 200;
@@ -39,47 +42,67 @@ struct Failure {
 ///
 /// # Errors
 /// Fails if the machine does not allow such a world, or if the world cannot go on.
-pub fn run_world(options: WorldOptions, setup: Setup) -> Result<Outcome, WorldError> {
+pub fn trace_world(options: WorldOptions, setup: Setup) -> Result<(Outcome, NodeData), WorldError> {
     let failed =
         |what| move |errno: nix::errno::Errno| WorldError::Start { what, source: errno.into() };
     check_personality()?;
-    let (answer, answers) = pipe().map_err(failed("make a pipe"))?;
+    let (answer, answers) = pipe2(OFlag::O_CLOEXEC).map_err(failed("make a pipe"))?;
+    let (requests, request) = pipe2(OFlag::O_CLOEXEC).map_err(failed("make a pipe"))?;
     let before = signals::listen();
     // SAFETY: this process has one thread.
     match unsafe { fork() }.map_err(failed("fork the tracer"))? {
         ForkResult::Child => {
-            drop(answer);
-            let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
-            // A signal from the terminal comes from the parent only.
-            let _ = setpgid(Pid::from_raw(0), Pid::from_raw(0));
-            signals::listen_for_abort();
-            let _core = switches::claim_core();
-            switches::make_cheap();
-            let ended = World::new(options, &setup).and_then(|world| world.run(setup.branch));
-            let ended = ended.map_err(|error| Failure {
-                is_enclosure: matches!(error, WorldError::Enclosure { .. }),
-                text: error.to_string(),
-            });
-            let text = serde_json::to_vec(&ended).unwrap_or_default();
-            let _ = File::from(answers).write_all(&text);
+            drop((answer, request));
+            let status = be_tracer(options, &setup, answers.into(), requests.into());
             // SAFETY: ends this process without running anything of its parent.
-            unsafe { libc::_exit(0) }
+            unsafe { libc::_exit(status) }
         }
         ForkResult::Parent { child } => {
-            drop(answers);
+            drop((answers, requests));
+            let mut data = NodeData { tracer: Some(child), request: request.into() };
             let text = read(answer.into(), child);
-            let status = waitpid(child, None);
             signals::restore(before);
             let text =
                 text.map_err(|source| WorldError::Start { what: "read from the tracer", source })?;
-            let status = status.map_err(failed("wait for the tracer"))?;
             let ended: Result<Outcome, Failure> = serde_json::from_slice(&text).map_err(|_| {
+                let status = data.tracer.take().map(wait);
                 WorldError::Tracer(format!("the tracer ended without a result: {status:?}"))
             })?;
-            ended.map(with_fingerprint).map_err(|Failure { is_enclosure, text }| {
+            let outcome = ended.map_err(|Failure { is_enclosure, text }| {
                 if is_enclosure { WorldError::Forbidden(text) } else { WorldError::Tracer(text) }
-            })
+            })?;
+            Ok((with_fingerprint(outcome, &setup.fixed_places.unwrap_or_default()), data))
         }
+    }
+}
+
+/// Runs the world, answers with a line of JSON, and waits for a request to copy the data of the
+/// nodes. Returns the number of the error with which that failed, or 0.
+fn be_tracer(options: WorldOptions, setup: &Setup, mut answers: File, mut requests: File) -> i32 {
+    let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
+    // A signal from the terminal comes from the parent only.
+    let _ = setpgid(Pid::from_raw(0), Pid::from_raw(0));
+    signals::listen_for_abort();
+    let core = switches::claim_core();
+    switches::make_cheap();
+    let mut world = None;
+    let ended = World::new(options, setup).and_then(|new| world.insert(new).run(setup.branch));
+    drop(core);
+    // After a failure or a spin, threads are left. They end with the tracer.
+    let holds_data = ended.as_ref().is_ok_and(|outcome| outcome.spin.is_none());
+    let ended = ended.map_err(|error| Failure {
+        is_enclosure: matches!(error, WorldError::Enclosure { .. }),
+        text: error.to_string(),
+    });
+    let mut text = serde_json::to_vec(&ended).unwrap_or_default();
+    text.push(b'\n');
+    let _ = answers.write_all(&text);
+    match world.filter(|world| holds_data && !world.options.keeps_data) {
+        Some(world) if requests.read_exact(&mut [0]).is_ok() => {
+            let saved = world.enclosure.save(true);
+            saved.err().map_or(0, |error| error.raw_os_error().unwrap_or(libc::EIO))
+        }
+        _ => 0,
     }
 }
 
@@ -95,8 +118,11 @@ fn check_personality() -> Result<(), WorldError> {
 }
 
 /// Looks at the files that the tracer has named. It could see them only as the world has left them.
-fn with_fingerprint(mut outcome: Outcome) -> Outcome {
+fn with_fingerprint(mut outcome: Outcome, places: &FixedPlaces) -> Outcome {
     let cache = Cache::open();
+    let outside = |path: &Path| places.outside(path);
+    outcome.ended.fingerprint.move_files(outside);
+    outcome.files.move_files(outside);
     // An image has a digest of its own.
     let code = outcome.ended.fingerprint.code.keys().filter(|path| !path.starts_with(IMAGES));
     outcome.ended.fingerprint = Fingerprint::now(code, &cache);
@@ -104,7 +130,7 @@ fn with_fingerprint(mut outcome: Outcome) -> Outcome {
     outcome
 }
 
-/// Reads everything that the tracer writes, and passes signals on to it meanwhile.
+/// Reads the line that the tracer writes, and passes signals on to it meanwhile.
 fn read(mut answer: File, tracer: Pid) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     let mut requested: Option<Instant> = None;
@@ -133,6 +159,9 @@ fn read(mut answer: File, tracer: Pid) -> io::Result<Vec<u8>> {
         match answer.read(&mut part)? {
             0 => return Ok(text),
             count => text.extend_from_slice(&part[..count]),
+        }
+        if text.ends_with(b"\n") {
+            return Ok(text);
         }
     }
 }

@@ -11,10 +11,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
+use std::path::Path;
 use std::time::Duration;
 
 use nix::poll::PollFlags;
+use nix::sys::stat::{Mode, umask};
 
+use crate::FixedPlaces;
+use crate::api::fixed_places::is_of_project;
 use crate::api::places;
 use crate::calls::FileCalls;
 use crate::calls::refusals::Refusals;
@@ -144,6 +148,8 @@ pub(crate) struct World {
     relay: Relay,
     /// See [`Setup::launcher_argument`].
     pub(crate) launcher_argument: Option<String>,
+    /// See [`Setup::fixed_places`].
+    pub(crate) fixed_places: Option<FixedPlaces>,
 }
 
 impl World {
@@ -155,15 +161,22 @@ impl World {
         let details = setup.observe.as_ref().filter(|observe| observe.has_details);
         let capture = details.map(|_| Capture::create(&options.folder.join(PACKETS)));
         let capture = capture.transpose().map_err(WorldError::Log)?;
+        if setup.fixed_places.is_some() {
+            umask(Mode::S_IWGRP | Mode::S_IWOTH);
+        }
         let enclosure =
             enclosure::enter(&options.folder, &setup.images, schedule.processors() as usize)?;
+        let fixed = setup.fixed_places.clone().unwrap_or_default();
+        let what = "show the project and the harness at their fixed paths";
+        enclosure::project::show(&fixed)
+            .map_err(|source| WorldError::Enclosure { what, source })?;
         if options.has_disks {
             enclosure.find_own_descriptors()?;
         }
         let network = Network::new(random(options.seed, "network"), capture);
         let relay = Relay::new(options.shows_output, &options.folder);
         let program = Program {
-            file: options.program.clone(),
+            file: fixed.inside(&options.program),
             arguments: options.arguments.clone(),
             environment: options.environment.clone(),
             folder: places::RUN.into(),
@@ -202,6 +215,7 @@ impl World {
             log,
             relay,
             launcher_argument: setup.launcher_argument.clone(),
+            fixed_places: setup.fixed_places.clone(),
             options,
         };
         world.start_node(0, &program)?;
@@ -209,7 +223,7 @@ impl World {
     }
 
     /// Runs until the first program has ended.
-    pub(crate) fn run(mut self, branch: Option<Branch>) -> Result<Outcome, WorldError> {
+    pub(crate) fn run(&mut self, branch: Option<Branch>) -> Result<Outcome, WorldError> {
         let began = real_time();
         let status = self.run_to_end(branch);
         let spin = status.as_ref().err().and_then(|error| self.spin_behind(error));
@@ -221,14 +235,14 @@ impl World {
             real_time: real_time() - began,
             calls: self.log.records,
             hash: self.log.hash,
-            fingerprint: Fingerprint::naming(self.code),
+            fingerprint: Fingerprint::naming(std::mem::take(&mut self.code)),
         };
         let read_only = self.enclosure.read_only.iter().map(|place| place.display().to_string());
         Ok(Outcome {
             ended,
             processors: self.schedule.processors(),
             refused: self.refusals.list(),
-            files: self.files.of_host,
+            files: std::mem::take(&mut self.files.of_host),
             read_only: read_only.collect(),
             observed,
             spin,
@@ -251,7 +265,7 @@ impl World {
             .log
             .flush()
             .and(self.write_missed_halt())
-            .and(self.enclosure.save(self.options.keeps_data));
+            .and(self.enclosure.save(self.options.keeps_data || has_spin));
         let status = if has_spin { Ok(KILLED) } else { status };
         if status.is_err() && crate::ptrace::signals::check_abort().is_err() {
             return Err(WorldError::Tracer(
@@ -353,13 +367,20 @@ impl World {
 
     /// Adds the current call of a thread to the log.
     pub(crate) fn record(&mut self, id: Id, result: i64) -> Result<(), WorldError> {
-        if let Some(path) = self.end_on_file(id, result) {
-            self.log.write_path(&path).map_err(WorldError::Log)?;
+        let path = self.end_on_file(id, result);
+        if let Some(path) = &path {
+            self.log.write_path(path).map_err(WorldError::Log)?;
         }
         let Some(thread) = self.threads.get(&id) else { return Ok(()) };
         let call = &thread.call;
+        // Addresses move with the length of a name, and with every further entry of a listed folder.
+        let has_addresses = self.fixed_places.is_none() || self.options.full_log;
+        let result = match self.fixed_places {
+            Some(_) => portable_result(thread.number, path.as_deref(), result),
+            None => result,
+        };
         // A node's first program is executed from the memory of this process.
-        let counted = if thread.number == libc::SYS_execve { 0 } else { 4 };
+        let counted = if has_addresses && thread.number != libc::SYS_execve { 4 } else { 0 };
         let arguments = [call.rdi, call.rsi, call.rdx, call.r10];
         let arguments = arguments[..counted]
             .iter()
@@ -463,6 +484,16 @@ impl World {
         if let Some(main) = self.nodes.get(&0).and_then(|node| node.main) {
             self.send_signal(main, signal);
         }
+    }
+}
+
+/// The result of a call for the log, without what differs between users and checkouts.
+fn portable_result(number: i64, path: Option<&Path>, result: i64) -> i64 {
+    match number {
+        libc::SYS_getuid | libc::SYS_geteuid | libc::SYS_getgid | libc::SYS_getegid => 0,
+        libc::SYS_getgroups | libc::SYS_mmap | libc::SYS_mremap => result.min(0),
+        libc::SYS_getdents64 if path.is_some_and(is_of_project) => result.min(1),
+        _ => result,
     }
 }
 

@@ -22,6 +22,7 @@ use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::pool::{Pool, Request};
 
+use crate::run::records::recorded_images;
 use crate::run::sealed_world::repetition::{self, Maker};
 
 /// Options of `replay`.
@@ -53,10 +54,23 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
             "original       it was stopped before its end, so a whole repetition differs from it\n",
         );
     }
-    // The adapter and its path are inputs of a sealed world.
-    let must_repeat = again.is_sealed() && rerun.subject.is_none() && !before.facts.interrupted;
+    let description = again.adapter.as_deref();
+    let recorded = rerun.info.options["adapter"].as_str().map(Path::new);
+    if let Some(now) = description.filter(|_| description != recorded) {
+        output::note(&format!("with the description {}", now.display()));
+    }
+    // A description that is given may be a repair, and has the images of today.
+    let has_only_moved = || {
+        description.map(Path::file_name) == recorded.map(Path::file_name)
+            && recorded_images::of_run(&rerun.info).next().is_none()
+            && repetition::places_now(&spec.run, description).is_some()
+            && repetition::changes(&spec.run, description).is_empty()
+    };
+    let must_repeat = again.is_sealed()
+        && !before.facts.interrupted
+        && (rerun.subject.is_none() || has_only_moved());
     if must_repeat {
-        repetition::warn_of_changes(&spec.run);
+        repetition::warn_of_changes(&spec.run, description);
     }
 
     let mut outcomes = Vec::new();

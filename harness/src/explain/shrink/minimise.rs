@@ -24,21 +24,30 @@ const LENGTH_MIN: Duration = Duration::from_secs(1);
 /// Time that operations need in addition to the faults.
 const TIME_MIN: Duration = Duration::from_secs(8);
 
-/// The smallest scenario that failed. `failed_at` is the time at which the failure was complete, if
-/// it is known.
-pub(super) fn minimise(
-    start: RunSpec,
-    failed_at: Option<Duration>,
-    oracle: &mut dyn Oracle,
-) -> RunSpec {
+/// The facts about the failure that suggest the first candidates.
+#[derive(Debug, Default)]
+pub(super) struct Failure {
+    /// The time at which it was complete, if that is known.
+    pub(super) time: Option<Duration>,
+    /// The step that began last before it.
+    pub(super) last_step: Option<Step>,
+}
+
+/// The smallest scenario that failed.
+pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracle) -> RunSpec {
     let mut best = start;
+    if let Some(last) = failure.last_step.as_ref().filter(|_| best.steps.len() > 2) {
+        try_change(&mut best, oracle, "only the last step", |candidate| {
+            candidate.steps = vec![last.clone()];
+        });
+    }
     // Milliseconds are easy to read. But with other times the event of a step may never come.
     let is_exact = best.steps.iter().any(Step::is_at_event);
     for step in best.steps.iter_mut().filter(|_| !is_exact) {
         step.at = whole_milliseconds(step.at);
         step.length = whole_milliseconds(step.length);
     }
-    if let Some(failed_at) = failed_at {
+    if let Some(failed_at) = failure.time {
         let before: Vec<Step> =
             best.steps.iter().filter(|step| step.at <= failed_at).cloned().collect();
         let limit = (failed_at + MARGIN).max(end(&before));
@@ -199,7 +208,7 @@ mod tests {
     #[test]
     fn everything_that_is_not_needed_goes() {
         let mut oracle = Needs { kinds: vec!["partition", "clock"], asked: Vec::new() };
-        let smallest = minimise(scenario(), None, &mut oracle);
+        let smallest = minimise(scenario(), &Failure::default(), &mut oracle);
         let steps: Vec<(u64, u64, &str)> = smallest
             .steps
             .iter()
@@ -216,7 +225,11 @@ mod tests {
     #[test]
     fn what_comes_after_the_failure_goes_first() {
         let mut oracle = Needs { kinds: vec!["kill"], asked: Vec::new() };
-        let smallest = minimise(scenario(), Some(Duration::from_secs(10)), &mut oracle);
+        let smallest = minimise(
+            scenario(),
+            &Failure { time: Some(Duration::from_secs(10)), last_step: None },
+            &mut oracle,
+        );
         assert_eq!(oracle.asked[0], "nothing after the failure");
         assert_eq!(smallest.steps.len(), 1);
     }
@@ -224,6 +237,6 @@ mod tests {
     #[test]
     fn nothing_is_changed_where_nothing_fails_again() {
         let mut oracle = Needs { kinds: vec!["earthquake"], asked: Vec::new() };
-        assert_eq!(minimise(scenario(), None, &mut oracle), scenario());
+        assert_eq!(minimise(scenario(), &Failure::default(), &mut oracle), scenario());
     }
 }

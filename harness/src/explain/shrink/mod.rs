@@ -27,30 +27,34 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::Args;
 
-use record::{FaultRecord, program};
+use record::program;
 use report::exit_code::Tally;
 use report::recorded_run;
-use report::results::Results;
-use sealed::triggers::Trigger;
+
 use serde::{Deserialize, Serialize};
-use workloads::checker::CounterexampleOperation;
+
 use workloads::plural::counted;
 
+use self::minimise::Failure;
 use self::oracle::{Broken, Limits, Reproduction, Runs};
-use super::Progress;
 use super::rerun::{Rerun, RerunOptions};
+use super::sighting::{repeating, sightings};
+use super::{Progress, kept_test};
 use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::file_tree::remove_folder;
 use crate::campaign::folder::FolderLock;
 use crate::campaign::outcome::{Faults, Outcome};
 use crate::run::RunSpec;
 use crate::run::process::command_line;
-use crate::scenario::{Step, triggered_at};
+use crate::scenario::{Needs, Rate, Symptom};
 use crate::usage::{BadUsage, duration, with_defaults};
 
 /// Share of the budget that is reserved for measuring how often the result fails.
 const KEPT: f64 = 0.15;
 /// The folder with all its runs, in that of the run.
 const FOLDER: &str = "shrink";
+/// The folder with the runs of the smallest scenario, in that one.
+const RESULT: &str = "result";
 
 /// The progress of the search.
 #[derive(Debug, Clone, Copy)]
@@ -106,6 +110,22 @@ pub struct ShrinkSpec {
     pub rerun: RerunOptions,
 }
 
+/// The defect that a smaller run must still show. Another one may fail the same check.
+#[derive(Debug, Clone)]
+pub(crate) struct Goal {
+    pub(crate) symptom: Symptom,
+    /// The faults that it is known to need, so that no run without them is tried.
+    pub(crate) needs: Needs,
+}
+
+/// The result of shrinking a finding.
+pub(crate) struct Smaller {
+    /// The folder of the smallest run that failed; none if no smaller one did.
+    pub(crate) run: Option<PathBuf>,
+    /// Whether every candidate was tried.
+    pub(crate) is_complete: bool,
+}
+
 impl ShrinkSpec {
     /// Shrinks the run in this folder, with the defaults of the command line.
     pub fn new(run: impl Into<PathBuf>) -> ShrinkSpec {
@@ -133,38 +153,51 @@ pub struct Shrunk {
     pub(crate) tally: Tally,
 }
 
-/// The folder with the runs of the candidates for this run.
-pub(crate) fn candidates(run: &Path) -> PathBuf {
-    run.join(FOLDER).join("candidates")
+/// A search for a smaller scenario that has ended.
+struct Ended {
+    original: RunSpec,
+    smallest: RunSpec,
+    /// The folder of the run of `smallest`, unless that is the given one.
+    run: Option<PathBuf>,
+    checks: Vec<String>,
+    searched: Searched,
+    /// Number of runs.
+    made: u32,
+    limits: Limits,
+    _lock: FolderLock,
 }
 
-/// Shrinks a run, and writes the result.
-pub(crate) fn shrink(
+/// Runs the candidates for this share of the budget.
+fn search(
     runs: &ChildRuns,
     spec: &ShrinkSpec,
+    share: f64,
+    goal: Option<&Goal>,
     progress: Progress,
-) -> anyhow::Result<Shrunk> {
-    let began = Instant::now();
+) -> anyhow::Result<Ended> {
+    let deadline = Instant::now() + spec.budget.mul_f64(share);
     let Rerun { spec: original, jobs, .. } = spec.rerun.open(&spec.run)?;
     let results = recorded_run::results(&spec.run)?;
     let checks = Outcome::from_results(&results, Faults::Optional).failed_checks();
     if checks.is_empty() {
         return Err(BadUsage(nothing_to_shrink(&spec.run)).into());
     }
-    let _lock = FolderLock::create(&spec.run.join(FOLDER))?;
-    let limits = |share: f64| Limits {
-        jobs,
-        tries: spec.tries,
-        deadline: began + spec.budget.mul_f64(share),
-    };
-    let mut oracle =
-        Runs::new(runs, candidates(&spec.run), limits(1.0 - KEPT), checks.clone(), progress);
+    let lock = FolderLock::create(&spec.run.join(FOLDER))?;
+    let limits = Limits { jobs, tries: spec.tries, deadline };
+    let mut oracle = Runs::new(runs, candidates(&spec.run), limits, checks.clone(), progress);
+    oracle.goal = goal.cloned();
     let steps = counted(original.steps.len() as u64, "step");
     progress.note(&format!("{steps}, {} nodes; invalid by {}", original.nodes, checks.join(", ")));
-    let start = without_missed_steps(&original, &recorded_run::faults(&spec.run)?);
-    oracle.search(&start, failed_at(&results));
-    let smallest = oracle.smallest.take().unwrap_or(start);
-    let made = oracle.made();
+    let begun = kept_test::begun_steps(&original, &recorded_run::faults(&spec.run)?);
+    let sighting = match goal {
+        Some(goal) => repeating(&goal.symptom, &spec.run, &results),
+        None => sightings(&spec.run, &results).into_iter().next(),
+    };
+    let failed_at = sighting.and_then(|sighting| Some(Duration::from_nanos(sighting.span?.end)));
+    let last = begun.iter().filter(|begun| failed_at.is_none_or(|end| begun.time <= end));
+    let last_step = last.max_by_key(|begun| begun.time).map(|begun| begun.step.clone());
+    let start = original.clone().steps(begun.into_iter().map(|begun| begun.step).collect());
+    oracle.search(&start, &Failure { time: failed_at, last_step });
     let searched = Searched {
         decided: oracle.decided,
         undecided: oracle.undecided,
@@ -173,18 +206,78 @@ pub(crate) fn shrink(
     if let Some(Broken::Failed(error)) = oracle.broken {
         return Err(error).context("make a run");
     }
+    Ok(Ended {
+        original,
+        smallest: oracle.smallest.take().unwrap_or(start),
+        run: oracle.last_failed.take(),
+        checks,
+        searched,
+        made: oracle.made(),
+        limits,
+        _lock: lock,
+    })
+}
 
-    let mut judge =
-        Runs::new(runs, spec.run.join(FOLDER).join("result"), limits(1.0), checks, progress);
+fn candidates(run: &Path) -> PathBuf {
+    run.join(FOLDER).join("candidates")
+}
+
+/// Shrinks the run of a finding, and keeps only the smallest run, in `RUN/shrink/result`.
+pub(crate) fn shrink_finding(
+    runs: &ChildRuns,
+    spec: &ShrinkSpec,
+    goal: &Goal,
+) -> anyhow::Result<Smaller> {
+    let ended = search(runs, spec, 1.0, Some(goal), Progress::Silent);
+    let smaller = ended.and_then(|ended| {
+        let kept = ended.run.map(|smallest| -> anyhow::Result<PathBuf> {
+            let result = spec.run.canonicalize()?.join(FOLDER).join(RESULT);
+            remove_folder(&result)?;
+            std::fs::rename(smallest, &result)?;
+            Ok(result)
+        });
+        Ok(Smaller { run: kept.transpose()?, is_complete: !ended.searched.ended_early })
+    });
+    // The user may delete a folder that is left.
+    let _ = std::fs::remove_dir_all(candidates(&spec.run));
+    smaller
+}
+
+/// Shrinks a run, and writes the result.
+pub(crate) fn shrink(
+    runs: &ChildRuns,
+    spec: &ShrinkSpec,
+    progress: Progress,
+) -> anyhow::Result<Shrunk> {
+    let deadline = Instant::now() + spec.budget;
+    let Ended { original, smallest, run, checks, searched, made, limits, _lock } =
+        search(runs, spec, 1.0 - KEPT, None, progress)?;
+    let limits = Limits { deadline, ..limits };
+    let mut judge = Runs::new(runs, spec.run.join(FOLDER).join(RESULT), limits, checks, progress);
     let result = judge.rate(&smallest, spec.runs);
     let path = spec.output.clone().unwrap_or_else(|| spec.run.join("shrunk.toml"));
-    let about = format!(
+    let mut scenario = match judge.first_failed.as_ref().or(run.as_ref()) {
+        Some(failed) => {
+            let seen = sightings(failed, &recorded_run::results(failed)?);
+            let mut identity = kept_test::identity(failed, &seen);
+            // A sealed run fails every time with its own seed, which says nothing about others.
+            let rate = Rate {
+                failed: result.failed as u32,
+                runs: (result.runs - result.undecided) as u32,
+            };
+            let rate = Some(rate).filter(|rate| !smallest.is_sealed() && rate.failed > 0);
+            identity.iter_mut().for_each(|identity| identity.rate = rate);
+            kept_test::scenario(failed, identity)?
+        }
+        None => smallest.to_scenario(String::new()),
+    };
+    scenario.about = format!(
         "Shrunk from {}; failed {} of {} times.",
         spec.run.display(),
         result.failed,
         result.runs
     );
-    smallest.to_scenario(about).write(&path)?;
+    scenario.write(&path)?;
     if let Some(Broken::Failed(error)) = judge.broken.take() {
         return Err(error).context("make a run");
     }
@@ -210,24 +303,6 @@ fn nothing_to_shrink(run: &Path) -> String {
         run.display(),
         program::command()
     )
-}
-
-/// The run without the steps whose event never came, as far as they changed nothing.
-fn without_missed_steps(spec: &RunSpec, faults: &[FaultRecord]) -> RunSpec {
-    let is_kept = |(position, step): &(usize, &Step)| {
-        let trigger = step.variant.as_deref().and_then(|variant| variant.parse::<Trigger>().ok());
-        trigger.is_none_or(|trigger| trigger.kind.is_of_socket())
-            || triggered_at(&spec.steps, *position, faults).is_some()
-    };
-    spec.clone().steps(
-        spec.steps.iter().enumerate().filter(is_kept).map(|(_, step)| step.clone()).collect(),
-    )
-}
-
-/// The end of the last operation in the first counterexample.
-fn failed_at(results: &Results) -> Option<Duration> {
-    let (_, end) = CounterexampleOperation::span(results.earliest_counterexample())?;
-    Some(Duration::from_nanos(end))
 }
 
 fn told(

@@ -5,14 +5,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::minimise::{Oracle, minimise};
+use report::exit_code::Exit;
+
+use super::Goal;
+use super::minimise::{Failure, Oracle, minimise};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::jobs::expected;
-use crate::campaign::outcome::{Faults, Outcome};
-use crate::campaign::pool::{Pool, Request};
+use crate::campaign::outcome::{Faults, Outcome, Reason};
+use crate::campaign::pool::{ChildRun, Pool, Request};
 use crate::explain::Progress;
 use crate::explain::rerun::cancel_signal;
+use crate::explain::sighting::repeating;
 use crate::run::RunSpec;
+use crate::scenario::{FaultClass, Needs};
 
 /// Most candidates that are prepared at once.
 const OPEN_MAX: usize = 64;
@@ -58,8 +63,11 @@ pub(super) struct Runs<'a> {
     checks: Vec<String>,
     progress: Progress,
     answers: HashMap<String, bool>,
-    /// The folder of the first run that failed.
+    /// Narrows the failure down further.
+    pub(super) goal: Option<Goal>,
+    /// The folders of the first and of the last run that failed.
     pub(super) first_failed: Option<PathBuf>,
+    pub(super) last_failed: Option<PathBuf>,
     /// Numbers of runs that were counted, and that were started. Cancelled runs are in neither.
     made: u32,
     started: u32,
@@ -104,7 +112,9 @@ impl<'a> Runs<'a> {
             checks,
             progress,
             answers,
+            goal: None,
             first_failed: None,
+            last_failed: None,
             made: 0,
             started: 0,
             decided: 0,
@@ -131,9 +141,10 @@ impl<'a> Runs<'a> {
     }
 
     /// Runs the candidates of [`minimise`], until none is left or no run can be made.
-    pub(super) fn search(&mut self, start: &RunSpec, failed_at: Option<Duration>) {
+    pub(super) fn search(&mut self, start: &RunSpec, failure: &Failure) {
+        let needs = self.goal.as_ref().map(|goal| goal.needs.clone()).unwrap_or_default();
         while self.broken.is_none() {
-            let open = Forecast::open(&self.answers, start, failed_at);
+            let open = Forecast::open(&self.answers, start, failure, &needs);
             let Some((_, first)) = open.first() else { break };
             let seed = self.smallest.as_ref().unwrap_or(first).seed.unwrap_or_default();
             let tries = 0..u64::from(self.limits.tries);
@@ -170,7 +181,10 @@ impl<'a> Runs<'a> {
         self.answers.insert(key(candidate), fails);
         let Reproduction { runs, undecided, .. } = Reproduction::count(&outcomes, &self.checks);
         let mut details = workloads::plural::counted(runs as u64, "run");
-        let verdict = if fails || undecided == 0 {
+        let refused = Outcome::Undecided(Reason::NotMade(Exit::BadUsage));
+        let verdict = if outcomes.iter().all(|outcome| *outcome == refused) {
+            "not possible"
+        } else if fails || undecided == 0 {
             self.decided += 1;
             if fails { "fails still " } else { "did not fail" }
         } else {
@@ -203,13 +217,16 @@ impl<'a> Runs<'a> {
             Ok(Some((candidate, run))) => {
                 self.made += 1;
                 self.took = run.took;
-                let outcome = run.outcome(Faults::Required);
+                let outcome = self.outcome(&run);
                 // To save space, runs that did not fail are deleted; of the others only the node
                 // data is.
                 match &run.folder {
                     Some(folder) if outcome.fails_any(&self.checks) => {
-                        remove_data(folder);
+                        if self.goal.is_none() {
+                            remove_data(folder);
+                        }
                         self.first_failed.get_or_insert_with(|| folder.clone());
+                        self.last_failed = Some(folder.clone());
                     }
                     Some(_) | None => run.remove(),
                 }
@@ -225,6 +242,22 @@ impl<'a> Runs<'a> {
         None
     }
 
+    /// A run that fails the checks without the symptom of the goal is undecided.
+    fn outcome(&self, run: &ChildRun) -> Outcome {
+        let outcome = run.outcome(Faults::Required);
+        let judged = run.folder.as_ref().zip(run.results.as_ref());
+        match self.goal.as_ref().zip(judged) {
+            Some((goal, (folder, results)))
+                if outcome.fails_any(&self.checks)
+                    && repeating(&goal.symptom, folder, results).is_none() =>
+            {
+                let name = goal.symptom.check().to_owned();
+                Outcome::Undecided(Reason::Check { name, reason: "another violation".to_owned() })
+            }
+            _ => outcome,
+        }
+    }
+
     /// Ends the runs that were started ahead and are not needed.
     fn cancel(&mut self, spec: &RunSpec) {
         self.started = self.made;
@@ -238,6 +271,8 @@ impl<'a> Runs<'a> {
 /// An oracle that knows the answers so far, and assumes that no other candidate fails.
 struct Forecast<'a> {
     answers: &'a HashMap<String, bool>,
+    /// A candidate without these faults cannot fail.
+    needs: &'a Needs,
     open: Vec<(String, RunSpec)>,
 }
 
@@ -246,17 +281,21 @@ impl Forecast<'_> {
     fn open(
         answers: &HashMap<String, bool>,
         start: &RunSpec,
-        failed_at: Option<Duration>,
+        failure: &Failure,
+        needs: &Needs,
     ) -> Vec<(String, RunSpec)> {
-        let mut forecast = Forecast { answers, open: Vec::new() };
-        let _ = minimise(start.clone(), failed_at, &mut forecast);
+        let mut forecast = Forecast { answers, needs, open: Vec::new() };
+        let _ = minimise(start.clone(), failure, &mut forecast);
         forecast.open
     }
 }
 
 impl Oracle for Forecast<'_> {
     fn fails(&mut self, what: &str, candidate: &RunSpec) -> bool {
-        if self.open.len() == OPEN_MAX {
+        let classes =
+            || candidate.steps.iter().flat_map(|step| FaultClass::of(&step.fault).and_milder());
+        let is_missing = |needed: &FaultClass| classes().all(|class| class != *needed);
+        if self.open.len() == OPEN_MAX || self.needs.faults.iter().any(is_missing) {
             return false;
         }
         let known = self.answers.get(&key(candidate)).copied();
@@ -281,7 +320,9 @@ fn remove_data(folder: &Path) {
     let nodes = std::fs::read_dir(folder.join("nodes")).into_iter().flatten().flatten();
     for node in nodes {
         // If the data cannot be deleted, the user finds it in the folder.
-        let _ = std::fs::remove_dir_all(node.path().join("data"));
+        for name in ["data", "disk"] {
+            let _ = std::fs::remove_dir_all(node.path().join(name));
+        }
     }
 }
 
@@ -320,12 +361,17 @@ mod tests {
             .duration(Duration::from_secs(600))
             .steps((1..50).map(step).collect());
         let mut sequential = TwoSteps(Vec::new());
-        assert_eq!(minimise(start.clone(), None, &mut sequential).steps.len(), 2);
+        assert_eq!(minimise(start.clone(), &Failure::default(), &mut sequential).steps.len(), 2);
 
         let mut in_rounds = TwoSteps(Vec::new());
         let mut answers = HashMap::new();
-        assert_eq!(Forecast::open(&answers, &start, None).len(), OPEN_MAX);
-        while let open @ [_, ..] = &Forecast::open(&answers, &start, None)[..] {
+        assert_eq!(
+            Forecast::open(&answers, &start, &Failure::default(), &Needs::default()).len(),
+            OPEN_MAX
+        );
+        while let open @ [_, ..] =
+            &Forecast::open(&answers, &start, &Failure::default(), &Needs::default())[..]
+        {
             for (what, candidate) in open {
                 let fails = in_rounds.fails(what, candidate);
                 answers.insert(key(candidate), fails);

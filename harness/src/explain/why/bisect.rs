@@ -12,17 +12,29 @@ pub(super) struct Bounds {
     pub(super) certain: Option<u64>,
 }
 
-/// Bisects the time up to `end`. `is_avoidable` returns none to end the search with the bounds so
-/// far, of which there are none before its first answer.
+/// Bisects the time up to `end`, after the moments `first`. `is_avoidable` returns none to end the
+/// search with the bounds so far, of which there are none before its first answer.
 pub(super) fn bisect(
+    first: &[u64],
     end: u64,
     mut is_avoidable: impl FnMut(u64) -> Option<bool>,
 ) -> Option<Bounds> {
-    if !is_avoidable(0)? {
-        return Some(Bounds { avoidable: None, certain: Some(0) });
-    }
-    let mut avoidable = 0;
     let mut certain = end;
+    let mut avoidable = None;
+    // The moments descend, so the first one with a valid future ends them.
+    for &at in first.iter().filter(|at| (1..end).contains(at)).chain(&[0]) {
+        match is_avoidable(at) {
+            Some(true) => avoidable = Some(at),
+            Some(false) => certain = at,
+            None => return None,
+        }
+        if avoidable.is_some() {
+            break;
+        }
+    }
+    let Some(mut avoidable) = avoidable else {
+        return Some(Bounds { avoidable: None, certain: Some(0) });
+    };
     while certain - avoidable > PRECISION {
         let middle = avoidable.midpoint(certain);
         match is_avoidable(middle) {
@@ -44,7 +56,7 @@ mod tests {
 
     fn search(moment: u64, answers: usize) -> Option<Bounds> {
         let mut left = 0..answers;
-        bisect(END, |at| left.next().map(|_| at < moment))
+        bisect(&[], END, |at| left.next().map(|_| at < moment))
     }
 
     #[test]
@@ -56,6 +68,21 @@ mod tests {
             assert!(certain - avoidable.unwrap() <= PRECISION);
         }
         assert_eq!(search(0, 1), Some(Bounds { avoidable: None, certain: Some(0) }));
+    }
+
+    #[test]
+    fn a_search_begins_at_the_operations_of_the_violation() {
+        let first = [9_000_000_000, 8_700_000_000];
+        for moment in [8_800_000_000, 3_000_000_000, 20_000_000_000] {
+            let mut asked = Vec::new();
+            let bounds = bisect(&first, END, |at| {
+                asked.push(at);
+                Some(at < moment)
+            });
+            assert_eq!(asked[0], first[0]);
+            assert!(bounds.unwrap().certain.unwrap() - moment <= PRECISION);
+            assert!(moment > first[0] || asked.iter().all(|at| *at <= first[0]));
+        }
     }
 
     #[test]

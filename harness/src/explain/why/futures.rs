@@ -51,20 +51,22 @@ pub(super) struct Futures<'a> {
     pub(super) original: &'a RecordedRun,
     /// The checks that the run failed.
     pub(super) checks: &'a [String],
+    /// The moments that are tried first, the latest first.
+    pub(super) first_moments: Vec<u64>,
     pub(super) deadline: Instant,
     /// The folder of the latest future that avoided the violation.
     pub(super) avoided: Option<PathBuf>,
 }
 
 impl Futures<'_> {
-    /// Bisects the run. None if the futures of its start gave no answer.
+    /// Bisects the run. None if the futures of its first moments gave no answer.
     pub(super) fn search(&mut self) -> anyhow::Result<Option<Bounds>> {
         let began = self.original.facts.began_at.context("the run has no start time")?;
         let mut answers = BTreeMap::new();
         loop {
             // The moments that are still to be tried, if none of them has a valid future.
             let mut open = Vec::new();
-            let bounds = bisect(self.original.facts.end, |at| {
+            let bounds = bisect(&self.first_moments, self.original.facts.end, |at| {
                 answers.get(&at).copied().unwrap_or_else(|| {
                     open.push(at);
                     Some(false)

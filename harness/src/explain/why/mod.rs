@@ -30,6 +30,7 @@ use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
+use report::results::Results;
 use report::trace::{Contrast, Trace};
 use report::{files, node_log, words};
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,7 @@ use self::bisect::Bounds;
 use self::futures::Futures;
 use super::Progress;
 use super::rerun::{self, Rerun, RerunOptions};
+use super::sighting::sightings;
 use super::trace::{self, Moment, NO_RETURN};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::FolderLock;
@@ -133,21 +135,23 @@ pub(crate) fn why(
         )));
     }
     repetition::warn_of_maker(&folder);
-    repetition::warn_of_changes(&folder);
+    let unchanged = rerun::unchanged(&folder)?;
+    repetition::warn_of_changes(&folder, unchanged.adapter.as_deref());
 
     let mut futures = Futures {
         folder: &folder,
-        spec: rerun::unchanged(&folder)?,
+        spec: unchanged,
         progress,
         count: spec.futures,
         pool: Pool::new(runs, rerun.jobs),
         original: &original,
         checks: &checks,
+        first_moments: first_moments(&folder, &results),
         deadline,
         avoided: None,
     };
     let Some(bounds) = futures.search()? else {
-        let summary = "unknown: the futures of the start of the run gave no answer\n".to_owned();
+        let summary = "unknown: the futures of the first moments gave no answer\n".to_owned();
         return Ok(Explained::new(runs, None, None, summary));
     };
     let logs = node_log::of_run(&folder, &original.facts);
@@ -189,6 +193,13 @@ fn run_to_explain(
     let folder = again.judged_folder()?.to_owned();
     progress.note(&format!("with this adapter the run is {}", again.outcome(Faults::Required)));
     Ok(Some(folder))
+}
+
+/// The end and the beginning of the earliest violation. Nothing after its end can avoid it.
+fn first_moments(folder: &Path, results: &Results) -> Vec<u64> {
+    let spans = sightings(folder, results).into_iter().filter_map(|sighting| sighting.span);
+    let earliest = spans.min_by_key(|span| span.end);
+    earliest.map_or_else(Vec::new, |span| vec![span.end + bisect::PRECISION, span.start])
 }
 
 fn contrast_lines(contrast: &Contrast) -> String {

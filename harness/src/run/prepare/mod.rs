@@ -1,6 +1,7 @@
 //! Checks a specification against its system and this machine, before anything starts.
 
 pub(crate) mod fit;
+pub(crate) mod moved;
 pub(crate) mod resolved;
 pub(crate) mod store_program;
 pub(crate) mod subject;

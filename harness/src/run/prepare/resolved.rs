@@ -18,7 +18,7 @@ use crate::run::World;
 use crate::run::load::read_only;
 use crate::run::load::runner::{FailFast, Limits};
 use crate::run::random_seed;
-use crate::run::sealed_world::search_path;
+use crate::run::sealed_world::{near, search_path};
 use crate::run::spec::{Ending, FinalReads, RunSpec};
 use crate::scenario::{self, Scenario, Setting, Step};
 use crate::usage::{BadUsage, check_bug, unknown};
@@ -75,20 +75,25 @@ impl ResolvedRun {
             run.add_steps(steps)?;
         }
         run.check_exposures().map_err(BadUsage)?;
+        near::check(&run)?;
         Ok(run)
     }
 
     /// The same for the run that this process makes, whose PATH it sets. Must be called while the
     /// process has one thread.
     pub(crate) fn resolve_own(spec: RunSpec) -> Result<ResolvedRun, BadUsage> {
+        let spec = super::moved::followed(spec);
         let Some(folders) = &spec.search_path else { return ResolvedRun::resolve(spec) };
         search_path::apply(folders, spec.world);
         ResolvedRun::resolve(spec).map_err(|BadUsage(mut message)| {
-if message.contains("PATH") || message.contains("No such file") {
-message += "\nhint: this run has a --search-path, perhaps from its scenario; give another one";
-}
-BadUsage(message)
-})
+            if message.starts_with("read the adapter") {
+                message += "\nhint: --adapter FILE names a description that has moved";
+            } else if message.contains("PATH") || message.contains("No such file") {
+                message += "\nhint: this run has a --search-path, perhaps from its scenario; \
+                            give another one";
+            }
+            BadUsage(message)
+        })
     }
 
     fn without_steps(mut spec: RunSpec) -> Result<ResolvedRun, BadUsage> {

@@ -10,8 +10,10 @@
 
 mod device;
 mod inside;
+pub(crate) mod near;
 mod observation;
 mod outside;
+mod places;
 mod platform;
 mod refusals;
 pub(crate) mod repetition;

@@ -10,20 +10,23 @@ use anyhow::Context;
 use nemesis::faults::strike;
 use platform::machine::OwnFolders;
 use platform::{NodeCommand, output, own_process};
-use report::exit_code;
+use report::exit_code::{self, Exit};
 use report::files;
-use report::results::ABOUT_WORLD;
-use sealed::{Branch, Ended, OwnTmp, PrepareTmp, Setup, WorldError, WorldOptions};
+use report::results::{ABOUT_WORLD, RunInfo};
+use sealed::{
+    Branch, Ended, FixedPlaces, NodeData, OwnTmp, PrepareTmp, Setup, WorldError, WorldOptions,
+};
 
 use super::platform::NOTES;
 use super::repetition::WorldFile;
-use super::{Observation, observation, refusals, search_path, summary};
+use super::{Observation, near, observation, places, refusals, search_path, summary};
 use crate::run::process::command_line;
 
 use super::spin;
 use crate::run::load::progress::ProgressPrinter;
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::records::run_folder::RunFolder;
 use crate::run::{self, Finished, Recorded};
 use crate::scenario::Scenario;
 use report::recorded_run::{self, RecordedRun};
@@ -40,6 +43,43 @@ const OUTPUT_LINES: usize = 12;
 
 /// Makes one run in a sealed world. Must be called while the process has one thread.
 pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
+    let mut options = options.clone();
+    let mut replacements = Vec::new();
+    loop {
+        let Some(Made { run_folder, info, mut recorded, data }) = make(&options, &replacements)?
+        else {
+            return Ok(None);
+        };
+        let runtime =
+            tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
+        let folder = run_folder.path();
+        let results = runtime.block_on(run::judge(&options, &info, &mut recorded, &folder));
+        let has_failed = matches!(results.exit(), Exit::Invalid | Exit::NotRecovered);
+        let nearby = near::replacement(&options, &recorded.faults);
+        if let Some(nearby) = nearby.filter(|_| !has_failed && !recorded.facts.interrupted) {
+            fs::remove_dir_all(&folder)?;
+            replacements.extend(nearby.sentences);
+            options = nearby.run;
+            continue;
+        }
+        if has_failed && let Err(error) = data.keep() {
+            output::note(&format!("warning: the data of the nodes is not kept: {error}"));
+        }
+        return Ok(Some(run::publish(&options, &info, recorded, results, &run_folder)));
+    }
+}
+
+/// A run whose world has ended, and that is not judged yet.
+struct Made {
+    run_folder: RunFolder,
+    info: RunInfo,
+    recorded: Recorded,
+    data: NodeData,
+}
+
+/// Runs the world. `remarks` are further sentences for its summary. None if it was stopped before its
+/// nodes served.
+fn make(options: &ResolvedRun, remarks: &[String]) -> anyhow::Result<Option<Made>> {
     let folders = options.spec.search_path.clone().unwrap_or_else(|| {
         let path = std::env::var_os("PATH").unwrap_or_default();
         search_path::needed(&options.description().program_names(), &path)
@@ -53,54 +93,41 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
     let (run_folder, mut info) = run::begin(options, "platform sealed: --world sealed", notes)?;
     ProgressPrinter::new(options.is_silent(), options.spec.time_limit).header(&info);
     let folder = run_folder.path();
-    let world = WorldOptions {
-        folder: folder.clone(),
-        program: own_process::own_binary(),
-        arguments: arguments(options)?,
-        environment: environment(&folders),
-        seed: options.seed,
-        limit: options.spec.time_limit
-            + options.recovery_limit()
-            + options.spec.settle.or(options.description().settle()).unwrap_or_default()
-            + MORE_TIME,
-        full_log: options.spec.full_log,
-        has_disks: options.has_disks(),
-        keeps_data: options.spec.keep_data,
-        shows_output: !options.is_silent(),
-        leaks_clock: options.spec.leak_clock,
-    };
-    let mut setup = Setup::default();
-    setup.branch = options.spec.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
-    setup.images = images::loaded().iter().map(|image| image.folder().to_owned()).collect();
-    setup.launcher_argument = Some(platform::LAUNCHER_ARGUMENT.to_owned());
-    setup.halt = options.spec.halt.clone();
-    setup.strikes = options.plan.iter().filter_map(strike).collect();
-    setup.observe = options.spec.observe.as_ref().map(Observation::read).transpose()?;
+    let fixed =
+        (!options.spec.earlier_release).then(|| places::of(options.spec.adapter.as_deref()));
+    let places = fixed.clone().unwrap_or_default();
+    let world = world_options(options, &folder, &places, &folders)?;
+    let setup = setup(options, fixed.clone())?;
     let mut inside = Scenario::read(&folder.join("scenario.toml"))?;
     inside.steps.retain(|step| !step.is_at_event());
+    places::move_inside(&places, &mut inside.options);
     inside.write(&folder.join(INSIDE))?;
-    setup.reports_spins = true;
-    if !options.spec.earlier_release {
-        setup.own_machines = Some(prepare_tmp);
-    }
-    let outcome = sealed::run_world(world, setup);
+    let outcome = sealed::trace_world(world, setup);
     fs::remove_file(folder.join(INSIDE))?;
     rename_paths(&folder)?;
-    let outcome = outcome.map_err(|error| match error {
+    let (outcome, data) = outcome.map_err(|error| match error {
         WorldError::Tracer(text) if folder.join("nodes/n1").exists() => {
             anyhow::anyhow!("{text}\nhint: the logs are in {}", folder.join("nodes").display())
         }
         error => error.into(),
     })?;
-    info.host[ABOUT_WORLD] = summary::sentences(&outcome).into();
+    info.host[ABOUT_WORLD] = [&summary::sentences(&outcome), remarks].concat().into();
     files::write_run(&folder, &info)?;
     let limits = summary::limits(&outcome);
+    let refused = summary::refused_calls(&outcome);
     if let Some(mut observed) = outcome.observed {
-        let outside = |path: &String| on_machine(path.as_ref()).display().to_string();
+        let outside = |path: &String| on_machine(&places, path.as_ref()).display().to_string();
         observed.programs = observed.programs.iter().map(outside).collect();
         observation::write(&folder, &observed)?;
     }
-    let world = WorldFile { ended: outcome.ended, files: outcome.files, limits: limits.clone() };
+    let world = WorldFile {
+        ended: outcome.ended,
+        files: outcome.files,
+        limits: limits.clone(),
+        refused,
+        places: fixed,
+        user: Some(nix::unistd::getuid().as_raw()),
+    };
     files::write_json(&folder.join(WORLD), &world)?;
     let ended = world.ended;
     match ended.status {
@@ -130,8 +157,52 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
     let RecordedRun { events, facts, faults, .. } = RecordedRun::read(&folder)?;
     let node_checks = recorded_run::node_checks(&folder)?;
     let recorded = Recorded { events: Arc::new(events), faults, facts, node_checks };
-    let runtime = tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
-    Ok(Some(runtime.block_on(run::conclude(options, &info, recorded, &run_folder))))
+    Ok(Some(Made { run_folder, info, recorded, data }))
+}
+
+fn world_options(
+    options: &ResolvedRun,
+    folder: &Path,
+    places: &FixedPlaces,
+    search_path: &str,
+) -> anyhow::Result<WorldOptions> {
+    for image in images::loaded() {
+        if let images::Source::Path(path) = image.source() {
+            images::pin(&places::inside(places, path).to_string_lossy(), image.digest());
+        }
+    }
+    Ok(WorldOptions {
+        folder: folder.to_owned(),
+        program: own_process::own_binary(),
+        arguments: arguments(options, places)?,
+        environment: environment(&places::folders_inside(places, search_path)),
+        seed: options.seed,
+        limit: options.spec.time_limit
+            + options.recovery_limit()
+            + options.spec.settle.or(options.description().settle()).unwrap_or_default()
+            + MORE_TIME,
+        full_log: options.spec.full_log,
+        has_disks: options.has_disks(),
+        keeps_data: options.spec.keep_data,
+        shows_output: !options.is_silent(),
+        leaks_clock: options.spec.leak_clock,
+    })
+}
+
+fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<Setup> {
+    let mut setup = Setup::default();
+    setup.branch = options.spec.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
+    setup.images = images::loaded().iter().map(|image| image.folder().to_owned()).collect();
+    setup.launcher_argument = Some(platform::LAUNCHER_ARGUMENT.to_owned());
+    setup.halt = options.spec.halt.clone();
+    setup.strikes = options.plan.iter().filter_map(strike).collect();
+    setup.observe = options.spec.observe.as_ref().map(Observation::read).transpose()?;
+    setup.reports_spins = true;
+    setup.fixed_places = places;
+    if !options.spec.earlier_release {
+        setup.own_machines = Some(prepare_tmp);
+    }
+    Ok(setup)
 }
 
 /// Gives the nodes of a world the same /tmp as real ones.
@@ -145,9 +216,9 @@ fn prepare_tmp(world: &WorldOptions) -> PrepareTmp {
 }
 
 /// The place on this machine of a file that a world has at this path.
-pub(crate) fn on_machine(path: &Path) -> PathBuf {
+pub(crate) fn on_machine(places: &FixedPlaces, path: &Path) -> PathBuf {
     let of_image = path.strip_prefix(sealed::IMAGES).ok().zip(images::cache_folder());
-    of_image.map_or_else(|| path.to_owned(), |(below, cache)| cache.join(below))
+    of_image.map_or_else(|| places.outside(path), |(below, cache)| cache.join(below))
 }
 
 /// Replaces the name that the folder of the run had inside. Files that a replay repeats get paths
@@ -171,13 +242,13 @@ fn rename_paths(folder: &Path) -> anyhow::Result<()> {
 
 /// The command line of the harness inside. The scenario has all options that matter; others must
 /// not change anything there, such as `--quiet`.
-fn arguments(options: &ResolvedRun) -> anyhow::Result<Vec<OsString>> {
+fn arguments(options: &ResolvedRun, places: &FixedPlaces) -> anyhow::Result<Vec<OsString>> {
     let mut arguments: Vec<OsString> = vec!["harness".into(), "--scenario".into()];
     arguments.push(format!("{}/{INSIDE}", sealed::RUN).into());
     arguments.extend(["--out".into(), sealed::TEMPORARY.into()]);
     if let Some(adapter) = options.spec.adapter.as_ref().filter(|adapter| adapter.exists()) {
         arguments.push("--adapter".into());
-        arguments.push(std::path::absolute(adapter)?.into());
+        arguments.push(places::inside(places, &std::path::absolute(adapter)?).into());
     }
     Ok(arguments)
 }

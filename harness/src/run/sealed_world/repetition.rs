@@ -1,14 +1,16 @@
 //! Compares two runs with the same seed in sealed worlds: they should be the same, byte for byte.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
 use platform::{output, own_process};
 use report::{recorded_run, words};
-use sealed::{Ended, HostFiles};
+use sealed::{Ended, FixedPlaces, HostFiles};
 use serde::{Deserialize, Serialize};
 
 use super::outside::WORLD;
+use super::places;
 
 /// The files that a seed repeats.
 const REPEATED: [&str; 3] = ["history.jsonl", "schedule.jsonl", "facts.json"];
@@ -27,6 +29,15 @@ pub(super) struct WorldFile {
     /// The limits of the world that its programs have met, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) limits: Vec<String>,
+    /// The refused calls among them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) refused: BTreeSet<String>,
+    /// None for runs of earlier releases, which have the paths of the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) places: Option<FixedPlaces>,
+    /// The id of the user who made it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) user: Option<u32>,
 }
 
 /// The build of the harness that made a run.
@@ -55,6 +66,16 @@ pub(crate) fn has_met_limits(run: &Path) -> bool {
     read(run).is_some_and(|world| !world.limits.is_empty())
 }
 
+/// The calls of the run that Linux would have performed, each with its program.
+pub(crate) fn refused_calls(run: &Path) -> BTreeSet<String> {
+    read(run).map(|world| world.refused).unwrap_or_default()
+}
+
+/// The places that a repetition with this description has; none if the run has no fixed places.
+pub(crate) fn places_now(run: &Path, description: Option<&Path>) -> Option<FixedPlaces> {
+    read(run)?.places.map(|_| places::of(description))
+}
+
 fn read(run: &Path) -> Option<WorldFile> {
     serde_json::from_slice(&std::fs::read(run.join(WORLD)).ok()?).ok()
 }
@@ -79,13 +100,28 @@ pub(crate) fn warn_of_maker(run: &Path) -> Maker {
     Maker::Another
 }
 
-/// Warns of each input of the run that has changed since.
-pub(crate) fn warn_of_changes(run: &Path) {
-    let Some(WorldFile { ended, files, .. }) = read(run) else { return };
+/// The inputs of a run that have changed since, one sentence each. `description` is the path that its
+/// description has now.
+pub(crate) fn changes(run: &Path, description: Option<&Path>) -> Vec<String> {
+    let Some(WorldFile { mut ended, mut files, places: before, .. }) = read(run) else {
+        return Vec::new();
+    };
+    if let Some(before) = before {
+        let now = places::of(description);
+        let moved = |path: &Path| now.outside(&before.inside(path));
+        ended.fingerprint.move_files(moved);
+        files.move_files(moved);
+    }
     let mut changes = ended.fingerprint.changes();
     let of_files: Vec<String> =
         files.changes().into_iter().filter(|change| !changes.contains(change)).collect();
     changes.extend(of_files);
+    changes
+}
+
+/// Warns of each of them.
+pub(crate) fn warn_of_changes(run: &Path, description: Option<&Path>) {
+    let mut changes = changes(run, description);
     if changes.len() > CHANGES_MAX {
         let others = changes.split_off(CHANGES_MAX - 1).len();
         changes.push(format!("{others} further files differ"));
@@ -118,6 +154,10 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
     let calls = |run: &Path| run.join(sealed::CALLS);
     lines.push(match sealed::compare(&calls(before), &calls(now))? {
         None => "system calls   the same".to_owned(),
+        // A program may look its user up, or pass the id on.
+        Some(_) if is_exact && is_of_other_user(before, now) => {
+            "system calls   some differ, because another user made the run".to_owned()
+        }
         Some(difference) => {
             is_exact = false;
             format!(
@@ -128,4 +168,9 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
         }
     });
     Ok(Repetition { is_exact, lines })
+}
+
+fn is_of_other_user(before: &Path, now: &Path) -> bool {
+    let user = |run: &Path| read(run)?.user;
+    user(before).is_some_and(|before| Some(before) != user(now))
 }

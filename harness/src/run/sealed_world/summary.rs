@@ -1,6 +1,6 @@
 //! The facts about a world that its summary and its report show.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use report::words;
 use sealed::Outcome;
@@ -16,6 +16,12 @@ pub(super) fn sentences(outcome: &Outcome) -> Vec<String> {
     let mut sentences = vec![format!("sealed; programs saw {processors}")];
     sentences.extend(limits(outcome));
     sentences
+}
+
+/// The calls that Linux would have performed, each with its program.
+pub(super) fn refused_calls(outcome: &Outcome) -> BTreeSet<String> {
+    let refused = outcome.refused.iter().filter(|refused| !HARMLESS.contains(&&*refused.call));
+    refused.map(|refused| format!("{} of {}", refused.call, refused.program)).collect()
 }
 
 /// The limits of the world that its programs have met, or may have.

@@ -91,6 +91,10 @@ pub struct RunSpec {
     /// In a sealed world it can wait for an event: '3s for 1s: kill one, after rename: *.snap'.
     #[arg(long = "step", value_name = "STEP")]
     pub steps: Vec<Step>,
+    /// For each step at an event, the time at which it once struck, separated by commas. If the event
+    /// never comes, the fault strikes at another one near that time, and the run says so
+    #[arg(long, value_name = "TIMES")]
+    pub near: Option<String>,
     /// End with a fault of all nodes, which shows damage that memory has hidden
     #[arg(long, value_enum, default_value_t)]
     pub ending: Ending,
@@ -178,8 +182,12 @@ impl RunSpec {
                 path.display()
             )));
         }
-        let scenario = read_scenario(&path)?;
-        Ok(RunSpec::with_options_of(&scenario)?.faults("none").steps(scenario.steps))
+        RunSpec::with_steps_of(&read_scenario(&path)?)
+    }
+
+    /// The run of a scenario, with its faults as steps that can be changed.
+    pub(crate) fn with_steps_of(scenario: &Scenario) -> Result<RunSpec, BadUsage> {
+        Ok(RunSpec::with_options_of(scenario)?.faults("none").steps(scenario.steps.clone()))
     }
 
     fn with_options_of(scenario: &Scenario) -> Result<RunSpec, BadUsage> {

@@ -92,6 +92,7 @@ options! {
     "disk-model" disk_model: pub fn disk_model(DiskModel);
     "first-start" first_start: pub fn first_start(FirstStart);
     "step" steps: pub fn steps(Vec<Step>);
+    "near" near: pub fn near(&str) as String;
     "ending" ending: pub fn ending(Ending);
 
     "property" property: pub fn property(&str) as String;

@@ -1,60 +1,107 @@
 //! A finding as a maintainer gets it: `findings/N.html`, the same as `N.md`, and the scenario `N.toml`.
+//!
+//! Both forms begin with what leads to the cause: the title, the command, the picture, the faults, and
+//! the node's own words. All of that comes from the files of one run, so it is there at once.
 
-use std::path::Path;
+mod clues;
+mod html;
+mod markdown;
+mod sketch;
 
-use maud::{Markup, html};
+use std::path::{Path, PathBuf};
+
 use report::recorded_run::RecordedRun;
-use report::trace::{Contrast, LOSSES, Row, Trace};
-use report::{disk_losses, files, html as report_html, recorded_run, words};
+use report::results::{Results, RunInfo};
+use report::trace::{Row, Trace};
+use report::{disk_losses, files, recorded_run, words};
 use sealed::functions;
 
-use super::finding::Finding;
+use self::clues::Clues;
+use super::finding::{Finding, Stage};
 use super::state::State;
-use crate::campaign::job_summary::JobSummary;
-use crate::campaign::page::{page, report_link};
-use crate::run::logs::node_logs;
+use crate::explain::kept_test;
+use crate::explain::sighting::{Sighting, repeating};
 use crate::run::process::command_line;
 use crate::run::records::recorded_images;
-use crate::scenario::{self, Scenario};
+use crate::scenario::{Identity, Scenario};
 
 /// The folder with the files, in that of the search.
 pub(super) const FOLDER: &str = "findings";
+const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
 /// Most rare functions that are named.
 const RARE_MAX: usize = 12;
 /// The greatest share of the runs that has called a rare function.
 const RARE_SHARE: f64 = 0.1;
-/// Number of callers in a line of the text.
-const CALLERS: usize = 3;
 /// The options of a run that concern the system.
 const SETTINGS: [&str; 6] = ["settings", "snapshot-entries", "read-mode", "fsync", "shards", "bug"];
 
 /// The content of the files.
-pub(super) struct BugReport<'a> {
+struct BugReport<'a> {
     number: usize,
-    /// The finding, and its shrunk run or else itself.
+    /// The finding, and its smallest run or else itself.
     finding: &'a Finding,
     shown: &'a Finding,
     system: String,
-    facts: Vec<(&'static str, String)>,
-    faults: Vec<String>,
-    log: Option<LogExcerpt>,
-    scenario: Option<Scenario>,
-    /// Whether its run was made in a container, in whose image `replay` repeats it.
-    has_harness_image: bool,
+    facts: Vec<Fact>,
+    /// None for a simulated cluster, and if the files of the run are gone.
+    run: Option<ShownRun>,
+    /// The path of the scenario from the working directory, if it lies below that.
+    scenario_file: Option<PathBuf>,
     trace: Trace,
     /// The functions of its run that few other runs called, each with the number of those.
     rare: Vec<Row>,
 }
 
-/// The lines of a node's log around its failure.
-struct LogExcerpt {
-    heading: String,
-    lines: Vec<String>,
+struct Fact {
+    name: &'static str,
+    value: String,
+}
+
+/// The parts that come from the files of the run.
+struct ShownRun {
+    recorded: RecordedRun,
+    results: Results,
+    sighting: Sighting,
+    clues: Clues,
+    scenario: Scenario,
 }
 
 /// The name of a finding's file, below the folder of the search.
 pub(super) fn file(number: usize, extension: &str) -> String {
     format!("{FOLDER}/{number}.{extension}")
+}
+
+/// Writes the files of the findings that have changed, in the search in `root`.
+pub(super) fn write_all(root: &Path, state: &mut State) -> anyhow::Result<()> {
+    for (number, finding) in (1..).zip(&state.findings.0).filter(|(_, finding)| !finding.is_written)
+    {
+        BugReport::new(root, number, finding, state).write(root)?;
+    }
+    state.findings.0.iter_mut().for_each(|finding| finding.is_written = true);
+    // Findings that turned out to be one leave the last numbers.
+    let mut surplus = state.findings.0.len() + 1;
+    while root.join(file(surplus, "html")).exists() {
+        for extension in EXTENSIONS {
+            // A simulated finding has no scenario.
+            let _ = std::fs::remove_file(root.join(file(surplus, extension)));
+        }
+        surplus += 1;
+    }
+    Ok(())
+}
+
+fn identity(finding: &Finding, state: &State) -> Identity {
+    let is_own = |symptom: &&_| state.findings.0.iter().any(|other| other.symptom.is_like(symptom));
+    let fixed = state.settings.split(',').map(str::trim).filter(|setting| !setting.is_empty());
+    Identity {
+        title: finding.title().to_owned(),
+        system: state.system.clone(),
+        fixed_settings: fixed.map(str::to_owned).collect(),
+        needs: finding.needs.clone(),
+        rate: finding.rate,
+        symptoms: finding.forms().cloned().collect(),
+        also: finding.companions.iter().filter(|symptom| !is_own(symptom)).cloned().collect(),
+    }
 }
 
 fn rare_calls(trace: &Trace, state: &State) -> Vec<Row> {
@@ -73,225 +120,203 @@ fn rare_calls(trace: &Trace, state: &State) -> Vec<Row> {
     rare.into_iter().map(row).collect()
 }
 
-fn failure_in_log(run: &Path) -> Option<LogExcerpt> {
-    let facts = RecordedRun::read(run).ok()?.facts;
-    let (node, lines) = node_logs::excerpt(run, facts.node_findings.first()?)?;
-    Some(LogExcerpt { heading: format!("The log of {node} at its failure"), lines })
-}
+impl ShownRun {
+    fn read(folder: &Path, finding: &Finding, state: &State) -> Option<ShownRun> {
+        let recorded = RecordedRun::read(folder).ok()?;
+        let results = recorded_run::results(folder).ok()?;
+        let sighting = repeating(&finding.smallest().symptom, folder, &results)?;
+        let mut scenario = kept_test::scenario(folder, Some(identity(finding, state))).ok()?;
+        finding.title().clone_into(&mut scenario.about);
+        let clues = Clues::new(folder, &recorded, &sighting);
+        Some(ShownRun { recorded, results, sighting, clues, scenario })
+    }
 
-impl BugReport<'_> {
-    pub(super) fn new<'a>(
-        root: &Path,
-        number: usize,
-        finding: &'a Finding,
-        state: &State,
-    ) -> BugReport<'a> {
-        let shown = finding.smallest();
-        let run = shown.folder.as_ref().map(|folder| root.join(folder));
-        let info = run.as_ref().and_then(|run| recorded_run::info(run).ok());
-        let records =
-            run.as_ref().and_then(|run| recorded_run::faults(run).ok()).unwrap_or_default();
-        let mut scenario =
-            run.as_ref().and_then(|run| Scenario::read(&run.join(scenario::FILE)).ok());
-        let trace = run.as_deref().and_then(Trace::read).unwrap_or_default();
+    fn facts(&self) -> Vec<Fact> {
+        let RecordedRun { info, faults, .. } = &self.recorded;
+        let fact = |name, value| Fact { name, value };
+        let rate = self.scenario.options.get("rate").unwrap_or_default();
+        let mut facts = vec![fact("Version", info.system_with_version())];
+        let images = recorded_images::of_run(info);
+        facts.extend(images.map(|(source, digest)| fact("Image", format!("{source}, {digest}"))));
+        facts.push(fact("Settings", settings(info)));
+        facts.push(fact("Workload", format!("{}, {rate} operations a second", info.workload)));
+        facts.extend(
+            disk_losses::model_of(faults).map(|model| fact("Disks", format!("It {model}."))),
+        );
+        facts
+    }
 
-        let mut facts = Vec::new();
-        if let Some((info, scenario)) = info.as_ref().zip(scenario.as_mut()) {
-            scenario.about.clone_from(&shown.summary);
-            let option = |name: &&str| Some(format!("{name} {}", scenario.options.get(name)?));
-            let is_used = |name: &&&str| !info.ignores(&str::replace(name, '-', "_"));
-            let settings =
-                SETTINGS.iter().filter(is_used).filter_map(option).chain(info.setup.clone());
-            let nodes = words::counted(u64::from(info.nodes), "node");
-            let settings: Vec<String> = [nodes].into_iter().chain(settings).collect();
-            facts.push(("Version", info.system_with_version()));
-            facts.extend(
-                recorded_images::of_run(info)
-                    .map(|(source, digest)| ("Image", format!("{source}, {digest}"))),
-            );
-            facts.push(("Settings", settings.join("; ")));
-            facts.push((
-                "Workload",
-                format!(
-                    "{}, {} operations a second",
-                    info.workload,
-                    scenario.options.get("rate").unwrap_or_default()
-                ),
-            ));
-            facts.extend(
-                disk_losses::model_of(&records).map(|model| ("Disks", format!("It {model}."))),
-            );
-        }
-        facts.push(("Seen", finding.frequency()));
-        facts.push((
-            "Found by",
-            format!(
-                "Breakwater {}, after {}",
-                crate::host::version(),
-                words::duration((finding.after * 1e9) as u64)
-            ),
-        ));
-
+    /// The faults that began, in the order of their times.
+    fn faults(&self) -> Vec<String> {
+        let records = self.recorded.faults.iter();
         let mut began: Vec<_> =
-            records.iter().filter_map(|fault| Some((fault.installed_time?, fault))).collect();
+            records.filter_map(|fault| Some((fault.installed_time?, fault))).collect();
         began.sort_by_key(|(time, _)| *time);
-        let faults = began.into_iter().map(|(time, fault)| {
+        let lines = began.into_iter().map(|(time, fault)| {
             let end = fault.healed_time.map_or("the end".to_owned(), words::moment);
             format!("{} to {end}: {}", words::moment(time), fault.description)
         });
+        lines.collect()
+    }
+
+    /// The scenario for readers, who have other folders, and need no table for `accept`.
+    fn scenario_text(&self) -> String {
+        let mut scenario = Scenario::clone(&self.scenario);
+        scenario.finding = None;
+        scenario.options.unset("search-path");
+        kept_test::hide_folders(&mut scenario);
+        scenario.text()
+    }
+}
+
+fn settings(info: &RunInfo) -> String {
+    let option = |name: &&str| {
+        let stored = name.replace('-', "_");
+        let value = Some(&info.options[&stored])
+            .filter(|value| !value.is_null() && !info.ignores(&stored))?;
+        Some(format!("{name} {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+    };
+    let nodes = words::counted(u64::from(info.nodes), "node");
+    let all =
+        [nodes].into_iter().chain(SETTINGS.iter().filter_map(option)).chain(info.setup.clone());
+    all.collect::<Vec<_>>().join("; ")
+}
+
+impl BugReport<'_> {
+    fn new<'a>(root: &Path, number: usize, finding: &'a Finding, state: &State) -> BugReport<'a> {
+        let shown = finding.smallest();
+        let folder = shown.folder.as_ref().map(|folder| root.join(folder));
+        let mut run = folder.as_ref().and_then(|folder| ShownRun::read(folder, finding, state));
+        let trace = folder.as_deref().and_then(Trace::read).unwrap_or_default();
+        let here = std::env::current_dir().unwrap_or_default();
+        let scenario_file = here.join(root).join(file(number, "toml"));
+        let scenario_file = scenario_file.strip_prefix(&here).ok().map(Path::to_owned);
+        if let Some(ShownRun { scenario, .. }) = &mut run {
+            let given_path = finding.trial().and_then(|trial| trial.spec.search_path.clone());
+            scenario.options.unset("search-path");
+            // Only a file in the project finds a relative path again from every working directory.
+            if scenario_file.is_some() {
+                kept_test::make_relative(scenario, &here);
+            }
+            given_path.into_iter().for_each(|path| scenario.options.set("search-path", path));
+        }
+
+        let mut facts = run.as_ref().map(ShownRun::facts).unwrap_or_default();
+        let with_other_seeds =
+            finding.rate.map(|rate| format!("; in {rate} runs with other seeds"));
+        let after = words::duration((finding.after * 1e9) as u64);
+        facts.extend([
+            Fact {
+                name: "Seen",
+                value: finding.frequency() + &with_other_seeds.unwrap_or_default(),
+            },
+            Fact {
+                name: "Found by",
+                value: format!("Breakwater {}, after {after}", crate::host::version()),
+            },
+        ]);
+        let version = run.as_ref().map(|run| run.recorded.info.system_with_version());
         BugReport {
             number,
             finding,
             shown,
-            has_harness_image: info.as_ref().is_some_and(recorded_images::has_harness_image),
-            system: info.map_or_else(|| state.system.clone(), |info| info.system_with_version()),
+            system: version.unwrap_or_else(|| state.system.clone()),
             facts,
-            faults: faults.collect(),
-            log: run.as_deref().and_then(failure_in_log),
-            scenario,
+            run,
+            scenario_file,
             rare: rare_calls(&trace, state),
             trace,
         }
     }
 
-    pub(super) fn write(&self, root: &Path) -> anyhow::Result<()> {
+    fn write(&self, root: &Path) -> anyhow::Result<()> {
         std::fs::create_dir_all(root.join(FOLDER))?;
         let path = |extension| root.join(file(self.number, extension));
-        self.scenario.iter().try_for_each(|scenario| scenario.write(&path("toml")))?;
-        let footer = format!("Breakwater {}", crate::host::version());
-        files::write_atomically(
-            &path("html"),
-            page(&self.title(), self.page(), &footer).as_bytes(),
-        )?;
-        Ok(files::write_atomically(&path("md"), self.markdown().text().as_bytes())?)
+        match &self.run {
+            Some(run) => run.scenario.write(&path("toml"))?,
+            // It may be that of a finding which had this number before.
+            None if self.finding.folder.is_none() => drop(std::fs::remove_file(path("toml"))),
+            None => {}
+        }
+        files::write_atomically(&path("html"), html::render(self).as_bytes())?;
+        Ok(files::write_atomically(&path("md"), markdown::render(self).text().as_bytes())?)
     }
 
     fn title(&self) -> String {
-        format!("{}: {}", self.system, self.shown.summary)
+        format!("{}: {}", self.system, self.finding.title())
     }
 
-    fn command(&self) -> String {
-        if let Some(run) = self.shown.folder.as_ref().filter(|_| self.has_harness_image) {
-            return command_line::with_arguments(&[
-                "replay".to_owned(),
-                command_line::quoted(run.as_ref()),
-            ]);
-        }
-        match self.scenario {
-            Some(_) => command_line::with_arguments(&[format!("--scenario {}.toml", self.number)]),
-            None => self.finding.command.clone(),
-        }
+    /// Whether its run was made in a container, in whose image `replay` repeats it.
+    fn has_harness_image(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| recorded_images::has_harness_image(&run.recorded.info))
+    }
+
+    /// The command that repeats it, with the scenario in this file or else in `N.toml`.
+    fn command(&self, scenario: Option<&Path>) -> String {
+        let words = match &self.shown.folder {
+            Some(run) if self.has_harness_image() => {
+                ["replay".to_owned(), command_line::quoted(run.as_ref())]
+            }
+            _ if self.run.is_none() => return self.finding.command.clone(),
+            _ => {
+                let saved = PathBuf::from(format!("{}.toml", self.number));
+                [
+                    "--scenario".to_owned(),
+                    command_line::quoted(scenario.unwrap_or(&saved).as_os_str()),
+                ]
+            }
+        };
+        command_line::with_arguments(&words)
     }
 
     /// Says how the command is used, and how reliable it is.
     fn instructions(&self) -> String {
-        let Some(scenario) = &self.scenario else {
-            return "This repeats the simulated run exactly.".to_owned();
+        let Some(ShownRun { scenario, .. }) = &self.run else {
+            let is_simulated = self.finding.folder.is_none();
+            return if is_simulated {
+                "This repeats the simulated run exactly."
+            } else {
+                "The files of its run are gone."
+            }
+            .to_owned();
         };
-        if self.has_harness_image {
-            return "Run this in the folder of the search. It repeats the run exactly, in the image that made it.".to_owned();
+        if self.has_harness_image() {
+            return "Run the command in the folder of the search. It repeats the run exactly, in the image that made it.".to_owned();
         }
         let mut text = format!("Save the scenario as {}.toml. ", self.number);
-        text += if self.finding.shrunk.is_some() { "It is shrunk. " } else { "It is not shrunk. " };
+        text += match self.finding.progress() {
+            Some(Stage::Shrunk) => "It is shrunk. ",
+            Some(Stage::PartlyShrunk) => "It is shrunk, as far as the time allowed. ",
+            Some(Stage::Reduced) | None => "It is not shrunk. ",
+        };
         text += if self.finding.is_sealed() {
             "It runs in a deterministic simulation, and repeats exactly with the same programs on the same kind of machine. Elsewhere, add --runs 20."
         } else {
             "Its timing varies, so add --runs 20."
         };
         if scenario.options.get("adapter").is_some() {
-            text += " It needs the description of the system: add --adapter FILE.";
+            text += " It needs the description of the system; --adapter FILE names another place.";
         }
         text
     }
 
-    fn observation(&self) -> Vec<String> {
-        let steps =
-            (1..).zip(&self.shown.explanation).map(|(number, step)| format!("{number}. {step}"));
-        self.shown
-            .operations
-            .iter()
-            .map(|operation| operation.trim().to_owned())
-            .chain(steps)
-            .collect()
-    }
-
-    fn page(&self) -> Markup {
-        html! {
-            header.hero { p.run { "Breakwater finding" } h1 { (self.system) } p.summary { (self.shown.summary) } }
-            section {
-                h2 { "Promise" }
-                p { (self.finding.promise) }
-                h3 { "Observation" }
-                p { (self.shown.summary) }
-                ul.plain { @for line in self.observation() { li { (line) } } }
-                @if self.scenario.is_some() {
-                    h3 { "Faults" }
-                    @if self.faults.is_empty() { p { "None." } }
-                    ul.plain { @for fault in &self.faults { li { (fault) } } }
-                }
-                dl.values { @for (name, value) in &self.facts { div { dt { (name) } dd { (value) } } } }
-            }
-            @if let Some(log) = &self.log {
-                section { h2 { (log.heading) } div.scroll { pre { (log.lines.join("\n")) } } }
-            }
-            (report_html::cause(&self.trace))
-            @if !self.rare.is_empty() {
-                section { h2 { "Rare code in this run" } (report_html::event_list(&self.rare)) }
-            }
-            section {
-                h2 { "Reproduction" }
-                p { (self.instructions()) }
-                div.command { code { (self.command()) } }
-                @if let Some(scenario) = &self.scenario { div.scroll { pre { (scenario.text()) } } }
-                @if let Some(folder) = &self.shown.folder {
-                    p.note { a href={ "." (report_link(folder)) } { "The report of the run" } " has its history and all logs." }
-                }
-            }
+    /// A sentence above the faults.
+    fn needs(&self) -> String {
+        match &self.finding.needs {
+            Some(needs) => format!("It needs {needs}."),
+            None => "Which of them it needs is not known.".to_owned(),
         }
     }
 
-    fn markdown(&self) -> JobSummary {
-        let mut text = JobSummary::new(&self.title());
-        let mut block = |heading: &str, lines: Vec<String>| {
-            if !lines.is_empty() {
-                text.heading(heading);
-                text.code(&lines.join("\n"));
-            }
-        };
-        let lines = |rows: &[Row]| rows.iter().map(|row| row.line(CALLERS)).collect::<Vec<_>>();
-        block("Promise", vec![self.finding.promise.clone()]);
-        block("Observation", [vec![self.shown.summary.clone()], self.observation()].concat());
-        block(
-            "Version and settings",
-            self.facts.iter().map(|(name, value)| format!("{name:<9} {value}")).collect(),
-        );
-        block("Faults", self.faults.clone());
-        if let Some(LogExcerpt { heading, lines }) = &self.log {
-            block(heading, lines.clone());
-        }
-        for triggered in &self.trace.strikes {
-            block(
-                &format!("The stack at the fault of {}", words::moment(triggered.fault.time)),
-                triggered.fault.stack.clone(),
-            );
-            if let Some((outcome, next)) = &triggered.without {
-                block(
-                    &format!("Without that fault the run is {outcome}, and the node goes on"),
-                    lines(next),
-                );
-            }
-        }
-        block(LOSSES, lines(&self.trace.losses));
-        for (heading, rows) in self.trace.contrast.iter().flat_map(Contrast::lists) {
-            block(&heading, lines(rows));
-        }
-        text.heading("Reproduction");
-        text.paragraph(&self.instructions());
-        text.code(&self.command());
-        if let Some(scenario) = &self.scenario {
-            text.paragraph("The scenario:");
-            text.code(&scenario.text());
-        }
-        text
+    /// Sentences that change how the finding is read.
+    fn remarks(&self) -> Vec<String> {
+        let accepted =
+            self.finding.accepted.iter().map(|label| format!("It is accepted: {}", label.issue));
+        accepted.chain(super::findings::refusal(self.finding)).collect()
+    }
+
+    /// The stack of the thread at whose event the last such fault began.
+    fn last_stack(&self) -> Option<&Row> {
+        self.trace.strikes.iter().map(|strike| &strike.fault).rfind(|fault| !fault.stack.is_empty())
     }
 }

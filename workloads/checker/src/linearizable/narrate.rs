@@ -207,7 +207,8 @@ impl<M: Model> Narrator<'_, M> {
                     self.value(value)
                 ),
                 Later::Old(times) => format!(
-                    "{again}, and {} found {old} after {name} did: what had been acknowledged was lost.",
+                    "{again}, and {} found {old} after {name} did: what had been acknowledged was \
+                    lost, or all these reads were stale.",
                     counted(times, "more operation")
                 ),
                 Later::Nothing if by_write && self.is_observed(newer) => format!(

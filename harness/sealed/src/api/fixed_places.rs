@@ -1,0 +1,96 @@
+//! The files of the machine that have the same path in every world, wherever the machine has them.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::places::is_of_host;
+
+/// The folder of the project in a world. The three folders above it have links to the neighbours of
+/// the project on the machine, so that a relative path which leaves the project still finds its file.
+pub(crate) const PROJECT: &str = "/mnt/home/user/src/project";
+/// Number of those folders.
+pub(crate) const LINKED_LEVELS: usize = 3;
+/// The first program in a world.
+pub(crate) const PROGRAM: &str = "/mnt/bin/harness";
+
+/// The paths on the machine. A world shows these files there too.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FixedPlaces {
+    /// The folder with the user's files, without symbolic links.
+    pub project: Option<PathBuf>,
+    /// The first program.
+    pub program: Option<PathBuf>,
+}
+
+impl FixedPlaces {
+    /// The path in a world for an absolute path of the machine.
+    pub fn inside(&self, path: &Path) -> PathBuf {
+        if self.program.as_deref() == Some(path) {
+            return PROGRAM.into();
+        }
+        let below = self.project.as_ref().and_then(|project| path.strip_prefix(project).ok());
+        below.map_or_else(|| path.to_owned(), |below| joined(PROJECT.as_ref(), below))
+    }
+
+    /// The path on the machine for a path in a world.
+    pub fn outside(&self, path: &Path) -> PathBuf {
+        match (&self.program, &self.project, path.strip_prefix(PROJECT)) {
+            (Some(program), ..) if path == Path::new(PROGRAM) => program.clone(),
+            (_, Some(project), Ok(below)) => joined(project, below),
+            _ => path.to_owned(),
+        }
+    }
+}
+
+/// Appends a relative path, which may be empty.
+pub(crate) fn joined(folder: &Path, below: &Path) -> PathBuf {
+    folder.components().chain(below.components()).collect()
+}
+
+/// Whether a path in a world leads to a file of the machine.
+pub(crate) fn is_input(path: &Path) -> bool {
+    is_of_host(path) || is_of_project(path) || path == Path::new(PROGRAM)
+}
+
+pub(crate) fn is_of_project(path: &Path) -> bool {
+    path.starts_with(PROJECT)
+}
+
+/// Whether Python keeps a compiled form of the project's own sources there. A world hides those,
+/// because one checkout has them and another does not. Installed packages keep theirs.
+pub(crate) fn is_own_bytecode(path: &Path) -> bool {
+    let is_installation = |name: &str| name == "site-packages" || name.starts_with("python3.");
+    let mut names = path.iter().filter_map(|name| name.to_str());
+    is_of_project(path)
+        && names.find(|name| *name == "__pycache__" || is_installation(name)) == Some("__pycache__")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_lead_into_a_world_and_out_again() {
+        let places =
+            FixedPlaces { project: Some("/ci/db".into()), program: Some("/ci/db/tool".into()) };
+        for (outside, inside) in [
+            ("/ci/db", PROJECT.to_owned()),
+            ("/ci/db/tests/a.toml", format!("{PROJECT}/tests/a.toml")),
+            ("/ci/db/tool", PROGRAM.to_owned()),
+            ("/ci/db2/server", "/ci/db2/server".to_owned()),
+        ] {
+            assert_eq!(places.inside(outside.as_ref()), Path::new(&inside));
+            assert_eq!(places.outside(inside.as_ref()), Path::new(outside));
+        }
+    }
+
+    #[test]
+    fn only_the_bytecode_of_the_project_itself_is_hidden() {
+        let is_hidden = |path: &str| is_own_bytecode(&Path::new(PROJECT).join(path));
+        assert!(is_hidden("__pycache__") && is_hidden("db/__pycache__/log.pyc"));
+        assert!(!is_hidden("db/log.py") && !is_hidden("env/lib/python3.11/__pycache__/os.pyc"));
+        assert!(!is_hidden("/usr/share/tool/__pycache__"));
+    }
+}

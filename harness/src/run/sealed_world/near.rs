@@ -1,0 +1,118 @@
+//! `--near`: keeps a test alive after a repair has removed the event at which its fault began.
+
+use std::time::Duration;
+
+use record::FaultRecord;
+use report::words;
+use sealed::events::Kind;
+use sealed::triggers::Trigger;
+
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::spec::{Ending, RunSpec};
+use crate::scenario::{self, Step, triggered_at};
+use crate::usage::{BadUsage, duration};
+
+/// A replaced step waits from so long before the time at which it once began.
+const LEAD: Duration = Duration::from_millis(20);
+
+/// A run in which other events replace those that never came.
+pub(super) struct Nearby {
+    pub(super) run: ResolvedRun,
+    /// One sentence for each replaced event.
+    pub(super) sentences: Vec<String>,
+}
+
+/// A step, with its time of `--near` if it waits for an event.
+struct Placed {
+    step: Step,
+    near: Option<Duration>,
+}
+
+fn times(text: &str) -> Result<Vec<Duration>, String> {
+    text.split(',').map(|time| duration(time.trim())).collect()
+}
+
+/// The value of the option for these times.
+pub(crate) fn text(times: impl Iterator<Item = Duration>) -> String {
+    times.map(|time| format!("{}ms", time.as_millis())).collect::<Vec<_>>().join(",")
+}
+
+/// Refuses a value that does not have one time for each step at an event.
+pub(crate) fn check(run: &ResolvedRun) -> Result<(), BadUsage> {
+    let Some(text) = &run.spec.near else { return Ok(()) };
+    let given = times(text).map_err(|reason| BadUsage(format!("--near: {reason}")))?.len();
+    let steps = scenario::steps(&run.plan).iter().filter(|step| step.is_at_event()).count();
+    if given == steps {
+        return Ok(());
+    }
+    Err(BadUsage(format!(
+        "--near has {}, and the run has {} at events\nhint: one time for each, in their order",
+        words::counted(given as u64, "time"),
+        words::counted(steps as u64, "step"),
+    )))
+}
+
+/// The run to make instead of one that had these faults; none if no event can be replaced.
+pub(super) fn replacement(run: &ResolvedRun, faults: &[FaultRecord]) -> Option<Nearby> {
+    let mut times = times(run.spec.near.as_deref()?).ok()?.into_iter();
+    let steps = scenario::steps(&run.plan);
+    let mut sentences = Vec::new();
+    let mut placed = Vec::new();
+    for (position, step) in steps.iter().enumerate() {
+        let near = step.is_at_event().then(|| times.next()).flatten();
+        let missed = near.filter(|_| triggered_at(&steps, position, faults).is_none());
+        let other = missed.and_then(|near| at_other_event(step, near, run.spec.time_limit));
+        sentences.extend(other.iter().map(|other| {
+            format!("the event of `{step}` never came, so the fault struck near it: `{other}`")
+        }));
+        placed.push(Placed { step: other.unwrap_or_else(|| step.clone()), near });
+    }
+    if sentences.is_empty() {
+        return None;
+    }
+    placed.sort_by_key(|placed| placed.step.at);
+    let mut spec = RunSpec {
+        near: Some(text(placed.iter().filter_map(|placed| placed.near))),
+        steps: placed.into_iter().map(|placed| placed.step).collect(),
+        ending: Ending::None,
+        ..run.spec.clone().faults("none").seed(run.seed)
+    };
+    spec.scenario = None;
+    Some(Nearby { run: ResolvedRun::resolve(spec).ok()?, sentences })
+}
+
+/// The step at the next sync of its node in place of a file operation, and else at the next answer of
+/// any node. None if it waits for that already.
+fn at_other_event(step: &Step, near: Duration, time_limit: Duration) -> Option<Step> {
+    let missed: Trigger = step.variant.as_deref()?.parse().ok()?;
+    let is_any_sync = missed.kind == Kind::Sync && missed.name.is_empty() && missed.number == 1;
+    let mut other = Trigger::after(Kind::Answer);
+    if missed.kind.is_of_file() && !is_any_sync {
+        other = Trigger::after(Kind::Sync);
+        other.node = missed.node;
+        other.is_after = step.fault == "pause";
+    }
+    other.scope = missed.scope;
+    other.is_torn = missed.is_torn;
+    let at = near.saturating_sub(LEAD).min(time_limit.saturating_sub(step.length));
+    (other != missed).then(|| Step { at, variant: Some(other.to_string()), ..step.clone() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_operation_gives_way_to_a_sync_and_that_to_an_answer() {
+        let first: Step = "1s for 300ms: kill one, after truncate of n2: log".parse().unwrap();
+        let next = |step: &Step| at_other_event(step, Duration::from_secs(2), Duration::MAX);
+        let chain = std::iter::successors(next(&first), next).map(|step| step.to_string());
+        assert_eq!(
+            chain.collect::<Vec<_>>(),
+            [
+                "1s 980ms for 300ms: kill one, before sync 1 of n2",
+                "1s 980ms for 300ms: kill one, after answer 1"
+            ]
+        );
+    }
+}

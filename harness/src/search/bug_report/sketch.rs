@@ -1,0 +1,85 @@
+//! The picture of a counterexample as text, for issue trackers. Pure.
+
+use std::ops::Range;
+
+use report::numbers::FaultWindow;
+use report::words;
+
+use crate::explain::sighting::Sighting;
+
+/// Most operations that are drawn.
+const OPERATIONS_MAX: usize = 12;
+/// Characters from one moment to the next, and most characters of a name.
+const STEP: usize = 3;
+const NAME_MAX: usize = 44;
+
+struct Bar {
+    name: String,
+    time: Range<u64>,
+    sign: &'static str,
+    remark: &'static str,
+}
+
+/// One line for each operation, and for each fault that was in force meanwhile. Time goes to the
+/// right, and only its order is drawn.
+pub(super) fn lines(sighting: &Sighting, faults: &[FaultWindow]) -> Vec<String> {
+    let operations = sighting.operations();
+    let Some(span) =
+        sighting.span.clone().filter(|_| (1..=OPERATIONS_MAX).contains(&operations.len()))
+    else {
+        return Vec::new();
+    };
+    let wrong = sighting.wrong_operation().map(|wrong| wrong.invoke_index);
+    let of_operations = operations.iter().map(|operation| Bar {
+        name: format!(
+            "{} {} {}",
+            operation.label,
+            operation.node.as_deref().unwrap_or_default(),
+            operation.text
+        ),
+        time: operation.invoke_time..operation.complete_time.unwrap_or(span.end),
+        sign: if operation.complete_time.is_some() { "=" } else { "?" },
+        remark: if wrong == Some(operation.invoke_index) { "  <- wrong" } else { "" },
+    });
+    let meanwhile =
+        faults.iter().filter(|fault| fault.start <= span.end && fault.end >= span.start);
+    let of_faults = meanwhile.map(|fault| Bar {
+        name: fault.description.clone(),
+        time: fault.start.max(span.start)..fault.end.min(span.end),
+        sign: "~",
+        remark: "",
+    });
+    draw(&of_operations.chain(of_faults).collect::<Vec<_>>())
+}
+
+fn draw(bars: &[Bar]) -> Vec<String> {
+    let mut moments: Vec<u64> =
+        bars.iter().flat_map(|bar| [bar.time.start, bar.time.end]).collect();
+    moments.sort_unstable();
+    moments.dedup();
+    let column = |time: u64| STEP * moments.partition_point(|moment| *moment < time);
+    let name = |bar: &Bar| words::shorten(&bar.name, NAME_MAX);
+    let width = bars.iter().map(|bar| name(bar).chars().count()).max().unwrap_or(0);
+    let line = |bar: &Bar| {
+        let start = column(bar.time.start);
+        let body = bar.sign.repeat(column(bar.time.end).saturating_sub(start + 1));
+        format!("{:<width$}  {}[{body}]{}", name(bar), " ".repeat(start), bar.remark)
+    };
+    bars.iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bars_keep_the_order_of_their_times() {
+        let bar = |name: &str, time, sign| Bar { name: name.to_owned(), time, sign, remark: "" };
+        let bars =
+            [bar("A write", 1..2, "="), bar("B read", 900..901, "="), bar("kill", 5..901, "~")];
+        assert_eq!(
+            draw(&bars),
+            ["A write  [==]", "B read            [==]", "kill           [~~~~~]"]
+        );
+    }
+}

@@ -1,0 +1,236 @@
+//! The life of a finding in the example of `init`: told apart, accepted, repaired, confirmed, and
+//! repeated in another checkout.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Test;
+
+use crate::binary::{Ended, TestFolder};
+use crate::common::install;
+
+pub(crate) fn tests() -> Vec<Test> {
+    let test = |name, body: fn()| Test::new(name, &[SealedWorld, Python], body);
+    vec![
+        test("living_with_findings::a_run_travels", a_run_travels),
+        test(
+            "living_with_findings::an_entry_hides_no_other_defect",
+            an_entry_hides_no_other_defect,
+        ),
+        test(
+            "living_with_findings::a_kept_test_outlives_its_event",
+            a_kept_test_outlives_its_event,
+        ),
+        test("living_with_findings::a_refused_call_is_no_finding", a_refused_call_is_no_finding),
+        test("living_with_findings::a_page_has_the_last_words", a_page_has_the_last_words),
+    ]
+}
+
+const RUN: &str =
+    "--adapter adapter.toml --world sealed --nodes 3 --rate 60 --keys 1 --seed 1 --faults none";
+const HUNT: &str = "hunt --adapter adapter.toml --world sealed --seed 1 --jobs 1";
+/// The place in `store.py` at which the primary has read its log.
+const READ: &str = "            records = max(map(intact_records, self.paths), key=len)\n";
+const STALE: &str = "key in self.cache:  # BUG";
+
+/// The example in a folder of its own.
+struct Project(TestFolder);
+
+impl Project {
+    /// Searches have these faults, and the workload `register`.
+    fn new(faults: &str) -> Project {
+        let project = Project(TestFolder::new());
+        project.expect(0, "init", &[]);
+        let options = format!(
+            "nodes = [3], rate = [60], keys = [1], workload = ['register'], faults = [{faults}], \
+             recovery-limit = ['3s']"
+        );
+        project.edit("adapter.toml", "nodes = [3]", &options);
+        project
+    }
+
+    /// Runs a command. Only the `further` arguments may have spaces.
+    #[track_caller]
+    fn expect(&self, code: i32, words: &str, further: &[&str]) -> Ended {
+        let arguments: Vec<&str> = words.split(' ').chain(further.iter().copied()).collect();
+        self.0.expect_run(code, &arguments)
+    }
+
+    fn read(&self, file: impl AsRef<Path>) -> String {
+        fs::read_to_string(self.0.path().join(file)).expect("the file is there")
+    }
+
+    fn edit(&self, file: &str, old: &str, new: &str) {
+        let text = self.read(file);
+        assert!(text.contains(old), "{file} lacks {old}");
+        fs::write(self.0.path().join(file), text.replace(old, new)).expect("it is our file");
+    }
+
+    fn repair_cache(&self) {
+        self.edit("store.py", STALE, "False:  #");
+    }
+
+    /// Lets the primary do this whenever it starts with a log.
+    fn at_restart(&self, statement: &str) {
+        self.edit(
+            "store.py",
+            READ,
+            &format!("{READ}            if records:\n                {statement}\n"),
+        );
+    }
+
+    /// The folder of the only night of a suite, or the only search.
+    fn night(&self, group: &str) -> PathBuf {
+        let nights = fs::read_dir(self.0.path().join(group)).expect("it has results").flatten();
+        let nights: Vec<_> =
+            nights.filter(|night| night.path().join("junit.xml").exists()).collect();
+        nights.last().expect("it has a night").path()
+    }
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is missing in\n{text}");
+    }
+}
+
+fn a_run_travels() {
+    let folder = TestFolder::new();
+    let in_folder = |name: &str, program: &Path, script: &str| {
+        let script = format!("cd {name} && {script}");
+        let program = program.to_str().expect("the path is UTF-8");
+        let command = folder.command_of("/bin/sh".as_ref(), &["-c", &script, program]);
+        let ended = folder.start_command(command).wait();
+        ended.assert_code(0);
+        ended
+    };
+    let built = Path::new(env!("CARGO_BIN_EXE_harness"));
+    let run = format!("\"$0\" {RUN} --time-limit 2s --step '1s for 300ms: kill one'");
+    let run = run.replace("adapter.toml", "tests/adapter.toml");
+    // The server imports a module, and lies above the description.
+    let prepare = "mkdir ci && cd ci && \"$0\" init tests && mv tests/store.py . && : > helper.py \
+                   && sed -i 's/^import json/import helper, json/' store.py \
+                   && sed -i 's|/store.py|/../store.py|' tests/adapter.toml";
+    in_folder(".", built, &format!("umask 022 && {prepare} && {run}"));
+
+    let renamed = folder.path().join("breakwater-of-another-user");
+    install(built, &renamed);
+    let moved = "mv ci my-workstation && cd my-workstation && chmod -R go-rwx . && : > notes.txt \
+                 && : > tests/notes.txt && python3 -m compileall -q helper.py";
+    let replayed =
+        in_folder(".", &renamed, &format!("umask 077 && {moved} && \"$0\" replay results/latest"));
+    assert_has(&replayed.stdout, &["history.jsonl  the same", "system calls   the same"]);
+    assert!(!replayed.stderr.contains("warning"), "{}", replayed.stderr);
+    let same = "cmp results/latest/calls.log again/latest/calls.log";
+    in_folder("my-workstation", &renamed, &format!("{run} --out again && {same}"));
+}
+
+fn an_entry_hides_no_other_defect() {
+    let project = Project::new("'partition', 'kill'");
+    let partition = "1s for 2s: partition leader, both";
+    project.expect(1, &format!("{RUN} --time-limit 4s --step"), &[partition]);
+    assert!(project.0.path().join("results/latest/nodes/n1/data/log-a").exists());
+    let accepted = project.expect(0, "accept results/latest --issue https://example.org/7", &[]);
+    assert_has(
+        &accepted.stdout,
+        &["Stale read on n", "during a partition", "needs       an outage"],
+    );
+
+    let suite = |name: &str, step: &str| {
+        let text = format!(
+            "about = ''\nreruns = 0\n[options]\nadapter = 'adapter.toml'\nworld = 'sealed'\nnodes = 3\n\
+             rate = 60\nkeys = 3\ntime-limit = '4s'\n[[matrix]]\nworkloads = ['register']\n\
+             faults = ['none']\noptions = [{{}}, {{ step = '{step}' }}]\n"
+        );
+        fs::write(project.0.path().join(name), text).expect("it is our folder");
+    };
+    suite("known.toml", partition);
+    project.expect(0, "suite known.toml --seed 1 --shard 1/1 --out shard", &[]);
+    assert_has(
+        &project.expect(0, "merge shard", &[]).stdout,
+        &["1 accepted", "https://example.org/7"],
+    );
+    assert_has(&project.read(project.night("results/known").join("junit.xml")), &["skipped=\"1\""]);
+
+    // The same check, and a kill is an outage too.
+    project.at_restart("records = []");
+    suite("new.toml", "1s for 100ms: kill all");
+    project.expect(1, "suite new.toml --seed 1", &[]);
+    let hunted = project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
+    assert_has(
+        &hunted.stdout,
+        &["accepted    1 of 1 occurred", "Lost write after a kill", "needs a restart"],
+    );
+    assert_has(
+        &project.read(project.night("results/hunt").join("junit.xml")),
+        &["<skipped", "<failure"],
+    );
+}
+
+fn a_kept_test_outlives_its_event() {
+    let project = Project::new("'kill'");
+    project.repair_cache();
+    let append = "                write_and_sync(path, \"ab\", checksum(entry) + entry)\n";
+    // It rewrites both copies at once, so a crash in between leaves none.
+    let rewrite = "                pass\n            whole = open(path, \"rb\").read() + checksum(entry) + entry\n            \
+                   os.remove(self.paths[0]) if os.path.exists(self.paths[0]) else None\n            \
+                   write_and_sync(path, \"wb\", whole)\n";
+    project.edit("store.py", append, rewrite);
+    let step = "1s for 100ms: kill one, after truncate: log-b";
+    project.expect(1, &format!("{RUN} --keys 9 --rate 200 --time-limit 2s --step"), &[step]);
+    project.expect(0, "shrink results/latest --output kept.toml --runs 1 --tries 1", &[]);
+    assert_has(&project.read("kept.toml"), &["near = ", "[finding]"]);
+    assert!(!project.read("kept.toml").contains("rocksdb"));
+    assert_has(&project.expect(1, "confirm kept.toml", &[]).stdout, &["still there"]);
+
+    project.edit("store.py", rewrite, append);
+    let repaired = project.expect(0, "--scenario kept.toml", &[]);
+    assert_has(&repaired.stdout.replace('\n', " "), &["never came"]);
+    // Without the record of a fault that struck, a missing event may be a typing error.
+    project.expect(2, &format!("{RUN} --time-limit 2s --step"), &[step]);
+    let confirmed = project.expect(0, "confirm kept.toml --runs 2", &[]);
+    assert_has(&confirmed.stdout, &["repaired: 0 of 2", "struck near"]);
+    project.edit("store.py", "import json", "import what_this_commit_lacks");
+    assert_has(&project.expect(125, "confirm kept.toml", &[]).stdout, &["not confirmed"]);
+}
+
+fn a_refused_call_is_no_finding() {
+    let project = Project::new("'kill'");
+    project.repair_cache();
+    // Linux refuses these arguments of `ptrace` with ESRCH, and a sealed world refuses the call.
+    project.at_restart(
+        "import ctypes; ctypes.CDLL(None, use_errno=True).ptrace(7, 1 << 30, 0, 0); assert ctypes.get_errno() == 3",
+    );
+    let mut hunt =
+        project.0.start(&HUNT.split(' ').chain(["--explain-budget", "0s"]).collect::<Vec<_>>());
+    let page = || {
+        let mut nights = fs::read_dir(project.0.path().join("results/hunt")).ok()?.flatten();
+        fs::read_to_string(nights.next()?.path().join("findings/1.md")).ok()
+    };
+    let tried = "In the real world it failed in 0 of";
+    assert!(hunt.until(tried, |_| page().is_some_and(|page| page.contains(tried))));
+    hunt.interrupt();
+    let ended = hunt.wait();
+    ended.assert_code(2);
+    assert_has(&ended.stdout, &["findings    0", "suspected   1", "refused ptrace of python3"]);
+}
+
+fn a_page_has_the_last_words() {
+    let project = Project::new("'kill'");
+    project.repair_cache();
+    project.at_restart("print('cannot load: segment 7 is missing', flush=True); os._exit(1)");
+    project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
+    let findings = project.night("results/hunt").join("findings");
+    for page in ["1.md", "1.html"].map(|name| project.read(findings.join(name))) {
+        let top = page.split("Promise").next().unwrap_or_default();
+        assert_has(
+            top,
+            &["Crash of n1 after a kill", "segment 7 is missing", "last error", "--scenario"],
+        );
+    }
+    let scenario = project.read(findings.join("1.toml"));
+    assert_has(&scenario, &["adapter = \"adapter.toml\""]);
+    assert!(!scenario.contains("search-path") && !scenario.contains("storage"), "{scenario}");
+}
