@@ -142,6 +142,7 @@ fn runs_have_the_exit_codes_and_checks_of_the_page() {
         exit_code::NOT_RECOVERED,
         exit_code::BAD_USAGE,
         exit_code::HARNESS_FAILURE,
+        exit_code::UNTESTABLE,
         exit_code::INTERRUPTED_TWICE,
     ];
     assert_eq!(codes_of_page, codes_of_runs);

@@ -101,12 +101,16 @@ impl AcceptedFile {
     fn text(&self) -> Result<String, BadUsage> {
         let failed = |reason: String| BadUsage(format!("read {}: {reason}", self.path().display()));
         let bytes = std::fs::read(self.path()).map_err(|error| failed(error.to_string()))?;
-        decode_text(&bytes).map_err(|error| failed(error.to_string()))
+        // UTF-8 stays as it is, so that an added entry is the only change of the file.
+        match std::str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0')) {
+            Some(text) => Ok(text.to_owned()),
+            None => decode_text(&bytes).map_err(|error| failed(error.to_string())),
+        }
     }
 
     fn parse(&self, text: &str) -> Result<Accepted, BadUsage> {
         let refused = |reason: String| BadUsage(format!("{}: {reason}", self.path().display()));
-        let stored: Stored = toml::from_str(text)
+        let stored: Stored = toml::from_str(text.trim_start_matches('\u{feff}'))
             .map_err(|error| refused(error.to_string().trim_end().to_owned()))?;
         if stored.format != FORMAT {
             return Err(refused(format!(

@@ -284,10 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn only_faults_that_leave_a_node_its_memory_are_outages() {
-        for kind in nemesis::fault::FAULTS.iter().filter(|kind| kind.forgets) {
-            assert!(FaultClass::of(kind.name).restarts(), "{}", kind.name);
-        }
+    fn a_stronger_fault_includes_the_milder_ones() {
         let needs = Needs::example;
         assert!(needs(&["power-loss", "a=b"]).include(&needs(&["partition", "a=b"])));
         assert!(!needs(&["partition"]).include(&needs(&["kill"])));

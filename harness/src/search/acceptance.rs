@@ -47,11 +47,16 @@ impl Acceptance {
         for entry in &accepted.entries {
             self.count_runs(&entry.label(), 0);
         }
+        // A violation that is a finding of its own needs an entry of its own.
+        let own: Vec<_> = findings.0.iter().map(|finding| finding.symptom.clone()).collect();
         for finding in findings.0.iter_mut().filter(|finding| finding.accepted.is_none()) {
             let forms: Vec<_> = finding.forms().cloned().collect();
             let covers_all = |entry: &&Entry| {
                 let mut companions = finding.companions.iter();
-                companions.all(|further| entry.finding.covers_beside(&finding.symptom, further))
+                companions.all(|further| {
+                    entry.finding.covers_beside(&finding.symptom, further)
+                        || own.iter().any(|symptom| symptom.is_like(further))
+                })
             };
             let entry = accepted.entry(&forms, finding.needs.as_ref());
             finding.accepted = entry.filter(covers_all).map(Entry::label);

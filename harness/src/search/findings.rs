@@ -374,6 +374,7 @@ mod tests {
             let mut found = finding(kind, &[], &[]);
             found.symptom.damage = Some(crate::scenario::Damage::Lost);
             found.needs = Some(crate::scenario::Needs::example(needs));
+            found.folder = Some("runs/1".to_owned());
             found
         };
         let mut findings = Findings::default();

@@ -10,13 +10,17 @@ use report::exit_code::Tally;
 use report::recorded_run;
 
 use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::file_tree::remove_folder;
 use crate::campaign::folder::FolderLock;
 use crate::explain::accepted::{AcceptedFile, Entry};
 use crate::explain::isolate::{Baseline, Experiments, Limits, Specimen};
+use crate::explain::seeds::{Seeds, is_measured};
 use crate::explain::sighting::sightings;
-use crate::explain::{kept_test, rerun};
+use crate::explain::{Progress, kept_test, rerun};
+use crate::run::RunSpec;
+use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
-use crate::scenario::{Identity, Scenario};
+use crate::scenario::Scenario;
 use crate::usage::{BadUsage, duration};
 
 /// The folder with the experiments, in that of the run.
@@ -30,7 +34,7 @@ pub(crate) struct AcceptArgs {
     /// Link to your issue about the defect
     #[arg(long, value_name = "LINK")]
     issue: String,
-    /// Time limit for the runs that show what a failed run needs
+    /// Time limit for the runs that show what it needs, if that is not known yet
     #[arg(long, default_value = "20m", value_parser = duration, value_name = "TIME")]
     budget: Duration,
     #[command(flatten)]
@@ -47,20 +51,18 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     if args.file.path().exists() {
         args.file.read()?;
     }
+    let runs = ChildRuns::prepare()?;
+    let deadline = Instant::now() + args.budget;
     let scenario = match args.finding.is_dir() {
-        true => of_run(&args.finding, args.budget)?,
-        false => Some(kept_test::read(&args.finding)?),
+        true => of_run(&runs, &args.finding, deadline)?,
+        false => of_file(&runs, &args.finding, deadline)?,
     };
-    let Some(mut scenario) = scenario else {
-        output::note("nothing is accepted: the runs that show what it needs have not ended");
+    let Some((finding, mut scenario)) =
+        scenario.and_then(|mut scenario| Some((scenario.finding.take()?, scenario)))
+    else {
+        output::note("nothing is accepted: the runs have not shown what it needs");
         return Ok(Tally::planned(1));
     };
-    let finding = scenario.finding.take().filter(is_identified).ok_or_else(|| {
-        BadUsage(format!(
-            "{} does not say which faults its defect needs\nhint: name the folder of its run instead",
-            args.finding.display()
-        ))
-    })?;
     kept_test::make_relative(&mut scenario, &std::env::current_dir()?);
     scenario.about.clear();
     let entry = Entry { issue: args.issue.trim().to_owned(), finding, scenario };
@@ -76,13 +78,42 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     Ok(Tally::done())
 }
 
-/// The system's own words identify a defect also without its needs.
-fn is_identified(finding: &Identity) -> bool {
-    finding.needs.is_some() || finding.symptoms.iter().all(|symptom| symptom.quoted)
+/// The scenario of a finding. If its needs are not known yet, it is run until it fails, for the
+/// experiments.
+fn of_file(runs: &ChildRuns, file: &Path, deadline: Instant) -> anyhow::Result<Option<Scenario>> {
+    let scenario = kept_test::read(file)?;
+    let Some(finding) = &scenario.finding else {
+        let hint = "a file that `hunt` or `shrink` wrote, or the folder of a failed run";
+        bail!(BadUsage(format!("{} names no finding\nhint: {hint}", file.display())));
+    };
+    // The system's own words identify a defect also without its needs.
+    if finding.needs.is_some() || finding.symptoms.iter().all(|symptom| symptom.quoted) {
+        return Ok(Some(scenario));
+    }
+    let spec = moved::followed_from(RunSpec::with_steps_of(&scenario)?, &scenario.options, file);
+    let folder = file.with_extension(format!("{FOLDER}-{}", std::process::id()));
+    let seeds = Seeds {
+        spec,
+        symptoms: &finding.symptoms,
+        is_known: &|_| true,
+        folder: &folder,
+        jobs: 1,
+        deadline,
+        progress: Progress::Shown,
+    };
+    let repeated =
+        seeds.repeat(runs, |repeated| repeated.rate.failed > 0 || is_measured(repeated.rate))?;
+    let tested = repeated.failure.map(|failure| of_run(runs, &failure.folder, deadline));
+    remove_folder(&folder)?;
+    let mut tested = tested.transpose()?.flatten();
+    if let Some(new) = tested.as_mut().and_then(|tested| tested.finding.as_mut()) {
+        new.fixed_settings.clone_from(&finding.fixed_settings);
+    }
+    Ok(tested)
 }
 
 /// The scenario of a failed run, with the needs that experiments show. None if they did not end.
-fn of_run(run: &Path, budget: Duration) -> anyhow::Result<Option<Scenario>> {
+fn of_run(runs: &ChildRuns, run: &Path, deadline: Instant) -> anyhow::Result<Option<Scenario>> {
     let seen = sightings(run, &recorded_run::results(run)?);
     let Some((first, mut identity)) = seen.first().zip(kept_test::identity(run, &seen)) else {
         bail!(BadUsage(format!("{} has no violation to accept", run.display())));
@@ -97,8 +128,8 @@ fn of_run(run: &Path, budget: Duration) -> anyhow::Result<Option<Scenario>> {
     let folder = run.join(FOLDER);
     let _lock = FolderLock::create(&folder)?;
     output::note("repeating the run without each of its faults and settings");
-    let limits = Limits { jobs: 1, deadline: Instant::now() + budget };
-    Experiments::make(&mut all, &ChildRuns::prepare()?, &folder, limits)?;
+    let limits = Limits { jobs: 1, deadline };
+    Experiments::make(&mut all, runs, &folder, limits)?;
     let [experiments] = &all;
     let scenario = experiments.needs().map(|needs| {
         let smallest = experiments.specimen.smallest_run(&needs).unwrap_or(run);

@@ -7,6 +7,7 @@ use libc::*;
 use rand::Rng;
 
 use super::{answer, perform, refuse};
+use crate::api::fixed_places::is_input;
 use crate::api::places;
 use crate::debugging::breakpoints::Armed;
 use crate::direct::Direct;
@@ -252,7 +253,9 @@ impl Mapping<'_> {
         let inode = words.nth(1)?.parse().ok()?;
         let file = &line[line.find('/')?..];
         let (start, end) = (number(start)?, number(end)?);
-        let is_clock = file.starts_with(places::ROOT) && !file.starts_with(places::IMAGES);
+        let is_clock = file.starts_with(places::ROOT)
+            && !file.starts_with(places::IMAGES)
+            && !is_input(file.as_ref());
         (inode != 0 && !is_clock).then_some(Mapping { start, end, is_code, offset, inode, file })
     }
 

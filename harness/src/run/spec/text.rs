@@ -178,7 +178,7 @@ mod tests {
         --snapshot-entries=9 --setup=drawn,sessions=60/200 --bug=b --workload=set --rate=0.5 \
         --concurrency=4 --keys=2 --read-only-nodes=1 --operation-timeout=1500ms --faults=kill \
         --interval=90s --fault-order=swarm --faults-at-once=3 --keep-quorum --disk-model=posix \
-        --first-start=unsynced --earlier-release \
+        --first-start=unsynced --earlier-release --near=1s \
         --ending=power-loss --property=p --judge-as=local --recovery-limit=1s --settle=2s \
         --final-reads=each-leader --compare-every=3s --check-budget=4s --check-memory-budget=1MiB \
         --out=o --json --quiet --keep-data --time-limit=5s --world=sealed --seed=6 --runs=2 \
