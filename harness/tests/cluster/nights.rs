@@ -150,7 +150,8 @@ fn a_search_tries_earlier_findings_again() {
     assert!(behaviours(&before).iter().all(|known| behaviours(&after).contains(known)));
 
     dir.expect_run(0, &["site"]);
-    assert_eq!(histories(&dir, "site/index.html").len(), 1);
+    // An experiment may have given the finding a smaller run.
+    assert!((1..=2).contains(&histories(&dir, "site/index.html").len()));
     dir.expect_run(0, &["prune", "--keep=1"]);
     assert!(!first.exists() && repaired.exists());
 }

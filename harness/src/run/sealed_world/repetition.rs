@@ -163,11 +163,18 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
             format!(
                 "system calls   the first {} are the same, then {}",
                 words::count(difference.same),
-                difference.sentence
+                with_paths_of_machine(&difference.sentence, now)
             )
         }
     });
     Ok(Repetition { is_exact, lines })
+}
+
+/// A sentence about a run, with the project at the path that the user knows.
+fn with_paths_of_machine(sentence: &str, run: &Path) -> String {
+    let places = read(run).and_then(|world| world.places).unwrap_or_default();
+    let Some(project) = &places.project else { return sentence.to_owned() };
+    sentence.replace(&*places.inside(project).to_string_lossy(), &project.to_string_lossy())
 }
 
 fn is_of_other_user(before: &Path, now: &Path) -> bool {
