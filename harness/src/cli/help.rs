@@ -90,6 +90,7 @@ const RUN_OPTIONS: &[Group] = &[
             "first_start",
             "steps",
             "near",
+            "episodes",
             "ending",
         ],
     },

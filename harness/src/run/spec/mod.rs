@@ -95,6 +95,11 @@ pub struct RunSpec {
     /// never comes, the fault strikes at another one near that time, and the run says so
     #[arg(long, value_name = "TIMES")]
     pub near: Option<String>,
+    /// Let the cluster recover between faults, so that no later one can cure a stuck node
+    ///
+    /// Faults that overlap or are less than 500 ms apart form an episode; see docs/faults.md.
+    #[arg(long)]
+    pub episodes: bool,
     /// End with a fault of all nodes, which shows damage that memory has hidden
     #[arg(long, value_enum, default_value_t)]
     pub ending: Ending,

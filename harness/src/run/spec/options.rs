@@ -93,6 +93,7 @@ options! {
     "first-start" first_start: pub fn first_start(FirstStart);
     "step" steps: pub fn steps(Vec<Step>);
     "near" near: pub fn near(&str) as String;
+    "episodes" episodes: pub fn episodes(bool);
     "ending" ending: pub fn ending(Ending);
 
     "property" property: pub fn property(&str) as String;

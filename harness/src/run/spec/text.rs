@@ -179,7 +179,7 @@ mod tests {
         --concurrency=4 --keys=2 --read-only-nodes=1 --operation-timeout=1500ms --faults=kill \
         --interval=90s --fault-order=swarm --faults-at-once=3 --keep-quorum --disk-model=posix \
         --first-start=unsynced --earlier-release --near=1s \
-        --ending=power-loss --property=p --judge-as=local --recovery-limit=1s --settle=2s \
+        --episodes --ending=power-loss --property=p --judge-as=local --recovery-limit=1s --settle=2s \
         --final-reads=each-leader --compare-every=3s --check-budget=4s --check-memory-budget=1MiB \
         --out=o --json --quiet --keep-data --time-limit=5s --world=sealed --seed=6 --runs=2 \
         --fail-fast --platform=loopback --fabric=iptables --hold --full-log --leak-clock \
