@@ -20,6 +20,7 @@
 //!
 //! A build without debug assertions, such as that of the packages, has only the names of the bugs.
 
+pub mod benchmark;
 mod bug;
 #[cfg(all(debug_assertions, feature = "plant"))]
 mod commands;
