@@ -18,6 +18,7 @@ mod inode;
 mod model;
 mod names;
 mod power;
+mod removed;
 mod report;
 mod tear;
 mod tree;

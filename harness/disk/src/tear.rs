@@ -111,7 +111,7 @@ impl<'a> Reverting<'a> {
             let border = border.filter(|_| index == kept);
             let size = change.old_size.max(border.unwrap_or(0).min(self.size));
             if change.is_journaled() {
-                self.file.write_all_at(&change.old, change.offset)?;
+                change.removed.restore(&self.file)?;
             } else {
                 let lost = border.unwrap_or(change.offset)..change.range().end;
                 let remains = lost.start..lost.end.min(size);

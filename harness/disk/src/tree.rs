@@ -314,7 +314,7 @@ impl Tree {
         size: u64,
     ) {
         if length > 0 {
-            let change = FileChange::new(offset, length, old, size);
+            let change = FileChange::write(offset, length, old, size);
             self.file_changed(inode, change.range(), change);
         }
     }
@@ -326,11 +326,10 @@ impl Tree {
         file.set_len(size)
     }
 
-    /// Records that a file is about to get another size. `file` must be readable.
+    /// Records that a file is about to get another size. `file` must be readable, and its
+    /// position moves.
     pub fn note_truncate(&mut self, inode: &Arc<Inode>, file: &File, size: u64) -> io::Result<()> {
-        let old_size = file.metadata()?.len();
-        let old = old_bytes(file, old_size, size, u64::MAX)?;
-        let change = FileChange::new(size, 0, old, old_size);
+        let change = FileChange::removal(file, size..u64::MAX, file.metadata()?.len())?;
         self.file_changed(inode, size..u64::MAX, change);
         if size == 0 && self.truncated.len() < TRUNCATED_MAX {
             self.truncated.insert(inode.number);
@@ -373,7 +372,7 @@ impl Tree {
         let size = file.metadata()?.len();
         let end = offset.saturating_add(length);
         if flags == FallocateFlags::FALLOC_FL_PUNCH_HOLE | keeps_size {
-            let change = FileChange::new(offset, 0, old_bytes(file, size, offset, length)?, size);
+            let change = FileChange::removal(file, offset..end, size)?;
             self.file_changed(inode, offset..end, change);
         } else if !(flags - keeps_size).is_empty() {
             return Err(Errno::EOPNOTSUPP.into());
@@ -470,7 +469,7 @@ impl Tree {
     }
 }
 
-/// Reads the bytes that a change of `length` bytes is about to replace in a file of `size` bytes.
+/// Reads the bytes that a write of `length` bytes is about to replace in a file of `size` bytes.
 fn old_bytes(file: &File, size: u64, offset: u64, length: u64) -> io::Result<Vec<u8>> {
     let kept = size.saturating_sub(offset).min(length);
     let mut old = vec![0; usize::try_from(kept).map_err(|_| Errno::EFBIG)?];

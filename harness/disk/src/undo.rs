@@ -12,6 +12,8 @@
 //! Invariant: reverting the changes of a queue, the latest first, gives the durable state.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fs::File;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +21,7 @@ use std::time::Duration;
 use crate::inode::Inode;
 use crate::model::DiskModel;
 use crate::names::{NameChange, Needed, Saved};
+use crate::removed::Removed;
 
 /// Memory for a change, besides the bytes that it stores.
 const COST: usize = 128;
@@ -43,16 +46,24 @@ pub(crate) struct FileChange {
     pub(crate) offset: u64,
     /// Number of bytes that were written; 0 for a truncation or a new hole.
     pub(crate) written: u64,
-    /// The old bytes, as far as the file reached.
-    pub(crate) old: Vec<u8>,
+    /// The old bytes of a write, as far as the file reached.
+    old: Vec<u8>,
+    /// The old bytes of a truncation or a new hole.
+    pub(crate) removed: Removed,
     /// The old size.
     pub(crate) old_size: u64,
 }
 
 impl FileChange {
-    /// A change that is not in a queue yet.
-    pub(crate) fn new(offset: u64, written: u64, old: Vec<u8>, old_size: u64) -> FileChange {
-        FileChange { sequence: 0, offset, written, old, old_size }
+    /// A write that is not in a queue yet.
+    pub(crate) fn write(offset: u64, written: u64, old: Vec<u8>, old_size: u64) -> FileChange {
+        FileChange { sequence: 0, offset, written, old, removed: Removed::default(), old_size }
+    }
+
+    /// A truncation or a new hole that is about to take a range from a file of `old_size` bytes.
+    pub(crate) fn removal(file: &File, range: Range<u64>, old_size: u64) -> io::Result<FileChange> {
+        let removed = Removed::read(file, range.start..range.end.min(old_size))?;
+        Ok(FileChange { removed, ..FileChange::write(range.start, 0, Vec::new(), old_size) })
     }
 
     /// The bytes that were written.
@@ -71,8 +82,9 @@ impl FileChange {
         &self.old[index(part.start)..index(part.end)]
     }
 
+    /// Holes count, so that the moment of a write-back depends only on what the program did.
     fn cost(&self) -> usize {
-        COST + self.old.len()
+        COST + self.old.len() + self.removed.length().min(COST_MAX as u64) as usize
     }
 }
 
@@ -228,6 +240,7 @@ impl UndoLog {
                     offset: part.start,
                     written: part.end - part.start,
                     old: change.old_part(&part).to_vec(),
+                    removed: Removed::default(),
                     old_size: change.old_size.max(size),
                 };
                 self.cost += rest.cost();

@@ -287,3 +287,23 @@ fn memory_is_limited_and_the_oldest_changes_become_durable_first() {
     let survivor = std::fs::read(disk.folder.path().join("files/log")).unwrap()[0];
     assert!((2..200).contains(&survivor), "{survivor}");
 }
+
+#[test]
+fn a_lost_truncation_or_hole_gives_back_the_bytes_and_the_holes() {
+    let punch = nix::libc::FALLOC_FL_PUNCH_HOLE | nix::libc::FALLOC_FL_KEEP_SIZE;
+    let cut = |disk: &mut Disk| {
+        disk.write("log", 0, b"aaa");
+        disk.write("log", 300_000, &[b'b'; 300_000]);
+        disk.write("log", 999_999, b"c");
+        let inode = disk.tree.look_up(ROOT, "log".as_ref()).unwrap();
+        disk.tree.truncate(&inode, 2_000_000).unwrap();
+        disk.sync("log");
+        disk.tree.allocate(&inode, &inode.open().unwrap(), (2, 400_000), punch).unwrap();
+        disk.write("log", 100_000, b"x");
+        disk.tree.truncate(&inode, 1).unwrap();
+        disk.write("log", 800_000, b"y");
+    };
+    for model in [Ext4, Posix] {
+        assert_eq!(least(model, cut), "log=a*3,0*299997,b*300000,0*399999,c*1,0*1000000");
+    }
+}
