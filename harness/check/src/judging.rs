@@ -10,12 +10,13 @@ use workloads::checker::{
     Budget, Check, CheckOptions, Method, Verdict, doubt_vacuous, explain_lookalikes,
 };
 use workloads::evidence::{self, Evidence};
-use workloads::history::{Operation, Recording};
+use workloads::history::{Operation, Process, Recording};
 
 use crate::checker::Checker;
 use crate::history::Source;
 use crate::interrupt::STOPPED;
 use crate::memory;
+use crate::promise::Part;
 use crate::spending::{Ended, Spending, watched};
 
 /// A history to judge, with the options of the check.
@@ -28,6 +29,8 @@ pub(crate) struct Job {
     pub(crate) time: Duration,
     pub(crate) memory: usize,
     pub(crate) doublecheck: bool,
+    /// The workload of a combined run whose operations are judged; none for all operations.
+    pub(crate) part: Option<Part>,
 }
 
 /// The result of a job.
@@ -103,6 +106,9 @@ pub(crate) fn judge(job: &Job, interrupted: &Arc<AtomicBool>) -> anyhow::Result<
         },
     };
     judged.doubt_valid(interrupted.load(Ordering::Relaxed));
+    if let Some(part) = job.part {
+        judged.check = part.labelled(judged.check);
+    }
     judged.spent.seconds = spending.elapsed().as_secs_f64();
     judged.spent.cpu_seconds = (memory::cpu() - cpu).as_secs_f64();
     judged.spent.peak_memory_bytes = memory::peak();
@@ -118,7 +124,10 @@ pub(crate) struct CheckerPanicked;
 
 fn read_and_judge(job: &Job, spending: &Spending, cpu: Duration) -> anyhow::Result<Judged> {
     let history = job.source.operations(job.checker.ignores_times(), spending)?;
-    let Recording { operations, events, mut notes } = history.recording;
+    let Recording { mut operations, events, mut notes } = history.recording;
+    if let Some(part) = job.part {
+        operations.retain(|operation| part.clients.have(Process::Client(operation.process)));
+    }
     let spent = Spent {
         read_seconds: spending.elapsed().as_secs_f64(),
         read_cpu_seconds: (memory::cpu() - cpu).as_secs_f64(),

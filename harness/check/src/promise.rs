@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use record::ReadMode;
+use report::combined::{self, Clients, PARTS, RecordedPart};
 use report::recorded_run;
 use report::results::RunInfo;
 use serde::Deserialize;
@@ -61,11 +62,65 @@ impl Promise {
     }
 }
 
+/// One workload of a run.
+#[derive(Clone, Copy)]
+pub struct Part {
+    /// The workload.
+    pub workload: &'static Workload,
+    /// The guarantees by which it is judged.
+    pub promise: Promise,
+    /// Its workers.
+    pub clients: Clients,
+}
+
+impl Part {
+    /// Its expected properties.
+    pub fn expectations(&self) -> Vec<Expectation> {
+        self.promise.expectations(self.workload)
+    }
+
+    /// The name of the workload, if the run has others too.
+    pub fn label(&self) -> Option<&'static str> {
+        (!self.clients.are_all()).then_some(self.workload.name)
+    }
+
+    /// Lets one of its checks name the workload, if the run has others too.
+    pub fn labelled(&self, mut check: Check) -> Check {
+        if let Some(name) = self.label() {
+            combined::label(&mut check, name);
+        }
+        check
+    }
+}
+
+/// The workloads of a recorded run; at least one.
+pub fn parts_of_run(folder: &Path, info: &RunInfo) -> anyhow::Result<Vec<Part>> {
+    let Some(recorded) = info.options.get(PARTS) else {
+        let workload = recorded_run::workload(folder, info)?;
+        let promise = Promise::of_run(info, workload)?;
+        return Ok(vec![Part { workload, promise, clients: Clients::all(1) }]);
+    };
+    let recorded = Vec::<RecordedPart>::deserialize(recorded).context("run.json: workloads")?;
+    let counts: Vec<usize> = recorded.iter().map(|part| part.clients).collect();
+    let is_possible = |count: &usize| (1..=usize::from(u16::MAX)).contains(count);
+    anyhow::ensure!(
+        counts.len() > 1 && counts.iter().all(is_possible),
+        "run.json: expected several workloads, each with its number of clients"
+    );
+    let mut parts = Vec::new();
+    for (part, clients) in recorded.into_iter().zip(Clients::divide(&counts)) {
+        let workload = recorded_run::part(folder, &part.name)?;
+        let mut alone = info.clone();
+        alone.options["property"] = part.property.into();
+        parts.push(Part { workload, promise: Promise::of_run(&alone, workload)?, clients });
+    }
+    Ok(parts)
+}
+
 /// The expected properties of a recorded run, in the order of its checks.
 pub fn expectations_of_run(folder: &Path) -> anyhow::Result<Vec<Expectation>> {
-    let info = recorded_run::info(folder)?;
-    let workload = recorded_run::workload(folder, &info)?;
-    Ok(Promise::of_run(&info, workload)?.expectations(workload))
+    let parts = parts_of_run(folder, &recorded_run::info(folder)?)?;
+    Ok(parts.iter().flat_map(Part::expectations).collect())
 }
 
 /// The properties by which runs of a workload can be judged.

@@ -88,7 +88,10 @@ fn check_case(check: &Check) -> TestCase {
             status
         }
     };
-    case("check", &check.name, status)
+    match crate::combined::workload_of(&check) {
+        Some(workload) => case("check", &format!("{workload}: {}", check.name), status),
+        None => case("check", &check.name, status),
+    }
 }
 
 fn recovery_case(results: &Results) -> TestCase {

@@ -17,6 +17,7 @@
 pub mod analysis;
 pub mod assertions;
 mod background;
+pub mod combined;
 pub mod coverage;
 pub mod disk_losses;
 pub mod exit_code;

@@ -25,6 +25,8 @@ pub fn keep(folder: &Path, workload: &Workload) -> Result<(), WriteError> {
     if workload.is_built_in() {
         return Ok(());
     }
+    std::fs::create_dir_all(folder)
+        .map_err(|source| WriteError::CreateFolder { path: folder.to_owned(), source })?;
     let mut expectations = Vec::new();
     for &Expectation { model, property } in workload.expectations {
         let is_copied = model.ends_with(".jq")

@@ -138,15 +138,22 @@ pub fn node_checks(folder: &Path) -> Result<Vec<Check>, ReadRunError> {
 
 /// The workload of a run, if this build has it or the folder describes it.
 pub fn workload(folder: &Path, info: &RunInfo) -> Result<&'static Workload, ReadRunError> {
-    let known = workloads::registry::workload(&info.workload);
-    if known.is_none() && folder.join(own_workload::FILE).exists() {
-        let recorded: RecordedWorkload = read_json(&folder.join(own_workload::FILE))?;
-        return Ok(recorded.into_workload(&info.workload, folder));
+    find_workload(folder, &info.workload, folder)
+}
+
+/// The same for one workload of a combined run.
+pub fn part(folder: &Path, name: &str) -> Result<&'static Workload, ReadRunError> {
+    find_workload(folder, name, &crate::combined::folder_of(folder, name))
+}
+
+fn find_workload(run: &Path, name: &str, kept: &Path) -> Result<&'static Workload, ReadRunError> {
+    let known = workloads::registry::workload(name);
+    if known.is_none() && kept.join(own_workload::FILE).exists() {
+        let recorded: RecordedWorkload = read_json(&kept.join(own_workload::FILE))?;
+        return Ok(recorded.into_workload(name, kept));
     }
-    known.ok_or_else(|| ReadRunError::Workload {
-        name: info.workload.clone(),
-        path: folder.join("run.json"),
-    })
+    known
+        .ok_or_else(|| ReadRunError::Workload { name: name.to_owned(), path: run.join("run.json") })
 }
 
 /// The faults, each with its latest record.

@@ -82,7 +82,11 @@ impl Violation {
         } else if !check.counterexamples.is_empty() || check.name == replicas::NAME {
             Cause::Counterexample
         } else {
-            Cause::Message(first_failure.unwrap_or(&check.summary).clone())
+            Cause::Message(
+                first_failure
+                    .map_or(report::combined::plain_summary(check), String::as_str)
+                    .to_owned(),
+            )
         };
         Violation { check: check.name.clone(), cause }
     }

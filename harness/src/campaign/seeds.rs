@@ -80,7 +80,7 @@ fn first_seed(
 /// Whether the setup that this seed draws keeps a planned fault from reaching the store.
 fn is_prevented_by_setup(plan: &[PlannedFault], spec: &RunSpec, seed: u64) -> bool {
     plan.iter().any(|planned| planned.fault.footprint(spec.nodes.into()).needs_leader())
-        && workload(&spec.workload).is_some_and(|workload| {
+        && crate::run::combined::parts(&spec.workload).filter_map(workload).any(|workload| {
             processes::locks_out_operators(&processes::draw(seed, &spec.setup, workload.interface))
         })
         && has_process_setup(spec)

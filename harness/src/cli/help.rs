@@ -76,7 +76,14 @@ const RUN_OPTIONS: &[Group] = &[
     Group {
         heading: "Workload",
         common: &["workload"],
-        further: &["rate", "concurrency", "keys", "read_only_nodes", "operation_timeout"],
+        further: &[
+            "rate",
+            "concurrency",
+            "keys",
+            "read_only_nodes",
+            "vary_load",
+            "operation_timeout",
+        ],
     },
     Group {
         heading: "Faults",

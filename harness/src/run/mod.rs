@@ -15,7 +15,9 @@
 //!
 //! `records` has the folders of runs. Nothing here knows of several runs: that is `campaign`.
 
+pub(crate) mod combined;
 mod finished;
+pub(crate) mod judging;
 pub(crate) mod load;
 pub(crate) mod logs;
 pub(crate) mod nodes;
@@ -131,7 +133,7 @@ pub(crate) fn begin(
 ) -> Result<(RunFolder, RunInfo), RunError> {
     let spec = &options.spec;
     let started = jiff::Timestamp::now();
-    let group = format!("{}-{}", options.workload.name, options.fault_names());
+    let group = format!("{}-{}", options.workload_names(), options.fault_names());
     let time = started.strftime("%Y%m%dT%H%M%SZ").to_string();
     let run_folder = RunFolder::create(&spec.out, &group, &time, options.seed)?;
     if let Err(error) = files::link_latest(run_folder.root(), &run_folder.path()) {
@@ -143,7 +145,7 @@ pub(crate) fn begin(
         info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
     }
     files::write_run(&run_folder.path(), &info)?;
-    report::own_workload::keep(&run_folder.path(), options.workload)?;
+    combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
     let kept = scenario::of_run(&info.options, options.seed);
     let about = match spec.world {
         World::Real => format!("The faults of {}.", info.run),
@@ -175,7 +177,7 @@ pub(crate) fn assemble(
         snapshot_entries: spec.snapshot_entries,
         setup: options.setup.clone(),
         bug: spec.bug.clone(),
-        workload: options.workload.name,
+        workload: options.first().workload.name,
         settings: options.settings.clone(),
         adapter: options.adapter.clone(),
         seed: stream(options.seed, "system"),
@@ -348,17 +350,19 @@ async fn judge(
 ) -> Results {
     let budget =
         CheckBudget::start(options.spec.check_time_budget, options.spec.check_memory_budget);
-    let ResolvedRun { workload, promise, .. } = *options;
+    let parts = options.parts.clone();
     let events = recorded.events.clone();
-    let judged =
-        tokio::task::spawn_blocking(move || promise::checks(workload, promise, &events, &budget));
+    let faults = recorded.faults.clone();
+    let facts = recorded.facts.clone();
+    let judged = tokio::task::spawn_blocking(move || {
+        judging::checks(&parts, &events, &faults, &facts, &budget)
+    });
     let mut checks: Vec<Check> = judged.await.unwrap_or_else(|_| {
         recorded.facts.harness_failures.push("the checker panicked".to_owned());
         vec![promise::checker_panicked()]
     });
     checks.append(&mut recorded.node_checks);
     let Recorded { facts, events, faults, .. } = recorded;
-    phases::exercised::tighten(&mut checks, workload, events, faults, facts);
     analysis::analyze_with_logs(Some(folder), info, facts, events, faults, checks)
 }
 
@@ -402,12 +406,13 @@ fn run_info(
         "ignores": warnings::ignored(&description),
     });
     recorded_images::record(&mut recorded[DESCRIPTION], &mut platform_notes);
+    combined::record(&mut recorded, &options.parts);
     RunInfo {
         format: FORMAT,
         run: run_folder.name().to_owned(),
         world: spec.world.to_string(),
         started: started.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        workload: options.workload.name.to_owned(),
+        workload: options.workload_name(),
         faults: options.promised_faults(),
         system: options.system.name.to_owned(),
         nodes: spec.nodes,

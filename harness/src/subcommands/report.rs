@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use check::budget::CheckBudget;
-use check::promise::{self, Promise};
+use check::promise;
 use platform::output;
 use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
 use report::{analysis, files, terminal};
 
-use crate::run::phases::exercised;
+use crate::run::judging;
 
 /// Options of `report`.
 #[derive(Debug, clap::Args)]
@@ -20,11 +20,9 @@ pub(crate) struct ReportArgs {
 
 pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tally> {
     let run = RecordedRun::read(folder)?;
-    let workload = recorded_run::workload(folder, &run.info)?;
+    let parts = promise::parts_of_run(folder, &run.info)?;
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
-    let mut checks =
-        promise::checks(workload, Promise::of_run(&run.info, workload)?, &run.events, &budget);
-    exercised::tighten(&mut checks, workload, &run.events, &run.faults, &run.facts);
+    let mut checks = judging::checks(&parts, &run.events, &run.faults, &run.facts, &budget);
     checks.extend(recorded_run::node_checks(folder)?);
     let results = analysis::analyze_with_logs(
         Some(folder),

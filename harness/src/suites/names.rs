@@ -53,18 +53,20 @@ fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
 /// The names that one of these descriptions must know, if they are not built in.
 fn check_described(spec: &RunSpec, descriptions: &[&Adapter]) -> Result<(), BadUsage> {
     let Some(last) = descriptions.last() else { return Ok(()) };
-    let offered = descriptions.iter().flat_map(|description| description.offered_workloads());
-    let mut workloads = offered.chain(workloads::registry::workload(&spec.workload));
-    let Some(workload) = workloads.find(|workload| workload.name == spec.workload) else {
-        let own = last.offered_workloads().into_iter().map(|workload| workload.name);
-        let names: BTreeSet<&str> =
-            own.chain(WORKLOADS.iter().map(|workload| workload.name)).collect();
-        return Err(unknown("workload", &spec.workload, names.into_iter()));
-    };
-    if let Some(name) = spec.property.as_deref()
-        && !promise::offered(workload).any(|offered| offered == name)
-    {
-        return Err(unknown("property", name, promise::offered(workload)));
+    for part in crate::run::combined::parts(&spec.workload) {
+        let offered = descriptions.iter().flat_map(|description| description.offered_workloads());
+        let mut workloads = offered.chain(workloads::registry::workload(part));
+        let Some(workload) = workloads.find(|workload| workload.name == part) else {
+            let own = last.offered_workloads().into_iter().map(|workload| workload.name);
+            let names: BTreeSet<&str> =
+                own.chain(WORKLOADS.iter().map(|workload| workload.name)).collect();
+            return Err(unknown("workload", part, names.into_iter()));
+        };
+        if let Some(name) = spec.property.as_deref()
+            && !promise::offered(workload).any(|offered| offered == name)
+        {
+            return Err(unknown("property", name, promise::offered(workload)));
+        }
     }
     let settings = spec.settings.as_deref().unwrap_or_default();
     let parse = |description: &Adapter| Settings::parse(settings, description.settings());

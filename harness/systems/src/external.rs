@@ -3,18 +3,20 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use platform::NodeId;
 use platform::output::note;
 use workloads::generator::Invocation;
-use workloads::workload::Interface;
+use workloads::workload::{Interface, Workload};
 
 use super::access::Access;
+use super::described::commands::Commands;
 use super::{
-    BoxFuture, Client, Completion, FaultCommand, NodeContext, NodeStatus, Nodes, System,
-    SystemEntry, SystemOptions, described,
+    Adapter, BoxFuture, Client, CommandCall, Completion, FaultCommand, NodeContext, NodeStatus,
+    Nodes, OwnFault, System, SystemEntry, SystemOptions, described,
 };
 
 pub(super) const ENTRY: SystemEntry = SystemEntry {
@@ -40,14 +42,15 @@ struct External {
     space: Option<String>,
     /// Name of the run, if its keys must be kept apart from those of other runs.
     keys_of: Option<String>,
-    fault_commands: Vec<FaultCommand>,
+    adapter: Arc<Adapter>,
+    commands: Commands,
     /// Whether the run may have created something.
     is_adopted: AtomicBool,
 }
 
 fn build(options: SystemOptions) -> Box<dyn System> {
     let adapter = options.adapter.clone().unwrap_or_default();
-    let fault_commands = adapter.fault_commands().to_vec();
+    let commands = Commands::new(adapter.clone(), options.clone());
     let protocol = adapter.protocol();
     let space = Access::of(&options).space().map(str::to_owned);
     let keys_of = protocol.filter(|name| SHARED.contains(name)).map(|_| options.cluster.clone());
@@ -56,10 +59,18 @@ fn build(options: SystemOptions) -> Box<dyn System> {
         None => described::build(adapter.clone(), options),
     };
     let is_adopted = AtomicBool::new(false);
-    Box::new(External { spoken, space, keys_of, fault_commands, is_adopted })
+    Box::new(External { spoken, space, keys_of, adapter, commands, is_adopted })
 }
 
 impl External {
+    /// The same client, which never sees the data of other runs.
+    fn kept_apart(&self, client: Box<dyn Client>) -> Box<dyn Client> {
+        match &self.keys_of {
+            Some(run) => Box::new(ClientOfRun { client, run: run.clone() }),
+            None => client,
+        }
+    }
+
     /// Creates what the run needs, and says what was found.
     async fn adopt(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> Result<(), String> {
         let Some(space) = &self.space else { return Ok(()) };
@@ -121,7 +132,15 @@ impl Nodes for External {
     }
 
     fn fault_commands(&self) -> &[FaultCommand] {
-        &self.fault_commands
+        self.adapter.fault_commands()
+    }
+
+    fn own_faults(&self) -> Vec<OwnFault> {
+        self.adapter.own_faults().to_vec()
+    }
+
+    fn run_command<'a>(&'a self, call: &'a CommandCall) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(self.commands.administer(self.spoken.as_ref(), call))
     }
 }
 
@@ -138,11 +157,16 @@ impl System for External {
     }
 
     fn client(&self, node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {
-        let client = self.spoken.client(node, address, interface);
-        match &self.keys_of {
-            Some(run) => Box::new(ClientOfRun { client, run: run.clone() }),
-            None => client,
-        }
+        self.kept_apart(self.spoken.client(node, address, interface))
+    }
+
+    fn workload_client(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        workload: &'static Workload,
+    ) -> Box<dyn Client> {
+        self.kept_apart(self.spoken.workload_client(node, address, workload))
     }
 
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {

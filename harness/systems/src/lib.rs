@@ -55,12 +55,12 @@ use std::time::Duration;
 use platform::{NodeCommand, NodeId, real_time};
 use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
-use workloads::workload::Interface;
+use workloads::workload::{Interface, Workload};
 
 pub use self::background_clients::{BackgroundClients, Findings};
 pub use self::command::ClientFailure;
 pub use self::description::{
-    Adapter, AdapterError, ExternalNodes, FaultCommand, HuntRanges, LogRules,
+    Adapter, AdapterError, ExternalNodes, FaultCommand, HuntRanges, LogRules, OwnFault,
 };
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
@@ -75,7 +75,9 @@ pub use platform::short_command;
 
 pub use record::ReadMode;
 
-pub use admin::{Admin, AdminAction, AdminError, MemberChange, MemberRole, Members, Operator};
+pub use admin::{
+    Admin, AdminAction, AdminError, CommandCall, MemberChange, MemberRole, Members, Operator,
+};
 
 /// A boxed future, as returned by trait objects.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -225,7 +227,7 @@ pub struct SystemOptions {
     pub setup: Option<Setup>,
     /// The planted bug, if any.
     pub bug: Option<String>,
-    /// The name of the workload.
+    /// The name of the workload; the first if the run has several.
     pub workload: &'static str,
     /// The chosen settings.
     pub settings: Settings,
@@ -438,9 +440,19 @@ pub trait Nodes: Send + Sync {
         None
     }
 
-    /// Faults defined in the adapter file.
+    /// Those of [`Self::own_faults`] that break something.
     fn fault_commands(&self) -> &[FaultCommand] {
         &[]
+    }
+
+    /// Each `[[fault]]` of the description.
+    fn own_faults(&self) -> Vec<OwnFault> {
+        self.fault_commands().iter().cloned().map(OwnFault::from).collect()
+    }
+
+    /// Gives an administrative command once. Returns a description of its result.
+    fn run_command<'a>(&'a self, call: &'a CommandCall) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(async { Err(format!("the system has no command {:?}", call.name)) })
     }
 
     /// Operator commands, if the system has any.
@@ -503,6 +515,16 @@ pub trait System: Nodes {
 
     /// Creates a client that talks to one node only. It connects when it is first used.
     fn client(&self, node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client>;
+
+    /// The same for one of the workloads of the run, if clients need more than its interface.
+    fn workload_client(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        workload: &'static Workload,
+    ) -> Box<dyn Client> {
+        self.client(node, address, workload.interface)
+    }
 
     /// Whether a node serves clients again: by default, whether it writes and reads a register.
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {

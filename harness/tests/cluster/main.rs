@@ -18,6 +18,7 @@ mod bad_input;
 mod bench;
 mod binary;
 mod bugs;
+mod combined;
 mod controls;
 mod damaged_states;
 mod debugging;
@@ -38,6 +39,7 @@ mod lies;
 mod living_with_findings;
 mod machine;
 mod nights;
+mod own_faults;
 mod program_name;
 mod protocols;
 mod reruns;
@@ -72,6 +74,7 @@ fn tests() -> Vec<test_runner::Test> {
         lies::tests(),
         again::tests(),
         valid_runs::tests(),
+        combined::tests(),
         upgrades::tests(),
         described::tests(),
         protocols::tests(),
@@ -98,6 +101,7 @@ fn tests() -> Vec<test_runner::Test> {
         sealed_host::tests(),
         debugging::tests(),
         events::tests(),
+        own_faults::tests(),
         images::tests(),
         machine::tests(),
         shards::tests(),

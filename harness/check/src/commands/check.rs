@@ -21,7 +21,7 @@ use crate::args::CheckArgs;
 use crate::checker::Checker;
 use crate::history::{Source, is_foreign_run};
 use crate::judging::{CheckerPanicked, Job, Judged, Spent, judge};
-use crate::promise::expectations_of_run;
+use crate::promise::{Part, expectations_of_run, parts_of_run};
 use crate::{initial, interrupt, manifest, table, text};
 
 /// Width of an unknown terminal in columns.
@@ -127,6 +127,11 @@ fn refuse_unknown_kinds<'a>(
 /// single check apply to the first.
 fn jobs_of(args: &CheckArgs, file: &Path) -> anyhow::Result<Vec<Job>> {
     let property = args.property.as_deref();
+    if let Ok(info) = report::recorded_run::info(file)
+        && info.options.get(report::combined::PARTS).is_some()
+    {
+        return jobs_of_parts(args, file, &parts_of_run(file, &info)?);
+    }
     if let Some(model) = &args.model {
         return Ok(vec![job(args, file, model, property)?]);
     }
@@ -139,6 +144,42 @@ fn jobs_of(args: &CheckArgs, file: &Path) -> anyhow::Result<Vec<Job>> {
         .take(if is_of_one { 1 } else { usize::MAX })
         .map(|expected| job(args, file, expected.model, property.or(Some(expected.property))))
         .collect()
+}
+
+/// The checks of a run with several workloads. `--model` chooses those that have this model.
+fn jobs_of_parts(args: &CheckArgs, file: &Path, parts: &[Part]) -> anyhow::Result<Vec<Job>> {
+    let property = args.property.as_deref();
+    let mut jobs = Vec::new();
+    let mut models = BTreeSet::new();
+    for part in parts {
+        let mut expectations = part.expectations();
+        models.extend(expectations.iter().map(|expected| expected.model));
+        if let Some(model) = &args.model {
+            expectations.retain(|expected| expected.model == model);
+            expectations.truncate(1);
+        } else if property.is_some() {
+            continue;
+        }
+        for expected in expectations {
+            let job = job(args, file, expected.model, property.or(Some(expected.property)))?;
+            jobs.push(Job { part: Some(*part), ..job });
+        }
+    }
+    let run = file.display();
+    if args.evidence.is_some() {
+        return Err(anyhow!(
+            "--evidence applies to a whole history, and {run} has several workloads\n\
+            hint: --doublecheck verifies the evidence of each"
+        ));
+    }
+    if jobs.is_empty() || args.html.is_some() && jobs.len() > 1 {
+        return Err(anyhow!(
+            "{run} has several workloads, and the options do not choose one\n\
+            hint: --model with one of {}",
+            Vec::from_iter(models).join(", ")
+        ));
+    }
+    Ok(jobs)
 }
 
 fn job(args: &CheckArgs, file: &Path, model: &str, property: Option<&str>) -> anyhow::Result<Job> {
@@ -162,6 +203,7 @@ fn job(args: &CheckArgs, file: &Path, model: &str, property: Option<&str>) -> an
         time: args.time_budget,
         memory: args.memory_budget,
         doublecheck: args.doublecheck,
+        part: None,
     })
 }
 

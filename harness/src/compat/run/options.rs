@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use check::promise::Promise;
+use check::promise::{Part, Promise};
 use nemesis::fault::{FaultKind, Requirement};
 use nemesis::plan::PlannedFault;
+use report::combined::Clients;
 use systems::setup::Setup;
 use systems::{Adapter, Settings, SystemEntry};
 use workloads::workload::Workload;
@@ -49,8 +50,7 @@ impl RunOptions {
     pub fn resolve(args: RunArgs) -> Result<RunOptions, BadUsage> {
         let ResolvedRun {
             spec,
-            workload,
-            promise,
+            parts,
             faults,
             all_faults,
             plan,
@@ -61,6 +61,9 @@ impl RunOptions {
             concurrency,
             seed,
         } = ResolvedRun::resolve(RunSpec { args, ..RunSpec::default() })?;
+        let [Part { workload, promise, .. }] = parts[..] else {
+            return Err(BadUsage("a run of several workloads needs a RunSpec".to_owned()));
+        };
         Ok(RunOptions {
             args: spec.args,
             workload,
@@ -94,8 +97,7 @@ impl RunOptions {
         } = self.clone();
         ResolvedRun {
             spec: RunSpec { args, ..RunSpec::default() },
-            workload,
-            promise,
+            parts: vec![Part { workload, promise, clients: Clients::all(concurrency) }],
             faults,
             all_faults,
             plan,

@@ -1,6 +1,7 @@
 //! Finds out by experiment which faults and settings a failed run needs, and so which defect it has.
 //!
 //! ```text
+//! a run of several workloads: only the violated one ── fails ──> go on with this run
 //! for each known finding with such a symptom, the most demanding first:
 //!     the run without what that finding needs ── fails ──> another defect; go on with this run
 //!     the run with only that, against the whole run ── only the whole one fails ──> another defect
@@ -34,6 +35,8 @@ use crate::scenario::{Needs, Symptom};
 /// Attempts after which something counts as needed: all faults or settings, and one class of fault.
 const TRIES_WITHOUT_ALL: usize = 2;
 const TRIES_WITHOUT_ONE: usize = 3;
+/// Attempts with only the violated workload, after which the others stay.
+const TRIES_ALONE: usize = 2;
 /// Failures with further seeds that tell a run from its reduced form, which has had none. Fewer are
 /// enough if the damage differs too, or if only a setting is in question.
 const CLEAR_LEAD: usize = 6;
@@ -74,6 +77,10 @@ pub(crate) struct Specimen {
     variations: Variations,
     /// The attempts with each part of the run, in the order of their seeds.
     attempts: BTreeMap<Needs, Vec<Attempt>>,
+    /// The violated workload of a combined run, as long as it is being tried alone.
+    alone: Option<String>,
+    /// The attempts with it alone. The one that fails changes places with the given run.
+    earlier: Vec<Attempt>,
     pub(crate) if_unknown: IfUnknown,
 }
 
@@ -85,17 +92,28 @@ impl Specimen {
         baseline: &Baseline,
     ) -> anyhow::Result<Specimen> {
         let variations = Variations::new(run, sighting, baseline)?;
-        Ok(Specimen::of(sighting.symptom.clone(), variations, run))
+        let specimen = Specimen::of(sighting.symptom.clone(), variations, run);
+        Ok(Specimen { alone: sighting.workload.clone(), ..specimen })
     }
 
     fn of(symptom: Symptom, variations: Variations, run: &Path) -> Specimen {
         let attempts = BTreeMap::from([(variations.all(), vec![Attempt::Failed(run.to_owned())])]);
-        Specimen { symptom, variations, attempts, if_unknown: IfUnknown::FindNeeds }
+        Specimen {
+            symptom,
+            variations,
+            attempts,
+            alone: None,
+            earlier: Vec::new(),
+            if_unknown: IfUnknown::FindNeeds,
+        }
     }
 
     /// The run to make.
     pub(crate) fn spec(&self, Wanted(kept): &Wanted) -> RunSpec {
-        self.variations.spec(kept, self.attempts.get(kept).map_or(0, Vec::len))
+        match &self.alone {
+            Some(workload) => self.variations.spec(kept, self.earlier.len()).workload(workload),
+            None => self.variations.spec(kept, self.attempts.get(kept).map_or(0, Vec::len)),
+        }
     }
 
     /// Records that run. Returns whether it has failed again, so that its files are needed.
@@ -108,18 +126,31 @@ impl Specimen {
             (None, Outcome::Undecided(_)) => Attempt::Undecided,
             (None, _) => Attempt::Passed,
         };
-        self.attempts.entry(kept).or_default().push(attempt);
+        self.add(kept, attempt);
         failed.is_some()
+    }
+
+    fn add(&mut self, kept: Needs, attempt: Attempt) {
+        let Some(workload) = self.alone.take() else {
+            return self.attempts.entry(kept).or_default().push(attempt);
+        };
+        if attempt.folder().is_some() {
+            self.variations.keep_only(&workload, self.earlier.len());
+            self.earlier.extend(self.attempts.insert(kept, vec![attempt]).into_iter().flatten());
+        } else {
+            self.earlier.push(attempt);
+            self.alone = (self.earlier.len() < TRIES_ALONE).then_some(workload);
+        }
     }
 
     /// Number of runs that were made.
     pub(crate) fn runs(&self) -> usize {
-        self.attempts.values().map(Vec::len).sum::<usize>() - 1
+        self.attempts.values().map(Vec::len).sum::<usize>() + self.earlier.len() - 1
     }
 
     /// The folders of the runs that have failed, the given one included.
     pub(crate) fn failed_runs(&self) -> impl Iterator<Item = &Path> {
-        self.attempts.values().flatten().filter_map(Attempt::folder)
+        self.attempts.values().flatten().chain(&self.earlier).filter_map(Attempt::folder)
     }
 
     /// The failed run that has these needs and the fewest other things.
@@ -132,6 +163,9 @@ impl Specimen {
 
     /// Those of one of the known findings with such a symptom, or else its own; none if it gives up.
     pub(crate) fn needs(&self, known: &[Known]) -> Result<Option<Needs>, Wanted> {
+        if self.alone.is_some() {
+            return Err(Wanted(self.variations.all()));
+        }
         let mut known: Vec<&Known> = known.iter().collect();
         known.sort_by_key(|known| Reverse(demands(&known.needs)));
         let mut failing = self.variations.all();

@@ -160,6 +160,12 @@ impl Variations {
         Variations { spec, baseline: baseline.clone(), present, unusual }
     }
 
+    /// Goes on with the run of only this workload, which has failed in this attempt.
+    pub(super) fn keep_only(&mut self, workload: &str, attempt: usize) {
+        let seed = self.spec.seed.unwrap_or_default().wrapping_add(attempt as u64);
+        self.spec = self.spec.clone().workload(workload).seed(seed);
+    }
+
     /// Everything that the run has.
     pub(super) fn all(&self) -> Needs {
         let faults = self.spec.steps.iter().map(|step| FaultClass::of(&step.fault)).collect();
@@ -280,7 +286,7 @@ fn variant(kind: &str, target: &str) -> String {
 
 /// Those of the steps that a run can have. Two of one kind must not overlap.
 fn possible(mut steps: Vec<Step>, spec: &RunSpec) -> Vec<Step> {
-    steps.sort_by_key(|step| step.at);
+    scenario::sort(&mut steps, |step| step);
     if can_plan(&steps, spec) {
         return steps;
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use nemesis::plan::{LEAD_IN, MARGIN};
 
 use super::ddmin::ddmin;
-use crate::run::RunSpec;
-use crate::scenario::Step;
+use crate::run::{RunSpec, combined};
+use crate::scenario::{Step, with_steps_before};
 
 /// Decides whether a scenario fails.
 pub(super) trait Oracle {
@@ -31,14 +31,17 @@ pub(super) struct Failure {
     pub(super) time: Option<Duration>,
     /// The step that began last before it.
     pub(super) last_step: Option<Step>,
+    /// The violated workload of a combined run; none if the failure is one of the whole run.
+    pub(super) workload: Option<String>,
 }
 
 /// The smallest scenario that failed.
 pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracle) -> RunSpec {
     let mut best = start;
+    fewer_workloads(&mut best, failure.workload.as_deref(), oracle);
     if let Some(last) = failure.last_step.as_ref().filter(|_| best.steps.len() > 2) {
         try_change(&mut best, oracle, "only the last step", |candidate| {
-            candidate.steps = vec![last.clone()];
+            candidate.steps = with_steps_before(&candidate.steps, std::slice::from_ref(last));
         });
     }
     // Milliseconds are easy to read. But with other times the event of a step may never come.
@@ -50,6 +53,7 @@ pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracl
     if let Some(failed_at) = failure.time {
         let before: Vec<Step> =
             best.steps.iter().filter(|step| step.at <= failed_at).cloned().collect();
+        let before = with_steps_before(&best.steps, &before);
         let limit = (failed_at + MARGIN).max(end(&before));
         try_change(&mut best, oracle, "nothing after the failure", |candidate| {
             candidate.steps.clone_from(&before);
@@ -57,12 +61,14 @@ pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracl
         });
     }
     let needed = ddmin(best.steps.clone(), |steps| {
-        let what = format!("{} of {} steps", steps.len(), best.steps.len());
-        oracle.fails(&what, &with_steps(&best, steps))
+        let candidate = with_steps(&best, steps);
+        let what = format!("{} of {} steps", candidate.steps.len(), best.steps.len());
+        candidate == best || oracle.fails(&what, &candidate)
     });
     best = with_steps(&best, &needed);
     try_change(&mut best, oracle, "steps one after the other, from the start", closed_up);
     shorter(&mut best, oracle);
+    try_change(&mut best, oracle, "the usual load", |candidate| candidate.vary_load = false);
     for nodes in NODES {
         if nodes < best.nodes {
             try_fewer(&mut best, oracle, &format!("nodes {nodes}"), |candidate| {
@@ -84,6 +90,25 @@ pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracl
         }
     }
     best
+}
+
+/// Tries the violated workload alone, and then leaves out as many others as possible.
+fn fewer_workloads(best: &mut RunSpec, violated: Option<&str>, oracle: &mut dyn Oracle) {
+    if let Some(alone) = violated {
+        try_change(best, oracle, &format!("only the workload {alone}"), |candidate| {
+            alone.clone_into(&mut candidate.workload);
+        });
+    }
+    let all = best.workload.clone();
+    for name in combined::parts(&all).filter(|name| Some(*name) != violated) {
+        let rest = Vec::from_iter(combined::parts(&best.workload).filter(|other| *other != name));
+        let rest = rest.join("+");
+        if !rest.is_empty() {
+            try_change(best, oracle, &format!("without the workload {name}"), |candidate| {
+                candidate.workload = rest;
+            });
+        }
+    }
 }
 
 /// Applies a change, and keeps it if the scenario still fails.
@@ -116,13 +141,14 @@ fn try_fewer(
     });
 }
 
-/// The scenario with only these of its steps. Its end moves to shortly after the last one, because
-/// the length of a candidate determines how many can be tried.
+/// The scenario with only these of its steps, and those whose node they take. Its end moves to shortly
+/// after the last one, because the length of a candidate determines how many can be tried.
 fn with_steps(scenario: &RunSpec, steps: &[Step]) -> RunSpec {
     let mut candidate = scenario.clone();
+    let steps = with_steps_before(&scenario.steps, steps);
     if steps.len() < scenario.steps.len() {
-        candidate.steps = steps.to_vec();
-        set_limit(&mut candidate, (end(steps) + 2 * MARGIN).max(TIME_MIN));
+        set_limit(&mut candidate, (end(&steps) + 2 * MARGIN).max(TIME_MIN));
+        candidate.steps = steps;
     }
     candidate
 }
@@ -227,11 +253,22 @@ mod tests {
         let mut oracle = Needs { kinds: vec!["kill"], asked: Vec::new() };
         let smallest = minimise(
             scenario(),
-            &Failure { time: Some(Duration::from_secs(10)), last_step: None },
+            &Failure { time: Some(Duration::from_secs(10)), ..Failure::default() },
             &mut oracle,
         );
         assert_eq!(oracle.asked[0], "nothing after the failure");
         assert_eq!(smallest.steps.len(), 1);
+    }
+
+    #[test]
+    fn the_violated_workload_is_tried_alone_first() {
+        let mut oracle = Needs { kinds: vec!["kill"], asked: Vec::new() };
+        let start = scenario().workload("set+lease+watch").vary_load(true);
+        let failure = Failure { workload: Some("lease".to_owned()), ..Failure::default() };
+        let smallest = minimise(start.clone(), &failure, &mut oracle);
+        assert_eq!(oracle.asked[0], "only the workload lease");
+        assert_eq!((smallest.workload.as_str(), smallest.vary_load), ("lease", false));
+        assert_eq!(minimise(start, &Failure::default(), &mut oracle).args.workload, "watch");
     }
 
     #[test]

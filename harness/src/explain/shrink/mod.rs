@@ -193,11 +193,12 @@ fn search(
         Some(goal) => repeating(&goal.symptom, &spec.run, &results),
         None => sightings(&spec.run, &results).into_iter().next(),
     };
+    let workload = sighting.as_ref().and_then(|sighting| sighting.workload.clone());
     let failed_at = sighting.and_then(|sighting| Some(Duration::from_nanos(sighting.span?.end)));
     let last = begun.iter().filter(|begun| failed_at.is_none_or(|end| begun.time <= end));
     let last_step = last.max_by_key(|begun| begun.time).map(|begun| begun.step.clone());
     let start = original.clone().steps(begun.into_iter().map(|begun| begun.step).collect());
-    oracle.search(&start, &Failure { time: failed_at, last_step });
+    oracle.search(&start, &Failure { time: failed_at, last_step, workload });
     let searched = Searched {
         decided: oracle.decided,
         undecided: oracle.undecided,
@@ -318,7 +319,7 @@ fn told(
         given.unwrap_or_else(|| "as needed".to_owned())
     };
     let mut text = format!("steps         {} -> {}\n", from.steps.len(), to.steps.len());
-    for name in ["nodes", "keys", "concurrency", "rate", "time-limit"] {
+    for name in ["workload", "nodes", "keys", "concurrency", "rate", "time-limit"] {
         let before = option(from, name);
         let after = option(to, name);
         if before != after {

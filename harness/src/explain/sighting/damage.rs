@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use record::FaultRecord;
-use report::recorded_run::RecordedRun;
 use workloads::checker::CounterexampleOperation;
 use workloads::history::{Event, EventKind, Value};
 
@@ -35,8 +34,8 @@ struct Done<'a> {
     end: &'a Event,
 }
 
-/// The damage of a violation, if it is of these kinds.
-pub(super) fn of(sighting: &Sighting, run: Option<&RecordedRun>) -> Option<Damage> {
+/// The damage of a violation, if it is of these kinds. The events are those of its workload.
+pub(super) fn of(sighting: &Sighting, events: &[Event], faults: &[FaultRecord]) -> Option<Damage> {
     let has = |names: &[&str]| names.iter().any(|name| sighting.symptom.anomalies.contains(*name));
     if has(&LOSSES) {
         return Some(Damage::Lost);
@@ -53,9 +52,7 @@ pub(super) fn of(sighting: &Sighting, run: Option<&RecordedRun>) -> Option<Damag
         let stuck = example.stuck.last().and_then(|stuck| example.operations.get(stuck.operation));
         (&example.operations, stuck)
     });
-    let events = run.map_or(&[][..], |run| &run.events);
     let done = succeeded(events);
-    let faults = run.map_or(&[][..], |run| &run.faults);
     let each = of_anomalies.chain(of_examples);
     let each = each
         .filter_map(|(operations, wrong)| of_operation(wrong?, operations, &done, events, faults));

@@ -4,14 +4,14 @@ mod damage;
 mod title;
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
 
 use record::{FaultRecord, NodeId};
 use report::recorded_run::RecordedRun;
 use report::results::Results;
-use report::{assertions, node_log};
+use report::{assertions, combined, node_log};
 use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict};
 use workloads::history::EventKind;
 
@@ -30,6 +30,8 @@ pub(crate) struct Sighting {
     pub(crate) symptom: Symptom,
     /// Its check, with the evidence for this symptom first.
     pub(crate) check: Check,
+    /// The workload of that check, if the run has several and the check is not about all of it.
+    pub(crate) workload: Option<String>,
     /// The violation in a line.
     pub(crate) summary: String,
     /// Such as `Stale read on n2 during a partition`.
@@ -52,14 +54,22 @@ pub(crate) fn sightings(folder: &Path, results: &Results) -> Vec<Sighting> {
         _ => of_checks(folder, results),
     };
     let faults = run.as_ref().map_or(&[][..], |run| &run.faults);
+    let parts = run.as_ref().and_then(|run| ::check::promise::parts_of_run(folder, &run.info).ok());
     for sighting in &mut all {
-        sighting.symptom.damage = damage::of(sighting, run.as_ref());
+        let part = parts.iter().flatten().find(|part| part.label() == sighting.workload.as_deref());
+        let events = run.as_ref().map_or(&[][..], |run| &run.events);
+        let events = part.map_or(events.into(), |part| part.clients.events(events));
+        sighting.symptom.damage = damage::of(sighting, &events, faults);
     }
     // A check of orders notices the same damage, but cannot always name it.
-    let named = all.iter().filter_map(|sighting| sighting.symptom.damage).max();
+    let mut named = BTreeMap::new();
+    for sighting in &all {
+        let worst = named.entry(sighting.workload.clone()).or_insert(None);
+        *worst = sighting.symptom.damage.max(*worst);
+    }
     for sighting in &mut all {
         if sighting.check.anomalies.is_empty() && !sighting.check.counterexamples.is_empty() {
-            sighting.symptom.damage = named;
+            sighting.symptom.damage = named[&sighting.workload];
         }
         sighting.title = title::of(sighting, faults);
     }
@@ -101,7 +111,7 @@ fn of_check(folder: &Path, check: &Check, results: &Results) -> Sighting {
     let anomalies = check.anomalies.iter().map(|anomaly| anomaly.kind.clone()).collect();
     let symptom = Symptom { kind: violation.kind(), anomalies, ..Symptom::default() };
     let Cause::Message(message) = violation.cause else {
-        return Sighting::new(symptom, check.clone(), &check.summary);
+        return Sighting::new(symptom, check.clone(), combined::plain_summary(check));
     };
     let mut sighting = Sighting::new(symptom, check.clone(), &message);
     sighting.node = first_node(&message);
@@ -175,8 +185,17 @@ fn first_node(text: &str) -> Option<NodeId> {
 impl Sighting {
     fn new(symptom: Symptom, check: Check, cause: &str) -> Sighting {
         let summary = format!("{}: {cause}", check.name);
-        let mut sighting =
-            Sighting { symptom, check, summary, title: String::new(), node: None, span: None };
+        let workload = combined::workload_of(&check).map(str::to_owned);
+        let check = Check { summary: combined::plain_summary(&check).to_owned(), ..check };
+        let mut sighting = Sighting {
+            symptom,
+            check,
+            workload,
+            summary,
+            title: String::new(),
+            node: None,
+            span: None,
+        };
         sighting.span =
             CounterexampleOperation::span(sighting.operations()).map(|(from, to)| from..to);
         sighting.node =

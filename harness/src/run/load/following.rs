@@ -12,7 +12,7 @@ use platform::NodeId;
 use systems::{BoxFuture, Client, Completion, System};
 use workloads::generator::Invocation;
 use workloads::history::EventKind;
-use workloads::workload::Interface;
+use workloads::workload::Workload;
 
 use crate::run::nodes::cluster::Cluster;
 
@@ -20,7 +20,8 @@ use crate::run::nodes::cluster::Cluster;
 pub(crate) struct Following {
     cluster: Arc<Cluster>,
     system: Arc<dyn System>,
-    interface: Interface,
+    /// The workload of each worker.
+    workloads: Vec<&'static Workload>,
     nodes: Mutex<Vec<NodeId>>,
 }
 
@@ -29,11 +30,10 @@ impl Following {
     pub(in crate::run) fn new(
         cluster: Arc<Cluster>,
         system: Arc<dyn System>,
-        interface: Interface,
-        workers: usize,
+        workloads: Vec<&'static Workload>,
     ) -> Following {
         let leader = cluster.known_leaders().last().copied().unwrap_or(NodeId(1));
-        Following { cluster, system, interface, nodes: Mutex::new(vec![leader; workers]) }
+        Following { cluster, system, nodes: Mutex::new(vec![leader; workloads.len()]), workloads }
     }
 
     /// The node of a worker's next operation.
@@ -50,11 +50,16 @@ impl Following {
 
     pub(in crate::run) fn client(self: &Arc<Self>, worker: usize) -> Box<dyn Client> {
         let node = self.node(worker);
-        Box::new(Follower { following: self.clone(), worker, node, client: self.connect(node) })
+        Box::new(Follower {
+            following: self.clone(),
+            worker,
+            node,
+            client: self.connect(worker, node),
+        })
     }
 
-    fn connect(&self, node: NodeId) -> Box<dyn Client> {
-        self.system.client(node, self.cluster.address(node), self.interface)
+    fn connect(&self, worker: usize, node: NodeId) -> Box<dyn Client> {
+        self.system.workload_client(node, self.cluster.address(node), self.workloads[worker])
     }
 }
 
@@ -81,7 +86,7 @@ impl Client for Follower {
         let node = self.following.node(self.worker);
         if node != self.node {
             self.node = node;
-            self.client = self.following.connect(node);
+            self.client = self.following.connect(self.worker, node);
         }
         self.client.open()
     }

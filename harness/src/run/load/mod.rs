@@ -1,9 +1,18 @@
 //! The operations of a run: their schedule, the clients that make them, and their record.
+//!
+//! ```text
+//! for each workload:  generator ──> variety ──> own_keys ──> read_only ──┐   (`sources` joins them)
+//!                                                           bursts ──> scheduler ──> runner
+//! ```
 
+mod bursts;
 mod first_reads;
 pub(crate) mod following;
+mod own_keys;
 pub(crate) mod progress;
 pub(crate) mod read_only;
 pub(crate) mod recorder;
 pub(crate) mod runner;
 pub(crate) mod scheduler;
+pub(crate) mod sources;
+mod variety;

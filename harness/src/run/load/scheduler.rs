@@ -7,6 +7,7 @@
 //! is delayed starts its operations late, and latency counts from the scheduled start.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Duration;
 
 use nemesis::Action;
@@ -17,6 +18,7 @@ use systems::only_reads;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, EventKind};
 
+use super::bursts::Bursts;
 use super::first_reads::{FirstReads, SERVICE_TIMEOUT, START_TIMEOUT};
 
 /// Largest delay of a worker; operations that are further behind are dropped. Without a limit, a
@@ -67,7 +69,35 @@ pub enum Decision {
     Done,
 }
 
+/// The operations of one workload.
+pub(super) struct Source {
+    /// It numbers its workers from 0.
+    generator: Box<dyn Generator>,
+    workers: Range<usize>,
+    first_reads: FirstReads,
+    /// Mean time between two starts of one worker.
+    gap: Duration,
+}
+
+impl Source {
+    pub(super) fn new(generator: Box<dyn Generator>, workers: Range<usize>) -> Source {
+        Source { generator, workers, first_reads: FirstReads::default(), gap: Duration::ZERO }
+    }
+
+    /// Sets the operations per second over its workers; none for a closed loop.
+    fn set_rate(&mut self, rate: Option<f64>) {
+        let gap = |rate: f64| Duration::from_secs_f64(self.workers.len() as f64 / rate);
+        self.gap = rate.map_or(Duration::ZERO, gap);
+    }
+
+    fn read_first(&mut self, deadline: Duration) {
+        self.first_reads = FirstReads::new(self.generator.current_reads(), deadline);
+    }
+}
+
 struct Worker {
+    /// The position of its workload.
+    source: usize,
     process: u64,
     busy: bool,
     /// Next scheduled start.
@@ -86,13 +116,13 @@ enum Phase {
 /// The schedule of one run.
 pub struct Scheduler {
     options: SchedulerOptions,
-    generator: Box<dyn Generator>,
+    sources: Vec<Source>,
+    bursts: Option<Bursts>,
     workers: Vec<Worker>,
     /// Actions of the nemesis, by time.
     actions: VecDeque<(Duration, Action)>,
     rng: ChaCha8Rng,
     phase: Phase,
-    first_reads: FirstReads,
     shed: u64,
 }
 
@@ -101,6 +131,17 @@ impl Scheduler {
     pub fn new(
         options: SchedulerOptions,
         generator: Box<dyn Generator>,
+        plan: &[PlannedFault],
+    ) -> Scheduler {
+        let source = Source::new(generator, 0..options.concurrency);
+        Scheduler::with_sources(options, vec![source], None, plan)
+    }
+
+    /// The same for workloads with consecutive workers. Each has the rate of the options.
+    pub(super) fn with_sources(
+        options: SchedulerOptions,
+        mut sources: Vec<Source>,
+        bursts: Option<Bursts>,
         plan: &[PlannedFault],
     ) -> Scheduler {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
@@ -112,24 +153,26 @@ impl Scheduler {
             })
             .collect();
         actions.sort_by_key(|(time, _)| *time);
-        let gap = gap_mean(&options);
-        let workers = (0..options.concurrency)
-            .map(|worker| Worker {
+        let mut workers = Vec::new();
+        for (position, source) in sources.iter_mut().enumerate() {
+            source.set_rate(options.rate);
+            workers.extend(source.workers.clone().map(|worker| Worker {
+                source: position,
                 process: worker as u64,
                 busy: false,
-                start: gap.mul_f64(rng.random_range(0.0..1.0)),
+                start: source.gap.mul_f64(rng.random_range(0.0..1.0)),
                 last: VecDeque::new(),
                 failures: 0,
-            })
-            .collect();
+            }));
+        }
         Scheduler {
             options,
-            generator,
+            sources,
+            bursts,
             workers,
             actions: actions.into(),
             rng,
             phase: Phase::Main,
-            first_reads: FirstReads::default(),
             shed: 0,
         }
     }
@@ -145,8 +188,8 @@ impl Scheduler {
     /// Reports that the operation of `worker` completed with this event.
     pub fn completed(&mut self, worker: usize, completion: &Event, now: Duration) {
         let concurrency = self.workers.len() as u64;
-        let gap = gap_mean(&self.options);
         let state = &mut self.workers[worker];
+        let source = &mut self.sources[state.source];
         state.busy = false;
         if completion.kind == EventKind::Info {
             // The operation may still take effect, so this process must not be used again.
@@ -160,25 +203,25 @@ impl Scheduler {
         if self.options.rate.is_some() && matches!(self.phase, Phase::Main) {
             let behind = now.saturating_sub(state.start);
             if behind > BACKLOG_MAX {
-                self.shed += (behind.as_nanos() / gap.as_nanos().max(1)) as u64;
+                self.shed += (behind.as_nanos() / source.gap.as_nanos().max(1)) as u64;
                 state.start = now;
             }
         } else {
             state.start = now;
         }
-        self.first_reads.completed(worker, completion.kind, now);
-        self.generator.observe(worker, completion);
+        source.first_reads.completed(worker, completion.kind, now);
+        source.generator.observe(worker - source.workers.start, completion);
     }
 
     /// Lets the workers only read from now on, because all nodes are down. A write that began now could
     /// still arrive after their start.
     pub(crate) fn note_outage(&mut self) {
-        self.first_reads = FirstReads::new(self.generator.current_reads(), Duration::MAX);
+        self.sources.iter_mut().for_each(|source| source.read_first(Duration::MAX));
     }
 
     /// Lets the workers read the keys in use before they write again, because all nodes are starting.
     pub(crate) fn note_restart(&mut self, now: Duration) {
-        self.first_reads = FirstReads::new(self.generator.current_reads(), now + START_TIMEOUT);
+        self.sources.iter_mut().for_each(|source| source.read_first(now + START_TIMEOUT));
     }
 
     /// Ends the main phase now: starts no further operations or faults. Faults in force are healed
@@ -199,13 +242,23 @@ impl Scheduler {
     /// rate is raised, so that it alone cannot prevent a recovery.
     pub(crate) fn resume(&mut self, now: Duration, time_limit: Duration) {
         self.phase = Phase::Main;
-        let least = RESUMED_RATE_MIN * self.workers.len() as f64;
-        self.options.rate = self.options.rate.map(|rate| rate.max(least));
         self.options.time_limit = time_limit;
         // Most of the time must remain for the writes.
         let timeout = SERVICE_TIMEOUT.min(time_limit.saturating_sub(now) / 4);
-        self.first_reads.give_up_by(now + timeout);
+        for source in &mut self.sources {
+            let least = RESUMED_RATE_MIN * source.workers.len() as f64;
+            source.set_rate(self.options.rate.map(|rate| rate.max(least)));
+            source.first_reads.give_up_by(now + timeout);
+        }
         self.workers.iter_mut().for_each(|worker| worker.start = now);
+    }
+
+    /// Lets each worker start an operation soon, and write from `writes_from` on, so that the schedule
+    /// alone cannot prevent a recovery between episodes.
+    pub(crate) fn hurry(&mut self, now: Duration, writes_from: Duration) {
+        let latest = now + Duration::from_secs_f64(1.0 / RESUMED_RATE_MIN);
+        self.workers.iter_mut().for_each(|worker| worker.start = worker.start.min(latest));
+        self.sources.iter_mut().for_each(|source| source.first_reads.give_up_by(writes_from));
     }
 
     /// Starts the final phase: the generator's last operations, in sequence on each worker.
@@ -216,7 +269,11 @@ impl Scheduler {
 
     /// Draws the last operations of each worker.
     pub(crate) fn final_operations(&mut self) -> Vec<Vec<Invocation>> {
-        (0..self.workers.len()).map(|worker| self.generator.final_operations(worker)).collect()
+        let mut operations = Vec::new();
+        for Source { generator, workers, .. } in &mut self.sources {
+            operations.extend((0..workers.len()).map(|worker| generator.final_operations(worker)));
+        }
+        operations
     }
 
     /// Starts a final phase with these operations for each worker.
@@ -281,22 +338,15 @@ impl Scheduler {
     }
 
     fn invoke(&mut self, worker: usize, scheduled: Duration, now: Duration) -> Decision {
-        let first_read = self.first_reads.next(worker, now);
-        let invocation = first_read.unwrap_or_else(|| self.generator.next(worker));
-        // Uniform over [0, 2 gap): irregular, but with the requested rate.
-        let gap = gap_mean(&self.options).mul_f64(self.rng.random_range(0.0..2.0));
         let state = &mut self.workers[worker];
+        let Source { generator, workers, first_reads, gap } = &mut self.sources[state.source];
+        let first_read = first_reads.next(worker, now);
+        let invocation = first_read.unwrap_or_else(|| generator.next(worker - workers.start));
+        // Uniform over [0, 2 gap): irregular, but with the requested rate.
+        let gap = gap.mul_f64(self.rng.random_range(0.0..2.0));
         state.busy = true;
-        state.start = scheduled + gap;
+        state.start = self.bursts.map_or(scheduled + gap, |bursts| bursts.after(scheduled, gap));
         Decision::Invoke { worker, process: state.process, invocation, scheduled }
-    }
-}
-
-/// Mean time between two starts of one worker.
-fn gap_mean(options: &SchedulerOptions) -> Duration {
-    match options.rate {
-        Some(rate) => Duration::from_secs_f64(options.concurrency as f64 / rate),
-        None => Duration::ZERO,
     }
 }
 

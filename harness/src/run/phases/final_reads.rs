@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use check::promise::Part;
 use report::operations::{TimedOperation, pair};
 use report::words;
 use systems::only_reads;
@@ -24,25 +25,30 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Longest error or key in a sentence, in characters.
 const TEXT_MAX: usize = 200;
 
-/// Makes the last operations on a cluster that has recovered. Returns a check only if it is unknown.
+/// Makes the last operations on a cluster that has recovered. Returns only checks that are unknown.
 pub(super) async fn read(
     dispatcher: &mut Dispatcher,
-    workload: &Workload,
+    parts: &[Part],
     nodes: usize,
-) -> Result<Option<Check>, RunnerError> {
+) -> Result<Vec<Check>, RunnerError> {
     let planned = dispatcher.final_operations();
-    Ok(run(dispatcher, planned, workload, nodes).await?.check())
+    let all = run(dispatcher, planned, parts, nodes).await?;
+    Ok(all
+        .iter()
+        .zip(parts)
+        .filter_map(|(reads, part)| Some(part.labelled(reads.check()?)))
+        .collect())
 }
 
 /// Makes only the reads among them, before a write can replace what a restart has lost.
 pub(super) async fn read_first(
     dispatcher: &mut Dispatcher,
-    workload: &Workload,
+    parts: &[Part],
     nodes: usize,
 ) -> Result<(), RunnerError> {
     let mut planned = dispatcher.final_operations();
     planned.iter_mut().for_each(|invocations| invocations.retain(is_repeatable));
-    run(dispatcher, planned, workload, nodes).await.map(drop)
+    run(dispatcher, planned, parts, nodes).await.map(drop)
 }
 
 /// Whether any client can make the operation at any time. A poll or a watch continues from the
@@ -51,35 +57,53 @@ pub(crate) fn is_repeatable(Invocation { f, value, .. }: &Invocation) -> bool {
     only_reads(f, value) && !matches!(*f, "poll" | "watch")
 }
 
-/// Makes these operations of each worker, and repeats the reads that fail.
+/// Makes these operations of each worker, and repeats the reads that fail. Returns the rest of each
+/// workload.
 async fn run(
     dispatcher: &mut Dispatcher,
     planned: Vec<Vec<Invocation>>,
-    workload: &Workload,
+    parts: &[Part],
     nodes: usize,
-) -> Result<FinalReads, RunnerError> {
-    let start = dispatcher.events().len();
-    let workers = planned.len();
-    let mut reads = FinalReads::new(&planned, workload);
-    dispatcher.run_operations(planned).await?;
-    reads.observe(&dispatcher.events()[start..]);
+) -> Result<Vec<FinalReads>, RunnerError> {
+    let of_part = |part: &Part| FinalReads::new(&planned[part.clients.workers()], part.workload);
+    let mut all: Vec<FinalReads> = parts.iter().map(of_part).collect();
+    run_once(dispatcher, planned, parts, &mut all).await?;
 
+    let missing = |all: &[FinalReads]| all.iter().map(|reads| reads.missing.len()).sum::<usize>();
     for repetition in 1..=nodes.max(REPETITIONS_MIN) {
-        let missing = reads.missing.len();
-        if missing == 0 {
+        let missing_before = missing(&all);
+        if missing_before == 0 {
             break;
         }
-        if reads.is_own {
-            reads.renew(dispatcher.final_operations().concat());
+        let renewed = all.iter().any(|reads| reads.is_own).then(|| dispatcher.final_operations());
+        let mut operations = Vec::new();
+        for (reads, part) in all.iter_mut().zip(parts) {
+            if let Some(renewed) = renewed.as_ref().filter(|_| reads.is_own) {
+                reads.renew(renewed[part.clients.workers()].concat());
+            }
+            operations.extend(reads.repetition(repetition, part.clients.workers().len()));
         }
-        let start = dispatcher.events().len();
-        dispatcher.run_operations(reads.repetition(repetition, workers)).await?;
-        reads.observe(&dispatcher.events()[start..]);
-        if reads.missing.len() == missing {
+        run_once(dispatcher, operations, parts, &mut all).await?;
+        if missing(&all) == missing_before {
             tokio::time::sleep(PAUSE).await;
         }
     }
-    Ok(reads)
+    Ok(all)
+}
+
+/// Makes these operations of each worker, and notes their outcomes.
+async fn run_once(
+    dispatcher: &mut Dispatcher,
+    operations: Vec<Vec<Invocation>>,
+    parts: &[Part],
+    all: &mut [FinalReads],
+) -> Result<(), RunnerError> {
+    let start = dispatcher.events().len();
+    dispatcher.run_operations(operations).await?;
+    for (reads, part) in all.iter_mut().zip(parts) {
+        reads.observe(&part.clients.events(&dispatcher.events()[start..]));
+    }
+    Ok(())
 }
 
 /// The final operations that have not succeeded yet.

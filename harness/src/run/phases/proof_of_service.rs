@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use check::promise::Part;
+use report::combined::Clients;
 use report::words;
 use systems::only_reads;
 use workloads::history::{Event, EventKind, Value};
@@ -20,6 +22,9 @@ pub(crate) struct ProofOfService {
 #[derive(Debug)]
 struct Wanted {
     f: &'static str,
+    /// The name of the workload, if the run has several.
+    workload: Option<&'static str>,
+    clients: Clients,
     /// None for any node.
     node: Option<String>,
     /// The errors of the attempts, with their numbers.
@@ -30,10 +35,29 @@ impl ProofOfService {
     /// Asks for the first of these functions that writes, and the first that reads.
     pub(in crate::run) fn new(functions: &[&'static str]) -> ProofOfService {
         let first = |reads: bool| functions.iter().find(|f| is_read_function(f) == reads);
-        let wanted = |&f| Wanted { f, node: None, errors: BTreeMap::new() };
+        let wanted = |&f| Wanted {
+            f,
+            workload: None,
+            clients: Clients::all(1),
+            node: None,
+            errors: BTreeMap::new(),
+        };
         ProofOfService {
             missing: [false, true].into_iter().filter_map(first).map(wanted).collect(),
         }
+    }
+
+    /// Asks for that in each workload of a run.
+    pub(in crate::run) fn of_parts(parts: &[Part]) -> ProofOfService {
+        let mut missing = Vec::new();
+        for part in parts {
+            let of_part =
+                |wanted| Wanted { workload: part.label(), clients: part.clients, ..wanted };
+            missing.extend(
+                ProofOfService::new(part.workload.required).missing.into_iter().map(of_part),
+            );
+        }
+        ProofOfService { missing }
     }
 
     /// Asks each of these nodes for a function, if they all served it in the `healthy` events.
@@ -48,9 +72,9 @@ impl ProofOfService {
             let served: BTreeSet<&str> = served.filter_map(|event| event.node.as_deref()).collect();
             if nodes.iter().all(|node| served.contains(node.as_str())) {
                 let of_node = |node: &String| Wanted {
-                    f: wanted.f,
                     node: Some(node.clone()),
                     errors: BTreeMap::new(),
+                    ..wanted
                 };
                 missing.extend(nodes.iter().map(of_node));
             } else {
@@ -85,6 +109,7 @@ impl Wanted {
     /// A transaction that only reads does not show that writes work.
     fn is_attempt(&self, event: &Event) -> bool {
         event.f == self.f
+            && self.clients.have(event.process)
             && self.node.as_deref().is_none_or(|node| event.node.as_deref() == Some(node))
             && only_reads(self.f, &event.value) == is_read_function(self.f)
     }
@@ -100,7 +125,8 @@ impl Wanted {
             text if text.is_empty() => "none was attempted".to_owned(),
             text => text,
         };
-        format!("no `{}` succeeded{place} ({reasons})", self.f)
+        let workload = self.workload.map_or(String::new(), |name| format!(" of {name}"));
+        format!("no `{}`{workload} succeeded{place} ({reasons})", self.f)
     }
 }
 

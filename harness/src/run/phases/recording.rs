@@ -1,18 +1,20 @@
 //! Phases 2 to 4 of a run: operations and faults, the recovery, and the last operations.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use nemesis::Injector;
+use nemesis::faults::strike;
 use nemesis::pausable::PausableClients;
-use nemesis::record::FaultRecord;
+use nemesis::plan::PlannedFault;
+use nemesis::record::{FaultRecord, OPTIONAL};
+use nemesis::sequence::{Sequence, awaits_leader};
 use platform::{NodeId, output};
 use report::results::RunFacts;
 use sealed::requests::Request;
-use systems::seed::stream;
 use systems::setup::processes;
 use systems::{ReadMode, System};
 use workloads::checker::{Check, Verdict};
-use workloads::generator::GeneratorOptions;
 use workloads::history::Event;
 
 use super::{
@@ -21,22 +23,22 @@ use super::{
 use crate::run::World;
 use crate::run::load::following::Following;
 use crate::run::load::progress::ProgressPrinter;
-use crate::run::load::read_only;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::runner::{
     ClientFactory, Dispatched, Dispatcher, DispatcherOptions, FailFast, NemesisThread, Workers,
 };
-use crate::run::load::scheduler::{Scheduler, SchedulerOptions};
+use crate::run::load::sources;
 use crate::run::nodes::cluster::{Cluster, ClusterControl};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::upgrade;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::spec::{FinalReads, FirstStart};
+use crate::run::watchers::episode_watch::EpisodeWatch;
 use crate::run::watchers::log_watch::LogWatch;
 use crate::run::watchers::memory_watch::watch_memory;
 use crate::run::watchers::replica_watch::ReplicaWatch;
-use crate::run::watchers::role_watch::RoleWatch;
+use crate::run::watchers::role_watch::{RoleWatch, ToldLeaders};
 use crate::run::{ChosenPlatform, RunError};
 
 /// The recorded data of a run.
@@ -68,7 +70,7 @@ pub(in crate::run) async fn record(
     let spec = &options.spec;
     let history = HistoryRecorder::create(&run_folder.file("history.jsonl"))?;
     let schedule = Recorder::create(&run_folder.file("schedule.jsonl"))?;
-    let plan = options.plan.clone();
+    let plan = timed(&options.plan);
     let left_out = options.left_out();
     if spec.scenario.is_none() && !left_out.is_empty() {
         output::note(&format!(
@@ -80,35 +82,15 @@ pub(in crate::run) async fn record(
         ));
     }
     let description = options.description();
-    let generator = description.generator(
-        options.workload,
-        &GeneratorOptions {
-            concurrency: options.concurrency,
-            keys: usize::from(spec.keys),
-            seed: stream(options.seed, "generator"),
-        },
-    );
     let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
         .map(|worker| cluster.nodes()[worker % cluster.nodes().len()])
         .collect();
-    let only_read = nodes_of_workers.iter().map(|node| node.0 + spec.read_only_nodes > spec.nodes);
-    let generator = read_only::limit(generator, only_read.collect());
-    let scheduler = Scheduler::new(
-        SchedulerOptions {
-            concurrency: options.concurrency,
-            rate: (spec.rate > 0.0).then_some(spec.rate),
-            time_limit: spec.time_limit,
-            seed: stream(options.seed, "scheduler"),
-        },
-        generator,
-        &plan,
-    );
-    let interface = options.workload.interface;
+    let scheduler = sources::scheduler(options, &nodes_of_workers);
+    let workloads = sources::workloads_of_workers(options);
     // The promises of local reads hold for a client that stays with its node.
     let follows = description.follows_leader() && spec.read_mode == ReadMode::Linearizable;
-    let following = follows.then(|| {
-        Arc::new(Following::new(cluster.clone(), system.clone(), interface, options.concurrency))
-    });
+    let following = follows
+        .then(|| Arc::new(Following::new(cluster.clone(), system.clone(), workloads.clone())));
     let factory: ClientFactory = match following.clone() {
         Some(following) => Arc::new(move |worker| following.client(worker)),
         None => {
@@ -116,7 +98,11 @@ pub(in crate::run) async fn record(
             let cluster = cluster.clone();
             let nodes = nodes_of_workers.clone();
             Arc::new(move |worker| {
-                system.client(nodes[worker], cluster.address(nodes[worker]), interface)
+                system.workload_client(
+                    nodes[worker],
+                    cluster.address(nodes[worker]),
+                    workloads[worker],
+                )
             })
         }
     };
@@ -135,18 +121,27 @@ pub(in crate::run) async fn record(
     if spec.first_start == FirstStart::Synced {
         cluster.disks().for_each(|(_, disk)| disk.sync_file_system(&|| true));
     }
+    let leaders =
+        if awaits_leader(&options.plan) { Some(ToldLeaders::tell(cluster).await) } else { None };
+    let sequence = Arc::new(if spec.episodes {
+        Sequence::in_episodes(&options.plan, options.ending())
+    } else {
+        Sequence::new(&options.plan)
+    });
     cluster.note_serving();
     let began = Instant::now();
     cluster.tell_world(&Request::Begin);
-    let mut nemesis = NemesisThread::start(
+    let injector = Injector::new(
         chosen.platform.clone(),
         Arc::new(ClusterControl { cluster: cluster.clone(), clients }),
         cluster.nodes().to_vec(),
-        plan,
+        plan.clone(),
         began,
-    )?;
+    );
+    let mut nemesis = NemesisThread::start(injector.in_sequence(sequence.clone()))?;
+    let mut episodes = spec.episodes.then(|| EpisodeWatch::new(options, sequence, began));
     let began_at = jiff::Timestamp::now().as_nanosecond();
-    let roles = RoleWatch::start(cluster.clone(), &run_folder.file("roles.jsonl"), began)?;
+    let roles = RoleWatch::start(cluster.clone(), &run_folder.file("roles.jsonl"), began, leaders)?;
     let logs = LogWatch::start(cluster.clone(), &run_folder.path(), began, options.first_fault())?;
     let compared = spec
         .compare_every
@@ -163,12 +158,7 @@ pub(in crate::run) async fn record(
             began,
             nodes_of_workers: nodes_of_workers.iter().map(NodeId::to_string).collect(),
             progress: Box::new(move |now| progress.update(now)),
-            fail_fast: if spec.fail_fast {
-                let expectations = options.promise.expectations(options.workload);
-                FailFast::new(&expectations, options.workload.total)
-            } else {
-                None
-            },
+            fail_fast: spec.fail_fast.then(|| FailFast::of_parts(&options.parts)),
         },
         scheduler,
         workers,
@@ -180,22 +170,29 @@ pub(in crate::run) async fn record(
     if !spec.earlier_release {
         dispatcher.read_first_after_outages(cluster.clone());
     }
-    dispatcher.end_load_with(options.ending());
+    dispatcher.end_load_with(options.ending().map(|ending| timed(&options.plan[..ending]).len()));
     let mut facts = RunFacts {
         recovery_limit: options.spec.recovery_limit.as_nanos() as u64,
         began_at: u64::try_from(began_at).ok(),
         ..RunFacts::default()
     };
     let mut dispatched = Dispatched::default();
-    if let Err(error) = dispatcher.run_main(&mut nemesis, &mut dispatched).await {
+    let main = match &mut episodes {
+        Some(episodes) => {
+            dispatcher.serve_proof(episodes.proof());
+            let main = dispatcher.run_main(&mut nemesis, &mut dispatched);
+            episodes.during(system.as_ref(), cluster, main).await
+        }
+        None => dispatcher.run_main(&mut nemesis, &mut dispatched).await,
+    };
+    if let Err(error) = main {
         facts.harness_failures.push(output::chain(&error));
     }
-    let untested = untested_faults::untested(
-        &dispatched.faults,
-        &options.plan,
-        dispatcher.events(),
-        spec.time_limit,
-    );
+    let mut untested =
+        untested_faults::untested(&dispatched.faults, &plan, dispatcher.events(), spec.time_limit);
+    if spec.episodes {
+        untested.iter_mut().for_each(|fault| fault.parameters[OPTIONAL] = true.into());
+    }
     if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
         facts.harness_failures.push(output::chain(&error));
     }
@@ -210,10 +207,23 @@ pub(in crate::run) async fn record(
     let healed = began.elapsed();
     facts.final_heal = Some(healed.as_nanos() as u64);
     background.limit_load();
-    let measured =
-        recovery::measure(system.as_ref(), cluster, &mut dispatcher, options, &mut facts);
-    if let Err(error) = measured.await {
+    let waited =
+        episodes.as_mut().map_or(Some(Duration::ZERO), |episodes| episodes.hand_over(&mut facts));
+    if let Some(waited) = waited
+        && let Err(error) = recovery::measure(
+            system.as_ref(),
+            cluster,
+            &mut dispatcher,
+            options,
+            waited,
+            &mut facts,
+        )
+        .await
+    {
         facts.harness_failures.push(output::chain(&error));
+    }
+    if let Some(episodes) = &episodes {
+        episodes.name_episode(&mut facts);
     }
     if let Some(settle) = spec.settle.or(description.settle()) {
         // Also after Ctrl-C, because early final reads would look like lost writes.
@@ -222,8 +232,8 @@ pub(in crate::run) async fn record(
     let mut node_checks = Vec::new();
     if facts.harness_failures.is_empty() {
         let read = match facts.recovery {
-            Some(_) => final_reads::read(&mut dispatcher, options.workload, addresses.len()).await,
-            None => dispatcher.run_final().await.map(|()| None),
+            Some(_) => final_reads::read(&mut dispatcher, &options.parts, addresses.len()).await,
+            None => dispatcher.run_final().await.map(|()| Vec::new()),
         };
         match read {
             Ok(check) => node_checks.extend(check),
@@ -264,6 +274,9 @@ pub(in crate::run) async fn record(
     if let Some(compared) = compared {
         replicas = compared.finish(replicas).await;
     }
+    if let Some(episodes) = episodes {
+        replicas = episodes.finish(replicas);
+    }
     // Replicas that have not caught up cannot be compared, and the recovery names them.
     let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
     node_checks.extend(replicas.filter(is_news));
@@ -271,4 +284,9 @@ pub(in crate::run) async fn record(
         node_checks.push(old.check(system.as_ref(), cluster).await);
     }
     Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
+}
+
+/// The faults that the scheduler begins. The tracer of a sealed world begins the others.
+fn timed(plan: &[PlannedFault]) -> Vec<PlannedFault> {
+    plan.iter().filter(|planned| strike(planned).is_none()).cloned().collect()
 }

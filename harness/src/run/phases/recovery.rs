@@ -1,4 +1,4 @@
-//! Measures the recovery after the last heal. Within one time limit:
+//! Measures the recovery after the last heal of a run or of an episode. Within one time limit:
 //!
 //! 1. every node answers the probe of its system;
 //! 2. a write and a read of the workload succeed;
@@ -14,9 +14,11 @@ use report::results::RunFacts;
 use systems::setup::processes::is_refusal_of_sessions;
 use systems::{STATUS_PATIENCE, System};
 use tokio::time::timeout;
+use workloads::history::Event;
 
 use super::final_reads;
 use super::proof_of_service::ProofOfService;
+use super::proof_under_load::ProofUnderLoad;
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -41,28 +43,31 @@ enum Outcome {
     Refused(Option<String>),
 }
 
-/// Measures the time until the system has recovered, and notes the result.
+/// Measures the time until the system has recovered, and notes the result. `waited` of it has passed
+/// already.
 pub(in crate::run) async fn measure(
     system: &dyn System,
     cluster: &Cluster,
     dispatcher: &mut Dispatcher,
     options: &ResolvedRun,
+    waited: Duration,
     facts: &mut RunFacts,
 ) -> Result<(), RunnerError> {
     let began = Instant::now();
-    probe(system, cluster, options, options.spec.recovery_limit, facts).await;
+    probe(system, cluster, options, options.spec.recovery_limit.saturating_sub(waited), facts)
+        .await;
     let serves = facts.unrecovered.is_empty() && facts.harness_failures.is_empty();
     if serves {
         cluster.note_serving();
     }
     if serves && options.ending().is_some() {
-        final_reads::read_first(dispatcher, options.workload, cluster.nodes().len()).await?;
+        final_reads::read_first(dispatcher, &options.parts, cluster.nodes().len()).await?;
     }
-    let mut time = began.elapsed();
+    let mut time = waited + began.elapsed();
     if serves {
         // The probes may have taken the last free sessions, so the workload gets the longer limit.
         let limit = options.recovery_limit().saturating_sub(time);
-        let proof = proof_of_service(options, cluster, dispatcher);
+        let proof = proof_of_service(options, cluster, dispatcher.events());
         let (proof, took) = dispatcher.run_recovery(proof, limit).await?;
         facts.unrecovered = proof.gaps();
         time += took;
@@ -70,6 +75,42 @@ pub(in crate::run) async fn measure(
             facts.recovery_limit = options.recovery_limit().as_nanos() as u64;
         }
     }
+    conclude(system, cluster, options, time, facts).await;
+    Ok(())
+}
+
+/// The same after an episode, while the operations go on. Only the facts of the recovery are set.
+pub(in crate::run) async fn measure_under_load(
+    system: &dyn System,
+    cluster: &Cluster,
+    under_load: &ProofUnderLoad,
+    options: &ResolvedRun,
+) -> RunFacts {
+    let began = Instant::now();
+    let limit = options.spec.recovery_limit;
+    let mut facts = RunFacts { recovery_limit: limit.as_nanos() as u64, ..RunFacts::default() };
+    probe(system, cluster, options, limit, &mut facts).await;
+    if facts.unrecovered.is_empty() {
+        cluster.note_serving();
+        let left = options.recovery_limit().saturating_sub(began.elapsed());
+        let proof = |events: &[Event]| proof_of_service(options, cluster, events);
+        facts.unrecovered = under_load.gaps(proof, left).await;
+        if began.elapsed() > limit {
+            facts.recovery_limit = options.recovery_limit().as_nanos() as u64;
+        }
+    }
+    conclude(system, cluster, options, began.elapsed(), &mut facts).await;
+    facts
+}
+
+/// Waits for the replicas of a system that has served after `time`, and notes the whole time.
+async fn conclude(
+    system: &dyn System,
+    cluster: &Cluster,
+    options: &ResolvedRun,
+    mut time: Duration,
+    facts: &mut RunFacts,
+) {
     if facts.unrecovered.is_empty() {
         let served = Instant::now();
         let limit = Duration::from_nanos(facts.recovery_limit).saturating_sub(time);
@@ -79,7 +120,6 @@ pub(in crate::run) async fn measure(
         time += served.elapsed();
     }
     facts.recovery = facts.unrecovered.is_empty().then_some(time.as_nanos() as u64);
-    Ok(())
 }
 
 /// Waits until every node answers the probe of its system.
@@ -116,16 +156,21 @@ async fn probe(
 
 /// The operations that must succeed. The probe of a client program asks only for the status, so
 /// there each node must also serve what all nodes served at the start of the run.
-fn proof_of_service(options: &ResolvedRun, cluster: &Cluster, run: &Dispatcher) -> ProofOfService {
-    let proof = ProofOfService::new(options.workload.required);
+fn proof_of_service(options: &ResolvedRun, cluster: &Cluster, events: &[Event]) -> ProofOfService {
+    let proof = ProofOfService::of_parts(&options.parts);
     if options.adapter.as_ref().is_none_or(|adapter| adapter.protocol().is_some()) {
         return proof;
     }
     let with_clients = cluster.nodes().iter().take(options.concurrency);
     let nodes: BTreeSet<String> = with_clients.map(NodeId::to_string).collect();
-    let end = options.first_fault().min(LEAD_IN);
-    let healthy = run.events().partition_point(|event| Duration::from_nanos(event.time) < end);
-    proof.on_each_node(&nodes, &run.events()[..healthy])
+    let end = healthy_time(options);
+    let healthy = events.partition_point(|event| Duration::from_nanos(event.time) < end);
+    proof.on_each_node(&nodes, &events[..healthy])
+}
+
+/// The end of the start of a run, before which no fault has begun.
+pub(in crate::run) fn healthy_time(options: &ResolvedRun) -> Duration {
+    options.first_fault().min(LEAD_IN)
 }
 
 /// Waits until all replicas have come as far as the most advanced ones were at first. Describes those

@@ -66,7 +66,7 @@ fn reason(node: NodeId, usage: Usage, cluster: &Cluster, options: &ResolvedRun) 
     format!(
         "{node} wrote to its disk only while it started; {remedy} (if the workload {} rightly stores \
          nothing, --first-start unsynced tests the writes of starts)",
-        options.workload.name
+        options.workload_name()
     )
 }
 

@@ -15,6 +15,7 @@ use workloads::workload::Workload;
 
 use super::subject::Subject;
 use crate::run::World;
+use crate::run::combined;
 use crate::run::load::read_only;
 use crate::run::load::runner::{FailFast, Limits};
 use crate::run::random_seed;
@@ -22,7 +23,8 @@ use crate::run::sealed_world::{near, search_path};
 use crate::run::spec::{Ending, FinalReads, RunSpec};
 use crate::scenario::{self, Scenario, Setting, Step};
 use crate::usage::{BadUsage, check_bug, unknown};
-use check::promise::{self, Promise};
+use check::promise::{self, Part, Promise};
+use report::combined::Clients;
 use systems::seed::stream;
 use systems::setup::{Setup, SetupSpec, processes};
 
@@ -31,6 +33,8 @@ const RATE_MIN: f64 = 0.001;
 const RATE_MAX: f64 = 1e6;
 /// Longest list of faults in the name of a run's folder; a file name is limited to 255 bytes.
 const FAULT_NAMES_MAX: usize = 120;
+/// The same for a list of workloads.
+const WORKLOAD_NAMES_MAX: usize = 60;
 /// The time before the time limit at which the fault of `--ending` begins, and its length.
 const ENDING_LEAD: Duration = Duration::from_millis(600);
 const ENDING_LENGTH: Duration = Duration::from_millis(300);
@@ -42,10 +46,8 @@ const COMPARISON_MIN: Duration = Duration::from_millis(100);
 pub(crate) struct ResolvedRun {
     /// The specification, with the paths and defaults that the system implies.
     pub(crate) spec: RunSpec,
-    /// The workload.
-    pub(crate) workload: &'static Workload,
-    /// The guarantees by which it is judged.
-    pub(crate) promise: Promise,
+    /// The workloads; at least one.
+    pub(crate) parts: Vec<Part>,
     /// The kinds of fault.
     pub(crate) faults: Vec<&'static FaultKind>,
     /// Whether they were asked for as `all`, of which a run draws as many as fit.
@@ -60,7 +62,7 @@ pub(crate) struct ResolvedRun {
     pub(crate) setup: Option<Setup>,
     /// The adapter file, for the systems `command` and `external`.
     pub(crate) adapter: Option<Arc<Adapter>>,
-    /// Number of workers.
+    /// Number of workers of all workloads.
     pub(crate) concurrency: usize,
     /// The seed, which makes the run's choices repeatable.
     pub(crate) seed: u64,
@@ -75,6 +77,7 @@ impl ResolvedRun {
             run.add_steps(steps)?;
         }
         run.check_exposures().map_err(BadUsage)?;
+        run.check_commands().map_err(BadUsage)?;
         near::check(&run)?;
         Ok(run)
     }
@@ -113,11 +116,14 @@ impl ResolvedRun {
         if spec.adapter.as_deref().is_some_and(Path::exists) {
             spec.adapter.clone_from(&subject.adapter);
         }
-        let workload = subject.workload(&spec.workload)?;
-        promise::check_models(workload).map_err(BadUsage)?;
+        let workloads = workloads(&spec, &subject)?;
         let faults = parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
         let all_faults = is_all(&faults);
-        let promise = promise(&mut spec, workload, description)?;
+        let promises = workloads.iter().map(|workload| promise(&spec, workload, description));
+        let promises = promises.collect::<Result<Vec<_>, _>>()?;
+        if let [only] = promises[..] {
+            spec.property = only.property.map(str::to_owned);
+        }
         if let Some(external) = &description.external {
             spec.nodes = u16::try_from(external.addresses.len()).unwrap_or(u16::MAX);
         }
@@ -132,18 +138,17 @@ impl ResolvedRun {
         }
         super::upgrade::resolve(&mut spec, description)?;
         check_bug(spec.bug.as_deref())?;
-        check_fail_fast(&spec, promise, workload)?;
-        let concurrency = concurrency(&spec, workload)?;
+        let parts = parts(&spec, &workloads, &promises)?;
+        let concurrency = parts.iter().map(|part| part.clients.workers().len()).sum();
         let seed = spec.seed.unwrap_or_else(random_seed);
-        let setup = setup(&spec, description, seed, workload)?;
+        let setup = setup(&spec, description, seed, &parts, concurrency)?;
         let plan = match scenario {
             Some(scenario) => written_plan(&scenario.steps, &spec, seed)?,
             None => drawn_plan(&faults, &spec, seed)?,
         };
         Ok(ResolvedRun {
             spec,
-            workload,
-            promise,
+            parts,
             faults,
             all_faults,
             plan,
@@ -166,10 +171,22 @@ impl ResolvedRun {
         self.faults = parse_faults(&names.collect::<Vec<_>>().join(","))
             .map_err(|error| BadUsage(error.to_string()))?;
         check_faults(&self.faults, &self.spec, &self.description())?;
+        if self.spec.scenario.is_none() {
+            check_first_step(&added)?;
+        }
         let mut steps = [scenario::steps(&self.plan), added].concat();
-        steps.sort_by_key(|step| step.at);
+        scenario::sort(&mut steps, |step| step);
         self.plan = written_plan(&steps, &self.spec, self.seed)?;
         Ok(())
+    }
+
+    /// Refuses steps with a `[[fault]]` that the description does not have in this world.
+    fn check_commands(&self) -> Result<(), String> {
+        let description = self.description();
+        let faults = description.own_faults();
+        self.plan.iter().filter(|planned| planned.kind.needs_adapter()).try_for_each(|planned| {
+            nemesis::faults::check_command(faults, &planned.fault.variant(), self.spec.is_sealed())
+        })
     }
 
     /// Refuses ways to expose hidden damage that the system or the workload does not have.
@@ -190,7 +207,10 @@ impl ResolvedRun {
             count if count >= self.spec.nodes => {
                 Err("--read-only-nodes leaves no node for writes".to_owned())
             }
-            _ => read_only::refusal(&description, self.workload)
+            _ => self
+                .parts
+                .iter()
+                .find_map(|part| read_only::refusal(&description, part.workload))
                 .map_or(Ok(()), |reason| Err(format!("--read-only-nodes: {reason}"))),
         }
     }
@@ -267,6 +287,24 @@ impl ResolvedRun {
         }
     }
 
+    /// The first workload, which is the only one unless the run is combined.
+    pub(crate) fn first(&self) -> &Part {
+        &self.parts[0]
+    }
+
+    /// The workloads as `--workload` names them.
+    pub(crate) fn workload_name(&self) -> String {
+        self.parts.iter().map(|part| part.workload.name).collect::<Vec<_>>().join("+")
+    }
+
+    /// The workloads in the run's name: `register`, `lease+watch`, or `12-workloads`.
+    pub(crate) fn workload_names(&self) -> String {
+        match self.workload_name() {
+            names if self.parts.len() == 1 || names.len() <= WORKLOAD_NAMES_MAX => names,
+            _ => format!("{}-workloads", self.parts.len()),
+        }
+    }
+
     /// The faults in the run's name: `kill+pause`, `none`, `all`, or `12-faults`.
     pub(crate) fn fault_names(&self) -> String {
         if self.all_faults {
@@ -336,18 +374,45 @@ fn settings(spec: &RunSpec, description: &Adapter) -> Result<Settings, BadUsage>
         .map_err(|error| BadUsage(format!("--settings: {error}")))
 }
 
+/// The workloads of `--workload`, if they can run together.
+fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>, BadUsage> {
+    let mut workloads = Vec::new();
+    for name in combined::parts(&spec.workload) {
+        let workload = subject.workload(name)?;
+        promise::check_models(workload).map_err(BadUsage)?;
+        workloads.push(workload);
+    }
+    match combined::refusal(&subject.description, &workloads) {
+        Some(reason) => Err(BadUsage(format!("{reason}\nhint: give each a run of its own"))),
+        None => Ok(workloads),
+    }
+}
+
+/// Gives each workload its clients.
+fn parts(
+    spec: &RunSpec,
+    workloads: &[&'static Workload],
+    promises: &[Promise],
+) -> Result<Vec<Part>, BadUsage> {
+    let mut counts = Vec::new();
+    for (workload, &promise) in workloads.iter().zip(promises) {
+        check_fail_fast(spec, promise, workload)?;
+        counts.push(concurrency(spec, workload)?);
+    }
+    let all = workloads.iter().zip(promises).zip(Clients::divide(&counts));
+    Ok(all.map(|((&workload, &promise), clients)| Part { workload, promise, clients }).collect())
+}
+
 /// The guarantees by which the run is judged: those of the workload, unless the user or the system
 /// names another property.
 fn promise(
-    spec: &mut RunSpec,
+    spec: &RunSpec,
     workload: &Workload,
     description: &Adapter,
 ) -> Result<Promise, BadUsage> {
     let is_linearizable = spec.read_mode == ReadMode::Linearizable && spec.judge_as.is_none();
-    if is_linearizable && spec.property.is_none() {
-        spec.property = description.promise(workload.name).map(str::to_owned);
-    }
-    let property = spec.property.as_deref().map(|name| {
+    let promised = description.promise(workload.name).filter(|_| is_linearizable);
+    let property = spec.property.as_deref().or(promised).map(|name| {
         promise::offered(workload)
             .find(|offered| *offered == name)
             .ok_or_else(|| unknown("property", name, promise::offered(workload)))
@@ -363,7 +428,7 @@ fn check_faults(
     description: &Adapter,
 ) -> Result<(), BadUsage> {
     let is_external = description.external.is_some();
-    let has_commands = !description.fault_commands().is_empty();
+    let has_commands = !description.own_faults().is_empty();
     if is_external && let Some(kind) = faults.iter().find(|kind| !kind.is_outside_nodes()) {
         return Err(BadUsage(format!(
             "the fault {} needs nodes that the harness runs\n\
@@ -458,7 +523,8 @@ fn setup(
     spec: &RunSpec,
     description: &Adapter,
     seed: u64,
-    workload: &Workload,
+    parts: &[Part],
+    clients: usize,
 ) -> Result<Option<Setup>, BadUsage> {
     let spec = &spec.setup;
     if *spec == SetupSpec::plain() {
@@ -474,11 +540,26 @@ fn setup(
         )));
     }
     spec.check(table).map_err(|error| BadUsage(format!("--setup: {error}")))?;
-    Ok(Some(processes::adjust(Setup::from_seed(table, spec, seed), workload.interface)))
+    let interfaces = parts.iter().map(|part| part.workload.interface);
+    let mut setup = interfaces.fold(Setup::from_seed(table, spec, seed), processes::adjust);
+    if parts.len() > 1 {
+        processes::make_room(&mut setup, clients);
+    }
+    Ok(Some(setup))
+}
+
+fn check_first_step(steps: &[Step]) -> Result<(), BadUsage> {
+    match steps.first().filter(|step| step.names_same()) {
+        Some(step) => Err(BadUsage(format!(
+            "the step `{step}`: `same` is the node of the step before, and this is the first one"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Plans the faults of these steps, which must be sorted by their times.
 fn written_plan(steps: &[Step], spec: &RunSpec, seed: u64) -> Result<Vec<PlannedFault>, BadUsage> {
+    check_first_step(steps)?;
     for step in steps.iter().filter(|step| step.is_at_event()) {
         let variant = step.variant.as_deref().unwrap_or_default();
         if spec.world != World::Sealed {

@@ -42,7 +42,7 @@ impl std::fmt::Display for World {
 /// Options of a run.
 #[derive(Debug, Clone, PartialEq, Args, Serialize)]
 pub struct RunArgs {
-    /// Operations of the clients; see `list workloads`
+    /// Operations of the clients, or several at once as in `lease+watch`; see `list workloads`
     #[arg(long, default_value = "register")]
     pub workload: String,
     /// Faults, separated by commas; see `list faults`

@@ -81,6 +81,7 @@ options! {
     "concurrency" concurrency: pub fn concurrency(u16);
     "keys" keys: pub fn keys(u16);
     "read-only-nodes" read_only_nodes: pub fn read_only_nodes(u16);
+    "vary-load" vary_load: pub fn vary_load(bool);
     "operation-timeout" operation_timeout: pub fn operation_timeout(Duration);
 
     "faults" faults: pub fn faults(&str);

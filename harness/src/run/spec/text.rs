@@ -176,7 +176,8 @@ mod tests {
     const EVERY_OPTION: &str = "--system=etcd --adapter=a.toml --settings=w=1 --nodes=7 --programs=p \
         --search-path=/bin --upgrade-to=u --read-mode=local --storage=memory --fsync=off --shards=2 \
         --snapshot-entries=9 --setup=drawn,sessions=60/200 --bug=b --workload=set --rate=0.5 \
-        --concurrency=4 --keys=2 --read-only-nodes=1 --operation-timeout=1500ms --faults=kill \
+        --concurrency=4 --keys=2 --read-only-nodes=1 --vary-load \
+        --operation-timeout=1500ms --faults=kill \
         --interval=90s --fault-order=swarm --faults-at-once=3 --keep-quorum --disk-model=posix \
         --first-start=unsynced --earlier-release --near=1s \
         --episodes --ending=power-loss --property=p --judge-as=local --recovery-limit=1s --settle=2s \

@@ -52,7 +52,7 @@ pub(super) fn make(
     root: &Path,
     stop: &Stop,
 ) -> anyhow::Result<Control> {
-    let workload = options.workload.name.to_owned();
+    let workload = options.first().workload.name.to_owned();
     let mut attempts = 0;
     loop {
         let trial = Trial::new(options.clone(), chosen, root, stop.clone())?;
@@ -96,7 +96,7 @@ fn attempt(trial: &Trial) -> Result<Observed, String> {
         let reason = format!("while all nodes were killed, {success}");
         return Ok(Observed::Unnoticed { reason, hint: OUTAGE_HINT.to_owned() });
     }
-    if !trial.description.keeps_data(trial.options.workload.name) {
+    if !trial.description.keeps_data(trial.options.first().workload.name) {
         return Ok(Observed::OutageOnly { reason: "the description keeps no data".to_owned() });
     }
 
@@ -136,7 +136,7 @@ fn start(trial: &Trial) -> Result<Duration, String> {
 /// Whether the success of an operation says that a node has answered. The resource of a lock is the
 /// client's own, and a watch returns the events that came before its stream broke.
 fn needs_node(success: &Success, trial: &Trial) -> bool {
-    match trial.options.workload.interface {
+    match trial.options.first().workload.interface {
         Interface::Lock => success.invocation.f != "use",
         Interface::Watch => !matches!(success.invocation.f, "watch" | "poll"),
         _ => true,
@@ -211,7 +211,7 @@ fn verdict(check: &Check) -> String {
 
 /// The likely reason why a history is valid although all nodes lost their data folders.
 fn explain(trial: &Trial, reads: Reads, stray: Option<String>) -> Observed {
-    let workload = trial.options.workload;
+    let workload = trial.options.first().workload;
     let is_built_in = registry::workload(workload.name).is_some();
     let unnoticed = |cause: &str, hint: &str| Observed::Unnoticed {
         reason: format!("all nodes lost their data folders, and the history was valid: {cause}"),

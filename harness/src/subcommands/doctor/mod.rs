@@ -180,7 +180,10 @@ fn try_clusters(
     checklist: &mut Checklist,
 ) -> anyhow::Result<PathBuf> {
     let offered = || description.offered_workloads().iter().map(|workload| workload.name).collect();
-    let workloads: Vec<&str> = args.workload.as_deref().map_or_else(offered, |name| vec![name]);
+    let workloads: Vec<&str> = args
+        .workload
+        .as_deref()
+        .map_or_else(offered, |names| crate::run::combined::parts(names).collect());
     let runs = workloads.iter().map(|workload| args.run_options(workload));
     let runs = runs.collect::<Result<Vec<_>, _>>()?;
     let first = runs.first().context("the system offers no workload")?;
@@ -201,7 +204,7 @@ fn try_clusters(
     for (index, options) in runs.into_iter().enumerate() {
         let trial = Trial::new(options, &chosen, &folder, stop.clone())?;
         tried = trial.start(checklist, index == 0).and_then(|()| {
-            let part = format!("workload {}", trial.options.workload.name);
+            let part = format!("workload {}", trial.options.first().workload.name);
             if checklist.check(&part, || operations::check(&trial)).is_ok() {
                 working.push(trial.options.clone());
             }

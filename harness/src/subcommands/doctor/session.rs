@@ -83,7 +83,7 @@ impl<'a> Session<'a> {
     pub(super) fn new(trial: &'a Trial) -> Session<'a> {
         let options = &trial.options;
         let generator = trial.description.generator(
-            options.workload,
+            options.first().workload,
             &GeneratorOptions {
                 concurrency: options.concurrency,
                 keys: usize::from(options.spec.keys),
@@ -295,7 +295,7 @@ impl<'a> Session<'a> {
 
     /// A sentence for each required function that has not succeeded.
     fn missing(&self) -> Vec<String> {
-        let required = self.trial.options.workload.required;
+        let required = self.trial.options.first().workload.required;
         let failed = self
             .attempts
             .iter()
@@ -339,7 +339,12 @@ impl<'a> Session<'a> {
         let options = &self.trial.options;
         let spec = &options.spec;
         let budget = CheckBudget::start(spec.check_time_budget, spec.check_memory_budget);
-        let checks = promise::checks(options.workload, options.promise, &self.events, &budget);
+        let checks = promise::checks(
+            options.first().workload,
+            options.first().promise,
+            &self.events,
+            &budget,
+        );
         let failed = checks.into_iter().filter(|check| check.verdict != Verdict::Valid);
         failed.min_by_key(|check| check.verdict != Verdict::Invalid)
     }

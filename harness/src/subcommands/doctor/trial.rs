@@ -81,7 +81,7 @@ impl Trial {
         stop: Stop,
     ) -> anyhow::Result<Trial> {
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
-        let folder = RunFolder::create(root, options.workload.name, &time, options.seed)?;
+        let folder = RunFolder::create(root, options.first().workload.name, &time, options.seed)?;
         let (system, cluster) = run::assemble(&options, chosen, &folder)?;
         Ok(Trial {
             description: options.description(),
@@ -107,7 +107,11 @@ impl Trial {
     }
 
     pub(super) fn client(&self, node: NodeId) -> Box<dyn Client> {
-        self.system.client(node, self.cluster.address(node), self.options.workload.interface)
+        self.system.client(
+            node,
+            self.cluster.address(node),
+            self.options.first().workload.interface,
+        )
     }
 
     /// Starts the cluster. Only the first cluster lists the parts of a start that work.

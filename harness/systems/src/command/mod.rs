@@ -25,7 +25,7 @@ use platform::NodeId;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use workloads::generator::Invocation;
-use workloads::workload::Interface;
+use workloads::workload::{Interface, Workload};
 
 use self::failure::ANSWERED;
 pub use self::failure::ClientFailure;
@@ -72,11 +72,26 @@ impl ClientPrograms {
         let context = Arc::new(RunContext::new(adapter, options));
         ClientPrograms { status: StatusPrograms::new(context.clone()), context }
     }
+
+    fn adapted(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        workload: &'static str,
+    ) -> Box<dyn Client> {
+        let context = self.context.clone();
+        Box::new(AdaptedClient { context, node, address, workload, state: ClientState::Idle })
+    }
 }
 
 /// Starts a client program and waits until it has connected to its node.
-async fn start(context: Arc<RunContext>, name: String, address: SocketAddr) -> io::Result<Program> {
-    let start = Program::start(&context, &name, address);
+async fn start(
+    context: Arc<RunContext>,
+    name: String,
+    address: SocketAddr,
+    workload: &str,
+) -> io::Result<Program> {
+    let start = Program::start(&context, &name, address, workload);
     tokio::time::timeout(START_LIMIT, start).await.unwrap_or_else(|_| {
         let reason = format!("the client program did not answer `open` within {START_LIMIT:?}");
         Err(io::Error::new(io::ErrorKind::TimedOut, reason))
@@ -118,8 +133,16 @@ impl Nodes for ClientPrograms {
 
 impl System for ClientPrograms {
     fn client(&self, node: NodeId, address: SocketAddr, _interface: Interface) -> Box<dyn Client> {
-        let context = self.context.clone();
-        Box::new(AdaptedClient { context, node, address, state: ClientState::Idle })
+        self.adapted(node, address, self.context.first_workload())
+    }
+
+    fn workload_client(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        workload: &'static Workload,
+    ) -> Box<dyn Client> {
+        self.adapted(node, address, workload.name)
     }
 
     fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
@@ -135,6 +158,7 @@ struct AdaptedClient {
     context: Arc<RunContext>,
     node: NodeId,
     address: SocketAddr,
+    workload: &'static str,
     state: ClientState,
 }
 
@@ -151,7 +175,7 @@ impl AdaptedClient {
     async fn ready(&mut self) -> Result<(), Failure> {
         if let ClientState::Idle = self.state {
             let name = format!("client of {}", self.node);
-            let start = start(self.context.clone(), name, self.address);
+            let start = start(self.context.clone(), name, self.address, self.workload);
             self.state = ClientState::Starts(tokio::spawn(start));
         }
         let ClientState::Starts(start) = &mut self.state else {

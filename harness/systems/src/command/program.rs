@@ -89,6 +89,11 @@ impl RunContext {
         }
     }
 
+    /// The workload of programs that make no operations.
+    pub(super) fn first_workload(&self) -> &'static str {
+        self.options.workload
+    }
+
     pub(super) fn set_nodes(&self, nodes: &BTreeMap<NodeId, SocketAddr>) {
         let mut known = self.nodes.lock();
         if *known != *nodes {
@@ -217,6 +222,7 @@ impl Program {
         context: &RunContext,
         name: &str,
         address: SocketAddr,
+        workload: &str,
     ) -> io::Result<Program> {
         let mut command = context.command(address)?;
         let program = command.get_program().display().to_string();
@@ -234,8 +240,7 @@ impl Program {
         let stderr = child.stderr.take();
         let name = format!("{name} [{}]", child.id());
         let stream = BufReader::new(UnixStream::from_std(ours)?);
-        let RunContext { options: SystemOptions { workload, cluster: run, .. }, messages, .. } =
-            context;
+        let RunContext { options: SystemOptions { cluster: run, .. }, messages, .. } = context;
         let messages = messages.clone();
         let mut program = Program { name: name.clone(), messages: messages.clone(), child, stream };
         if let Some(stderr) = stderr {

@@ -86,7 +86,8 @@ impl StatusPrograms {
             Some(program) => program,
             None => {
                 let name = format!("status of {address}");
-                let started = start(self.context.clone(), name, address);
+                let started =
+                    start(self.context.clone(), name, address, self.context.first_workload());
                 started.await.map_err(|error| error.to_string())?
             }
         };

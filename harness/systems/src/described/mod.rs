@@ -11,7 +11,7 @@
 //! ```
 
 pub mod assertions;
-mod commands;
+pub(crate) mod commands;
 mod launch;
 mod operators;
 pub(crate) mod temporary;
@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use platform::{NodeCommand, NodeId};
-use workloads::workload::Interface;
+use workloads::workload::{Interface, Workload};
 
 use self::commands::{Addresses, Commands};
 use self::launch::{Launch, Launcher};
@@ -36,8 +36,8 @@ use self::operators::CommandOperators;
 use crate::command::shortened;
 use crate::command::{self, ClientPrograms};
 use crate::{
-    Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, FaultCommand, LogRules,
-    NodeContext, NodeStatus, Nodes, ReplicaState, System, SystemOptions,
+    Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, CommandCall, FaultCommand,
+    LogRules, NodeContext, NodeStatus, Nodes, OwnFault, ReplicaState, System, SystemOptions,
 };
 
 /// Time limit of one attempt at `cluster.init`.
@@ -53,8 +53,7 @@ pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
         None => Arc::new(ClientPrograms::new(&adapter, &options)),
     };
     let has_commands = adapter.operators.commands().iter().any(|(_, command)| !command.is_empty());
-    let commands =
-        Arc::new(Commands { adapter: adapter.clone(), options, nodes: Mutex::default() });
+    let commands = Arc::new(Commands::new(adapter.clone(), options));
     let operators = CommandOperators { commands: commands.clone(), wire: wire.clone() };
     Box::new(Described {
         adapter,
@@ -192,6 +191,14 @@ impl Nodes for Described {
         self.adapter.fault_commands()
     }
 
+    fn own_faults(&self) -> Vec<OwnFault> {
+        self.adapter.own_faults().to_vec()
+    }
+
+    fn run_command<'a>(&'a self, call: &'a CommandCall) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(self.commands.administer(self.wire.as_ref(), call))
+    }
+
     fn admin(&self) -> Option<&dyn Admin> {
         match &self.operators {
             Some(operators) => Some(operators),
@@ -250,6 +257,15 @@ impl System for Described {
 
     fn client(&self, node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {
         self.wire.client(node, address, interface)
+    }
+
+    fn workload_client(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        workload: &'static Workload,
+    ) -> Box<dyn Client> {
+        self.wire.workload_client(node, address, workload)
     }
 
     /// Where clients follow the leader, the other nodes need not take operations.

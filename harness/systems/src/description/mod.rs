@@ -12,6 +12,7 @@
 pub(crate) mod containers;
 mod field_check;
 pub(crate) mod mistake;
+mod own_fault;
 mod own_workload;
 mod placeholders;
 mod program_names;
@@ -36,8 +37,8 @@ use workloads::registry;
 use workloads::workload::Workload;
 
 use self::mistake::Mistake;
+pub use self::own_fault::OwnFault;
 use self::own_workload::{OwnWorkload, WorkloadSection};
-use self::scope::Scope;
 pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
 use crate::access::{Login, Tls};
 use crate::protocol::{self, Protocol};
@@ -78,7 +79,7 @@ pub struct Adapter {
     #[serde(rename = "workload")]
     own_workloads: BTreeMap<String, WorkloadSection>,
     #[serde(rename = "fault")]
-    faults: Vec<sections::Fault>,
+    pub(crate) faults: Vec<sections::Fault>,
     /// The folder of the file; empty for a built-in description.
     #[serde(skip)]
     here: PathBuf,
@@ -123,6 +124,7 @@ struct Facts {
     variables: BTreeSet<String>,
     /// The words of all commands, as templates.
     command_words: BTreeSet<String>,
+    own_faults: Vec<OwnFault>,
     fault_commands: Vec<FaultCommand>,
     tls: Option<Tls>,
 }
@@ -234,16 +236,9 @@ impl Adapter {
         }
         let tls = self.client.tls.as_ref().map(|files| files.read(&self.here)).transpose();
         self.facts.tls = tls.map_err(|reason| Mistake::new("client.tls", reason))?;
-        let scope = Scope::new(self);
-        let render = |(index, fault): (usize, &sections::Fault)| {
-            Ok(FaultCommand {
-                name: fault.name.clone(),
-                install: scope.command(&format!("fault[{index}].install"), &fault.install)?,
-                heal: scope.command(&format!("fault[{index}].heal"), &fault.heal)?,
-            })
-        };
+        self.facts.own_faults = own_fault::all(self)?;
         self.facts.fault_commands =
-            self.faults.iter().enumerate().map(render).collect::<Result<_, _>>()?;
+            self.facts.own_faults.iter().filter_map(|fault| fault.commands.clone()).collect();
         Ok(())
     }
 
@@ -340,6 +335,11 @@ impl Adapter {
             Some(own) => Box::new(own.generator(options)),
             None => (workload.generator)(options),
         }
+    }
+
+    /// Whether this is a workload of the description whose operations have no key.
+    pub fn has_one_object(&self, workload: &str) -> bool {
+        self.own_workloads.get(workload).is_some_and(|own| own.one_object)
     }
 
     /// The settings that a user may choose.
@@ -458,7 +458,12 @@ impl Adapter {
         self.facts.tls.as_ref()
     }
 
-    /// The faults that the file defines.
+    /// Each `[[fault]]`, in the order of the file.
+    pub fn own_faults(&self) -> &[OwnFault] {
+        &self.facts.own_faults
+    }
+
+    /// Those of [`Self::own_faults`] that break something.
     pub fn fault_commands(&self) -> &[FaultCommand] {
         &self.facts.fault_commands
     }

@@ -25,7 +25,7 @@ pub(super) struct WorkloadSection {
     property: Option<String>,
     /// Whether operations have no key.
     #[serde(default)]
-    one_object: bool,
+    pub(super) one_object: bool,
     /// Whether it must fail if all nodes lose their data.
     pub(super) keeps_data: Option<bool>,
     operations: Vec<OperationSection>,

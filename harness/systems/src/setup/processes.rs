@@ -49,6 +49,16 @@ pub fn draw(seed: u64, spec: &SetupSpec, interface: Interface) -> Setup {
     adjust(Setup::from_seed(PARAMETERS, spec, seed), interface)
 }
 
+/// Lifts limits of sessions and connections that so many clients would use up by themselves. Some of
+/// them could then never be served.
+pub fn make_room(setup: &mut Setup, clients: usize) {
+    for limit in [&SESSIONS, &CONNECTIONS] {
+        if setup.least(limit).is_some_and(|least| least < 2 * clients as u64) {
+            setup.set(limit, limit.plain[0]);
+        }
+    }
+}
+
 /// Sets the parameters that depend on others or on the workload.
 pub fn adjust(mut setup: Setup, interface: Interface) -> Setup {
     let of_single_keys = [Interface::Register, Interface::SizedRegister, Interface::KeyValue];

@@ -9,6 +9,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use check::promise::Part;
+use report::combined::Clients;
 use workloads::checker::online::{Online, Violation};
 use workloads::checker::{
     AnomalyFilter, Budget, CheckOptions, CheckerInfo, Verdict, check_filtered, checker,
@@ -27,6 +29,12 @@ const EVENTS_MAX: usize = 1 << 20;
 
 /// Checks the events of a run until one of them proves a violation.
 pub struct FailFast {
+    workloads: Vec<WorkloadWatch>,
+}
+
+/// Checks the events of one workload.
+struct WorkloadWatch {
+    clients: Clients,
     online: Option<Online>,
     /// None if there is nothing to check in the background, or no more.
     events: Option<SyncSender<Event>>,
@@ -45,6 +53,37 @@ impl FailFast {
     /// A check of the expected properties. None if none of them can be checked during the run.
     /// `total` is the sum of all accounts, if there are some.
     pub fn new(expectations: &[Expectation], total: Option<i64>) -> Option<FailFast> {
+        let watch = WorkloadWatch::new(expectations, total, Clients::all(1))?;
+        Some(FailFast { workloads: vec![watch] })
+    }
+
+    /// A check of all workloads of a run.
+    pub(crate) fn of_parts(parts: &[Part]) -> FailFast {
+        let watch = |part: &Part| {
+            WorkloadWatch::new(&part.expectations(), part.workload.total, part.clients)
+        };
+        FailFast { workloads: parts.iter().filter_map(watch).collect() }
+    }
+
+    /// Takes the next event.
+    pub fn push(&mut self, event: &Event) {
+        for watch in self.workloads.iter_mut().filter(|watch| watch.clients.have(event.process)) {
+            watch.push(event);
+        }
+    }
+
+    /// The proved violation in a sentence; none so far.
+    pub fn proved(&self) -> Option<String> {
+        self.workloads.iter().find_map(|watch| watch.violation.get().cloned())
+    }
+}
+
+impl WorkloadWatch {
+    fn new(
+        expectations: &[Expectation],
+        total: Option<i64>,
+        clients: Clients,
+    ) -> Option<WorkloadWatch> {
         if !FailFast::is_possible(expectations) {
             return None;
         }
@@ -63,11 +102,10 @@ impl FailFast {
             std::thread::spawn(move || check_repeatedly(&checkers, total, &receiver, &found));
             sender
         });
-        Some(FailFast { online, events, violation })
+        Some(WorkloadWatch { clients, online, events, violation })
     }
 
-    /// Takes the next event.
-    pub fn push(&mut self, event: &Event) {
+    fn push(&mut self, event: &Event) {
         if let Some(violation) = self.online.as_mut().and_then(|online| online.push(event)) {
             // The first violation counts.
             let _ = self.violation.set(sentence(&violation));
@@ -79,11 +117,6 @@ impl FailFast {
         {
             self.events = None;
         }
-    }
-
-    /// The proved violation in a sentence; none so far.
-    pub fn proved(&self) -> Option<String> {
-        self.violation.get().cloned()
     }
 }
 

@@ -1,0 +1,74 @@
+//! Judges the history of a run by the checkers of its workloads.
+
+use check::promise::{self, Part};
+use nemesis::record::FaultRecord;
+use report::results::RunFacts;
+use workloads::checker::{Budget, Check};
+use workloads::history::Event;
+
+use super::phases::exercised;
+
+/// The checks of each workload, on its own operations.
+pub(crate) fn checks(
+    parts: &[Part],
+    events: &[Event],
+    faults: &[FaultRecord],
+    facts: &RunFacts,
+    budget: &dyn Budget,
+) -> Vec<Check> {
+    let mut all = Vec::new();
+    for part in parts {
+        let events = part.clients.events(events);
+        let mut checks = promise::checks(part.workload, part.promise, &events, budget);
+        exercised::tighten(&mut checks, part.workload, &events, faults, facts);
+        all.extend(checks.into_iter().map(|check| part.labelled(check)));
+    }
+    all
+}
+
+#[cfg(all(test, feature = "store"))]
+mod tests {
+    use std::time::Duration;
+
+    use check::budget::CheckBudget;
+    use report::combined::workload_of;
+    use report::fixtures;
+    use workloads::checker::Verdict;
+    use workloads::history::{EventKind, Process, Value};
+
+    use super::*;
+    use crate::run::RunSpec;
+    use crate::run::prepare::resolved::ResolvedRun;
+
+    #[test]
+    fn the_successes_of_one_workload_are_no_evidence_for_another() {
+        let spec = RunSpec::default().workload("counter+set").keys(1);
+        let parts = ResolvedRun::resolve(spec).unwrap().parts;
+        let mut events = Vec::new();
+        for (process, outcome) in [(0, EventKind::Ok), (5, EventKind::Fail)] {
+            for f in ["add", "read"] {
+                for kind in [EventKind::Invoke, outcome] {
+                    events.push(Event {
+                        index: events.len() as u64,
+                        time: events.len() as u64,
+                        scheduled: None,
+                        process: Process::Client(process),
+                        kind,
+                        f: f.into(),
+                        key: Some(process.into()),
+                        value: Value::from(1),
+                        error: None,
+                        node: None,
+                    });
+                }
+            }
+        }
+        let budget = CheckBudget::start(Duration::from_secs(60), 2 << 30);
+        let checks = checks(&parts, &events, &[], &fixtures::facts(), &budget);
+        let worst = |name| {
+            let own = checks.iter().filter(|check| workload_of(check) == Some(name));
+            own.map(|check| check.verdict).max()
+        };
+        assert_eq!(["counter", "set"].map(worst), [Verdict::Valid, Verdict::Unknown].map(Some));
+    }
+}

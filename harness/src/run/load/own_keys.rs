@@ -1,0 +1,114 @@
+//! Moves the keys of a workload to a range that no other workload of the run uses. Pure.
+//!
+//! Keys stay integers, so clients need not know of it, and the history has the keys that they were
+//! given. Other keys are not moved, because only one workload has each kind of them: the accounts of
+//! `bank`, which lie below all ranges, and the texts of `hot-key` and `watch`.
+
+use workloads::generator::{Generator, Invocation};
+use workloads::history::{Event, Value};
+
+/// Keys of one workload. A history with more would not fit into memory. A multiple of the groups of
+/// `long-fork`, and small enough for clients that keep keys in 32 bits.
+const KEYS_MAX: u64 = 10_000_000;
+
+/// Gives the generator of the workload at this position its own keys.
+pub(super) fn separate(generator: Box<dyn Generator>, position: usize) -> Box<dyn Generator> {
+    Box::new(Separated { generator, first: (position as u64 + 1) * KEYS_MAX })
+}
+
+struct Separated {
+    generator: Box<dyn Generator>,
+    first: u64,
+}
+
+impl Separated {
+    fn invocation(&self, Invocation { f, key, value }: Invocation) -> Invocation {
+        match (key, value.as_list()) {
+            (Some(key), _) => Invocation { f, key: Some(self.key(&key)), value },
+            (None, Some(steps)) if matches!(f, "txn" | "send" | "poll") => {
+                let value = Value::list(steps.iter().map(|step| self.step(step)));
+                Invocation { f, key: None, value }
+            }
+            (None, _) => Invocation { f, key: None, value },
+        }
+    }
+
+    /// The second element of a step is its key. That of a poll is a map from keys, which are texts.
+    fn step(&self, step: &Value) -> Value {
+        let mut elements = step.as_list().unwrap_or_default().to_vec();
+        elements[1] = match step[1].as_map() {
+            Some(logs) => {
+                let moved = |(log, messages): &(Value, Value)| {
+                    let number = log.as_str().and_then(|text| text.parse().ok());
+                    let number = number.expect("the name of a log is a number");
+                    (Value::from(self.number(number).to_string()), messages.clone())
+                };
+                Value::Map(logs.iter().map(moved).collect())
+            }
+            None => self.key(&step[1]),
+        };
+        Value::from(elements)
+    }
+
+    fn key(&self, key: &Value) -> Value {
+        key.as_u64().map_or_else(|| key.clone(), |number| self.number(number).into())
+    }
+
+    fn number(&self, number: u64) -> u64 {
+        assert!(number < KEYS_MAX, "a workload of a combined run has used up its keys");
+        self.first + number
+    }
+
+    fn all(&self, invocations: Vec<Invocation>) -> Vec<Invocation> {
+        invocations.into_iter().map(|invocation| self.invocation(invocation)).collect()
+    }
+}
+
+impl Generator for Separated {
+    fn next(&mut self, worker: usize) -> Invocation {
+        let invocation = self.generator.next(worker);
+        self.invocation(invocation)
+    }
+
+    /// No generator looks at the keys of the steps in a result.
+    fn observe(&mut self, worker: usize, completion: &Event) {
+        match completion.key.as_ref().and_then(Value::as_u64) {
+            Some(key) => {
+                let key = Some((key - self.first).into());
+                self.generator.observe(worker, &Event { key, ..completion.clone() });
+            }
+            None => self.generator.observe(worker, completion),
+        }
+    }
+
+    fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
+        let invocations = self.generator.final_operations(worker);
+        self.all(invocations)
+    }
+
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        let invocations = self.generator.current_reads();
+        self.all(invocations)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use workloads::generator::GeneratorOptions;
+    use workloads::registry::WORKLOADS;
+
+    use super::*;
+
+    #[test]
+    fn only_workloads_with_keys_of_their_own_kind_are_not_moved() {
+        let options = GeneratorOptions { concurrency: 6, keys: 1, seed: 1 };
+        let mut unmoved = Vec::new();
+        for workload in WORKLOADS {
+            let mut plain = (workload.generator)(&options);
+            let mut moved = separate((workload.generator)(&options), 0);
+            let is_unmoved = (0..100).any(|_| plain.next(0) == moved.next(0));
+            unmoved.extend(is_unmoved.then_some(workload.name));
+        }
+        assert_eq!(unmoved, ["hot-key", "bank", "unique-ids", "watch", "revisions"]);
+    }
+}

@@ -1,0 +1,51 @@
+//! Joins the generators of a run's workloads to one schedule.
+
+use platform::NodeId;
+use systems::seed::stream;
+use workloads::generator::GeneratorOptions;
+use workloads::workload::Workload;
+
+use super::bursts::Bursts;
+use super::scheduler::{Scheduler, SchedulerOptions, Source};
+use super::{own_keys, read_only, variety};
+use crate::run::prepare::resolved::ResolvedRun;
+
+/// The schedule of a run whose workers use these nodes. A workload draws the same numbers as it does
+/// alone, so that a failure is likely to come again without the others.
+pub(in crate::run) fn scheduler(run: &ResolvedRun, nodes_of_workers: &[NodeId]) -> Scheduler {
+    let spec = &run.spec;
+    let description = run.description();
+    let mut sources = Vec::new();
+    for (position, part) in run.parts.iter().enumerate() {
+        let workers = part.clients.workers();
+        let options = GeneratorOptions {
+            concurrency: workers.len(),
+            keys: usize::from(spec.keys),
+            seed: stream(run.seed, "generator"),
+        };
+        let mut generator = description.generator(part.workload, &options);
+        if spec.vary_load {
+            let seed = stream(stream(run.seed, "variety"), part.workload.name);
+            generator = variety::vary(generator, part.workload, seed);
+        }
+        if run.parts.len() > 1 {
+            generator = own_keys::separate(generator, position);
+        }
+        let only_reads = |node: &NodeId| node.0 + spec.read_only_nodes > spec.nodes;
+        let only_read = nodes_of_workers[workers.clone()].iter().map(only_reads).collect();
+        sources.push(Source::new(read_only::limit(generator, only_read), workers));
+    }
+    let options = SchedulerOptions {
+        concurrency: run.concurrency,
+        rate: (spec.rate > 0.0).then_some(spec.rate),
+        time_limit: spec.time_limit,
+        seed: stream(run.seed, "scheduler"),
+    };
+    let bursts = spec.vary_load.then(|| Bursts::draw(stream(run.seed, "bursts"))).flatten();
+    Scheduler::with_sources(options, sources, bursts, &run.plan)
+}
+
+/// The workload of each worker.
+pub(in crate::run) fn workloads_of_workers(run: &ResolvedRun) -> Vec<&'static Workload> {
+    run.parts.iter().flat_map(|part| part.clients.workers().map(|_| part.workload)).collect()
+}
