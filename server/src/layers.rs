@@ -57,6 +57,11 @@ pub trait Layers: Debug + Send + Sync {
     /// Gets the headers of each request by which a peer introduces itself.
     fn meet(&self, _headers: &mut MetadataMap) {}
 
+    /// Does an open watch go on behind changes that the node does not remember, instead of ending?
+    fn watch_skips_gap(&self) -> bool {
+        false
+    }
+
     /// Sends a request to the leader of its group, on the pipeline to that node.
     fn forward(&self, pipeline: &Pipeline, forwarded: Forwarded) -> Result<(), PipelineCut> {
         let Forwarded { leader: _, request, timeout, sink, tag } = forwarded;

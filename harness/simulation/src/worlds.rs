@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use check::usage::{BadUsage, duration, no_planted_bugs, unknown};
 use clap::Args;
+use planted_bugs::benchmark::further_arguments;
 use planted_bugs::{BUGS, Bug};
 use systems::setup::SetupSpec;
 
@@ -53,14 +54,29 @@ pub struct ModelCheckArgs {
     pub bug: Option<String>,
 }
 
-/// The value of `--bug`. Refuses it in a build without planted bugs, and unknown bugs.
+/// The value of `--bug`. Refuses it in a build without planted bugs, and bugs that simulated nodes
+/// do not know.
 pub fn bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
+    check_bug_of_process(name)?;
     let Some(name) = name else { return Ok(None) };
+    Bug::from_name(name).map(Some).ok_or_else(|| {
+        BadUsage(format!(
+            "--bug {name}: simulated nodes do not have this\n\
+             hint: use it with --world sealed or --world real"
+        ))
+    })
+}
+
+/// Checks the value of `--bug` for a node that is a process. Refuses it in a build without planted
+/// bugs, and unknown bugs.
+pub fn check_bug_of_process(name: Option<&str>) -> Result<(), BadUsage> {
+    let Some(name) = name else { return Ok(()) };
     if !cfg!(all(debug_assertions, feature = "planted-bugs")) {
         return Err(no_planted_bugs(name));
     }
-    let names = BUGS.iter().map(|bug| bug.name());
-    Bug::from_name(name).map(Some).ok_or_else(|| unknown("bug", name, names))
+    let further = further_arguments().map(|bug| bug.name);
+    let names: Vec<&str> = BUGS.iter().map(|bug| bug.name()).chain(further).collect();
+    if names.contains(&name) { Ok(()) } else { Err(unknown("bug", name, names.into_iter())) }
 }
 
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {

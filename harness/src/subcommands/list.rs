@@ -201,7 +201,9 @@ fn simulated_parts() -> Vec<(String, String)> {
 
 #[cfg(feature = "simulation")]
 fn bugs() -> Vec<(String, String)> {
-    planted_bugs::BUGS.iter().map(|bug| (bug.name().to_owned(), bug.about().to_owned())).collect()
+    let bugs = planted_bugs::BUGS.iter().map(|bug| (bug.name(), bug.about()));
+    let further = planted_bugs::benchmark::further_arguments().map(|bug| (bug.name, bug.about));
+    bugs.chain(further).map(|(name, about)| (name.to_owned(), about.to_owned())).collect()
 }
 
 #[cfg(not(feature = "simulation"))]

@@ -3,6 +3,11 @@
 //! With `--bug observe` all of them are off, and each writes a line to the node's standard error
 //! where it would have changed what happens. One search then serves for all bugs: only the runs with
 //! a bug's line are repeated with that bug. The method is that of Magma (Hazimeh et al., 2020).
+//!
+//! With one of these bugs on, a node writes the same lines and makes the same system calls until
+//! that bug acts. So a sealed run follows the course that it had with `observe`.
+
+use crate::Bug;
 
 /// The argument of `--bug` with which the bugs only say where they would act.
 pub const OBSERVE: &str = "observe";
@@ -16,16 +21,102 @@ pub const WOULD_ACT: &str = "planted bug would act: ";
 pub struct Benchmarked {
     /// The name on the command line.
     pub name: &'static str,
+    /// One sentence for `list bugs`.
+    pub about: &'static str,
     /// Is it kept out of the tuning of searches?
     pub is_held_out: bool,
 }
 
-/// The bugs of the benchmark.
-pub const BUGS: &[Benchmarked] = &[
-    Benchmarked { name: "snapshot-unreported", is_held_out: false },
-    Benchmarked { name: "transfer-sticks", is_held_out: false },
-    Benchmarked { name: "short-log-refused", is_held_out: false },
-    Benchmarked { name: "position-apart", is_held_out: false },
-    Benchmarked { name: "map-rewritten", is_held_out: false },
-    Benchmarked { name: "queued-entries-kept", is_held_out: false },
-];
+impl Benchmarked {
+    /// The bug of this name.
+    pub fn from_name(name: &str) -> Option<Benchmarked> {
+        BUGS.iter().copied().find(|bug| bug.name == name)
+    }
+
+    const fn of(bug: Bug) -> Benchmarked {
+        Benchmarked::new(bug.name(), bug.about())
+    }
+
+    const fn new(name: &'static str, about: &'static str) -> Benchmarked {
+        Benchmarked { name, about, is_held_out: false }
+    }
+
+    const fn held_out(name: &'static str, about: &'static str) -> Benchmarked {
+        Benchmarked { name, about, is_held_out: true }
+    }
+}
+
+/// Makes a constant of each bug, and the table of all.
+macro_rules! benchmark {
+    ($($constant:ident = $bug:expr;)*) => {
+        $(pub(crate) const $constant: Benchmarked = $bug;)*
+
+        /// The bugs of the benchmark. The first six are also variants of [`Bug`].
+        pub const BUGS: &[Benchmarked] = &[$($constant),*];
+    };
+}
+
+benchmark! {
+    SNAPSHOT_UNREPORTED = Benchmarked::of(Bug::SnapshotUnreported);
+    TRANSFER_STICKS = Benchmarked::of(Bug::TransferSticks);
+    SHORT_LOG_REFUSED = Benchmarked::of(Bug::ShortLogRefused);
+    POSITION_APART = Benchmarked::of(Bug::PositionApart);
+    MAP_REWRITTEN = Benchmarked::of(Bug::MapRewritten);
+    QUEUED_ENTRIES_KEPT = Benchmarked::of(Bug::QueuedEntriesKept);
+    WATCH_SKIPS_SNAPSHOT = Benchmarked::new(
+        "watch-skips-snapshot",
+        "an open watch goes on without the changes that its node got in a snapshot",
+    );
+    LEASE_KEYS_DETACHED = Benchmarked::held_out(
+        "lease-keys-detached",
+        "keys that came in a snapshot are not deleted when their lease ends",
+    );
+    OLD_LEADER_REVOKES = Benchmarked::new(
+        "old-leader-revokes",
+        "a former leader makes its successor revoke the leases that expired by its own clock",
+    );
+    TXN_RETRIED_BLINDLY = Benchmarked::held_out(
+        "txn-retried-blindly",
+        "a transaction that is forwarded again after a broken connection loses its conditions",
+    );
+    RETRY_AFTER_ELECTION = Benchmarked::new(
+        "retry-after-election",
+        "a write that is retried in a later term is applied again",
+    );
+    READ_BEFORE_COMMIT = Benchmarked::held_out(
+        "read-before-commit",
+        "a new leader answers reads before it has committed an entry of its term",
+    );
+    TORN_END_REFUSED = Benchmarked::new(
+        "torn-end-refused",
+        "a node does not start if the last write of its log is torn",
+    );
+    LEFTOVER_SNAPSHOT = Benchmarked::held_out(
+        "leftover-snapshot",
+        "a node does not start beside the folder of a snapshot that it did not finish",
+    );
+    HANDOVER_NEVER_ENDS = Benchmarked::new(
+        "handover-never-ends",
+        "a leader whose successor did not take over refuses writes for the rest of its term",
+    );
+    OVERWRITTEN_ACKED = Benchmarked::held_out(
+        "overwritten-acked",
+        "a write is acknowledged when another leader's entry is applied at its index",
+    );
+    PEER_GIVEN_UP = Benchmarked::new(
+        "peer-given-up",
+        "a leader gives up a follower that was silent for 15 seconds",
+    );
+    JOINT_NEVER_LEFT = Benchmarked::held_out(
+        "joint-never-left",
+        "a new leader does not leave the joint configuration that its predecessor entered",
+    );
+}
+
+/// The arguments of `--bug` that are no variants of [`Bug`], each with its sentence for `list bugs`.
+/// Simulated nodes do not know them.
+pub fn further_arguments() -> impl Iterator<Item = Benchmarked> {
+    let about = "no defect: the bugs that are modelled on published ones log where they would act";
+    let further = BUGS.iter().copied().filter(|bug| Bug::from_name(bug.name).is_none());
+    further.chain([Benchmarked::new(OBSERVE, about)])
+}

@@ -14,14 +14,14 @@ macro_rules! bugs {
 
         impl Bug {
             /// The name on the command line.
-            pub fn name(self) -> &'static str {
+            pub const fn name(self) -> &'static str {
                 match self {
                     $(Bug::$bug => $name,)*
                 }
             }
 
             /// One sentence for `list bugs`.
-            pub fn about(self) -> &'static str {
+            pub const fn about(self) -> &'static str {
                 match self {
                     $(Bug::$bug => $about,)*
                 }

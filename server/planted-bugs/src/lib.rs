@@ -9,10 +9,9 @@
 //! raft                  the same, for bugs in the state of raft-rs
 //! commands, old_state   log entries, their outcomes, and queries
 //! log                   the log store
-//! transfers             snapshots on their way between nodes
-//! saved_position        the opening of a state on disk, and its snapshots
 //! process               what surrounds a node: signals, its data directory, its peers
 //! rare                  a replica, its state machine and its log, for the rare bugs
+//! published             all of these places, for the bugs of the benchmark
 //! ```
 //!
 //! [`Planted`] makes the layers of one node. Real nodes start with [`run`]; the simulated and the
@@ -35,6 +34,8 @@ mod planted;
 #[cfg(all(debug_assertions, feature = "plant", feature = "store"))]
 mod process;
 #[cfg(all(debug_assertions, feature = "plant"))]
+mod published;
+#[cfg(all(debug_assertions, feature = "plant"))]
 mod raft_state;
 #[cfg(all(debug_assertions, feature = "plant"))]
 mod rare;
@@ -42,10 +43,6 @@ mod rare;
 mod replica;
 #[cfg(all(debug_assertions, feature = "plant"))]
 mod requests;
-#[cfg(all(debug_assertions, feature = "plant", feature = "store"))]
-mod saved_position;
-#[cfg(all(debug_assertions, feature = "plant"))]
-mod transfers;
 
 pub use bug::{BUGS, Bug, RARE_BUGS};
 #[cfg(all(debug_assertions, feature = "plant"))]

@@ -72,10 +72,6 @@ impl LogStore for BuggyLog {
         bytes_max: u64,
     ) -> Result<RecoveredLog, LogStoreError> {
         let log = self.store.load_end(group, applied, bytes_max)?;
-        if self.shared.bug == Bug::ShortLogRefused && ends_before(&log, applied) {
-            let index = log.last_index().0 + 1;
-            return Err(LogStoreError::Missing { group, index, directory: "log".into() });
-        }
         Ok(self.recovered(log, Some(applied)))
     }
 
@@ -118,7 +114,6 @@ impl LogStore for BuggyLog {
                 Ok(())
             }
             Bug::MissingFsync => self.store.write(batches, false),
-            Bug::QueuedEntriesKept => self.store.write(&each_index_once(batches), sync),
             Bug::LateSyncAcks => {
                 self.shared.log_is_written(Some(Instant::now()));
                 let written = self.store.write(batches, sync);
@@ -171,79 +166,4 @@ fn up_to(mut log: RecoveredLog, last: LogIndex) -> RecoveredLog {
     log.entries.retain(|entry| entry.index <= last.0);
     log.hard_state.commit = log.hard_state.commit.min(log.last_index().0);
     log
-}
-
-/// Does a log that is not under repair lack this entry? The greatest index stands for its end.
-fn ends_before(log: &RecoveredLog, applied: LogIndex) -> bool {
-    applied.0 != u64::MAX && log.last_index() < applied && Repair::of(&log.hard_state).is_none()
-}
-
-/// The batches of a group commit, each without the entries up to the end of those before it.
-fn each_index_once(batches: &[LogBatch]) -> Vec<LogBatch> {
-    let mut ends: BTreeMap<GroupId, u64> = BTreeMap::new();
-    let mut batches = batches.to_vec();
-    for batch in &mut batches {
-        let end = ends.entry(batch.group).or_default();
-        if batch.reset.is_some() {
-            *end = 0;
-        }
-        batch.entries.retain(|entry| entry.index > *end);
-        *end = batch.entries.last().map_or(*end, |last| last.index);
-    }
-    batches
-}
-
-#[cfg(test)]
-mod tests {
-    use std::ops::RangeInclusive;
-
-    use server::layers::{Layers, NoLayers};
-    use server::log_store::{MemoryLogStore, prepare_for_empty_state};
-    use server::types::NodeId;
-
-    use super::*;
-    use crate::Planted;
-
-    const GROUP: GroupId = GroupId(1);
-
-    fn open(bug: Option<Bug>) -> Box<dyn LogStore> {
-        let store = Box::new(MemoryLogStore::new());
-        let mut store = match bug {
-            Some(bug) => Planted::new(bug, NodeId(1), Duration::from_millis(50)).log_store(store),
-            None => NoLayers.log_store(store),
-        };
-        store.bootstrap(GROUP, &ConfState::default()).unwrap();
-        store
-    }
-
-    fn batch(indices: RangeInclusive<u64>, term: u64) -> LogBatch {
-        let entries = indices.map(|index| Entry { index, term, ..Entry::default() }).collect();
-        LogBatch { group: GROUP, entries, ..LogBatch::default() }
-    }
-
-    #[test]
-    fn a_log_that_ends_before_its_state_is_refused_only_with_the_bug() {
-        for bug in [None, Some(Bug::ShortLogRefused)] {
-            let mut store = open(bug);
-            store.write(&[batch(1..=3, 1)], true).unwrap();
-            assert!(store.load_end(GROUP, LogIndex(3), 0).is_ok());
-            assert!(prepare_for_empty_state(&mut *store, GROUP).is_ok());
-            assert_eq!(store.load_end(GROUP, LogIndex(9), 0).is_err(), bug.is_some());
-        }
-    }
-
-    #[test]
-    fn replaced_entries_stay_only_with_the_bug_and_in_one_group_commit() {
-        let terms = |bug: Option<Bug>, batches_of_write: usize| -> Vec<u64> {
-            let mut store = open(bug);
-            let batches = [batch(1..=3, 1), batch(2..=2, 2), batch(3..=4, 2)];
-            for write in batches.chunks(batches_of_write) {
-                store.write(write, true).unwrap();
-            }
-            store.load(GROUP).unwrap().entries.iter().map(|entry| entry.term).collect()
-        };
-        assert_eq!(terms(None, 2), [1, 2, 2, 2]);
-        assert_eq!(terms(Some(Bug::QueuedEntriesKept), 1), [1, 2, 2, 2]);
-        assert_eq!(terms(Some(Bug::QueuedEntriesKept), 2), [1, 1, 2, 2]);
-    }
 }

@@ -13,11 +13,12 @@ use server::log_store::LogStore;
 use server::types::{GroupId, NodeId};
 use tonic::metadata::MetadataMap;
 
+use crate::benchmark::Benchmarked;
 use crate::commands::Commands;
 use crate::log::BuggyLog;
 use crate::old_state::KeptState;
+use crate::published::Published;
 use crate::rare::RareState;
-use crate::transfers::{OneTransfer, ReportsFailures};
 use crate::{Bug, RARE_BUGS, replica, requests};
 
 /// A write of the log, with its sync, that takes longer than this is late.
@@ -33,6 +34,8 @@ const LEASE_TICKS: u64 = 8;
 #[derive(Debug)]
 pub struct Planted {
     pub(crate) shared: Arc<Shared>,
+    /// The layers of a bug of the benchmark.
+    published: Option<Published>,
     #[cfg(feature = "store")]
     pub(crate) process: crate::process::Process,
 }
@@ -71,6 +74,7 @@ impl Planted {
         };
         Planted {
             shared: Arc::new(shared),
+            published: Benchmarked::from_name(bug.name()).map(|bug| Published::embedded(bug, tick)),
             #[cfg(feature = "store")]
             process: crate::process::Process::default(),
         }
@@ -79,15 +83,18 @@ impl Planted {
 
 impl Layers for Planted {
     fn log_store(&self, store: Box<dyn LogStore>) -> Box<dyn LogStore> {
+        if let Some(published) = &self.published {
+            return published.log_store(store);
+        }
         #[cfg(feature = "store")]
         let store = self.process.open_data(&self.shared, store);
         Box::new(BuggyLog::new(Arc::clone(&self.shared), store))
     }
 
     fn peer_sender(&self, peers: Box<dyn PeerSender>) -> Box<dyn PeerSender> {
-        match self.shared.bug {
-            Bug::SnapshotUnreported => Box::new(ReportsFailures(peers)),
-            _ => peers,
+        match &self.published {
+            Some(published) => published.peer_sender(peers),
+            None => peers,
         }
     }
 
@@ -95,18 +102,14 @@ impl Layers for Planted {
         replica::layer(&self.shared)
     }
 
-    #[cfg_attr(not(feature = "store"), expect(unused_variables, reason = "nothing is on disk"))]
     fn state_machine(&self, group: GroupId) -> Box<dyn StateMachineLayer> {
+        if let Some(published) = &self.published {
+            return published.state_machine(group);
+        }
         match self.shared.bug {
             Bug::RestoreWithoutClear | Bug::SnapshotIgnored => {
                 Box::new(KeptState::new(self.shared.bug))
             }
-            Bug::TransferSticks => Box::new(OneTransfer),
-            #[cfg(feature = "store")]
-            Bug::PositionApart => match self.process.state_directory(group) {
-                Some(directory) => Box::new(crate::saved_position::SavedPosition { directory }),
-                None => Box::new(NoLayers),
-            },
             bug if Commands::has(bug) => Box::new(Commands::new(Arc::clone(&self.shared))),
             bug if RARE_BUGS.contains(&bug) => Box::new(RareState::new(bug)),
             _ => Box::new(NoLayers),

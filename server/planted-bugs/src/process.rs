@@ -4,7 +4,7 @@
 use std::error::Error;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,12 +14,12 @@ use server::cli::{self, ServeArgs};
 use server::layers::Forwarded;
 use server::log_store::LogStore;
 use server::state_machine::{Changes, RocksdbStateStores, StateStore, StateStores};
-use server::types::GroupId;
 use server::{ServerConfig, Storage};
 
+use crate::benchmark::{self, Benchmarked, OBSERVE};
 use crate::datagrams::Datagrams;
 use crate::planted::Shared;
-use crate::{BUGS, Bug, Planted};
+use crate::{BUGS, Bug, Planted, published};
 
 /// With `ending-acks`, the time that a node goes on after SIGTERM.
 const ENDING: Duration = Duration::from_millis(150);
@@ -41,8 +41,13 @@ pub(crate) struct Process {
 /// before the process has other threads.
 pub fn run(mut args: ServeArgs) -> i32 {
     let Some(name) = args.bug.take() else { return cli::run(args) };
+    let benchmarked = Benchmarked::from_name(&name);
+    if benchmarked.is_some() || name == OBSERVE {
+        return published::run(args, benchmarked);
+    }
     let Some(bug) = Bug::from_name(&name) else {
-        let names: Vec<&str> = BUGS.iter().map(|bug| bug.name()).collect();
+        let further = benchmark::further_arguments().map(|bug| bug.name);
+        let names: Vec<&str> = BUGS.iter().map(|bug| bug.name()).chain(further).collect();
         eprintln!("error: there is no bug {name:?}\nhint: one of {}", names.join(", "));
         return cli::EXIT_USAGE;
     };
@@ -87,11 +92,6 @@ impl Process {
                 // Without the copy the bug does not show.
                 let _ = fs::copy(data.join("meta.json"), data.with_extension("identity"));
             }
-            Bug::MapRewritten => {
-                // The first start has no map yet.
-                let file = data.join("shards");
-                let _ = fs::read(&file).and_then(|map| fs::write(&file, map));
-            }
             Bug::DamagedStateAnew => {
                 if let Err(error) = begin_damaged_states_anew(config, data, &mut *log) {
                     tracing::warn!("begin the states anew: {error}");
@@ -100,11 +100,6 @@ impl Process {
             _ => {}
         }
         log
-    }
-
-    /// The directory of a group's state and snapshots, if they are on disk.
-    pub(crate) fn state_directory(&self, group: GroupId) -> Option<PathBuf> {
-        Some(data(self.config.as_ref()?)?.join("state").join(group.0.to_string()))
     }
 
     /// Sends a request as datagrams, if it goes that way; otherwise returns it.
@@ -116,7 +111,8 @@ impl Process {
     }
 }
 
-fn data(config: &ServerConfig) -> Option<&Path> {
+/// The data directory, if the node has one.
+pub(crate) fn data(config: &ServerConfig) -> Option<&Path> {
     match &config.storage {
         Storage::Rocksdb { data } => Some(data),
         Storage::Memory => None,

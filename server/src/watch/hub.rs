@@ -142,6 +142,11 @@ impl Watch {
         self.next - 1
     }
 
+    /// Goes on at this revision, without the changes before it.
+    pub(crate) fn skip_to(&mut self, revision: u64) {
+        self.next = revision;
+    }
+
     fn look(&mut self) -> Result<(WatchBatch, bool), WatchError> {
         let ring = lock(&self.hub.ring);
         if let Some(revision) = ring.ended_before(self.next) {

@@ -68,17 +68,17 @@ impl ReplicaLayer for SnapshotRoom {
     }
 }
 
-fn leads(replica: &Replica) -> bool {
+pub(crate) fn leads(replica: &Replica) -> bool {
     replica.role() == Role::Leader
 }
 
 /// Can a write be answered before it is applied? Only if the answer does not depend on the state.
-fn has_simple_answer(command: &LogCommand) -> bool {
+pub(crate) fn has_simple_answer(command: &LogCommand) -> bool {
     matches!(command.command, Some(Command::Put(_) | Command::Delete(_)))
 }
 
 /// The answer to a write that was not applied.
-fn done(replica: &Replica, index: LogIndex) -> Reply {
+pub(crate) fn done(replica: &Replica, index: LogIndex) -> Reply {
     let kind = OutcomeKind::Done as i32;
     let outcome = Outcome { revision: index.0, kind, ..Outcome::default() };
     Reply::Applied { term: replica.term(), outcome }

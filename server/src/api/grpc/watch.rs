@@ -136,6 +136,10 @@ async fn run(
         }
         batch = match tokio::time::timeout(PROGRESS_INTERVAL, watch.next()).await {
             Ok(Ok(batch)) => batch,
+            Ok(Err(WatchError::Compacted { first_revision })) if api.layers.watch_skips_gap() => {
+                watch.skip_to(first_revision);
+                WatchBatch { revision: watch.reported(), events: Vec::new() }
+            }
             Ok(Err(error)) => {
                 // An error means that the client is gone.
                 let _ = replies.send(Err(api.status_of(refusal(api, group, error)))).await;

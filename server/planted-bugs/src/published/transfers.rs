@@ -1,64 +1,69 @@
-//! Bugs of snapshots on their way between nodes.
+//! The bugs `snapshot-unreported` and `transfer-sticks`, of snapshots on their way between nodes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use raft::eraftpb::Message;
 use server::driver::{OutgoingSnapshot, PeerSender, SentSnapshot};
-use server::layers::StateMachineLayer;
 use server::snapshot::{
     FilePosition, ReceivedSnapshot, SnapshotError, SnapshotMeta, SnapshotSink, SnapshotStaging,
 };
 use server::types::GroupId;
 
+use super::Switch;
+use crate::benchmark::{SNAPSHOT_UNREPORTED, TRANSFER_STICKS};
 use crate::planted::lock;
 
 /// Reports only the transfers that fail. After the others the follower's answer lets the leader
 /// go on.
-pub(crate) struct ReportsFailures(pub(crate) Box<dyn PeerSender>);
+pub(super) struct ReportsFailures {
+    pub(super) switch: Arc<Switch>,
+    pub(super) peers: Box<dyn PeerSender>,
+}
 
 impl PeerSender for ReportsFailures {
     fn send(&mut self, group: GroupId, message: Message) -> bool {
-        self.0.send(group, message)
+        self.peers.send(group, message)
     }
 
     fn members(&mut self, addresses: &BTreeMap<u64, String>) {
-        self.0.members(addresses);
+        self.peers.members(addresses);
     }
 
     fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SentSnapshot) {
+        let switch = Arc::clone(&self.switch);
         let report = move |is_sent: bool| {
-            if !is_sent {
-                done(false);
+            if !is_sent || !switch.acts(SNAPSHOT_UNREPORTED) {
+                done(is_sent);
             }
         };
-        self.0.send_snapshot(snapshot, Box::new(report));
-    }
-}
-
-/// Lets a group finish one transfer before it begins another.
-#[derive(Debug)]
-pub(crate) struct OneTransfer;
-
-impl StateMachineLayer for OneTransfer {
-    fn staging(&self, staging: Arc<dyn SnapshotStaging>) -> Arc<dyn SnapshotStaging> {
-        Arc::new(Staging { staging, unfinished: Arc::default() })
+        self.peers.send_snapshot(snapshot, Box::new(report));
     }
 }
 
 /// The snapshot whose transfer was begun and not finished.
 type Unfinished = Arc<Mutex<Option<SnapshotMeta>>>;
 
+/// Lets a group finish one transfer before it begins another.
 #[derive(Debug)]
-struct Staging {
+pub(super) struct OneTransfer {
+    switch: Arc<Switch>,
     staging: Arc<dyn SnapshotStaging>,
     unfinished: Unfinished,
 }
 
-impl SnapshotStaging for Staging {
+impl OneTransfer {
+    pub(super) fn new(switch: Arc<Switch>, staging: Arc<dyn SnapshotStaging>) -> OneTransfer {
+        OneTransfer { switch, staging, unfinished: Arc::default() }
+    }
+}
+
+impl SnapshotStaging for OneTransfer {
     fn begin(&self, meta: SnapshotMeta) -> Result<Box<dyn SnapshotSink>, SnapshotError> {
         let mut unfinished = lock(&self.unfinished);
-        if unfinished.as_ref().is_some_and(|earlier| *earlier != meta) {
+        if unfinished.as_ref().is_some_and(|earlier| *earlier != meta)
+            && self.switch.acts(TRANSFER_STICKS)
+        {
             return Err(SnapshotError::Busy);
         }
         let sink = self.staging.begin(meta.clone())?;

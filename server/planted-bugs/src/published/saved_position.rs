@@ -4,41 +4,49 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use server::layers::StateMachineLayer;
 use server::log_store::LogPosition;
 use server::state_machine::{Changes, SnapshotWork, StateStore, StateStoreError};
 use server::types::{LogIndex, Term};
+
+use super::Switch;
+use crate::benchmark::POSITION_APART;
 
 /// Has the position in two lines, so that damage shows.
 const FILE: &str = "APPLIED";
 
 /// Saves the applied position with each snapshot, and resumes from it at a start.
 #[derive(Debug)]
-pub(crate) struct SavedPosition {
+pub(super) struct SavedPosition {
     /// The directory of the group's state and snapshots.
-    pub(crate) directory: PathBuf,
+    pub(super) directory: PathBuf,
 }
 
-impl StateMachineLayer for SavedPosition {
-    fn after_open(&mut self, state: &mut dyn StateStore) -> Result<(), StateStoreError> {
+impl SavedPosition {
+    /// Moves a state that was just opened to the saved position.
+    pub(super) fn resume(
+        &self,
+        switch: &Switch,
+        state: &mut dyn StateStore,
+    ) -> Result<(), StateStoreError> {
         let found = state.applied().index;
         match load(&self.directory) {
             // An empty state may be a lost one, which the store builds again.
-            Some(applied) if found.0 > 0 && applied.index > found => {
+            Some(applied)
+                if found.0 > 0 && applied.index > found && switch.acts(POSITION_APART) =>
+            {
                 state.write(Changes { applied, ..Changes::default() })
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    fn snapshot_work(&self, state: &dyn StateStore, work: SnapshotWork) -> SnapshotWork {
+    /// The work of a snapshot, with the saving of its position in front.
+    pub(super) fn saved_before(&self, state: &dyn StateStore, work: SnapshotWork) -> SnapshotWork {
         let directory = self.directory.clone();
         let applied = state.applied();
         Box::new(move || {
-            save(&directory, applied).map_err(|error| StateStoreError::Engine {
-                what: "save the applied position",
-                reason: error.to_string(),
-            })?;
+            // An error must not fail the snapshot of a node in which the bug is off.
+            let _ = save(&directory, applied);
             work()
         })
     }
@@ -65,10 +73,10 @@ fn load(directory: &Path) -> Option<LogPosition> {
 
 #[cfg(test)]
 mod tests {
-    use server::layers::NoLayers;
     use server::state_machine::MemoryStateStore;
 
     use super::*;
+    use crate::benchmark::{Benchmarked, MAP_REWRITTEN};
 
     fn state_at(index: u64) -> MemoryStateStore {
         let mut state = MemoryStateStore::default();
@@ -79,20 +87,20 @@ mod tests {
 
     /// The position from which a node resumes if it began a snapshot at entry 9, and its disk has
     /// the state at `durable`.
-    fn resumes_from(layer: &mut dyn StateMachineLayer, durable: u64) -> u64 {
-        let work = layer.snapshot_work(&state_at(9), Box::new(|| Ok(Vec::new())));
+    fn resumes_from(on: Benchmarked, durable: u64) -> u64 {
+        let directory = tempfile::tempdir().unwrap();
+        let position = SavedPosition { directory: directory.path().to_owned() };
+        let work = position.saved_before(&state_at(9), Box::new(|| Ok(Vec::new())));
         work().unwrap();
         let mut state = state_at(durable);
-        layer.after_open(&mut state).unwrap();
+        position.resume(&Switch::silent(on), &mut state).unwrap();
         state.applied().index.0
     }
 
     #[test]
     fn entries_that_were_not_flushed_are_skipped_only_with_the_bug() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut layer = SavedPosition { directory: directory.path().to_owned() };
-        assert_eq!(resumes_from(&mut NoLayers, 5), 5);
-        assert_eq!(resumes_from(&mut layer, 5), 9);
-        assert_eq!(resumes_from(&mut layer, 12), 12);
+        assert_eq!(resumes_from(MAP_REWRITTEN, 5), 5);
+        assert_eq!(resumes_from(POSITION_APART, 5), 9);
+        assert_eq!(resumes_from(POSITION_APART, 12), 12);
     }
 }

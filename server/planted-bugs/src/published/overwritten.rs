@@ -1,0 +1,40 @@
+//! The bug `overwritten-acked`.
+
+use std::collections::BTreeSet;
+
+use server::replica::{Effects, Input, Rejection, Replica, Reply};
+use server::types::RequestId;
+
+use super::Switch;
+use super::replica::ReplicaBug;
+use crate::benchmark::OVERWRITTEN_ACKED;
+use crate::replica::{done, has_simple_answer};
+
+/// A replica that knows its proposals by their index, and not by their term too.
+#[derive(Debug, Default)]
+pub(super) struct OverwrittenWrites {
+    /// The puts and deletes without an answer.
+    open: BTreeSet<RequestId>,
+}
+
+impl ReplicaBug for OverwrittenWrites {
+    fn admits(&mut self, _switch: &Switch, _replica: &mut Replica, input: &Input) -> bool {
+        if let Input::Write { request, command } = input
+            && has_simple_answer(command)
+        {
+            self.open.insert(*request);
+        }
+        true
+    }
+
+    fn amend(&mut self, switch: &Switch, replica: &mut Replica, effects: &mut Effects) {
+        for (request, reply) in &mut effects.replies {
+            if self.open.remove(request)
+                && *reply == Reply::Rejected(Rejection::Overwritten)
+                && switch.acts(OVERWRITTEN_ACKED)
+            {
+                *reply = done(replica, replica.committed());
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Decides whether a bug acts, and writes the line that says where it would.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::sync::Mutex;
+
+use crate::benchmark::{Benchmarked, WOULD_ACT};
+use crate::planted::lock;
+
+/// The bug that is on in a node, if any.
+#[derive(Debug)]
+pub(super) struct Switch {
+    on: Option<Benchmarked>,
+    /// The bugs whose lines were written; none if the node writes no lines.
+    announced: Option<Mutex<BTreeSet<&'static str>>>,
+}
+
+impl Switch {
+    /// The switch of a process, which writes the lines of all bugs.
+    #[cfg(feature = "store")]
+    pub(super) fn announcing(on: Option<Benchmarked>) -> Switch {
+        Switch { on, announced: Some(Mutex::default()) }
+    }
+
+    /// A switch that writes no lines.
+    pub(super) fn silent(on: Benchmarked) -> Switch {
+        Switch { on: Some(on), announced: None }
+    }
+
+    /// The bug is about to change what happens. May it?
+    pub(super) fn acts(&self, bug: Benchmarked) -> bool {
+        self.announce(bug);
+        self.is_on(bug)
+    }
+
+    /// For a bug that learns only afterwards whether it made a difference; see [`Self::announce`].
+    pub(super) fn is_on(&self, bug: Benchmarked) -> bool {
+        self.on == Some(bug)
+    }
+
+    /// Writes the line of a bug, unless this process has done so.
+    pub(super) fn announce(&self, bug: Benchmarked) {
+        if self.announced.as_ref().is_some_and(|announced| lock(announced).insert(bug.name)) {
+            // One write keeps the line whole among those of other threads.
+            let _ = io::stderr().write_all(format!("{WOULD_ACT}{}\n", bug.name).as_bytes());
+        }
+    }
+}
