@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use platform::disk::Disk;
 use platform::{NodeId, Platform, PlatformError, ProcessState};
-use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator};
+use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator, OwnFault};
 
 use super::fault::ActiveFault;
 use super::footprint::Footprint;
@@ -16,6 +16,7 @@ use super::holds::Holds;
 use super::network::Network;
 use crate::pausable::PausableClients;
 use crate::plan::PlannedFault;
+use crate::sequence::Sequence;
 
 /// Timeout of network probes.
 pub(super) const PROBE_PATIENCE: Duration = Duration::from_millis(250);
@@ -125,9 +126,19 @@ pub trait NodeControl: Send + Sync {
         PausableClients::default()
     }
 
-    /// The faults that the adapter's file defines.
+    /// Those of [`Self::own_faults`] that break something.
     fn fault_commands(&self) -> &[FaultCommand] {
         &[]
+    }
+
+    /// Each `[[fault]]` of the description.
+    fn own_faults(&self) -> Vec<OwnFault> {
+        self.fault_commands().iter().cloned().map(OwnFault::from).collect()
+    }
+
+    /// Gives an administrative command of the description once. Returns a description of its result.
+    fn run_command(&self, _name: &str, _target: NodeId) -> Result<String, String> {
+        Err(NO_ADMIN.to_owned())
     }
 
     /// While excused, errors in this node's log are expected and count as no finding.
@@ -207,6 +218,7 @@ pub struct FaultContext<'a> {
     /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
     pub(super) behind: &'a Mutex<BTreeSet<NodeId>>,
     pub(super) plan: &'a [PlannedFault],
+    pub(super) sequence: &'a Sequence,
     /// The index of this fault in the plan.
     pub(super) index: usize,
     /// The start of the run.
@@ -217,6 +229,11 @@ impl FaultContext<'_> {
     /// The nodes that other faults hold now.
     pub(super) fn held(&self) -> BTreeSet<NodeId> {
         self.holds.by_others(self.index)
+    }
+
+    /// The node that the step before has hit.
+    pub(super) fn same_node(&self) -> Result<NodeId, String> {
+        self.sequence.same_node(self.index).ok_or_else(|| "the step before hit no node".to_owned())
     }
 
     /// Notes that these nodes, which this fault holds, are going to be damaged.

@@ -1,13 +1,20 @@
-//! The nodes that faults hold. No other fault may touch a node while it is held.
+//! The nodes that faults hold. No other fault may touch a node while it is held, but some may
+//! take one over from a pause.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::{Mutex, MutexGuard};
 use platform::NodeId;
 
-/// The held nodes, by the index of their fault in the plan.
 #[derive(Debug, Default)]
-pub(crate) struct Holds(Mutex<BTreeMap<usize, Vec<NodeId>>>);
+pub(crate) struct Holds {
+    /// The held nodes, by the index of their fault in the plan.
+    nodes: Mutex<BTreeMap<usize, Vec<NodeId>>>,
+    /// The faults that are pauses at events.
+    stalls: Mutex<BTreeSet<usize>>,
+    /// For each fault, those of its nodes that another one has taken over.
+    taken_over: Mutex<BTreeMap<usize, BTreeSet<NodeId>>>,
+}
 
 impl Holds {
     pub(crate) fn by_others(&self, fault: usize) -> BTreeSet<NodeId> {
@@ -25,10 +32,38 @@ impl Holds {
         fault: usize,
         choose: impl FnOnce(&BTreeSet<NodeId>) -> Result<Vec<NodeId>, String>,
     ) -> Result<Vec<NodeId>, String> {
+        self.take_over(fault, |_| false, choose)
+    }
+
+    /// The same, but the nodes of the faults that `yields` accepts count as free.
+    pub(crate) fn take_over(
+        &self,
+        fault: usize,
+        yields: impl Fn(usize) -> bool,
+        choose: impl FnOnce(&BTreeSet<NodeId>) -> Result<Vec<NodeId>, String>,
+    ) -> Result<Vec<NodeId>, String> {
         let mut holds = self.lock();
-        let chosen = choose(&others(&holds, fault))?;
+        let (yielding, firm): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            holds.clone().into_iter().partition(|(holder, _)| yields(*holder));
+        let chosen = choose(&others(&firm, fault))?;
+        for holder in yielding.into_keys() {
+            self.taken_over.lock().entry(holder).or_default().extend(&chosen);
+        }
         holds.insert(fault, chosen.clone());
         Ok(chosen)
+    }
+
+    pub(crate) fn was_taken_over(&self, fault: usize, node: NodeId) -> bool {
+        self.taken_over.lock().get(&fault).is_some_and(|nodes| nodes.contains(&node))
+    }
+
+    /// Notes that a fault is a pause at an event.
+    pub(crate) fn note_stall(&self, fault: usize) {
+        self.stalls.lock().insert(fault);
+    }
+
+    pub(crate) fn is_stall(&self, fault: usize) -> bool {
+        self.stalls.lock().contains(&fault)
     }
 
     pub(crate) fn set(&self, fault: usize, nodes: &[NodeId]) {
@@ -47,7 +82,7 @@ impl Holds {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, Vec<NodeId>>> {
-        self.0.lock()
+        self.nodes.lock()
     }
 }
 

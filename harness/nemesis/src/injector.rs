@@ -16,6 +16,7 @@ use super::holds::Holds;
 use super::network::Network;
 use super::plan::PlannedFault;
 use super::record::{FaultOutcome, FaultRecord, replace_or_push};
+use super::sequence::Sequence;
 
 /// A command for the injector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +38,7 @@ pub struct Injector {
     pub(super) plan: Vec<PlannedFault>,
     pub(super) began: Instant,
     pub(super) holds: Holds,
+    pub(super) sequence: Arc<Sequence>,
     /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
     behind: Mutex<BTreeSet<NodeId>>,
     /// The faults in force, by their index in the plan. One that is being healed is not among them.
@@ -71,9 +73,17 @@ impl Injector {
             plan,
             began,
             holds: Holds::default(),
+            sequence: Arc::default(),
             behind: Mutex::default(),
             active: Mutex::default(),
         }
+    }
+
+    /// Lets [`Self::serve`] begin the steps as this sequence allows.
+    #[must_use]
+    pub fn in_sequence(mut self, sequence: Arc<Sequence>) -> Injector {
+        self.sequence = sequence;
+        self
     }
 
     /// Performs one action to its end. Returns the records of the faults that it installed or
@@ -186,6 +196,7 @@ impl Injector {
             holds: &self.holds,
             behind: &self.behind,
             plan: &self.plan,
+            sequence: &self.sequence,
             index,
             began: self.began,
         }

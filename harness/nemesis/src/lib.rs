@@ -20,6 +20,7 @@ mod injector;
 mod network;
 pub mod pausable;
 pub mod plan;
+pub mod sequence;
 mod side_by_side;
 mod strikes;
 

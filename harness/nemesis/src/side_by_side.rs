@@ -58,12 +58,16 @@ impl Injector {
     /// Performs actions until their sender is dropped, and then heals all faults.
     pub fn serve(&self, actions: &Receiver<Action>, report: &(dyn Fn(Report) + Sync)) {
         let turns = &Turns::default();
-        let record = &|record: FaultRecord| report(Report::Record(Box::new(record)));
+        let record = &|mut record: FaultRecord| {
+            self.sequence.note(&mut record);
+            report(Report::Record(Box::new(record)));
+        };
         std::thread::scope(|scope| {
             let mut threads: BTreeMap<usize, FaultThread<'_>> = BTreeMap::new();
             let is_sealed = self.platform.name() == "sealed";
             let mut strikes = is_sealed.then(|| scope.spawn(move || self.follow_strikes(record)));
             let mut end_strikes = || {
+                self.sequence.end();
                 if let Some(Err(panic)) =
                     strikes.take().inspect(|_| self.end_strikes()).map(ScopedJoinHandle::join)
                 {
@@ -81,9 +85,13 @@ impl Injector {
                                 let _ = notify.send(());
                             });
                         });
-                        let _ = reported.recv_timeout(ORDER_TIMEOUT);
+                        if !self.sequence.follows_another(index) {
+                            let _ = reported.recv_timeout(ORDER_TIMEOUT);
+                        }
                         threads.insert(index, FaultThread { heal, reported, handle });
                     }
+                    // Its thread knows when it began, and so when it ends.
+                    Action::Heal(index) if self.sequence.follows_another(index) => {}
                     Action::Heal(index) => {
                         if let Some(thread) = threads.get(&index) {
                             thread.reported.try_iter().for_each(drop);
@@ -115,10 +123,18 @@ impl Injector {
         report: impl Fn(FaultRecord),
     ) {
         let Some(planned) = self.plan.get(index) else { return };
+        let finish = || self.sequence.finish(index, || self.began.elapsed());
+        if let Err(reason) = self.sequence.wait_for_permission(index) {
+            report(self.skip(index, reason));
+            return finish();
+        }
+        let follows_another = self.sequence.follows_another(index);
+        let start = if follows_another { self.began.elapsed() } else { planned.start };
+        let stop = start + (planned.stop - planned.start);
         let may_retry = |pause| signals.recv_timeout(pause) == Err(RecvTimeoutError::Timeout);
         let install = || {
             let _turn = self.turn(planned, turns);
-            if self.began.elapsed() > planned.stop.max(planned.start + LATE) {
+            if self.began.elapsed() > stop.max(start + LATE) {
                 return self.skip(index, "its time had passed when it could begin");
             }
             self.install(index)
@@ -130,17 +146,25 @@ impl Injector {
 
         let mut record = install();
         while record.outcome == FaultOutcome::Skipped {
-            let has_time = self.began.elapsed() + INSTALL_RETRY + LENGTH_MIN < planned.stop;
+            let has_time = self.began.elapsed() + INSTALL_RETRY + LENGTH_MIN < stop;
             if !has_time || !may_retry(INSTALL_RETRY) {
-                return report(record);
+                report(record);
+                return finish();
             }
             record = install();
         }
         report(record);
-        let _ = signals.recv();
+        if follows_another {
+            let _ = signals.recv_timeout(stop.saturating_sub(self.began.elapsed()));
+        } else {
+            let _ = signals.recv();
+        }
         heal().into_iter().for_each(&report);
         while self.is_deferred(index) && may_retry(HEAL_RETRY) {
             heal().filter(|_| !self.is_deferred(index)).into_iter().for_each(&report);
+        }
+        if !self.is_deferred(index) {
+            finish();
         }
         // Checked now, because the next fault that needs the answer may find the node cut off.
         if planned.fault.footprint(self.nodes.len()).takes_copies() {

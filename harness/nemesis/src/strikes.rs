@@ -35,7 +35,10 @@ impl Injector {
                 }
                 let (end, ended) = mpsc::channel();
                 ends.push(end);
-                scope.spawn(move || self.follow_strike(&struck, &ended, report));
+                scope.spawn(move || {
+                    self.follow_strike(&struck, &ended, report);
+                    self.sequence.finish(self.plan.len() + struck.index, || self.began.elapsed());
+                });
             }
         });
     }
@@ -63,6 +66,9 @@ impl Injector {
         record.installed_time = Some(hit.time);
         let context = self.context(index);
         record.parameters["quorum_left"] = context.leaves_quorum(hit.nodes.len()).into();
+        if strike.effect == Effect::Pause {
+            self.holds.note_stall(index);
+        }
         if strike.effect != Effect::Cut {
             self.holds.set(index, &record.targets);
         }

@@ -10,6 +10,8 @@ use crate::NodeId;
 
 /// The parameter with the trigger of a fault that begins at an event.
 pub const EVENT: &str = "event";
+/// The parameter that is true if a fault of an episode did not act, and the run can be valid without it.
+pub const OPTIONAL: &str = "optional";
 
 /// Outcome of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]

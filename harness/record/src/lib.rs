@@ -9,6 +9,6 @@ pub mod output;
 pub mod program;
 mod read_mode;
 
-pub use fault::{EVENT, FaultOutcome, FaultRecord, replace_or_push};
+pub use fault::{EVENT, FaultOutcome, FaultRecord, OPTIONAL, replace_or_push};
 pub use node_id::NodeId;
 pub use read_mode::ReadMode;

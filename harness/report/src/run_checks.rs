@@ -44,7 +44,18 @@ pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultReco
     let installed = |kind: &str| {
         counts.iter().any(|counts| (counts.kind == kind || kind == "all") && counts.installed > 0)
     };
-    let never: Vec<&str> = requested.into_iter().filter(|kind| !installed(kind)).collect();
+    let is_excused = |fault: &FaultRecord| {
+        installed("all")
+            && (fault.parameters[record::OPTIONAL] == true || is_cut_short(fault, records))
+    };
+    let is_optional = |kind: &str| {
+        let mut of_kind = records.iter().filter(|fault| fault.kind == kind).peekable();
+        // A failed recovery ends a run before its later episodes.
+        (of_kind.peek().is_some() || has_episodes(run) && installed("all"))
+            && of_kind.all(is_excused)
+    };
+    let never: Vec<&str> =
+        requested.into_iter().filter(|kind| !installed(kind) && !is_optional(kind)).collect();
     let summary = match counts {
         [] => "no fault was attempted".to_owned(),
         counts => counts.iter().map(counts_text).collect::<Vec<_>>().join("; "),
@@ -55,6 +66,7 @@ pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultReco
         fault.parameters.get(record::EVENT).is_some()
             && fault.installed_time.is_none()
             && !never.contains(&fault.kind.as_str())
+            && !is_excused(fault)
     });
     reasons.extend(missed.map(|fault| {
         format!(
@@ -67,6 +79,24 @@ pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultReco
         return check("faults", Verdict::Valid, summary, None);
     }
     check("faults", Verdict::Unknown, summary, Some(reasons.join("; ")))
+}
+
+fn has_episodes(run: &RunInfo) -> bool {
+    run.options["episodes"] == true
+}
+
+/// Whether a fault gave commands while a node crashed at an event. They may rightly all fail.
+fn is_cut_short(fault: &FaultRecord, records: &[FaultRecord]) -> bool {
+    let span = |fault: &FaultRecord| Some(fault.installed_time?..fault.healed_time?);
+    let is_crash = |other: &&FaultRecord| {
+        other.parameters.get(record::EVENT).is_some()
+            && ["kill", "power-loss"].contains(&other.kind.as_str())
+    };
+    ["snapshot", "transfer", "command"].contains(&fault.kind.as_str())
+        && span(fault).is_some_and(|own| {
+            let mut crashes = records.iter().filter(is_crash).filter_map(span);
+            crashes.any(|crash| crash.start < own.end && own.start < crash.end)
+        })
 }
 
 /// `partition: 5 installed, 1 indeterminate`
@@ -122,8 +152,8 @@ pub(crate) fn exercised_under_fault(
             Some("without a fault in force the run says nothing about faults".to_owned()),
         ));
     }
-    // With `--faults all` no single kind is required.
-    let all = requested_kinds(run).contains(&"all");
+    // With `--faults all` or `--episodes` no single kind is required.
+    let all = requested_kinds(run).contains(&"all") || has_episodes(run);
     let mut by_kind: BTreeMap<&str, Vec<&FaultWindow>> = BTreeMap::new();
     for &window in &windows {
         by_kind.entry(if all { "all" } else { &window.kind }).or_default().push(window);

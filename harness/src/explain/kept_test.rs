@@ -118,11 +118,13 @@ pub(super) struct Begun {
 
 /// The steps of a run, without those whose event never came, as far as they changed nothing.
 pub(super) fn begun_steps(spec: &RunSpec, faults: &[FaultRecord]) -> Vec<Begun> {
+    // There a step has a part in the times and nodes of others.
+    let keeps_all = spec.episodes || spec.steps.iter().any(Step::is_dependent);
     let begun = spec.steps.iter().enumerate().filter_map(|(position, step)| {
         let trigger = step.variant.as_deref().and_then(|variant| variant.parse::<Trigger>().ok());
         let time = triggered_at(&spec.steps, position, faults).map(Duration::from_nanos);
         let has_part = time.is_some() || trigger.is_none_or(|trigger| trigger.kind.is_of_socket());
-        has_part.then(|| Begun { step: step.clone(), time: time.unwrap_or(step.at) })
+        (has_part || keeps_all).then(|| Begun { step: step.clone(), time: time.unwrap_or(step.at) })
     });
     begun.collect()
 }

@@ -115,7 +115,7 @@ impl Scenario {
             return Err(ScenarioError::Option { path, name });
         }
         self.options.keep_earlier_defaults();
-        self.steps.sort_by_key(|step| step.at);
+        super::sort(&mut self.steps, |step| step);
         Ok(self)
     }
 

@@ -21,18 +21,22 @@
 //! its seed, and a step without a seed uses the seed of the run. Every run writes its own
 //! `scenario.toml`, which `replay` repeats and `shrink` reduces.
 
+mod begun;
 mod expand;
 mod file;
 mod identity;
 mod options;
+mod order;
 mod plan;
 mod step;
 
+pub(crate) use begun::BegunStep;
 pub use expand::expand;
 pub use file::{Scenario, ScenarioError};
 pub(crate) use identity::{Damage, FaultClass, Identity, Needs, Rate, Symptom};
 pub(crate) use options::{INTERNAL, table_arguments};
 pub use options::{Options, of_run};
+pub(crate) use order::{sort, with_steps_before};
 pub use plan::{Setting, StepError, planned, steps};
 pub(crate) use step::triggered_at;
 pub use step::{Step, StepSeed};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, Fault, FaultKind, UnknownFault, fault_kind};
-use nemesis::faults::{at_moment, strike};
+use nemesis::faults::{at_moment, named_command, names_same, on_same_node, strike};
 use nemesis::plan::PlannedFault;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -82,12 +82,13 @@ pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, S
         let (own, drawn): (u64, u64) = (rng.random(), rng.random());
         let kind = fault_kind(&step.fault).map_err(|source| StepError::Kind { number, source })?;
         let overlaps = |other: &PlannedFault| {
-            other.kind == kind && other.stop > step.at && strike(other).is_none()
+            let has_fixed_time = strike(other).is_none() && !names_same(&other.fault.variant());
+            other.kind == kind && other.stop > step.at && has_fixed_time
         };
         if step.length.is_zero() {
             return Err(StepError::Empty { number });
         }
-        if !step.is_at_event() && faults.iter().any(overlaps) {
+        if !step.is_at_event() && !step.names_same() && faults.iter().any(overlaps) {
             return Err(StepError::Overlap { number, fault: step.fault.clone() });
         }
         if step.end() > setting.time_limit {
@@ -123,8 +124,11 @@ fn variant(
         });
     };
     let found = variants.iter().find(|variant| variant.variant() == *wanted);
-    let at_moment = || at_moment(kind, wanted, cluster.nodes);
-    found.cloned().or_else(at_moment).ok_or_else(|| {
+    let of_steps = || {
+        let fault = at_moment(kind, wanted, cluster.nodes).or(on_same_node(kind, wanted, cluster));
+        fault.filter(|_| number > 1 || !step.names_same())
+    };
+    found.cloned().or_else(|| named_command(kind, wanted)).or_else(of_steps).ok_or_else(|| {
         let mut known: Vec<String> =
             variants.iter().map(|it| format!("{:?}", it.variant())).collect();
         known.dedup();

@@ -38,6 +38,17 @@ impl Step {
     pub(crate) fn is_at_event(&self) -> bool {
         self.variant.as_deref().is_some_and(Trigger::is_meant)
     }
+
+    /// Whether it names the node that the step before has hit.
+    pub(crate) fn names_same(&self) -> bool {
+        self.variant.as_deref().is_some_and(nemesis::faults::names_same)
+    }
+
+    /// Whether it names a node that is known only during the run: `same`, or the leader in a trigger.
+    pub(crate) fn is_dependent(&self) -> bool {
+        let trigger = self.variant.as_deref().and_then(|variant| variant.parse::<Trigger>().ok());
+        self.names_same() || trigger.is_some_and(|trigger| trigger.whose.is_some())
+    }
 }
 
 /// The form of `--step`, such as `3s for 500ms: kill one, after sync`. It has no seed.

@@ -45,11 +45,12 @@ pub(super) fn choose_grudge(
     record: &mut FaultRecord,
 ) -> Result<Grudge, GrudgeError> {
     record.description = format!("{what}: {shape}");
-    let leader = match shape {
+    let named = match shape {
         PartitionShape::Leader => context.control.leader(),
+        PartitionShape::Same => context.same_node().ok(),
         _ => None,
     };
-    let grudge = grudge(shape, direction, context.nodes, leader, rng)?;
+    let grudge = grudge(shape, direction, context.nodes, named, rng)?;
     record.description = format!("{what}: {}", grudge.description);
     record.targets.clone_from(&grudge.targets);
     Ok(grudge)

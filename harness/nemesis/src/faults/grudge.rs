@@ -38,6 +38,8 @@ pub(super) enum PartitionShape {
     Leader,
     /// Every node alone: no quorum anywhere.
     Shattered,
+    /// The node that the step before has hit, apart from the rest. Only steps have it.
+    Same,
 }
 
 /// Direction in which packets are dropped, as seen from the smaller (first) side.
@@ -84,7 +86,7 @@ pub(super) enum GrudgeError {
 }
 
 impl PartitionShape {
-    /// All shapes.
+    /// All shapes that are drawn.
     pub(super) const ALL: [PartitionShape; 7] = [
         PartitionShape::One,
         PartitionShape::Halves,
@@ -102,6 +104,7 @@ impl PartitionShape {
                 PartitionShape::One
                 | PartitionShape::Halves
                 | PartitionShape::Leader
+                | PartitionShape::Same
                 | PartitionShape::Shattered,
                 _,
             ) => 2,
@@ -123,6 +126,7 @@ impl fmt::Display for PartitionShape {
             PartitionShape::Bridge => "bridge",
             PartitionShape::Leader => "leader",
             PartitionShape::Shattered => "shattered",
+            PartitionShape::Same => "same",
         })
     }
 }
@@ -137,12 +141,13 @@ impl fmt::Display for Direction {
     }
 }
 
-/// Draws a grudge. The order of `nodes` does not matter.
+/// Draws a grudge. The order of `nodes` does not matter. `named` is the node of the shapes `Leader` and
+/// `Same`.
 pub(super) fn grudge(
     shape: PartitionShape,
     direction: Direction,
     nodes: &[NodeId],
-    leader: Option<NodeId>,
+    named: Option<NodeId>,
     rng: &mut impl Rng,
 ) -> Result<Grudge, GrudgeError> {
     let mut nodes: Vec<NodeId> =
@@ -161,9 +166,9 @@ pub(super) fn grudge(
             let one = *nodes.choose(rng).expect("there are two");
             split(&[one], None)
         }
-        PartitionShape::Leader => {
-            let leader = leader.filter(|leader| nodes.contains(leader));
-            split(&[leader.ok_or(GrudgeError::NoLeader)?], None)
+        PartitionShape::Leader | PartitionShape::Same => {
+            let named = named.filter(|named| nodes.contains(named));
+            split(&[named.ok_or(GrudgeError::NoLeader)?], None)
         }
         PartitionShape::Majority => {
             let minority = rng.random_range(1..=(found - 1) / 2);

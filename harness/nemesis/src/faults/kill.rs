@@ -1,10 +1,12 @@
 //! `kill`: killed nodes, started again when the fault heals.
 
+use std::sync::Arc;
+
 use platform::{NodeId, PlatformError, ProcessState};
 
-use super::on_nodes::{NodeAction, on_nodes};
+use super::on_nodes::{NodeAction, on_nodes, on_same};
 use crate::context::FaultContext;
-use crate::fault::FaultKind;
+use crate::fault::{Fault, FaultKind};
 
 /// SIGKILL to whole nodes.
 pub const KILL: FaultKind = FaultKind {
@@ -26,6 +28,10 @@ With --keep-quorum: at most a minority. Needs --storage rocksdb.",
     requirements: &[],
     variants: |cluster| on_nodes(Kill, cluster),
 };
+
+pub(super) fn on_same_node() -> Arc<dyn Fault> {
+    on_same(Kill)
+}
 
 #[derive(Debug, Clone, Copy)]
 struct Kill;

@@ -19,6 +19,7 @@
 //! ```
 
 mod admin_loop;
+mod administrative;
 mod at_moment;
 mod background;
 mod bandwidth;
@@ -60,6 +61,7 @@ mod reorder;
 mod reset;
 mod restart;
 mod roster;
+mod same_node;
 mod selector;
 mod slow;
 mod slow_disk;
@@ -79,7 +81,7 @@ pub use client_pause::CLIENT_PAUSE;
 pub use clock_drift::CLOCK_DRIFT;
 pub use clock_jump::CLOCK_JUMP;
 pub use clock_strobe::CLOCK_STROBE;
-pub use command::COMMAND;
+pub use command::{COMMAND, check_command, named_command};
 pub use corrupt::CORRUPT;
 pub use corrupt_file::CORRUPT_FILE;
 pub use crash_loop::CRASH_LOOP;
@@ -101,6 +103,7 @@ pub(crate) use power_loss::losses;
 pub use reorder::REORDER;
 pub use reset::RESET;
 pub use restart::{RESTART, ROLLING_RESTART};
+pub use same_node::{names_same, on_same_node};
 pub use slow::SLOW;
 pub use slow_disk::SLOW_DISK;
 pub use snapshot::SNAPSHOT;

@@ -52,6 +52,11 @@ pub(super) fn on_nodes<A: NodeAction>(action: A, cluster: ClusterShape) -> Vec<A
     Selector::variants(cluster).into_iter().map(of_selector).collect()
 }
 
+/// The variant for the node that the step before has hit.
+pub(super) fn on_same<A: NodeAction>(action: A) -> Arc<dyn Fault> {
+    Arc::new(OnNodes { action, selector: Selector::Same })
+}
+
 impl<A: NodeAction> Fault for OnNodes<A> {
     fn variant(&self) -> String {
         self.selector.variant().to_owned()
@@ -77,8 +82,10 @@ impl<A: NodeAction> Fault for OnNodes<A> {
         let began = Instant::now();
         // All at once, so that no node sees another one go first.
         let results = each_at_once(&chosen, |node| {
-            let ProcessState::Running { pid } = context.platform.process().state(node) else {
-                return None;
+            let pid = match context.platform.process().state(node) {
+                ProcessState::Running { pid } => pid,
+                ProcessState::Stopped { pid } if self.selector == Selector::Same => pid,
+                ProcessState::Stopped { .. } | ProcessState::Gone { .. } => return None,
             };
             Some((pid, self.action.act(node, context)))
         });
@@ -154,6 +161,9 @@ impl<A: NodeAction> ActiveFault for ActiveOnNodes<A> {
         for (node, result) in undone {
             let before = self.before[&node];
             match result {
+                _ if context.holds.was_taken_over(context.index, node) => {
+                    pids.push(format!("{node} (which another fault has ended)"));
+                }
                 Ok(ProcessState::Running { pid }) if self.action.is_undone(before, pid) => {
                     pids.push(format!("{node} (pid {pid})"));
                     states.insert(node.to_string(), json!({ "before": before, "after": pid }));

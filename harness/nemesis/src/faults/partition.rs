@@ -44,8 +44,16 @@ struct Partition {
 }
 
 fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
+    of_shapes(&PartitionShape::ALL, cluster)
+}
+
+pub(super) fn on_same_node(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
+    of_shapes(&[PartitionShape::Same], cluster)
+}
+
+fn of_shapes(shapes: &[PartitionShape], cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
     let ClusterShape { nodes, keep_quorum } = cluster;
-    PartitionShape::ALL
+    shapes
         .iter()
         .filter(|&&shape| !keep_quorum || leaves_quorum(shape, usize::from(nodes)))
         .flat_map(|&shape| {
@@ -62,7 +70,7 @@ fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
 /// Whether a majority of the nodes stays connected.
 pub(super) fn leaves_quorum(shape: PartitionShape, nodes: usize) -> bool {
     match shape {
-        PartitionShape::One | PartitionShape::Leader => nodes > 2,
+        PartitionShape::One | PartitionShape::Leader | PartitionShape::Same => nodes > 2,
         PartitionShape::Majority | PartitionShape::Bridge => true,
         // In a one-way ring of three nodes, no two nodes hear each other.
         PartitionShape::MajoritiesRing => nodes > 3,

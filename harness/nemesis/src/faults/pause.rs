@@ -1,10 +1,12 @@
 //! `pause`: stopped nodes, which continue when the fault heals.
 
+use std::sync::Arc;
+
 use platform::{NodeId, PlatformError, ProcessState};
 
-use super::on_nodes::{NodeAction, on_nodes};
+use super::on_nodes::{NodeAction, on_nodes, on_same};
 use crate::context::FaultContext;
-use crate::fault::FaultKind;
+use crate::fault::{Fault, FaultKind};
 
 /// SIGSTOP to whole nodes.
 pub const PAUSE: FaultKind = FaultKind {
@@ -25,6 +27,10 @@ With --keep-quorum: at most a minority.",
     requirements: &[],
     variants: |cluster| on_nodes(Pause, cluster),
 };
+
+pub(super) fn on_same_node() -> Arc<dyn Fault> {
+    on_same(Pause)
+}
 
 /// Stops a node, and continues it.
 #[derive(Debug, Clone, Copy)]

@@ -46,7 +46,14 @@ With --keep-quorum: at most a minority. Needs --storage rocksdb, and FUSE (see `
 };
 
 fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
-    let selectors = Selector::variants(cluster);
+    of_selectors(&Selector::variants(cluster))
+}
+
+pub(super) fn on_same_node() -> Vec<Arc<dyn Fault>> {
+    of_selectors(&[Selector::Same])
+}
+
+fn of_selectors(selectors: &[Selector]) -> Vec<Arc<dyn Fault>> {
     let lost = selectors.iter().map(|&selector| PlannedPowerLoss { selector, is_torn: false });
     let torn = selectors.iter().map(|&selector| PlannedPowerLoss { selector, is_torn: true });
     lost.chain(torn).map(|fault| Arc::new(fault) as Arc<dyn Fault>).collect()

@@ -8,8 +8,9 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
+use super::{KILL, PAUSE, POWER_LOSS};
 use crate::context::FaultContext;
-use crate::fault::ClusterShape;
+use crate::fault::{ClusterShape, FaultKind};
 use crate::record::FaultRecord;
 
 /// Set of nodes, drawn when the fault is installed.
@@ -26,6 +27,8 @@ pub(super) enum Selector {
     Majority,
     /// Every node.
     All,
+    /// The node that the step before has hit. Only steps have it.
+    Same,
 }
 
 impl Selector {
@@ -50,7 +53,7 @@ impl Selector {
     pub(super) fn count(self, nodes: usize) -> usize {
         let minority = (nodes - 1) / 2;
         match self {
-            Selector::One | Selector::Leader => 1,
+            Selector::One | Selector::Leader | Selector::Same => 1,
             Selector::Minority => minority.max(1),
             Selector::Majority => minority + 1,
             Selector::All => nodes,
@@ -83,12 +86,31 @@ impl Selector {
     ) -> Result<Vec<NodeId>, String> {
         record.description = format!("{what} {self}");
         let leader = self.leader(context);
-        let chosen = context
-            .holds
-            .take(context.index, |held| self.draw(context.nodes, held, leader, rng))?;
+        let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
+        let yields = |holder| self.takes_over_from(holder, context);
+        let chosen = context.holds.take_over(context.index, yields, |held| match same {
+            Some(node) if held.contains(&node) => Err(format!("another fault holds {node}")),
+            Some(node) => Ok(vec![node]),
+            None => self.draw(context.nodes, held, leader, rng),
+        })?;
         record.description = self.describe(what, &chosen, context.nodes, leader);
         record.targets.clone_from(&chosen);
         Ok(chosen)
+    }
+
+    /// Whether the fault may hit nodes that this other one holds: a crash may end a pause.
+    fn takes_over_from(self, holder: usize, context: &FaultContext<'_>) -> bool {
+        let is_of = |index: usize, kinds: &[&FaultKind]| {
+            context.plan.get(index).is_some_and(|planned| kinds.contains(&planned.kind))
+        };
+        let is_crash = is_of(context.index, &[&KILL, &POWER_LOSS]);
+        match self {
+            Selector::Same => {
+                context.holds.is_stall(holder) || is_crash && is_of(holder, &[&PAUSE])
+            }
+            Selector::All => is_crash && context.holds.is_stall(holder),
+            Selector::One | Selector::Leader | Selector::Minority | Selector::Majority => false,
+        }
     }
 
     /// Asks for the leader, if this selector needs it.
@@ -131,7 +153,7 @@ impl Selector {
         let names: Vec<String> = chosen.iter().map(NodeId::to_string).collect();
         let names = names.join(", ");
         let has_title = match self {
-            Selector::One => false,
+            Selector::One | Selector::Same => false,
             Selector::Leader => chosen == leader.as_slice(),
             Selector::Minority => 2 * chosen.len() < nodes.len(),
             Selector::Majority => 2 * chosen.len() > nodes.len(),
@@ -148,6 +170,7 @@ impl Selector {
             Selector::Minority => "minority",
             Selector::Majority => "majority",
             Selector::All => "all",
+            Selector::Same => "same",
         }
     }
 }
@@ -160,6 +183,7 @@ impl fmt::Display for Selector {
             Selector::Minority => "a minority",
             Selector::Majority => "a majority",
             Selector::All => "all nodes",
+            Selector::Same => "the same node",
         })
     }
 }

@@ -59,6 +59,9 @@ pub struct Setup {
     pub processors: Option<u32>,
     /// The faults that begin at events.
     pub strikes: Vec<Strike>,
+    /// Whether all of them wait for [`Request::ArmStrike`](crate::requests::Request::ArmStrike), and
+    /// not only those with `of same`.
+    pub holds_strikes: bool,
     /// Asks for records of events.
     pub observe: Option<Observe>,
     /// Folders that never change. Each is read-only in [`IMAGES`](crate::IMAGES) under its last

@@ -49,6 +49,22 @@ pub enum Request {
     /// Asks for the ends of a node's child processes since the last such request. Answered by a list of
     /// [`SignalledChild`].
     SignalledChildren(u16),
+    /// Says which nodes lead: one, or all in a system without leaders. Answered by nothing.
+    Leaders(Vec<u16>),
+    /// Lets the events of a triggered fault count that was held back. Answered by nothing.
+    ArmStrike {
+        /// Its position in the [`Setup`](crate::Setup).
+        index: usize,
+        /// The node that `of same` means.
+        node: Option<u16>,
+    },
+    /// Gives up one triggered fault. Answered by whether it was still waiting.
+    GiveUpStrike {
+        /// Its position in the [`Setup`](crate::Setup).
+        index: usize,
+        /// The reason, if it is not that its event has not come.
+        reason: Option<String>,
+    },
 }
 
 /// A process of a node, other than its main one, that a signal other than SIGKILL has ended.

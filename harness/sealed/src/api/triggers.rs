@@ -48,6 +48,18 @@ const SCOPES: [(Scope, &str); 6] = [
     (Scope::Others, "others"),
 ];
 
+/// A node that is known only during the run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Whose {
+    /// The one that was last seen to lead.
+    Leader,
+    /// The one that the step before has hit.
+    Same,
+}
+
+const WHOSE: [(Whose, &str); 2] = [(Whose::Leader, "leader"), (Whose::Same, "same")];
+
 /// An event, and the nodes that are hit there. Its text is the variant of a step, such as
 /// `all, after rename 2 of n1: *.snap`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +75,9 @@ pub struct Trigger {
     pub number: u64,
     /// The node of the event; none for any.
     pub node: Option<u16>,
+    /// The node of the event, in place of a number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whose: Option<Whose>,
     /// Whether a power loss keeps a random part of the unsynced changes.
     pub is_torn: bool,
     /// The name of a function, a role or a receiver, or else a pattern that the name must contain.
@@ -79,6 +94,7 @@ impl Trigger {
             kind,
             number: 1,
             node: None,
+            whose: None,
             is_torn: false,
             name,
         }
@@ -138,6 +154,8 @@ impl fmt::Display for Trigger {
         }
         if let Some(node) = self.node {
             write!(formatter, " of n{node}")?;
+        } else if let Some(whose) = self.whose {
+            write!(formatter, " of {}", WHOSE[whose as usize].1)?;
         }
         if self.is_torn {
             formatter.write_str(", torn")?;
@@ -170,9 +188,10 @@ impl FromStr for Trigger {
             [number, "of", node] => (number, Some(node)),
             _ => return Err(FORM.to_owned()),
         };
-        let node = node.map(|node| {
+        let whose = node.and_then(|node| one_of("node", node, &WHOSE).ok());
+        let node = node.filter(|_| whose.is_none()).map(|node| {
             let number = node.strip_prefix('n').and_then(|number| number.parse().ok());
-            number.ok_or_else(|| format!("{node:?} is no node, such as n2"))
+            number.ok_or_else(|| format!("{node:?} is no node, such as n2, leader or same"))
         });
         Ok(Trigger {
             scope: one_of("scope", scope, &SCOPES)?,
@@ -180,6 +199,7 @@ impl FromStr for Trigger {
             kind: one_of("event", kind, &Kind::WORDS)?,
             number: number.parse().map_err(|_| FORM)?,
             node: node.transpose()?,
+            whose,
             is_torn: torn.is_some(),
             name: name.to_owned(),
         })
@@ -268,6 +288,8 @@ mod tests {
             "thread, before call: raft.(*raft).step",
             "majority, after log 2: a: b, torn",
             "one, after message of n1: n2",
+            "thread, after sync of leader: ./log/*.segment",
+            "one, after rename 2 of same",
         ] {
             assert!(Trigger::is_meant(text));
             assert_eq!(text.parse::<Trigger>().unwrap().to_string(), text);
@@ -280,7 +302,7 @@ mod tests {
         for (text, effect, part) in [
             ("some, after sync", Effect::Kill, "no scope; these are thread, one"),
             ("one, after write", Effect::Kill, "no event"),
-            ("one, after sync of leader", Effect::Kill, "no node"),
+            ("one, after sync of follower", Effect::Kill, "no node"),
             ("one, after sync often", Effect::Kill, "the form is"),
             ("one, after sync 0", Effect::Kill, "from 1"),
             ("one, after sync, torn", Effect::Kill, "only a power loss"),

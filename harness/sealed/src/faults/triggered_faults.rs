@@ -13,7 +13,7 @@ use crate::events::Kind;
 use crate::orders::{CrashPoint, Link};
 use crate::tracer::tables::{Id, Next, Wait};
 use crate::tracer::world::{Action, World};
-use crate::triggers::{Effect, Hit, Scope, Strike, Struck};
+use crate::triggers::{Effect, Hit, Scope, Strike, Struck, Whose};
 
 /// An event that is about to happen.
 #[derive(Debug, Clone)]
@@ -37,13 +37,25 @@ struct Pending {
     from: u64,
     seen: u64,
     stage: Stage,
+    /// Whether no event counts until the first program arms it.
+    is_held: bool,
+    /// The node that `of same` means.
+    same: Option<u16>,
     /// The crash of [`Order::AwaitCrash`](crate::orders::Order::AwaitCrash), in place of the effect.
     ordered: Option<CrashPoint>,
 }
 
 impl Pending {
     fn is_waiting(&self, now: u64) -> bool {
-        matches!(self.stage, Stage::Waiting) && self.from <= now
+        matches!(self.stage, Stage::Waiting) && !self.is_held && self.from <= now
+    }
+
+    fn counts_events_of(&self, node: u16, leaders: &[u16]) -> bool {
+        match self.fault.trigger.whose {
+            Some(Whose::Leader) => leaders.is_empty() || leaders.contains(&node),
+            Some(Whose::Same) => self.same == Some(node),
+            None => self.fault.trigger.node.is_none_or(|own| own == node),
+        }
     }
 }
 
@@ -54,6 +66,8 @@ pub(crate) struct TriggeredFaults {
     /// The time of the world at which the run began.
     pub(crate) began: Option<u64>,
     has_ended: bool,
+    /// The nodes that the first program last saw leading.
+    pub(crate) leaders: Vec<u16>,
     /// The reports that the first program has not fetched.
     pub(crate) reports: VecDeque<Struck>,
     /// For each node that is down, its triggered fault and the id that its main process had.
@@ -63,12 +77,14 @@ pub(crate) struct TriggeredFaults {
 }
 
 impl TriggeredFaults {
-    pub(crate) fn new(faults: &[Strike]) -> TriggeredFaults {
+    pub(crate) fn new(faults: &[Strike], holds_all: bool) -> TriggeredFaults {
         let pending = |fault: &Strike| Pending {
             fault: fault.clone(),
             from: u64::MAX,
             seen: 0,
             stage: Stage::Waiting,
+            is_held: holds_all || fault.trigger.whose == Some(Whose::Same),
+            same: None,
             ordered: None,
         };
         TriggeredFaults {
@@ -83,6 +99,20 @@ impl TriggeredFaults {
             let from = u64::try_from(pending.fault.from.as_nanos()).unwrap_or(u64::MAX);
             pending.from = now.saturating_add(from);
         }
+    }
+
+    /// Lets the events of a triggered fault count that was held back.
+    pub(crate) fn arm(&mut self, index: usize, same: Option<u16>) {
+        if let Some(pending) = self.pending.get_mut(index) {
+            pending.is_held = false;
+            pending.same = same;
+        }
+    }
+
+    /// Notes that the first program kills a node. It has to start it again, and no pause outlasts that.
+    pub(crate) fn take_over(&mut self, node: u16) {
+        self.down.remove(&node);
+        self.paused.values_mut().for_each(|nodes| nodes.retain(|paused| *paused != node));
     }
 
     /// Lets no further event count.
@@ -100,6 +130,8 @@ impl TriggeredFaults {
             from: now,
             seen: 0,
             stage: Stage::Waiting,
+            is_held: false,
+            same: None,
             ordered: Some(point),
         }));
     }
@@ -118,7 +150,7 @@ impl TriggeredFaults {
     ) -> impl Iterator<Item = (usize, &str)> {
         self.pending.iter().enumerate().filter_map(move |(index, pending)| {
             let trigger = &pending.fault.trigger;
-            let fits = trigger.kind == Kind::Call && trigger.node.is_none_or(|own| own == node);
+            let fits = trigger.kind == Kind::Call && pending.counts_events_of(node, &self.leaders);
             (fits && pending.is_waiting(now)).then_some((index, trigger.name.as_str()))
         })
     }
@@ -130,7 +162,7 @@ impl TriggeredFaults {
             let trigger = &pending.fault.trigger;
             pending.is_waiting(now)
                 && trigger.kind == event.kind
-                && trigger.node.is_none_or(|node| node == event.node)
+                && pending.counts_events_of(event.node, &self.leaders)
                 && trigger.fits(&event.name)
         })?;
         let pending = &mut self.pending[index];
@@ -287,28 +319,34 @@ impl World {
 
     /// Gives up the triggered faults whose event has not come, and tells the first program of them.
     pub(crate) fn end_triggered_faults(&mut self) {
-        for (index, pending) in self.triggered_faults.pending.iter_mut().enumerate() {
-            let stage = std::mem::replace(&mut pending.stage, Stage::Over);
-            let trigger = &pending.fault.trigger;
-            let reason = match stage {
-                Stage::Over => continue,
-                Stage::Due(..) => "its event did not end".to_owned(),
-                Stage::Waiting if trigger.kind == Kind::Call => {
-                    self.breakpoints.why_missed(&trigger.name)
-                }
-                Stage::Waiting if pending.seen == 0 => "its event never came".to_owned(),
-                Stage::Waiting => format!("its event came only {} times", pending.seen),
-            };
-            let fault = pending.fault.clone();
-            self.triggered_faults.reports.push_back(Struck {
-                index,
-                strike: fault,
-                seen: pending.seen,
-                hit: Err(reason),
-            });
+        for index in 0..self.triggered_faults.pending.len() {
+            self.give_up_triggered_fault(index, None);
         }
         self.triggered_faults.has_ended = true;
         self.threads.wake_where(|wait| matches!(wait, Wait::TriggeredFault));
+    }
+
+    /// Gives up a triggered fault, and reports that. False if it was over already.
+    pub(crate) fn give_up_triggered_fault(&mut self, index: usize, reason: Option<String>) -> bool {
+        let Some(pending) = self.triggered_faults.pending.get_mut(index) else { return false };
+        let trigger = &pending.fault.trigger;
+        let missed = match std::mem::replace(&mut pending.stage, Stage::Over) {
+            Stage::Over => return false,
+            Stage::Due(..) => "its event did not end".to_owned(),
+            Stage::Waiting if pending.is_held => "the step before never began".to_owned(),
+            Stage::Waiting if trigger.kind == Kind::Call => {
+                self.breakpoints.why_missed(&trigger.name)
+            }
+            Stage::Waiting if pending.seen == 0 => "its event never came".to_owned(),
+            Stage::Waiting => format!("its event came only {} times", pending.seen),
+        };
+        self.triggered_faults.reports.push_back(Struck {
+            index,
+            strike: pending.fault.clone(),
+            seen: pending.seen,
+            hit: Err(reason.unwrap_or(missed)),
+        });
+        true
     }
 }
 
@@ -324,6 +362,32 @@ fn links_around(nodes: &[u16], all: &[u16]) -> BTreeSet<Link> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The first of the nodes 1 to 3 whose sync begins a fault.
+    fn struck(faults: &mut TriggeredFaults) -> Option<u16> {
+        let sync = |node| Occurrence { node, thread: None, kind: Kind::Sync, name: String::new() };
+        (1..=3).find(|node| faults.count(0, &sync(*node)).is_some())
+    }
+
+    fn waiting_for(trigger: &str) -> TriggeredFaults {
+        let trigger = trigger.parse().unwrap();
+        let time = std::time::Duration::ZERO;
+        let strike = Strike { trigger, effect: Effect::Kill, from: time, length: time, seed: 0 };
+        let mut faults = TriggeredFaults::new(&[strike], false);
+        faults.begin(0);
+        faults
+    }
+
+    #[test]
+    fn only_the_events_of_the_named_node_count() {
+        let mut of_leader = waiting_for("one, after sync of leader");
+        of_leader.leaders = vec![3];
+        assert_eq!(struck(&mut of_leader), Some(3));
+        let mut of_same = waiting_for("one, after sync of same");
+        assert_eq!(struck(&mut of_same), None);
+        of_same.arm(0, Some(2));
+        assert_eq!(struck(&mut of_same), Some(2));
+    }
 
     #[test]
     fn nodes_that_are_cut_off_together_still_hear_each_other() {

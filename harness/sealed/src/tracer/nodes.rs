@@ -83,7 +83,7 @@ impl World {
                 json(serde_json::to_value(self.state(node)))
             }
             Order::Kill(node) => {
-                self.triggered_faults.down.remove(&node);
+                self.triggered_faults.take_over(node);
                 self.kill_node(node)?;
                 json(serde_json::to_value(self.state(node)))
             }
@@ -149,7 +149,7 @@ impl World {
         let now = self.clock.now;
         let answer = match request {
             Request::PowerOff(node) => {
-                self.triggered_faults.down.remove(&node);
+                self.triggered_faults.take_over(node);
                 self.power_off(node)?;
                 serde_json::to_value(self.state(node))
             }
@@ -173,6 +173,19 @@ impl World {
             }
             Request::NextStrike => serde_json::to_value(self.triggered_faults.reports.pop_front()),
             Request::HealStrike(index) => serde_json::to_value(self.heal_triggered_fault(index)),
+            Request::Leaders(nodes) => {
+                self.triggered_faults.leaders = nodes;
+                Ok(Value::Null)
+            }
+            Request::ArmStrike { index, node } => {
+                self.triggered_faults.arm(index, node);
+                Ok(Value::Null)
+            }
+            Request::GiveUpStrike { index, reason } => {
+                let was_waiting = self.give_up_triggered_fault(index, reason);
+                self.threads.wake_where(|wait| matches!(wait, Wait::TriggeredFault));
+                Ok(was_waiting.into())
+            }
             Request::EndStrikes => {
                 self.end_triggered_faults();
                 Ok(Value::Null)

@@ -190,7 +190,7 @@ impl World {
             disks: Disks::default(),
             file_calls: FileCalls::default(),
             awaited: None,
-            triggered_faults: TriggeredFaults::new(&setup.strikes),
+            triggered_faults: TriggeredFaults::new(&setup.strikes, setup.holds_strikes),
             observing: Observing::new(setup.observe.clone()),
             breakpoints: Breakpoints::default(),
             halting: setup.halt.clone().map(Halting::new),

@@ -1,5 +1,6 @@
 //! Joins the generators of a run's workloads to one schedule.
 
+use nemesis::plan::PlannedFault;
 use platform::NodeId;
 use systems::seed::stream;
 use workloads::generator::GeneratorOptions;
@@ -12,7 +13,11 @@ use crate::run::prepare::resolved::ResolvedRun;
 
 /// The schedule of a run whose workers use these nodes. A workload draws the same numbers as it does
 /// alone, so that a failure is likely to come again without the others.
-pub(in crate::run) fn scheduler(run: &ResolvedRun, nodes_of_workers: &[NodeId]) -> Scheduler {
+pub(in crate::run) fn scheduler(
+    run: &ResolvedRun,
+    nodes_of_workers: &[NodeId],
+    timed: &[PlannedFault],
+) -> Scheduler {
     let spec = &run.spec;
     let description = run.description();
     let mut sources = Vec::new();
@@ -42,7 +47,7 @@ pub(in crate::run) fn scheduler(run: &ResolvedRun, nodes_of_workers: &[NodeId]) 
         seed: stream(run.seed, "scheduler"),
     };
     let bursts = spec.vary_load.then(|| Bursts::draw(stream(run.seed, "bursts"))).flatten();
-    Scheduler::with_sources(options, sources, bursts, &run.plan)
+    Scheduler::with_sources(options, sources, bursts, timed)
 }
 
 /// The workload of each worker.

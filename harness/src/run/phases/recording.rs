@@ -85,7 +85,7 @@ pub(in crate::run) async fn record(
     let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
         .map(|worker| cluster.nodes()[worker % cluster.nodes().len()])
         .collect();
-    let scheduler = sources::scheduler(options, &nodes_of_workers);
+    let scheduler = sources::scheduler(options, &nodes_of_workers, &plan);
     let workloads = sources::workloads_of_workers(options);
     // The promises of local reads hold for a client that stays with its node.
     let follows = description.follows_leader() && spec.read_mode == ReadMode::Linearizable;

@@ -70,7 +70,7 @@ pub(super) fn replacement(run: &ResolvedRun, faults: &[FaultRecord]) -> Option<N
     if sentences.is_empty() {
         return None;
     }
-    placed.sort_by_key(|placed| placed.step.at);
+    scenario::sort(&mut placed, |placed| &placed.step);
     let mut spec = RunSpec {
         near: Some(text(placed.iter().filter_map(|placed| placed.near))),
         steps: placed.into_iter().map(|placed| placed.step).collect(),
@@ -90,6 +90,7 @@ fn at_other_event(step: &Step, near: Duration, time_limit: Duration) -> Option<S
     if missed.kind.is_of_file() && !is_any_sync {
         other = Trigger::after(Kind::Sync);
         other.node = missed.node;
+        other.whose = missed.whose;
         other.is_after = step.fault == "pause";
     }
     other.scope = missed.scope;

@@ -28,13 +28,13 @@ use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::{self, Finished, Recorded};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, Step};
 use report::recorded_run::{self, RecordedRun};
 
 /// Facts about the world, in the folder of the run.
 pub(crate) const WORLD: &str = "world.json";
 /// The scenario for the harness inside. It lacks the steps at events, so that they change nothing
-/// before they begin.
+/// before they begin, unless the run has episodes or dependent steps.
 const INSIDE: &str = "inside.toml";
 /// Virtual time that a run may need beyond its time limit: for its start, the recovery and the end.
 const MORE_TIME: Duration = Duration::from_secs(600);
@@ -99,7 +99,9 @@ fn make(options: &ResolvedRun, remarks: &[String]) -> anyhow::Result<Option<Made
     let world = world_options(options, &folder, &places, &folders)?;
     let setup = setup(options, fixed.clone())?;
     let mut inside = Scenario::read(&folder.join("scenario.toml"))?;
-    inside.steps.retain(|step| !step.is_at_event());
+    if !options.spec.episodes && !inside.steps.iter().any(Step::is_dependent) {
+        inside.steps.retain(|step| !step.is_at_event());
+    }
     places::move_inside(&places, &mut inside.options);
     inside.write(&folder.join(INSIDE))?;
     let outcome = sealed::trace_world(world, setup);
@@ -196,6 +198,7 @@ fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<S
     setup.launcher_argument = Some(platform::LAUNCHER_ARGUMENT.to_owned());
     setup.halt = options.spec.halt.clone();
     setup.strikes = options.plan.iter().filter_map(strike).collect();
+    setup.holds_strikes = options.spec.episodes;
     setup.observe = options.spec.observe.as_ref().map(Observation::read).transpose()?;
     setup.reports_spins = true;
     setup.fixed_places = places;

@@ -20,13 +20,17 @@ use crate::run::phases::replicas::{States, compare};
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of earlier states that are kept for nodes that lag.
 const KEPT: usize = 16;
+/// Attempts to compare every node while operations run, and the pause between two.
+const ATTEMPTS: u32 = 5;
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// The comparisons so far.
 #[derive(Default)]
-struct Compared {
+pub(super) struct Compared {
     /// Number of times that two nodes had the same state.
     equal: u64,
     difference: Option<Check>,
+    members: SeenMembers,
 }
 
 /// A running comparison.
@@ -46,14 +50,12 @@ impl ReplicaWatch {
         let task = tokio::spawn(async move {
             let mut compared = Compared::default();
             let mut earlier = States::new();
-            let mut members = SeenMembers::default();
             while compared.difference.is_none()
                 && tokio::time::timeout(pause, &mut stopped).await.is_err()
             {
                 let states = read(system.as_ref(), &nodes).await;
                 compared.add(&mut earlier, states, began.elapsed());
-                let lists = member_lists::read(system.as_ref(), &nodes, TIMEOUT).await;
-                compared.difference = compared.difference.or_else(|| members.add(&lists));
+                compared.add_members(system.as_ref(), &nodes).await;
             }
             compared
         });
@@ -63,17 +65,7 @@ impl ReplicaWatch {
     /// Stops, and adds the result to the check at the end of the run.
     pub(in crate::run) async fn finish(self, at_end: Option<Check>) -> Option<Check> {
         drop(self.stop);
-        let Compared { equal, difference } = self.task.await.unwrap_or_default();
-        difference.or_else(|| {
-            let mut check = at_end?;
-            if check.verdict != Verdict::Invalid {
-                check.summary += &format!(
-                    "; during the run {} showed no difference",
-                    words::counted(equal, "comparison")
-                );
-            }
-            Some(check)
-        })
+        self.task.await.unwrap_or_default().add_to(at_end, "during the run")
     }
 }
 
@@ -89,6 +81,47 @@ async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> Stat
 }
 
 impl Compared {
+    /// Reads the states until all nodes have told one of the same revision, or a few times.
+    pub(super) async fn compare_all(
+        &mut self,
+        system: &dyn System,
+        nodes: &BTreeMap<NodeId, SocketAddr>,
+        began: Instant,
+    ) {
+        let mut earlier = States::new();
+        for _ in 0..ATTEMPTS {
+            let states = read(system, nodes).await;
+            let is_done = states.is_empty()
+                || states.len() == nodes.len()
+                    && states.windows(2).all(|pair| pair[0].1.revision == pair[1].1.revision);
+            self.add(&mut earlier, states, began.elapsed());
+            if is_done {
+                break;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        self.add_members(system, nodes).await;
+    }
+
+    /// Adds the result to the check at the end of the run. `when` says when they were made.
+    pub(super) fn add_to(self, at_end: Option<Check>, when: &str) -> Option<Check> {
+        self.difference.or_else(|| {
+            let mut check = at_end?;
+            if check.verdict != Verdict::Invalid {
+                let comparisons = words::counted(self.equal, "comparison");
+                check.summary += &format!("; {when} {comparisons} showed no difference");
+            }
+            Some(check)
+        })
+    }
+
+    async fn add_members(&mut self, system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) {
+        let lists = member_lists::read(system, nodes, TIMEOUT).await;
+        if self.difference.is_none() {
+            self.difference = self.members.add(&lists);
+        }
+    }
+
     /// Compares new states with each other, and with the earlier ones of other nodes.
     fn add(&mut self, earlier: &mut States, states: States, now: Duration) {
         for new in states {

@@ -10,8 +10,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use platform::NodeId;
 use report::results::{NodeRole, RoleSample};
 use sealed::requests::Request;
+use systems::NodeStatus;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -30,11 +32,17 @@ pub struct RoleWatch {
 }
 
 impl RoleWatch {
-    /// Starts to record samples to `path`. Times count from `began`.
-    pub fn start(cluster: Arc<Cluster>, path: &Path, began: Instant) -> io::Result<RoleWatch> {
+    /// Starts to record samples to `path`. Times count from `began`. With `leaders`, a sealed world
+    /// hears of each new leader.
+    pub(in crate::run) fn start(
+        cluster: Arc<Cluster>,
+        path: &Path,
+        began: Instant,
+        leaders: Option<ToldLeaders>,
+    ) -> io::Result<RoleWatch> {
         let recorder = Recorder::create(path)?;
         let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(watch(cluster, recorder, began, stopped));
+        let task = tokio::spawn(watch(cluster, recorder, began, leaders, stopped));
         Ok(RoleWatch { stop, task })
     }
 
@@ -46,10 +54,35 @@ impl RoleWatch {
     }
 }
 
+/// The nodes that a sealed world takes for the leaders.
+pub(in crate::run) struct ToldLeaders(Vec<u16>);
+
+impl ToldLeaders {
+    /// Tells the world who leads now.
+    pub(in crate::run) async fn tell(cluster: &Cluster) -> ToldLeaders {
+        let mut told = ToldLeaders(Vec::new());
+        told.update(cluster, &cluster.statuses().await);
+        told
+    }
+
+    /// In a system without leaders all nodes lead in the same term.
+    fn update(&mut self, cluster: &Cluster, statuses: &BTreeMap<NodeId, NodeStatus>) {
+        let leading = || statuses.iter().filter(|(_, status)| status.leads);
+        let term = leading().map(|(_, status)| status.term).max();
+        let newest = leading().filter(|(_, status)| Some(status.term) == term);
+        let leaders: Vec<u16> = newest.map(|(node, _)| node.0).collect();
+        if !leaders.is_empty() && leaders != self.0 {
+            cluster.tell_world(&Request::Leaders(leaders.clone()));
+            self.0 = leaders;
+        }
+    }
+}
+
 async fn watch(
     cluster: Arc<Cluster>,
     mut recorder: Recorder,
     began: Instant,
+    mut leaders: Option<ToldLeaders>,
     mut stopped: oneshot::Receiver<()>,
 ) -> io::Result<Vec<RoleSample>> {
     let mut samples = Vec::new();
@@ -63,6 +96,9 @@ async fn watch(
         }
         let time = began.elapsed().as_nanos() as u64;
         let statuses = cluster.statuses().await;
+        if let Some(leaders) = &mut leaders {
+            leaders.update(&cluster, &statuses);
+        }
         let nodes = statuses
             .into_iter()
             .map(|(node, status)| {

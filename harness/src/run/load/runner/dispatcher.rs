@@ -20,6 +20,7 @@ use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::scheduler::{Decision, Scheduler};
 use crate::run::nodes::cluster::Cluster;
 use crate::run::phases::proof_of_service::ProofOfService;
+use crate::run::phases::proof_under_load::ProofUnderLoad;
 use crate::run::process::stop::Stop;
 
 /// Options of the dispatcher.
@@ -90,6 +91,8 @@ pub struct Dispatcher {
     ending: Option<usize>,
     /// The nodes, after whose outages reads come first.
     cluster: Option<Arc<Cluster>>,
+    /// The proof of service between episodes.
+    proof_under_load: Option<Arc<ProofUnderLoad>>,
 }
 
 /// Time for which operations still start once the fault that ends the load is in force.
@@ -120,6 +123,7 @@ impl Dispatcher {
             following: None,
             ending: None,
             cluster: None,
+            proof_under_load: None,
         }
     }
 
@@ -131,6 +135,11 @@ impl Dispatcher {
     /// Lets reads come first whenever all nodes of this cluster were down.
     pub(crate) fn read_first_after_outages(&mut self, cluster: Arc<Cluster>) {
         self.cluster = Some(cluster);
+    }
+
+    /// Lets the operations of the main phase serve this proof.
+    pub(crate) fn serve_proof(&mut self, proof: Arc<ProofUnderLoad>) {
+        self.proof_under_load = Some(proof);
     }
 
     /// Lets no operation start after this fault, so that reads come first when it has healed.
@@ -210,6 +219,7 @@ impl Dispatcher {
         let mut progress_due = PROGRESS_INTERVAL;
         let mut end_of_faults = std::pin::pin!(self.stop.end_of_faults());
         let mut injects = nemesis.is_some();
+        let under_load = self.proof_under_load.clone().filter(|_| nemesis.is_some());
         loop {
             while let Some((worker, completion)) = self.workers.completion_now() {
                 self.complete(worker, completion)?;
@@ -234,6 +244,12 @@ impl Dispatcher {
             if self.cluster.as_ref().is_some_and(|cluster| cluster.take_outage()) {
                 self.scheduler.note_restart(now);
             }
+            if under_load.as_ref().is_some_and(|proof| proof.has_ended()) {
+                self.scheduler.stop();
+            }
+            if let Some(time) = under_load.as_ref().and_then(|proof| proof.writes_from()) {
+                self.scheduler.hurry(now, time.saturating_duration_since(self.options.began));
+            }
             let wake = match self.scheduler.next(now) {
                 Decision::Invoke { worker, process, invocation, scheduled } => {
                     self.invoke(worker, process, invocation, scheduled)?;
@@ -256,6 +272,12 @@ impl Dispatcher {
                     None => std::future::pending().await,
                 }
             };
+            let proof_asked = async {
+                match &under_load {
+                    Some(proof) => proof.asked().await,
+                    None => std::future::pending().await,
+                }
+            };
             tokio::select! {
                 biased;
                 () = &mut end_of_faults, if injects => {
@@ -273,6 +295,7 @@ impl Dispatcher {
                     records.iter().for_each(|record| self.note_outage(record));
                     self.record_faults(records, out)?;
                 }
+                () = proof_asked => {}
                 () = self.stop.wait(), if may_be_stopped => {}
                 () = tokio::time::sleep_until((self.options.began + wake).into()) => {}
             }
@@ -348,6 +371,9 @@ impl Dispatcher {
         self.scheduler.completed(worker, event, now);
         if let Some(following) = &self.following {
             following.completed(worker, event.kind);
+        }
+        if let Some(proof) = &self.proof_under_load {
+            proof.observe(event);
         }
         if let Some((proof, completed @ None)) = &mut self.proof {
             proof.observe(event);

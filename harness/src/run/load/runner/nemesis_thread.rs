@@ -2,13 +2,10 @@
 
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
-use std::time::Instant;
 
-use nemesis::plan::PlannedFault;
 use nemesis::record::FaultRecord;
-use nemesis::{Action, Injector, NodeControl, Report};
+use nemesis::{Action, Injector, Report};
 use parking_lot::Mutex;
-use platform::{NodeId, Platform};
 use tokio::sync::mpsc as async_mpsc;
 
 /// A running nemesis. Dropping it heals all faults, and waits for that.
@@ -22,20 +19,13 @@ pub struct NemesisThread {
 
 impl NemesisThread {
     /// Starts the thread.
-    pub fn start(
-        platform: Arc<dyn Platform>,
-        control: Arc<dyn NodeControl>,
-        nodes: Vec<NodeId>,
-        plan: Vec<PlannedFault>,
-        began: Instant,
-    ) -> std::io::Result<NemesisThread> {
+    pub fn start(injector: Injector) -> std::io::Result<NemesisThread> {
         // Both queues are bounded by the length of the plan.
         let (actions, inbox) = mpsc::channel::<Action>();
         let (outbox, reports) = async_mpsc::unbounded_channel();
         let in_force = Arc::new(Mutex::new(Vec::new()));
         let shared = in_force.clone();
         let thread = std::thread::Builder::new().name("nemesis".to_owned()).spawn(move || {
-            let injector = Injector::new(platform, control, nodes, plan, began);
             injector.serve(&inbox, &|report| {
                 let mut in_force = shared.lock();
                 *in_force = injector.in_force();

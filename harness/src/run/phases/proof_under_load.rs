@@ -1,0 +1,103 @@
+//! A proof of service in the middle of a run, from the operations that run anyway. The watcher of the
+//! episodes asks for it, and the dispatcher serves it.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use workloads::history::Event;
+
+use super::proof_of_service::ProofOfService;
+
+pub(crate) struct ProofUnderLoad {
+    /// The time before which no fault has begun.
+    healthy_time: Duration,
+    /// The completions of that time.
+    healthy: Mutex<Vec<Event>>,
+    open: Mutex<Option<Open>>,
+    has_ended: AtomicBool,
+    completed: Notify,
+    asked: Notify,
+}
+
+struct Open {
+    proof: ProofOfService,
+    /// The time from which writes must be attempted, even if reads should come first.
+    writes_from: Instant,
+}
+
+/// Closes the proof, also if the wait for it is cancelled.
+struct Closing<'a>(&'a Mutex<Option<Open>>);
+
+impl Drop for Closing<'_> {
+    fn drop(&mut self) {
+        *self.0.lock() = None;
+    }
+}
+
+impl ProofUnderLoad {
+    pub(in crate::run) fn new(healthy_time: Duration) -> ProofUnderLoad {
+        ProofUnderLoad {
+            healthy_time,
+            healthy: Mutex::default(),
+            open: Mutex::default(),
+            has_ended: AtomicBool::new(false),
+            completed: Notify::new(),
+            asked: Notify::new(),
+        }
+    }
+
+    /// Waits for the proof that `make` derives from the healthy events. Returns its gaps at the limit.
+    pub(super) async fn gaps(
+        &self,
+        make: impl FnOnce(&[Event]) -> ProofOfService,
+        limit: Duration,
+    ) -> Vec<String> {
+        let proof = make(&self.healthy.lock());
+        *self.open.lock() = Some(Open { proof, writes_from: Instant::now() + limit / 4 });
+        let _closing = Closing(&self.open);
+        self.asked.notify_one();
+        let complete = async {
+            while self.open.lock().as_ref().is_some_and(|open| !open.proof.is_complete()) {
+                self.completed.notified().await;
+            }
+        };
+        // The gaps tell whether the limit was reached.
+        let _ = tokio::time::timeout(limit, complete).await;
+        self.open.lock().as_ref().map_or_else(Vec::new, |open| open.proof.gaps())
+    }
+
+    /// Asks the dispatcher to end the main phase.
+    pub(in crate::run) fn end_load(&self) {
+        self.has_ended.store(true, Ordering::Relaxed);
+        self.asked.notify_one();
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.has_ended.load(Ordering::Relaxed)
+    }
+
+    /// While a proof is open, the time from which writes must be attempted.
+    pub(crate) fn writes_from(&self) -> Option<Instant> {
+        self.open.lock().as_ref().map(|open| open.writes_from)
+    }
+
+    /// Waits until a proof is opened, or the load must end.
+    pub(crate) async fn asked(&self) {
+        self.asked.notified().await;
+    }
+
+    /// Notes the completion of an operation.
+    pub(crate) fn observe(&self, completion: &Event) {
+        if Duration::from_nanos(completion.time) < self.healthy_time {
+            self.healthy.lock().push(completion.clone());
+        }
+        if let Some(Open { proof, .. }) = self.open.lock().as_mut() {
+            proof.observe(completion);
+            if proof.is_complete() {
+                self.completed.notify_one();
+            }
+        }
+    }
+}

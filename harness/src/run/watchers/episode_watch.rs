@@ -1,0 +1,148 @@
+//! Begins the episodes of a run, and judges the cluster after each while the operations go on.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join;
+use nemesis::sequence::{Healed, Sequence};
+use report::results::RunFacts;
+use report::words;
+use systems::System;
+use tokio::time::{sleep_until, timeout_at};
+use workloads::checker::Check;
+
+use super::replica_watch::Compared;
+use crate::run::nodes::cluster::Cluster;
+use crate::run::phases::proof_under_load::ProofUnderLoad;
+use crate::run::phases::recovery;
+use crate::run::prepare::resolved::ResolvedRun;
+
+/// The episodes of a run, and what was seen after them.
+pub(in crate::run) struct EpisodeWatch<'a> {
+    options: &'a ResolvedRun,
+    sequence: Arc<Sequence>,
+    began: Instant,
+    proof: Arc<ProofUnderLoad>,
+    /// The time from which the end of the run takes over, because the operations stop.
+    end: Duration,
+    compared: Compared,
+    /// The heal from which the cluster has not recovered yet.
+    awaited: Option<Healed>,
+    /// The facts of a recovery that has reached its limit.
+    failed: Option<RunFacts>,
+}
+
+impl<'a> EpisodeWatch<'a> {
+    pub(in crate::run) fn new(
+        options: &'a ResolvedRun,
+        sequence: Arc<Sequence>,
+        began: Instant,
+    ) -> EpisodeWatch<'a> {
+        let ending = options.ending().map(|position| options.plan[position].start);
+        EpisodeWatch {
+            options,
+            sequence,
+            began,
+            proof: Arc::new(ProofUnderLoad::new(recovery::healthy_time(options))),
+            end: ending.unwrap_or(options.spec.time_limit),
+            compared: Compared::default(),
+            awaited: None,
+            failed: None,
+        }
+    }
+
+    /// The part that the dispatcher serves.
+    pub(in crate::run) fn proof(&self) -> Arc<ProofUnderLoad> {
+        self.proof.clone()
+    }
+
+    /// Watches for as long as the main phase of the run lasts, and returns its result.
+    pub(in crate::run) async fn during<T>(
+        &mut self,
+        system: &dyn System,
+        cluster: &Cluster,
+        main: impl Future<Output = T>,
+    ) -> T {
+        let sequence = self.sequence.clone();
+        let began = self.began;
+        let decide = async {
+            for episode in sequence.episodes() {
+                sleep_until((began + episode.start).into()).await;
+                sequence.decide_next_episode();
+            }
+        };
+        let judge = timeout_at((began + self.end).into(), self.judge(system, cluster));
+        let mut main = std::pin::pin!(main);
+        tokio::select! {
+            biased;
+            result = &mut main => result,
+            _ = join(decide, judge) => main.await,
+        }
+    }
+
+    /// Returns when a recovery has failed.
+    async fn judge(&mut self, system: &dyn System, cluster: &Cluster) {
+        let mut unconfirmed = self.sequence.unconfirmed();
+        loop {
+            self.awaited = *unconfirmed.borrow_and_update();
+            let recovery = async {
+                let Some(healed) = self.awaited else { return std::future::pending().await };
+                let facts =
+                    recovery::measure_under_load(system, cluster, &self.proof, self.options);
+                (healed, facts.await)
+            };
+            let (healed, facts) = tokio::select! {
+                biased;
+                // An event of the episode may come late, and begin another fault.
+                _ = unconfirmed.changed() => continue,
+                measured = recovery => measured,
+            };
+            if facts.recovery.is_none() {
+                self.failed = Some(RunFacts { final_heal: Some(nanoseconds(healed)), ..facts });
+                return self.proof.end_load();
+            }
+            self.awaited = None;
+            self.compared.compare_all(system, &cluster.addresses(), self.began).await;
+            self.sequence.confirm_recovery(healed);
+        }
+    }
+
+    /// Notes the last heal if the cluster has not recovered from it. Returns the part of the recovery
+    /// limit that is used up, and none if the recovery has failed.
+    pub(in crate::run) fn hand_over(&mut self, facts: &mut RunFacts) -> Option<Duration> {
+        if let Some(failed) = self.failed.take() {
+            facts.final_heal = failed.final_heal;
+            facts.recovery_limit = failed.recovery_limit;
+            facts.unrecovered = failed.unrecovered;
+            return None;
+        }
+        let latest = *self.sequence.unconfirmed().borrow();
+        let Some(healed) = self.awaited.filter(|healed| Some(*healed) == latest) else {
+            return Some(Duration::ZERO);
+        };
+        facts.final_heal = Some(nanoseconds(healed));
+        Some(self.end.min(self.began.elapsed()).saturating_sub(healed.time))
+    }
+
+    /// Names the episode from which the cluster has not recovered, if there is one.
+    pub(in crate::run) fn name_episode(&self, facts: &mut RunFacts) {
+        let Some(position) = self.sequence.latest_episode() else { return };
+        let Some(reason) = facts.unrecovered.last_mut() else { return };
+        let episode = &self.sequence.episodes()[position];
+        *reason += &format!(
+            ", after episode {} ({} at {})",
+            position + 1,
+            episode.kinds.join(", "),
+            words::moment(episode.start.as_nanos() as u64)
+        );
+    }
+
+    /// Adds the comparisons of the replicas to the check at the end of the run.
+    pub(in crate::run) fn finish(self, at_end: Option<Check>) -> Option<Check> {
+        self.compared.add_to(at_end, "after episodes")
+    }
+}
+
+fn nanoseconds(healed: Healed) -> u64 {
+    healed.time.as_nanos() as u64
+}
