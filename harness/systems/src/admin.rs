@@ -106,6 +106,34 @@ impl fmt::Display for AdminAction {
     }
 }
 
+/// One call of an administrative command of a description.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct CommandCall {
+    /// The name of its `[[fault]]`.
+    pub name: String,
+    /// The client addresses of all nodes.
+    pub nodes: BTreeMap<NodeId, SocketAddr>,
+    /// The node that it concerns.
+    pub target: NodeId,
+    /// The node that leads, if one does.
+    pub leader: Option<NodeId>,
+    /// Its time limit.
+    pub timeout: Duration,
+}
+
+impl CommandCall {
+    /// A call in a cluster without a leader.
+    pub fn new(
+        name: &str,
+        nodes: BTreeMap<NodeId, SocketAddr>,
+        target: NodeId,
+        timeout: Duration,
+    ) -> CommandCall {
+        CommandCall { name: name.to_owned(), nodes, target, leader: None, timeout }
+    }
+}
+
 /// An operator command that failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what}: {reason}")]

@@ -24,6 +24,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
         Interface::Sequential,
     ],
     parameters: &[],
+    commands: &[],
     build: |options| {
         let operators = Operators {
             groups: 1,

@@ -18,6 +18,8 @@ pub struct Protocol {
     pub interfaces: &'static [Interface],
     /// The parameters of `--setup`.
     pub parameters: &'static [&'static Parameter],
+    /// The names of its administrative commands, for `protocol` of a `[[fault]]`.
+    pub commands: &'static [&'static str],
     /// Creates its part of a system. A description starts the nodes.
     pub build: fn(SystemOptions) -> Box<dyn System>,
 }
@@ -29,7 +31,7 @@ impl Protocol {
         interfaces: &'static [Interface],
         build: fn(SystemOptions) -> Box<dyn System>,
     ) -> Protocol {
-        Protocol { name, interfaces, parameters: &[], build }
+        Protocol { name, interfaces, parameters: &[], commands: &[], build }
     }
 }
 

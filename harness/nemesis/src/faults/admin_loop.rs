@@ -21,7 +21,7 @@ use crate::footprint::Footprint;
 use crate::record::{FaultOutcome, FaultRecord};
 
 /// Most commands of one fault.
-const COMMANDS_MAX: u32 = 10_000;
+pub(super) const COMMANDS_MAX: u32 = 10_000;
 /// Most answers and most different errors in the record.
 const KEPT_MAX: usize = 12;
 
@@ -125,17 +125,17 @@ fn groups(control: &dyn NodeControl) -> impl Iterator<Item = u32> {
 
 /// Counts and samples of the commands, for the record.
 #[derive(Debug, Default, Serialize)]
-struct Tally {
-    succeeded: u64,
-    failed: u64,
+pub(super) struct Tally {
+    pub(super) succeeded: u64,
+    pub(super) failed: u64,
     /// The latest answers.
-    answers: Vec<String>,
+    pub(super) answers: Vec<String>,
     /// Number of errors by text.
     errors: BTreeMap<String, u64>,
 }
 
 impl Tally {
-    fn note(&mut self, answer: Result<String, String>) {
+    pub(super) fn note(&mut self, answer: Result<String, String>) {
         match answer {
             Ok(answer) => {
                 self.succeeded += 1;
@@ -153,7 +153,7 @@ impl Tally {
         }
     }
 
-    fn failures(&self) -> String {
+    pub(super) fn failures(&self) -> String {
         match self.errors.keys().next() {
             Some(error) => format!("no command succeeded: {error}"),
             None => "no leader was there to take a command".to_owned(),

@@ -1,4 +1,4 @@
-//! `command`: faults that are commands in an adapter's file.
+//! `command`: the `[[fault]]`s of a description.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,41 +6,97 @@ use std::time::Duration;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use systems::{FaultCommand, short_command};
+use systems::{FaultCommand, OwnFault, short_command};
 
+use super::administrative;
+use super::background::StopFlag;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind, Requirement};
 use crate::record::FaultRecord;
 
-/// A command that breaks something, and one that repairs it.
+/// An administrative command, or a command that breaks something and one that repairs it.
 pub const COMMAND: FaultKind = FaultKind {
     name: "command",
-    about: "Runs a command of the adapter's file that breaks something, and later another one that \
-            undoes it. Not part of `all`.",
+    about: "Runs a command of the description: an administrative one, such as a compaction, or one \
+            that breaks something and later another one that undoes it. Not part of `all`.",
     help: "\
-How: each [[fault]] in the file given by --adapter has a name and two commands, install and heal; \
-see docs/adapters.md. The harness runs each command, which must end within 30 s.
-Evidence: the command ends with status 0. The record has the beginning of its output. The command \
+How: each [[fault]] of the description has a name; see docs/adapters.md. `any` draws one, and a step \
+may name one as its variant. An administrative command is given for a random node that answers, again \
+every 100 to 500 ms until the fault heals, and after that until it has succeeded once. Any other has \
+two commands, install and heal, which must end within 30 s.
+Evidence: the command ends with status 0. The record has a part of its output. The command \
 itself must check that its fault has an effect, and exit with another status if not.
-Finds: depends on the command. Meant for clusters that the harness does not run (--system \
-external), and for the specific weaknesses of a system.",
+Finds: depends on the command. Meant for the specific weaknesses of a system, such as a crash during \
+a defragmentation, and for clusters that the harness does not run (--system external).",
     nodes_min: 1,
     forgets: false,
     requirements: &[Requirement::Commands],
-    variants: |_| vec![Arc::new(AnyCommand) as Arc<dyn Fault>],
+    variants: |_| vec![Arc::new(Command(ANY.to_owned())) as Arc<dyn Fault>],
 };
 
+/// The variant that draws one of the commands.
+const ANY: &str = "any";
 /// Time limit of a command.
 const LIMIT: Duration = Duration::from_secs(30);
+/// Longest wait for the nodes that other faults have given back, before `heal` is tried again.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Characters of the output of a command that are kept.
 const OUTPUT_MAX: usize = 2_000;
+/// Ends the error of a fault that nobody has tried in a sealed world.
+const SEALED_HINT: &str = " (a sealed world has no other machines and no firewall; if the fault needs \
+    them, give it `sealed = false`)";
 
+/// The variant for the `[[fault]]` of this name; none for other kinds. See [`check_command`].
+pub fn named_command(kind: &FaultKind, name: &str) -> Option<Arc<dyn Fault>> {
+    (*kind == COMMAND).then(|| Arc::new(Command(name.to_owned())) as Arc<dyn Fault>)
+}
+
+/// Refuses a variant of `command` that a description with these faults does not have in this world.
+///
+/// # Errors
+/// Fails with the reason, and a hint.
+pub fn check_command(faults: &[OwnFault], variant: &str, is_sealed: bool) -> Result<(), String> {
+    candidates(faults, variant, is_sealed).map(drop)
+}
+
+/// The faults from which a variant draws; at least one.
+fn candidates<'a>(
+    faults: &'a [OwnFault],
+    variant: &str,
+    is_sealed: bool,
+) -> Result<Vec<&'a OwnFault>, String> {
+    if faults.is_empty() {
+        return Err("the file given by --adapter has no [[fault]]".to_owned());
+    }
+    let is_meant = |fault: &&OwnFault| variant == ANY || fault.name == variant;
+    let mut meant: Vec<&OwnFault> = faults.iter().filter(is_meant).collect();
+    let Some(&first) = meant.first() else {
+        let names: Vec<String> = faults.iter().map(|fault| format!("{:?}", fault.name)).collect();
+        return Err(format!(
+            "the description has no [[fault]] named {variant:?}\nhint: one of {}",
+            names.join(", ")
+        ));
+    };
+    if is_sealed {
+        let has_sure_one = meant.iter().any(|fault| fault.is_drawn_sealed());
+        meant.retain(|fault| fault.works_sealed.unwrap_or(!has_sure_one));
+    }
+    if meant.is_empty() {
+        return Err(format!(
+            "the [[fault]] {:?} has `sealed = false`\nhint: --world real",
+            first.name
+        ));
+    }
+    Ok(meant)
+}
+
+/// The name of a `[[fault]]`, or [`ANY`].
 #[derive(Debug)]
-struct AnyCommand;
+struct Command(String);
 
-impl Fault for AnyCommand {
+impl Fault for Command {
     fn variant(&self) -> String {
-        "any".to_owned()
+        self.0.clone()
     }
 
     fn install(
@@ -50,28 +106,50 @@ impl Fault for AnyCommand {
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
         record.description = "command".to_owned();
-        let Some(fault) = context.control.fault_commands().choose(rng).cloned() else {
-            return Err(Skipped::new("the file given by --adapter has no [[fault]]"));
-        };
+        let is_sealed = context.platform.name() == "sealed";
+        let faults = context.control.own_faults();
+        let candidates = candidates(&faults, &self.0, is_sealed)?;
+        let fault = candidates.choose(rng).expect("there is a candidate");
         record.description = format!("command: {}", fault.name);
-        record.parameters = json!({ "install": fault.install, "heal": fault.heal });
+        let Some(commands) = fault.commands.clone() else {
+            return administrative::install(context, &fault.name, rng, record);
+        };
+        let hint = if is_sealed && !fault.is_drawn_sealed() { SEALED_HINT } else { "" };
+        record.parameters = json!({ "install": commands.install, "heal": commands.heal });
         record.installed_time = Some(context.now());
-        let seen = perform(&fault.install);
+        let mut seen = perform(&commands.install);
+        if let Observation::Unconfirmed { reason, .. } = &mut seen {
+            reason.push_str(hint);
+        }
         // A command that failed may still have broken something, and its effect is unknown: assume
         // that no quorum is left.
-        Ok(Installed::new(Broken(fault), seen, false))
+        Ok(Installed::new(Broken { commands, hint }, seen, false))
     }
 }
 
-struct Broken(FaultCommand);
+struct Broken {
+    commands: FaultCommand,
+    hint: &'static str,
+}
 
 impl ActiveFault for Broken {
     fn heal(self: Box<Self>, context: &FaultContext<'_>, record: &mut FaultRecord) -> Observation {
-        let seen = perform(&self.0.heal);
-        record.healed_time = Some(context.now());
-        if let Observation::Unconfirmed { reason, .. } = &seen {
-            record.heal_failure = Some(reason.clone());
+        let was_node_held = !context.held().is_empty();
+        if record.heal_failure.is_some() && !was_node_held {
+            let all_serve = || context.nodes.iter().all(|&node| context.control.serves(node));
+            StopFlag::default().wait_until(START_TIMEOUT, all_serve);
         }
+        let seen = perform(&self.commands.heal);
+        record.heal_failure = None;
+        if let Observation::Unconfirmed { reason, .. } = &seen {
+            // The command may need a node that another fault has taken.
+            if was_node_held || !context.held().is_empty() {
+                record.heal_failure = Some(reason.clone());
+                return Observation::Deferred { reason: reason.clone(), fault: self };
+            }
+            record.heal_failure = Some(format!("{reason}{}", self.hint));
+        }
+        record.healed_time = Some(context.now());
         seen
     }
 }
@@ -106,6 +184,26 @@ mod tests {
 
     fn shell(text: &str) -> Observation {
         perform(&["sh".to_owned(), "-c".to_owned(), text.to_owned()])
+    }
+
+    #[test]
+    fn a_sealed_world_prefers_the_faults_that_are_known_to_work_there() {
+        let fault = |name: &str, works_sealed| {
+            let mut fault = OwnFault::administrative(name);
+            fault.works_sealed = works_sealed;
+            fault
+        };
+        let all = [fault("no", Some(false)), fault("open", None), fault("yes", Some(true))];
+        let names = |faults, variant, is_sealed| match candidates(faults, variant, is_sealed) {
+            Ok(found) => Vec::from_iter(found.iter().map(|fault| fault.name.as_str())).join(" "),
+            Err(reason) => reason,
+        };
+        assert_eq!(names(&all, ANY, false), "no open yes");
+        assert_eq!(names(&all, ANY, true), "yes");
+        assert_eq!(names(&all[..2], ANY, true), "open");
+        assert_eq!(names(&all, "open", true), "open");
+        assert!(names(&all, "no", true).contains("has `sealed = false`"));
+        assert!(names(&all, "ye", false).ends_with(r#"hint: one of "no", "open", "yes""#));
     }
 
     #[test]

@@ -43,7 +43,7 @@ pub(crate) fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&
     if description.external.is_some() && !kind.is_outside_nodes() {
         return Some("it needs nodes that the harness runs");
     }
-    if kind.needs_adapter() && description.fault_commands().is_empty() {
+    if kind.needs_adapter() && description.own_faults().is_empty() {
         return Some("it needs a [[fault]]");
     }
     let fault = OPERATOR_FAULTS.iter().find(|fault| fault.kind == kind)?;

@@ -134,14 +134,19 @@ fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
     })
 }
 
-/// Installs and heals each fault of the description.
+/// Gives each administrative command of the description, and installs and heals each other fault.
 pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
-    let faults = trial.system.fault_commands();
+    let faults = trial.system.own_faults();
     if faults.is_empty() {
         checklist.absent("fault", "would allow the fault command");
     }
     for fault in faults {
         checklist.check(&format!("fault {}", fault.name), || {
+            let Some(fault) = &fault.commands else {
+                return trial.control.run_command(&fault.name, NodeId(1)).map_err(|reason| {
+                    Failure::new(reason).hint("it must succeed for every node of a healthy cluster")
+                });
+            };
             let installed = run_command("install", &fault.install);
             // A command that failed may have broken something all the same.
             installed.and(run_command("heal", &fault.heal))?;

@@ -9,14 +9,15 @@ use parking_lot::Mutex;
 use platform::NodeId;
 
 use super::temporary::Owners;
-use crate::description::scope::Scope;
+use crate::command::shortened;
+use crate::description::scope::{Scope, peer};
 use crate::description::sections::Argument;
-use crate::{Adapter, SystemOptions, short_command};
+use crate::{Adapter, CommandCall, System, SystemOptions, short_command};
 
 pub(super) type Addresses = BTreeMap<NodeId, SocketAddr>;
 
 /// A description in one run.
-pub(super) struct Commands {
+pub(crate) struct Commands {
     pub(super) adapter: Arc<Adapter>,
     pub(super) options: SystemOptions,
     /// The client addresses, once the nodes were started.
@@ -24,6 +25,10 @@ pub(super) struct Commands {
 }
 
 impl Commands {
+    pub(crate) fn new(adapter: Arc<Adapter>, options: SystemOptions) -> Commands {
+        Commands { adapter, options, nodes: Mutex::default() }
+    }
+
     pub(super) fn scope(&self, nodes: &Addresses) -> Scope<'_> {
         Scope::new(&self.adapter).of_run(&self.options).with_peers(nodes)
     }
@@ -50,6 +55,33 @@ impl Commands {
             Ok(finished) => finished.success().map_err(|reason| format!("{field} {reason}")),
             Err(error) => Err(format!("{field}: run {program}: {error}")),
         }
+    }
+
+    /// Gives an administrative command: a program, or a command of the protocol that `wire` speaks.
+    pub(crate) async fn administer(
+        &self,
+        wire: &dyn System,
+        call: &CommandCall,
+    ) -> Result<String, String> {
+        let mut faults = self.adapter.faults.iter().enumerate();
+        let found = faults.find(|(_, fault)| fault.is_administrative() && fault.name == call.name);
+        let (index, fault) = found.ok_or_else(|| format!("there is no command {:?}", call.name))?;
+        let timeout = self.adapter.operators.timeout.unwrap_or(call.timeout);
+        if fault.protocol {
+            return wire.run_command(&CommandCall { timeout, ..call.clone() }).await;
+        }
+        let named = |node| call.nodes.get(&node).map(|&address| peer(node, address));
+        let scope = self.scope(&call.nodes).with("target", named(call.target));
+        let scope = scope.with("leader", call.leader.and_then(named));
+        let field = format!("fault[{index}].run");
+        if call.leader.is_none()
+            && let Err(mistake) = scope.command(&field, &fault.run)
+        {
+            return Err(format!("no node leads ({mistake})"));
+        }
+        let output = self.run(scope, &field, &fault.run, timeout).await?;
+        let done = || format!("{} for {} ended with status 0", call.name, call.target);
+        Ok(output.lines().next_back().map_or_else(done, shortened))
     }
 
     /// Runs a command about the node with this address.

@@ -43,11 +43,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
     images(adapter)?;
     settings(adapter)?;
     operators(adapter)?;
-    for (index, fault) in adapter.faults.iter().enumerate() {
-        let is_whole = !fault.install.is_empty() && !fault.heal.is_empty();
-        let reason = format!("the fault {:?} needs install and heal", fault.name);
-        require(is_whole, &format!("fault[{index}]"), &reason)?;
-    }
+    faults(adapter)?;
     for (name, values) in &adapter.hunt.options {
         let field = format!("hunt.options.{name}");
         require(!values.is_empty(), &field, "the list is empty")?;
@@ -163,6 +159,33 @@ fn operators(adapter: &Adapter) -> Result<(), Mistake> {
     for (name, needed) in needs {
         let reason = format!("it needs the command `{needed}` too");
         require(!has(name) || has(needed), &format!("operators.{name}"), &reason)?;
+    }
+    Ok(())
+}
+
+fn faults(adapter: &Adapter) -> Result<(), Mistake> {
+    for (index, fault) in adapter.faults.iter().enumerate() {
+        let field = format!("fault[{index}]");
+        let name = &fault.name;
+        if !fault.is_administrative() {
+            let reason = format!("the fault {name:?} needs install and heal, or else run");
+            require(!fault.install.is_empty() && !fault.heal.is_empty(), &field, &reason)?;
+            continue;
+        }
+        let is_alone = fault.install.is_empty() && fault.heal.is_empty();
+        let reason = "a fault has either install and heal, or run, or protocol";
+        require(is_alone && fault.protocol == fault.run.is_empty(), &field, reason)?;
+        let is_word = !name.is_empty() && name != "any" && !name.contains(char::is_whitespace);
+        let reason = "the name of an administrative command is one word, and not `any`";
+        require(is_word, &format!("{field}.name"), reason)?;
+        let is_unique = adapter.faults.iter().filter(|other| other.name == *name).count() == 1;
+        require(is_unique, &format!("{field}.name"), "another fault has the same name")?;
+        let known = adapter.wire().map_or(&[][..], |wire| wire.commands);
+        if fault.protocol && !known.contains(&name.as_str()) {
+            let reason = "the client has no administrative commands; give the command as `run`";
+            require(!known.is_empty(), &format!("{field}.protocol"), reason)?;
+            return Err(unknown(format!("{field}.name"), name, known.iter().copied()));
+        }
     }
     Ok(())
 }

@@ -251,8 +251,22 @@ pub struct HuntRanges {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Fault {
     pub(crate) name: String,
+    #[serde(default)]
     pub(crate) install: Command,
+    #[serde(default)]
     pub(crate) heal: Command,
+    #[serde(default)]
+    pub(crate) run: Command,
+    /// Whether it is the command of this name that the protocol has.
+    #[serde(default)]
+    pub(crate) protocol: bool,
+    pub(crate) sealed: Option<bool>,
+}
+
+impl Fault {
+    pub(crate) fn is_administrative(&self) -> bool {
+        self.protocol || !self.run.is_empty()
+    }
 }
 
 /// A regular expression.

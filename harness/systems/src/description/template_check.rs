@@ -94,6 +94,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
     for (index, fault) in adapter.faults.iter().enumerate() {
         checker.command(&machine, &format!("fault[{index}].install"), &fault.install)?;
         checker.command(&machine, &format!("fault[{index}].heal"), &fault.heal)?;
+        checker.command(&operator, &format!("fault[{index}].run"), &fault.run)?;
     }
     let named = checker.named.clone();
     for (index, refused) in adapter.refusals.iter().enumerate() {

@@ -219,6 +219,27 @@ fn a_running_cluster_has_the_client_settings_of_its_protocol() {
 }
 
 #[test]
+fn faults_are_administrative_or_break_something_and_their_mistakes_are_named() {
+    let with = |fault: &str| format!("format = 2\n{}", EXTERNAL.replace("{here}", ".")) + fault;
+    let trial = Trial::read(with("[[fault]]\nname = 'compact'\nprotocol = true")).unwrap();
+    let [cut, compact] = trial.adapter.own_faults() else { panic!("there are two") };
+    assert!(!cut.is_administrative() && !cut.is_drawn_sealed());
+    assert!(compact.is_administrative() && compact.is_drawn_sealed());
+    assert_eq!(trial.adapter.fault_commands().len(), 1);
+    for (fields, reason) in [
+        ("name = 'a'\ninstall = ['true']", "needs install and heal"),
+        ("name = 'a'\nrun = ['true']\nheal = ['true']", "either"),
+        ("name = 'compact'\nrun = ['true']\nprotocol = true", "either"),
+        ("name = 'a b'\nrun = ['true']", "one word"),
+        ("name = 'cut'\nrun = ['true']", "the same name"),
+        ("name = 'defrag'\nprotocol = true", "there are compact, defragment"),
+        ("name = 'a'\nrun = ['{{ target.adress }}']", "unknown variable"),
+    ] {
+        refused(&with(&format!("[[fault]]\n{fields}")), &["fault[1]", reason]);
+    }
+}
+
+#[test]
 fn files_from_other_editors_are_read() {
     let windows = format!("\u{feff}{}", FILE.replace('\n', "\r\n"));
     let utf_16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();

@@ -23,9 +23,14 @@ use crate::access::Access;
 use crate::outcome::Failure;
 use crate::protocol::port_after;
 use crate::{
-    Admin, AdminAction, AdminError, BoxFuture, MemberChange, MemberRole, Members, STATUS_PATIENCE,
-    ask_all,
+    Admin, AdminAction, AdminError, BoxFuture, CommandCall, MemberChange, MemberRole, Members,
+    STATUS_PATIENCE, ask_all,
 };
+
+const COMPACT: &str = "compact";
+const DEFRAGMENT: &str = "defragment";
+/// The administrative commands that a description may name.
+pub(super) const COMMANDS: &[&str] = &[COMPACT, DEFRAGMENT];
 
 /// One of so many compactions is followed by a defragmentation, which blocks the member.
 const DEFRAGMENT_EVERY: i64 = 4;
@@ -179,6 +184,35 @@ async fn within<T>(
         Err(_) => format!("no answer within {patience:?}; it may still happen"),
     };
     Err(AdminError { what, reason })
+}
+
+/// Gives one of [`COMMANDS`].
+pub(super) async fn run_command(access: &Access, call: &CommandCall) -> Result<String, String> {
+    let node = call.target;
+    let command = async {
+        let session = Session::open(access, *call.nodes.get(&node).ok_or(SILENT)?).await?;
+        let mut member = MaintenanceClient::new(session.channel.clone());
+        match call.name.as_str() {
+            COMPACT => {
+                let status = member.status(session.request(StatusRequest {})).await?;
+                let revision = status.into_inner().header.ok_or(SILENT)?.revision;
+                let request = session.request(CompactionRequest { revision });
+                match KvClient::new(session.channel.clone()).compact(request).await {
+                    Err(status) if status.message().contains("has been compacted") => {
+                        Ok(format!("revision {revision} was compacted already"))
+                    }
+                    reply => Ok(reply.map(|_| format!("compacted up to revision {revision}"))?),
+                }
+            }
+            DEFRAGMENT => {
+                member.defragment(session.request(DefragmentRequest {})).await?;
+                Ok(format!("defragmented {node}"))
+            }
+            _ => Err(Failure::Refused("etcd has no such command")),
+        }
+    };
+    let what = format!("{} on {node}", call.name);
+    within(call.timeout, what, command).await.map_err(|error| error.to_string())
 }
 
 impl Operators {

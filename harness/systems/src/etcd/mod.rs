@@ -42,8 +42,8 @@ pub use self::nodes::{EtcdNodes, version};
 use self::session::Session;
 use self::wire::kv_client::KvClient;
 use super::{
-    Admin, BackgroundClients, BoxFuture, Client, ClockReading, NodeStatus, Nodes, ReadMode,
-    ReplicaState, STATUS_PATIENCE, Settings, System, http_date,
+    Admin, BackgroundClients, BoxFuture, Client, ClockReading, CommandCall, NodeStatus, Nodes,
+    ReadMode, ReplicaState, STATUS_PATIENCE, Settings, System, http_date,
 };
 use crate::access::Access;
 use crate::protocol::Protocol;
@@ -70,6 +70,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "etcd",
     interfaces: operations::INTERFACES,
     parameters: setup::etcd::PARAMETERS,
+    commands: admin::COMMANDS,
     build: |options| {
         Box::new(Etcd {
             access: Access::of(&options),
@@ -99,6 +100,10 @@ struct Etcd {
 impl Nodes for Etcd {
     fn name(&self) -> &'static str {
         PROTOCOL.name
+    }
+
+    fn run_command<'a>(&'a self, call: &'a CommandCall) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(admin::run_command(&self.access, call))
     }
 
     fn admin(&self) -> Option<&dyn Admin> {

@@ -39,6 +39,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "nats",
     interfaces: INTERFACES,
     parameters: &[],
+    commands: &[],
     build: |options| {
         Box::new(Nats {
             access: Access::of(&options),

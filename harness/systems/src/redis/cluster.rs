@@ -28,6 +28,7 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     name: "redis-cluster",
     interfaces: INTERFACES,
     parameters: &[],
+    commands: &[],
     build: |options| {
         Box::new(RedisCluster { access: Access::of(&options), read_mode: options.read_mode })
     },

@@ -21,6 +21,7 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     name: "redis",
     interfaces: INTERFACES,
     parameters: &[],
+    commands: &[],
     build: |options| {
         Box::new(Compatible { access: Access::of(&options), read_mode: options.read_mode })
     },

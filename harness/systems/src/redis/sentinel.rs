@@ -21,6 +21,7 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     name: "redis-sentinel",
     interfaces: INTERFACES,
     parameters: &[],
+    commands: &[],
     build: |options| {
         Box::new(RedisSentinel { access: Access::of(&options), read_mode: options.read_mode })
     },

@@ -43,6 +43,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "store",
     interfaces: operations::INTERFACES,
     parameters: processes::PARAMETERS,
+    commands: &[],
     build: |options| {
         let setup = options.setup.as_ref();
         let added_groups = setup.map_or(0, |setup| setup.get(&processes::ADDED_GROUPS));

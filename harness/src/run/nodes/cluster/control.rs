@@ -8,7 +8,10 @@ use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
 use platform::disk::{Disk, Usage};
 use platform::{NodeId, PlatformError, ProcessState};
-use systems::{Admin, AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator};
+use systems::{
+    Admin, AdminAction, AdminError, ClockReading, CommandCall, FaultCommand, Members, Operator,
+    OwnFault,
+};
 
 use super::{Cluster, OPERATOR_TIMEOUT, leaders};
 use crate::run::logs::expected_errors::ExpectedErrors;
@@ -116,6 +119,16 @@ impl NodeControl for ClusterControl {
 
     fn fault_commands(&self) -> &[FaultCommand] {
         self.cluster.system.fault_commands()
+    }
+
+    fn own_faults(&self) -> Vec<OwnFault> {
+        self.cluster.system.own_faults()
+    }
+
+    fn run_command(&self, name: &str, target: NodeId) -> Result<String, String> {
+        let mut call = CommandCall::new(name, self.cluster.addresses(), target, OPERATOR_TIMEOUT);
+        call.leader = self.leader();
+        self.cluster.runtime.block_on(self.cluster.system.run_command(&call))
     }
 
     fn excuse_errors(&self, node: NodeId, are_expected: bool) {
