@@ -75,6 +75,9 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     if args.measure {
         // The first seed was chosen because it fails.
         spec.seed = spec.seed.map(|seed| seed.wrapping_add(1));
+    } else {
+        let enough = words::counted(needed, "valid run");
+        output::note(&format!("this ends at the first failure, or after {enough}"));
     }
     let is_known = |symptom: &Symptom| {
         let mut others = accepted.entries.iter().map(|entry| &entry.finding);
