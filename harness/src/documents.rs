@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Parser;
 use nemesis::fault::{FAULTS, parse_faults};
-use planted_bugs::BUGS;
+use planted_bugs::{BUGS, benchmark};
 use report::{analysis, exit_code, fixtures};
 use workloads::registry::WORKLOADS;
 use workloads::workload::Expectation;
@@ -82,14 +82,19 @@ fn every_planted_bug_has_a_row_with_options_that_exist() {
         "## Found by a workload",
         "## Found under a fault",
         "## Modelled on published bugs",
+        "### Held out",
         "## Rare bugs",
     ];
     let rows: Vec<_> = headings.iter().flat_map(|it| table(PLANTED_BUGS, it)).collect();
     let mut found: Vec<_> = rows.iter().map(|row| (codes(row[0])[0], row[1])).collect();
     found.sort_unstable();
     let mut planted: Vec<_> = BUGS.iter().map(|bug| (bug.name(), bug.about())).collect();
+    planted.extend(benchmark::BUGS.iter().map(|bug| (bug.name, bug.about)));
     planted.sort_unstable();
+    planted.dedup();
     assert_eq!(found, planted);
+    let held_out = table(PLANTED_BUGS, "### Held out").into_iter().map(|row| codes(row[0])[0]);
+    assert!(held_out.eq(benchmark::BUGS.iter().filter(|bug| bug.is_held_out).map(|bug| bug.name)));
 
     let (mut workloads, mut faults) = (BTreeSet::new(), BTreeSet::new());
     for options in rows.iter().filter_map(|row| row.get(2)).flat_map(|cell| codes(cell)) {

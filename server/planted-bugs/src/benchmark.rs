@@ -77,7 +77,7 @@ benchmark! {
     );
     TXN_RETRIED_BLINDLY = Benchmarked::held_out(
         "txn-retried-blindly",
-        "a transaction that is forwarded again after a broken connection loses its conditions",
+        "a transaction whose conditions failed is performed without them when it is retried",
     );
     RETRY_AFTER_ELECTION = Benchmarked::new(
         "retry-after-election",
@@ -107,9 +107,9 @@ benchmark! {
         "peer-given-up",
         "a leader gives up a follower that was silent for 15 seconds",
     );
-    JOINT_NEVER_LEFT = Benchmarked::held_out(
-        "joint-never-left",
-        "a new leader does not leave the joint configuration that its predecessor entered",
+    JOINT_NOT_RESTORED = Benchmarked::held_out(
+        "joint-not-restored",
+        "a node crashes when it replays a log that ends in a joint configuration",
     );
 }
 

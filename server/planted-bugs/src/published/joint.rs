@@ -1,45 +1,47 @@
-//! The bug `joint-never-left`.
+//! The bug `joint-not-restored`.
 
-use server::replica::Replica;
-use server::types::Term;
+use server::replica::{Effects, Input, Replica};
+use server::types::LogIndex;
 
 use super::Switch;
 use super::replica::ReplicaBug;
-use crate::benchmark::JOINT_NEVER_LEFT;
-use crate::replica::leads;
+use crate::benchmark::JOINT_NOT_RESTORED;
 
-/// A leader that leaves only the joint configurations that it has entered itself.
+/// A replica that cannot resume from a log which ends between the two steps of a change of voters.
 #[derive(Debug, Default)]
-pub(super) struct InheritedJoint {
-    election: Option<Election>,
+pub(super) enum JointAtStart {
+    #[default]
+    Starting,
+    Replaying {
+        /// The end of the log at the start.
+        last: LogIndex,
+        is_joint: bool,
+    },
+    Running,
 }
 
-#[derive(Debug, Clone, Copy)]
-struct Election {
-    term: Term,
-    /// The last entry of earlier leaders. raft-rs takes it for a pending change of members, until
-    /// this leader proposes one.
-    inherited: u64,
-}
-
-impl ReplicaBug for InheritedJoint {
-    fn after_step(&mut self, switch: &Switch, replica: &mut Replica) {
-        if !leads(replica) {
-            return;
+impl ReplicaBug for JointAtStart {
+    fn admits(&mut self, _switch: &Switch, replica: &mut Replica, _input: &Input) -> bool {
+        if let JointAtStart::Starting = self {
+            let is_joint = replica.configuration().is_joint();
+            *self = JointAtStart::Replaying { last: replica.status().last_index, is_joint };
         }
-        let term = replica.term();
-        let is_joint = replica.configuration().is_joint();
-        let Some(raft) = replica.raft() else { return };
-        let current = self.election.filter(|election| election.term == term);
-        let election = current.unwrap_or(Election { term, inherited: raft.pending_conf_index });
-        self.election = Some(election);
-        if is_joint
-            && raft.pending_conf_index == election.inherited
-            && !raft.has_pending_conf()
-            && switch.acts(JOINT_NEVER_LEFT)
-        {
-            // No change of members is proposed before this entry is applied.
-            raft.pending_conf_index = u64::MAX;
+        true
+    }
+
+    fn amend(&mut self, switch: &Switch, _replica: &mut Replica, effects: &mut Effects) {
+        let JointAtStart::Replaying { last, is_joint } = self else { return };
+        for entry in effects.committed.iter().filter(|entry| entry.index <= *last) {
+            if let Some(configuration) = &entry.configuration {
+                *is_joint = configuration.is_joint();
+            }
+        }
+        if effects.install.is_some() {
+            *self = JointAtStart::Running;
+        } else if effects.committed.last().is_some_and(|entry| entry.index >= *last) {
+            let fails = *is_joint && switch.acts(JOINT_NOT_RESTORED);
+            assert!(!fails, "the restored configuration has outgoing voters");
+            *self = JointAtStart::Running;
         }
     }
 }

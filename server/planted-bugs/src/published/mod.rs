@@ -4,8 +4,8 @@
 //! last moment before it would change anything. Up to that question no code may depend on which bug
 //! is on, and after a no it must leave everything as it is.
 
+mod blind_retries;
 mod detached_keys;
-mod forwarding;
 mod handover;
 mod joint;
 mod log;
@@ -27,15 +27,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use proto::client::{Pipeline, PipelineCut};
 use server::driver::PeerSender;
-use server::layers::{Forwarded, Layers, ReplicaLayer, StateMachineLayer};
+use server::layers::{Layers, ReplicaLayer, StateMachineLayer};
 use server::log_store::LogStore;
 use server::types::GroupId;
 
 use crate::benchmark::{Benchmarked, WATCH_SKIPS_SNAPSHOT};
 
-use forwarding::BlindRetries;
 use log::PublishedLog;
 use replica::PublishedReplica;
 use saved_position::SavedPosition;
@@ -55,7 +53,6 @@ pub(crate) struct Published {
     data: Option<PathBuf>,
     /// Has this process installed a snapshot?
     has_installed: Arc<AtomicBool>,
-    retries: BlindRetries,
 }
 
 impl Published {
@@ -65,8 +62,7 @@ impl Published {
     }
 
     fn new(switch: Arc<Switch>, tick: Duration, data: Option<PathBuf>) -> Published {
-        let retries = BlindRetries::new(Arc::clone(&switch));
-        Published { switch, tick, data, has_installed: Arc::default(), retries }
+        Published { switch, tick, data, has_installed: Arc::default() }
     }
 }
 
@@ -100,9 +96,5 @@ impl Layers for Published {
 
     fn watch_skips_gap(&self) -> bool {
         self.has_installed.load(Ordering::Relaxed) && self.switch.acts(WATCH_SKIPS_SNAPSHOT)
-    }
-
-    fn forward(&self, pipeline: &Pipeline, forwarded: Forwarded) -> Result<(), PipelineCut> {
-        self.retries.forward(pipeline, forwarded)
     }
 }

@@ -9,7 +9,7 @@ use server::replica::{Effects, Input, Replica};
 
 use super::Switch;
 use super::handover::EndlessHandover;
-use super::joint::InheritedJoint;
+use super::joint::JointAtStart;
 use super::old_leases::OldLeases;
 use super::overwritten::OverwrittenWrites;
 use super::reads::ReadsBeforeCommit;
@@ -43,7 +43,7 @@ impl PublishedReplica {
             Box::new(EndlessHandover::default()),
             Box::new(OverwrittenWrites::default()),
             Box::new(SilentPeers::new(tick)),
-            Box::new(InheritedJoint::default()),
+            Box::new(JointAtStart::default()),
         ];
         PublishedReplica { switch, bugs }
     }

@@ -13,6 +13,7 @@ use server::state_machine::{
 };
 
 use super::Switch;
+use super::blind_retries::without_conditions;
 use super::detached_keys::DetachedKeys;
 use super::retries::LateRetries;
 use super::saved_position::SavedPosition;
@@ -38,6 +39,9 @@ impl StateMachineLayer for PublishedState {
         for entry in &mut entries {
             let Ok(command) = LogCommand::decode_entry(entry.data.clone()) else { continue };
             self.detached.before_command(&self.switch, machine.store_mut(), &command)?;
+            if let Some(blind) = without_conditions(&self.switch, machine.store(), &command)? {
+                entry.data = blind.encode_entry().into();
+            }
             if self.retries.is_taken_for_new(&self.switch, entry.term, &command) {
                 let outside_of_session = LogCommand { session: 0, sequence: 0, ..command };
                 entry.data = outside_of_session.encode_entry().into();

@@ -33,13 +33,13 @@ impl Switch {
         self.is_on(bug)
     }
 
-    /// For a bug that learns only afterwards whether it made a difference; see [`Self::announce`].
+    /// Is this the bug that is on? Writes no line.
     pub(super) fn is_on(&self, bug: Benchmarked) -> bool {
         self.on == Some(bug)
     }
 
     /// Writes the line of a bug, unless this process has done so.
-    pub(super) fn announce(&self, bug: Benchmarked) {
+    fn announce(&self, bug: Benchmarked) {
         if self.announced.as_ref().is_some_and(|announced| lock(announced).insert(bug.name)) {
             // One write keeps the line whole among those of other threads.
             let _ = io::stderr().write_all(format!("{WOULD_ACT}{}\n", bug.name).as_bytes());
