@@ -46,11 +46,12 @@ mod tests {
         ]
         .map(|text| text.parse().unwrap());
         let chain = [pause, cut, kill];
-        let mut steps = [&[other.clone()][..], &chain].concat();
+        let other = [other];
+        let mut steps = [&other[..], &chain].concat();
         sort(&mut steps, |step| step);
-        assert_eq!(steps, [&chain[..], &[other.clone()]].concat());
+        assert_eq!(steps, [&chain[..], &other].concat());
         assert_eq!(with_steps_before(&steps, &chain[2..]), chain);
         assert_eq!(with_steps_before(&steps, &chain[1..2]), chain[..2]);
-        assert_eq!(with_steps_before(&steps, &steps[3..]), [other]);
+        assert_eq!(with_steps_before(&steps, &steps[3..]), other);
     }
 }

@@ -48,10 +48,10 @@ pub(crate) fn tests() -> Vec<Test> {
     ]
 }
 
-const STORE: &str = "--world=sealed --nodes=3 --seed=7 --rate=30 --faults=none";
+pub(crate) const STORE: &str = "--world=sealed --nodes=3 --seed=7 --rate=30 --faults=none";
 
 /// Makes a run with these options and steps, in a folder of its own.
-fn run(options: &str, steps: &[&str], code: i32) -> (TestFolder, Ended) {
+pub(crate) fn run(options: &str, steps: &[&str], code: i32) -> (TestFolder, Ended) {
     let dir = TestFolder::new();
     let steps = steps.iter().flat_map(|step| ["--step", step]);
     let ended = dir.run(&Vec::from_iter(options.split(' ').chain(steps)));

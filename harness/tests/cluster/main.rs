@@ -26,6 +26,7 @@ mod described;
 mod disk_bugs;
 mod doctor;
 mod ended;
+mod episodes;
 mod events;
 mod evidence;
 mod examples;
@@ -42,6 +43,7 @@ mod nights;
 mod own_faults;
 mod program_name;
 mod protocols;
+mod published_bugs;
 mod reruns;
 mod run_folder;
 mod saver;
@@ -79,6 +81,7 @@ fn tests() -> Vec<test_runner::Test> {
         described::tests(),
         protocols::tests(),
         bugs::tests(),
+        published_bugs::tests(),
         nights::tests(),
         interrupted::tests(),
         ended::tests(),
@@ -100,6 +103,7 @@ fn tests() -> Vec<test_runner::Test> {
         damaged_states::tests(),
         sealed_host::tests(),
         debugging::tests(),
+        episodes::tests(),
         events::tests(),
         own_faults::tests(),
         images::tests(),

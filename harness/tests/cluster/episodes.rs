@@ -1,0 +1,71 @@
+//! Faults in episodes, and steps that name the leader or the node of the step before.
+
+use test_runner::Requirement::SealedWorld;
+use test_runner::Test;
+
+use crate::events::{STORE, run};
+
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new(
+            "episodes::no_later_fault_cures_a_stuck_node",
+            &[SealedWorld],
+            no_later_fault_cures_a_stuck_node,
+        ),
+        Test::new(
+            "episodes::a_step_may_be_missed_only_if_another_acts",
+            &[SealedWorld],
+            a_step_may_be_missed_only_if_another_acts,
+        ),
+        Test::new(
+            "episodes::a_crash_of_all_includes_stalled_nodes",
+            &[SealedWorld],
+            a_crash_of_all_includes_stalled_nodes,
+        ),
+    ]
+}
+
+fn no_later_fault_cures_a_stuck_node() {
+    let options = format!(
+        "{STORE} --time-limit=9s --recovery-limit=4s --snapshot-entries=10 --bug=snapshot-unreported"
+    );
+    let steps = [
+        "500ms for 1500ms: kill one",
+        "2s for 300ms: kill one, after log of same: installed a snapshot",
+        "5s for 200ms: kill all",
+    ];
+    run(&options, &steps, 0);
+    let (dir, stuck) = run(&format!("{options} --episodes"), &steps, 3);
+    assert!(stuck.stdout.contains("after episode 1 (kill at"), "{}", stuck.stdout);
+    let again = dir.run(&["replay", dir.only_run().path()]);
+    assert!(again.stdout.contains("system calls   the same"), "{}", again.stdout);
+}
+
+fn a_step_may_be_missed_only_if_another_acts() {
+    let options = format!("{STORE} --time-limit=4s --episodes");
+    let steps = [
+        "200ms for 100ms: kill one, after create: no such file",
+        "200ms for 100ms: power-loss same",
+        "1s for 1s: pause thread, after sync of leader",
+        "1s for 500ms: partition same, both",
+    ];
+    run(&options, &steps[..2], 2);
+    let (dir, _) = run(&options, &steps, 0);
+    let targets = |kind: &str| dir.only_run().installed(kind)[0]["targets"].clone();
+    assert_eq!(targets("partition"), targets("pause"));
+
+    let (_, refused) = run(&options, &steps[1..], 254);
+    assert!(refused.stderr.contains("this is the first one"), "{}", refused.stderr);
+}
+
+fn a_crash_of_all_includes_stalled_nodes() {
+    let steps = [
+        "300ms for 1s: pause thread, after sync of n1",
+        "300ms for 1s: pause thread, after sync of n2",
+        "300ms for 1s: pause one, after sync of n3",
+        "1s for 200ms: kill all",
+    ];
+    let (dir, _) = run(&format!("{STORE} --time-limit=2s"), &steps, 0);
+    let kill = &dir.only_run().installed("kill")[0];
+    assert_eq!(kill["targets"].as_array().map(Vec::len), Some(3), "{kill}");
+}
