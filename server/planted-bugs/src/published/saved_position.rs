@@ -53,11 +53,16 @@ impl SavedPosition {
 }
 
 fn save(directory: &Path, position: LogPosition) -> io::Result<()> {
-    let path = directory.join(FILE);
-    let new = path.with_extension("new");
     let line = format!("{} {}\n", position.index.0, position.term.0);
+    replace_durably(directory, FILE, line.repeat(2).as_bytes())
+}
+
+/// Writes a file such that a crash leaves it whole, or as it was before.
+pub(super) fn replace_durably(directory: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+    let path = directory.join(name);
+    let new = directory.join(format!("{name}.new"));
     let mut file = File::create(&new)?;
-    file.write_all(line.repeat(2).as_bytes())?;
+    file.write_all(content)?;
     file.sync_all()?;
     fs::rename(new, path)?;
     File::open(directory)?.sync_all()

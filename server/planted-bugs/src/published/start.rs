@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use server::cli::{self, ServeArgs};
 
+use super::saved_position::replace_durably;
 use super::{Published, Switch};
 use crate::benchmark::{Benchmarked, LEFTOVER_SNAPSHOT, MAP_REWRITTEN};
 use crate::process::data;
@@ -38,7 +39,12 @@ pub(crate) fn run(args: ServeArgs, on: Option<Benchmarked>) -> i32 {
 /// Writes the copy of the shard map again, in place.
 pub(super) fn rewrite_map(data: &Path) {
     // The first start has no map yet.
-    let _ = fs::read(data.join(MAP)).and_then(|map| fs::write(data.join(MAP_COPY), map.repeat(2)));
+    let Ok(map) = fs::read(data.join(MAP)) else { return };
+    let content = map.repeat(2);
+    // The copy begins as durable as the map is. Without it the bug does not show.
+    if data.join(MAP_COPY).exists() || replace_durably(data, MAP_COPY, &content).is_ok() {
+        let _ = fs::write(data.join(MAP_COPY), content);
+    }
 }
 
 /// Gives the map the damage that a crash has left in its copy.
