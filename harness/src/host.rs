@@ -79,3 +79,13 @@ fn record_harness(host: &mut Value) {
     let image = HarnessImage { name, program: own_process::own_binary(), user };
     host[HARNESS] = serde_json::to_value(image).unwrap_or_default();
 }
+
+/// The CPU time of this process, and of its children that have ended.
+pub(crate) fn cpu_time() -> std::time::Duration {
+    use nix::sys::resource::{UsageWho, getrusage};
+    use nix::sys::time::TimeValLike;
+
+    let usages = [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN].map(getrusage);
+    let times = usages.into_iter().flatten().map(|usage| usage.user_time() + usage.system_time());
+    std::time::Duration::from_micros(times.map(|time| time.num_microseconds().unsigned_abs()).sum())
+}

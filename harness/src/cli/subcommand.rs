@@ -92,6 +92,10 @@ pub(super) enum Subcommand {
     /// Explore all interleavings of a small cluster of replicas, up to a bound
     #[cfg(feature = "simulation")]
     ModelCheck(simulation::worlds::ModelCheckArgs),
+    /// Measure the CPU time that `hunt` needs for each planted bug of its benchmark
+    #[cfg(all(debug_assertions, feature = "planted-bugs"))]
+    #[command(hide = true)]
+    BenchHunt(crate::search::benchmark::BenchmarkSpec),
     /// Be a node of the store
     #[cfg(feature = "store")]
     #[command(hide = true)]
@@ -146,6 +150,8 @@ impl Subcommand {
             Subcommand::Partial(spec) => partial::run(&spec),
             Subcommand::SealedCheck(args) => sealed_check::run(&args),
             Subcommand::Bench(args) => bench::run(*args),
+            #[cfg(all(debug_assertions, feature = "planted-bugs"))]
+            Subcommand::BenchHunt(spec) => crate::search::benchmark::benchmark(&spec),
             Subcommand::Doctor(args) => doctor::run(&args),
 
             Subcommand::Replay(spec) => replay::run(&spec).map_err(unreadable_run),

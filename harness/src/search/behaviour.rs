@@ -10,6 +10,8 @@ use crate::campaign::outcome::pattern;
 
 /// Most bytes that are read from the log of a node.
 const LOG_MAX: u64 = 4 << 20;
+/// The words with which a planted bug says that it would act. They must not guide a search.
+pub(super) const WOULD_ACT: &str = "planted bug would act";
 
 /// The behaviour in a run: kinds of log lines, answers of each function, and changes of the nodes'
 /// roles under each kind of fault. Only the logs are read from its folder.

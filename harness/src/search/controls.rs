@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use workloads::registry;
 use workloads::workload::Workload;
 
+use super::plan::Plan;
 use super::preflight;
-use super::strategy::Plan;
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::controls::{self, Control};
 use crate::run::{RunSpec, World};

@@ -9,11 +9,14 @@ use report::results::{RoleSample, elections};
 use serde::{Deserialize, Serialize};
 
 use super::merge::join_maps;
-use super::trial::Trial;
+use super::sites::Window;
+use crate::run::combined;
 
 /// Number of runs after which a fault whose effect was never confirmed is not tried again.
 const SKIPS_MAX: u32 = 3;
-const ELECTION: &str = "a change of the leader";
+/// The kinds of fault that keep a node away for as long as they last.
+const OUTAGES: [&str; 4] = ["partition", "kill", "pause", "power-loss"];
+pub(super) const ELECTION: &str = "a change of the leader";
 pub(super) const INSTALLATION: &str = "the installation of a snapshot";
 
 /// The combinations so far. Only faults whose effect was confirmed count.
@@ -23,6 +26,17 @@ pub(super) struct Coverage {
     met: BTreeMap<String, BTreeSet<String>>,
     /// For each kind the number of runs in which it was skipped or not seen to act, and the last reason.
     skipped: BTreeMap<String, (u32, String)>,
+    /// The workloads that each window has met.
+    #[serde(default)]
+    windows: BTreeMap<Window, BTreeSet<String>>,
+    /// The longest time for which a node was cut off, stopped or down, in nanoseconds.
+    #[serde(default)]
+    pub(super) longest_outage: u64,
+    #[serde(default)]
+    pub(super) has_seen_leader: bool,
+    /// Number of changes of the leader.
+    #[serde(default)]
+    pub(super) elections: u64,
 }
 
 /// The combinations of one kind of fault that no run has reached.
@@ -53,13 +67,20 @@ impl Coverage {
         let span = |fault: &FaultRecord| {
             fault.installed_time.unwrap_or(0)..fault.healed_time.unwrap_or(u64::MAX)
         };
-        let elections = elections(roles).into_iter().map(|time| (time, ELECTION));
+        let elections = elections(roles);
+        self.elections += elections.len() as u64;
+        let mut all_roles = roles.iter().flat_map(|sample| sample.nodes.values());
+        self.has_seen_leader |= all_roles.any(|node| node.role == "leader");
+        let elections = elections.into_iter().map(|time| (time, ELECTION));
         let installations = installed.iter().map(|&(time, _)| (time, INSTALLATION));
         let events: Vec<(u64, &str)> = elections.chain(installations).collect();
         for fault in with(FaultOutcome::Installed) {
             let met = self.met.entry(fault.kind.clone()).or_default();
             let own = span(fault);
-            met.insert(workload.to_owned());
+            met.extend(combined::parts(workload).map(str::to_owned));
+            if OUTAGES.contains(&fault.kind.as_str()) && fault.healed_time.is_some() {
+                self.longest_outage = self.longest_outage.max(own.end.saturating_sub(own.start));
+            }
             let overlaps =
                 |other: &&FaultRecord| span(other).start < own.end && own.start < span(other).end;
             met.extend(
@@ -70,15 +91,33 @@ impl Coverage {
         }
     }
 
+    pub(super) fn add_window(&mut self, window: Window, workload: &str) {
+        self.windows
+            .entry(window)
+            .or_default()
+            .extend(combined::parts(workload).map(str::to_owned));
+    }
+
+    pub(super) fn has_met_window(&self, window: Window, workload: &str) -> bool {
+        self.windows.get(&window).is_some_and(|met| met.contains(workload))
+    }
+
     pub(super) fn join(&mut self, other: Coverage) {
+        join_maps(&mut self.windows, other.windows, Extend::extend);
+        self.longest_outage = self.longest_outage.max(other.longest_outage);
+        self.has_seen_leader |= other.has_seen_leader;
+        self.elections += other.elections;
         join_maps(&mut self.met, other.met, Extend::extend);
         join_maps(&mut self.skipped, other.skipped, |(runs, _), (other_runs, _)| {
             *runs = other_runs.max(*runs);
         });
     }
 
-    pub(super) fn forget_skips(&mut self) {
+    /// Forgets what the next night has to show anew. Its machine may have faults that this one lacked.
+    pub(super) fn begin_night(&mut self) {
         self.skipped.clear();
+        self.longest_outage = 0;
+        self.elections = 0;
     }
 
     /// False for a fault that this system or machine does not seem to have.
@@ -89,15 +128,6 @@ impl Coverage {
 
     fn has_met(&self, kind: &str, other: &str) -> bool {
         self.met.get(kind).is_some_and(|met| met.contains(other))
-    }
-
-    /// The share of a trial's combinations that are new. Their number would favour many faults.
-    pub(super) fn percent_new(&self, trial: &Trial) -> usize {
-        let faults = trial.faults();
-        let others = || faults.iter().copied().chain([trial.spec.workload.as_str()]);
-        let new =
-            faults.iter().map(|kind| others().filter(|other| !self.has_met(kind, other)).count());
-        100 * new.sum::<usize>() / (faults.len() * others().count()).max(1)
     }
 
     /// The missing combinations of each kind of fault.

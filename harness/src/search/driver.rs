@@ -15,11 +15,13 @@ use super::behaviour::behaviour;
 use super::explain::explain;
 use super::finding::{Finding, JudgedRun};
 
+use super::corpus::{REACHED, with_setup_of};
 use super::hunted::Hunted;
+use super::plan::Plan;
 use super::state::State;
 use super::status::{self, Status};
 use super::steering::Steering;
-use super::strategy::{Plan, REACHED, Search, Started};
+use super::strategy::{Search, Started};
 use super::triage::{Deadlines, Triage};
 use super::{bug_report, junit, page, summary, terminal};
 use crate::campaign::child_runs::ChildRuns;
@@ -51,6 +53,8 @@ pub(super) struct Budget {
     pub(super) grace: Duration,
     /// Time after the search for its findings.
     pub(super) explaining: Duration,
+    /// CPU time for the search, which then ends sooner.
+    pub(super) cpu: Option<Duration>,
     /// Number of findings that are enough.
     pub(super) findings: Option<usize>,
 }
@@ -75,6 +79,8 @@ pub(super) struct Hunt {
     began: Instant,
     /// Time of the search before this command, in seconds.
     earlier: f64,
+    /// CPU time of this command before the search.
+    cpu_before: Duration,
     shared: Mutex<Shared>,
     has_ended: AtomicBool,
     /// Whether the simulation ended with an error, so that a part of the search is missing.
@@ -113,6 +119,7 @@ impl Hunt {
             folder,
             began: Instant::now(),
             earlier: state.seconds,
+            cpu_before: crate::host::cpu_time(),
             shared: Mutex::new(Shared { state, search, triage }),
             has_ended: AtomicBool::new(false),
             has_lost_simulation: AtomicBool::new(false),
@@ -157,7 +164,7 @@ impl Hunt {
         explain(runs, &self.folder, &mut shared.state, explained_by, jobs)?;
         self.save(shared, true)?;
 
-        let Shared { state, search, .. } = shared;
+        let state = &shared.state;
         summary::render(state, &known, &std::env::current_dir()?).publish(&self.folder)?;
         files::write_atomically(&self.folder.join(JUNIT), junit::render(state)?.as_bytes())?;
         let mut tally = state.tally();
@@ -169,7 +176,7 @@ impl Hunt {
             Some(shard) => shard.end(runs, &mut tally)?,
             None => {}
         }
-        let summary = terminal::summary(state, &search.gaps(&state.corpus), &self.folder);
+        let summary = terminal::summary(state, &state.gaps(), &self.folder);
         Ok(Hunted::new(&self.folder, state, tally, summary))
     }
 
@@ -190,7 +197,7 @@ impl Hunt {
                 triage.end(state, search, &ended)
             };
             if !is_experiment {
-                self.learn(&ended);
+                self.learn(&ended)?;
             }
             let shared = &mut *self.lock();
             if Instant::now() >= next_save || shared.state.findings.0.len() > saved_findings {
@@ -263,6 +270,11 @@ impl Hunt {
         Ok(())
     }
 
+    /// CPU time of the search and of its runs that have ended.
+    fn cpu(&self) -> Duration {
+        crate::host::cpu_time().saturating_sub(self.cpu_before)
+    }
+
     /// Whether too many runs in a row could not be made.
     fn has_given_up(&self) -> bool {
         self.failures.load(Ordering::Relaxed) >= FAILURES_MAX
@@ -293,7 +305,7 @@ impl Hunt {
     }
 
     fn next(&self, budget: Budget) -> Option<Job> {
-        if self.has_given_up() {
+        if self.has_given_up() || budget.cpu.is_some_and(|cpu| self.cpu() >= cpu) {
             return None;
         }
         let Shared { state, search, triage } = &mut *self.lock();
@@ -313,12 +325,16 @@ impl Hunt {
     }
 
     /// Learns from a run, and removes its folder unless a person will want to read it.
-    fn learn(&self, EndedJob { run: child, record: run }: &EndedJob) {
+    fn learn(&self, EndedJob { run: child, record: run }: &EndedJob) -> anyhow::Result<()> {
         let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
         let started = self.lock().search.ended(&run.case).unwrap_or_default();
-        // A triggered fault may prevent timed faults, and the events of further triggered ones.
-        let faults =
-            if started.trial.spec.steps.is_empty() { Faults::Required } else { Faults::Optional };
+        // In the runs of earlier releases a fault at an event may prevent the other faults.
+        let spec = &started.trial.spec;
+        let faults = if spec.steps.is_empty() || spec.episodes {
+            Faults::Required
+        } else {
+            Faults::Optional
+        };
         let outcome = child.outcome(faults);
         let judged = run.folder.as_deref().zip(child.results.as_ref());
         let found = judged.map_or_else(Vec::new, |(folder, results)| {
@@ -340,6 +356,21 @@ impl Hunt {
             state.operations += counts.invoked;
             state.succeeded += counts.ok;
         }
+        #[cfg(all(debug_assertions, feature = "planted-bugs"))]
+        if let Some(folder) = folder.as_ref().filter(|_| !run.repetition && !outcome.is_not_made())
+            && self.lock().state.bug.as_deref() == Some(planted_bugs::benchmark::OBSERVE)
+        {
+            let has_failed = !found.is_empty() || outcome == Outcome::NotRecovered;
+            let trial = &started.trial;
+            super::benchmark::record(
+                &self.folder,
+                folder,
+                trial,
+                run.seed,
+                self.cpu(),
+                has_failed,
+            )?;
+        }
         let is_needed = match &folder {
             _ if run.repetition => {
                 self.lock().state.findings.add_repetition(&started.trial, run.seed, &found);
@@ -347,7 +378,7 @@ impl Hunt {
             }
             Some(folder) if !outcome.is_not_made() => {
                 let is_unexplained = found.is_empty() && outcome == Outcome::NotRecovered;
-                self.learn_from_trial(run, folder, &started, found) || is_unexplained
+                self.learn_from_trial(folder, &started, found) || is_unexplained
             }
             _ => true,
         };
@@ -355,6 +386,7 @@ impl Hunt {
             // The user may delete a folder that is left.
             let _ = std::fs::remove_dir_all(folder);
         }
+        Ok(())
     }
 
     fn count(&self, run: &RunRecord, started: &Started, outcome: &Outcome, found: &[Finding]) {
@@ -367,8 +399,7 @@ impl Hunt {
         }
         if outcome.is_not_made() {
             state.failed += 1;
-            // Faults at other injection points of the same run would most likely fail too.
-            state.corpus.injection_points.forget(run.seed);
+
             status::clear();
             output::note(&format!("the run {} could not be made: {}", run.case, run.summary));
             if self.failures.fetch_add(1, Ordering::Relaxed) + 1 == FAILURES_MAX {
@@ -388,13 +419,7 @@ impl Hunt {
     }
 
     /// Records the violations and the behaviour of a run. Returns whether its folder is needed.
-    fn learn_from_trial(
-        &self,
-        run: &RunRecord,
-        folder: &Path,
-        started: &Started,
-        found: Vec<Finding>,
-    ) -> bool {
+    fn learn_from_trial(&self, folder: &Path, started: &Started, found: Vec<Finding>) -> bool {
         let Ok(read) = RecordedRun::read(folder) else {
             // Its violations count, although the search cannot learn from it.
             let found = found.into_iter().map(|one| one.with_trial(started.trial.clone(), false));
@@ -407,23 +432,22 @@ impl Hunt {
         );
         let assertions = Assertions::read(folder);
         let installed = node_log::snapshots_installed(folder, &read.facts);
-        // Variations have other seeds, and keep the setup that this one drew.
-        let mut parent = started.trial.clone();
-        if let Some(setup) = read.info.setup.as_ref().and_then(|setup| setup.parse().ok()) {
-            parent.spec.setup = setup;
-        }
-
         let observed = sealed_world::observed(folder).ok();
 
         let shared = &mut *self.lock();
-        let state = &mut shared.state;
-        state.corpus.note_misses(started, &read.faults);
-        let further = observed.map_or(0, |observed| {
-            state.corpus.observe(started, run.seed, run.seconds, &observed, !found.is_empty())
-        });
+        let Shared { state, search, .. } = shared;
+        let space = &search.plan.space;
+        let further =
+            state.corpus.learn_faults(started, &read, observed.as_ref(), space, !found.is_empty());
         seen.extend(state.goals.add(&assertions).iter().map(|name| format!("{REACHED}{name}")));
-        state.corpus.coverage.add(&read.info.workload, &read.faults, &read.facts.roles, &installed);
-        let new = state.corpus.learn(parent, seen, further, run.seconds);
+        state.corpus.coverage.add(
+            &started.trial.spec.workload,
+            &read.faults,
+            &read.facts.roles,
+            &installed,
+        );
+        let new =
+            further + state.corpus.learn_behaviour(with_setup_of(&started.trial, &read), seen);
         state.novelties.extend((new > 0).then_some((state.seconds, new)));
         let with_trial =
             |found: Finding| found.with_trial(started.trial.clone(), !installed.is_empty());
@@ -452,7 +476,7 @@ impl Hunt {
                 coverage.listing().as_bytes(),
             )?;
         }
-        let page = page::render(state, &search.gaps(&state.corpus), has_ended);
+        let page = page::render(state, &state.gaps(), has_ended);
         Ok(files::write_atomically(&self.folder.join(INDEX), page.as_bytes())?)
     }
 

@@ -373,16 +373,6 @@ impl Finding {
         self.shrunk.iter_mut().for_each(|shrunk| shrunk.move_runs(folder, command));
     }
 
-    /// Whether this trial has all choices that its runs had in common.
-    pub(super) fn is_expected_in(&self, trial: &Trial) -> bool {
-        let conditions = self.conditions();
-        let choices = trial.choices();
-        !conditions.is_empty()
-            && conditions
-                .iter()
-                .all(|&condition| condition == INSTALLATION || choices.contains(condition))
-    }
-
     /// The number of its next repetition, if one is due.
     pub(super) fn start_repetition(&mut self) -> Option<u32> {
         let needed = if self.is_sealed() { 1 } else { CONFIRMATIONS };

@@ -155,11 +155,6 @@ impl Findings {
         self.0.iter().find(|known| known.is_same(finding)).map_or(0, |known| known.times)
     }
 
-    /// Number of runs with the findings whose choices this trial has too.
-    pub(super) fn expected_in(&self, trial: &Trial) -> u64 {
-        self.0.iter().filter(|known| known.is_expected_in(trial)).map(|known| known.times).sum()
-    }
-
     /// A repetition that is due.
     pub(super) fn start_repetition(&mut self) -> Option<Repetition<'_>> {
         let (position, number) = (0..)

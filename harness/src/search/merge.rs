@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::Path;
 
-use nemesis::fault::fault_kind;
 use report::{files, recorded_run};
 
 use super::archive::{plans, searches};
@@ -97,11 +96,12 @@ pub(crate) fn merge(
     let known = known.map(|earlier| earlier.findings.0).unwrap_or_default();
     summary::render(&whole, &known, &std::env::current_dir()?).publish(night)?;
     let text = format!(
-        "runs        {}\n{}{}{}",
+        "runs        {}\n{}{}{}{}",
         whole.effort(),
         terminal::unjudged_lines(&whole),
         whole.controls.lines(),
-        terminal::finding_lines(&whole, night)
+        terminal::finding_lines(&whole, night),
+        terminal::untried_lines(&whole, &whole.gaps())
     );
     Ok(MergedNight { merged, tally: whole.tally(), headline: None, text })
 }
@@ -127,10 +127,7 @@ fn take_over_runs(whole: &mut State, parts: &[Part], night: &Path) -> anyhow::Re
 
 fn write(whole: &mut State, night: &Path) -> anyhow::Result<()> {
     bug_report::write_all(night, whole)?;
-    let faults: Vec<_> =
-        whole.faults.iter().filter_map(|name| Some(fault_kind(name).ok()?.name)).collect();
-    let workloads: Vec<_> = whole.workloads.iter().map(String::as_str).collect();
-    let page = page::render(whole, &whole.corpus.coverage.gaps(&faults, &workloads), true);
+    let page = page::render(whole, &whole.gaps(), true);
     files::write_atomically(&night.join(INDEX), page.as_bytes())?;
     files::write_atomically(&night.join(JUNIT), junit::render(whole)?.as_bytes())?;
     if whole.corpus.function_coverage.totals().is_some() {

@@ -1,42 +1,48 @@
 //! The search of `hunt`: looks for violations until the time is up.
 //!
 //! ```text
-//! Search ── next ──> a run with random workload, faults, settings ──┬──> behaviour, coverage, ───┐
-//!   ^           └──> an earlier run again, with triggered faults ───┘    injection points        │
-//!   └──────────── new behaviour is varied, rare injection points get faults ─── learn ───────────┤
-//! simulated clusters of the store, one after the other ─────> Findings <─────────────────────────┘
+//! Search ── next ──> several workloads, drawn options, and a chain of episodes ──> a run ──┬──┐
+//!   ^                                                                                      │  │
+//!   └── Corpus: whose turn it is; the sites in the nodes' code, and what leads to each <───┘  │
+//! simulated clusters of the store, one after the other ─────> Findings <──────────────────────┘
 //!                                                                └── explain ──> a bug report for each
 //! ```
 //!
 //! The description of the system gives all choices (`space`); no name of a system matters.
-//! Runs that show nothing new are forgotten. Combinations that no run has reached are preferred
-//! (`coverage`). `triage` files each failed run under a finding, by experiments between the other runs,
-//! and `steering` keeps the search away from accepted ones. The `State` is written every few seconds,
+//! Workloads, kinds of fault and the windows of each site take turns, and `untried` says what has had
+//! none. `triage` files each failed run under a finding, by experiments between the other runs,
+//! and `steering` keeps the search away from known ones. The `State` is written every few seconds,
 //! and a later command can continue from it.
 
 mod acceptance;
 pub(crate) mod archive;
 mod behaviour;
+#[cfg(all(debug_assertions, feature = "planted-bugs"))]
+pub(crate) mod benchmark;
 mod bug_report;
+mod chain;
 mod controls;
-mod costs;
+mod corpus;
 mod coverage;
+mod draw;
 mod driver;
 mod explain;
-mod file_crashes;
+
 mod finding;
 mod findings;
 mod function_coverage;
 mod goals;
 mod hunted;
-mod injection_points;
+
 mod junit;
 pub(crate) mod merge;
 mod page;
+mod plan;
 mod preflight;
 mod severity;
 #[cfg(feature = "simulation")]
 mod simulated;
+mod sites;
 mod space;
 mod spec;
 mod start;
@@ -49,8 +55,9 @@ mod sweep;
 mod terminal;
 mod triage;
 mod trial;
-mod triggered_faults;
+
 mod unjudged;
+mod untried;
 
 pub use self::hunted::{Found, Hunted};
 pub use self::spec::HuntSpec;

@@ -12,6 +12,7 @@ use super::finding::Finding;
 use super::findings::refusal;
 use super::function_coverage::FunctionCoverage;
 use super::state::State;
+use super::untried;
 use crate::campaign::page::{page, report_link};
 
 /// The file with all functions.
@@ -77,7 +78,8 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
         }
         @if has_ended { (functions(&state.corpus.function_coverage)) }
         section #coverage {
-            h2 { "Combinations that no run reached" }
+            h2 { "What no run tried" }
+            ul { @for sentence in untried::sentences(state, gaps) { li { (words::sentence(&sentence)) } } }
             div.scroll tabindex="0" role="region" aria-label="coverage" { table {
                 thead { tr { th { "fault" } th { "never with the workload" } th { "never during" } } }
                 tbody { @for missing in gaps { (gap(missing)) } }

@@ -15,7 +15,7 @@ use report::words;
 use systems::setup::SetupSpec;
 
 use super::finding::{Finding, JudgedRun};
-use super::strategy::Plan;
+use super::plan::Plan;
 use super::trial::{INTERVAL_MIN, Trial};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::RUNS;

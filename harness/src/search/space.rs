@@ -8,11 +8,11 @@ use nemesis::fault::{FAULTS, FaultKind, parse_faults};
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
-use systems::{Adapter, Settings};
+use systems::{Adapter, OwnFault, Settings};
 
 use super::trial::{Preset, Trial};
 use crate::explain::isolate::Baseline;
-use crate::run::{RunSpec, World};
+use crate::run::{RunSpec, World, combined};
 
 use crate::run::prepare::fit::missing_fault;
 use crate::run::prepare::subject::Subject;
@@ -92,9 +92,11 @@ impl Space {
         self.options.insert("nodes".to_owned(), vec![preferred.to_string()]);
     }
 
-    /// The kinds of fault in a world. The commands of a `[[fault]]` are written for the real one.
+    /// The kinds of fault in a world. A `[[fault]]` may be written for the real one.
     pub(super) fn faults(&self, world: World) -> Vec<&'static str> {
-        let exists = |kind: &&&FaultKind| world == World::Real || !kind.needs_adapter();
+        let has_commands = world == World::Real
+            || self.description.own_faults().iter().any(OwnFault::is_drawn_sealed);
+        let exists = |kind: &&&FaultKind| has_commands || !kind.needs_adapter();
         self.faults.iter().filter(exists).map(|kind| kind.name).collect()
     }
 
@@ -204,11 +206,40 @@ impl Space {
         external.and_then(|external| external.addresses.len().try_into().ok()).unwrap_or(spec.nodes)
     }
 
+    /// The options of a run that the description draws for the system, by their long names.
+    pub(super) fn system_options(&self, spec: &RunSpec) -> BTreeMap<String, String> {
+        let is_of_load = |name: &&str| [TIME_LIMIT, "rate", "interval"].contains(name);
+        let names = self.described_options().filter(|name| !is_of_load(name)).chain(["settings"]);
+        names.filter_map(|name| Some((name.to_owned(), spec.text(name)?))).collect()
+    }
+
+    /// The trial with these options of an earlier run; none if the description no longer allows that.
+    pub(super) fn with_options(&self, trial: &Trial, options: &Options) -> Option<Trial> {
+        let mut trial = trial.clone();
+        for (name, value) in options {
+            let is_drawn = match name.as_str() {
+                // A run resolves it.
+                "setup" => self.names(name),
+                "settings" => value
+                    .split(',')
+                    .all(|own| self.settings.iter().flatten().any(|choice| choice == own)),
+                _ => self.options.get(name)?.iter().any(|choice| {
+                    let chosen = Options::from([(name.clone(), choice.clone())]);
+                    applied(RunSpec::default(), &chosen).text(name).as_ref() == Some(value)
+                }),
+            };
+            trial.spec.set_from_text(name, value).ok().filter(|()| is_drawn)?;
+        }
+        self.allows(&trial).then_some(trial)
+    }
+
     /// Whether an earlier trial is still possible. The description may have changed since.
     pub(super) fn allows(&self, trial: &Trial) -> bool {
-        self.workloads.contains(&trial.spec.workload.as_str())
+        let parts: Vec<&str> = combined::parts(&trial.spec.workload).collect();
+        parts.iter().all(|part| self.workloads.contains(part))
+            && (parts.len() == 1 || combined::can_combine(&self.description, &parts))
             && trial
-                .faults()
+                .kinds()
                 .into_iter()
                 .all(|name| self.faults.iter().any(|kind| kind.name == name))
             && self.check(&trial.spec).is_ok()

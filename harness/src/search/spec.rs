@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
+use super::plan::Technique;
 use crate::campaign::shards::ShardArgs;
 use crate::explain::accepted::AcceptedFile;
 use crate::run::World;
@@ -67,9 +68,17 @@ pub struct HuntSpec {
     #[command(flatten)]
     #[serde(default)]
     pub(crate) accepted: AcceptedFile,
-    /// Draw every run at random, and only measure what it reaches; for comparisons
+    /// The same as --without windows
     #[arg(long, hide = true)]
     pub(crate) unguided: bool,
+    /// Leave out these parts of the search; for its benchmark
+    #[arg(long, hide = true, value_enum, value_delimiter = ',')]
+    #[serde(default)]
+    pub(crate) without: Vec<Technique>,
+    /// End the search after so much CPU time, and make no controls; for its benchmark
+    #[arg(long, hide = true, value_parser = duration)]
+    #[serde(default)]
+    pub(crate) cpu_budget: Option<Duration>,
     #[command(flatten)]
     #[serde(skip)]
     pub(crate) shard: ShardArgs,

@@ -11,9 +11,9 @@ use systems::seed::stream;
 use super::archive::{StoredSearch, searches};
 use super::controls::Controls;
 use super::driver::{Budget, Hunt};
+use super::plan::{Common, Plan, Technique};
 use super::space::Space;
 use super::state::State;
-use super::strategy::{Common, Plan};
 use super::{GROUP, HuntSpec, Hunted, preflight};
 use crate::campaign::shards::privileges::Needs;
 use crate::campaign::shards::{ShardRecord, ShardRun};
@@ -87,6 +87,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     };
     // A budget of 0 s only explains.
     if !spec.budget.is_zero()
+        && spec.cpu_budget.is_none()
         && let Some(controls) = Controls::make(&runs, &folder, &plan)?
     {
         state.controls = controls;
@@ -98,6 +99,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         search: shard.as_ref().map_or(spec.budget, |shard| shard.left_of(spec.budget)),
         grace: spec.grace.unwrap_or(GRACE),
         explaining: spec.explain_budget.unwrap_or((spec.budget / 4).max(EXPLAINING_MIN)),
+        cpu: spec.cpu_budget,
         findings: spec.findings.map(usize::from),
     };
     let origin = state.origin.as_ref().map(|origin| match &spec.continued {
@@ -220,6 +222,11 @@ fn plan(spec: &HuntSpec, subject: &Subject, state: &State) -> Result<Plan, BadUs
         world: spec.world.or(only_real),
         jobs: spec.jobs.into(),
         common: Common { subject: Some(subject.clone()), bug: state.bug.clone(), time_limit },
-        is_guided: !spec.unguided,
+        without: spec
+            .without
+            .iter()
+            .copied()
+            .chain(spec.unguided.then_some(Technique::Windows))
+            .collect(),
     })
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use nemesis::fault::fault_kind;
 use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::{files, words};
@@ -10,10 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use super::acceptance::Acceptance;
 use super::controls::Controls;
+use super::corpus::Corpus;
+use super::coverage::Gap;
 use super::finding::Finding;
 use super::findings::Findings;
 use super::goals::Goals;
-use super::strategy::Corpus;
 use super::unjudged::Unjudged;
 use crate::campaign::shards::Merged;
 use crate::usage::BadUsage;
@@ -110,8 +112,7 @@ impl State {
 
     /// A new search with the knowledge of this one, whose folder has this name.
     pub(super) fn successor(mut self, name: String, bug: Option<String>) -> State {
-        // The next machine may have the faults that this one lacked.
-        self.corpus.coverage.forget_skips();
+        self.corpus.coverage.begin_night();
         let origin = Origin { name, simulated: self.simulated_ever(), findings: self.findings.0 };
         State {
             adapter: self.adapter,
@@ -132,6 +133,14 @@ impl State {
     /// Number of simulated clusters, with those of earlier searches.
     pub(super) fn simulated_ever(&self) -> u64 {
         self.simulated + self.origin.as_ref().map_or(0, |origin| origin.simulated)
+    }
+
+    /// The combinations that no run has reached.
+    pub(super) fn gaps(&self) -> Vec<Gap<'_>> {
+        let faults: Vec<_> =
+            self.faults.iter().filter_map(|name| Some(fault_kind(name).ok()?.name)).collect();
+        let workloads: Vec<_> = self.workloads.iter().map(String::as_str).collect();
+        self.corpus.coverage.gaps(&faults, &workloads)
     }
 
     /// The findings of the origin.

@@ -1,4 +1,4 @@
-//! Keeps a search away from runs that would end in an accepted finding. Pure.
+//! Keeps a search away from runs that would end in a finding that it has, or has accepted. Pure.
 //!
 //! It avoids them only while they cost too much. Other defects may need the same faults.
 
@@ -6,17 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::trial::Trial;
 use crate::explain::accepted::Accepted;
-use crate::scenario::Step;
+use crate::run::combined;
+use crate::scenario::{FaultClass, Needs, Step};
 
-/// The share of the runs that accepted findings may cost.
+/// The share of the runs that known findings may cost.
 const TOLERATED: f64 = 0.08;
 /// Shares of the runs that avoid them: while they cost more than that, and otherwise.
 const AVOIDING_IF_COSTLY: f64 = 0.95;
 const AVOIDING: f64 = 0.3;
-/// The risk of a choice that no run has had, unless the scenario of an entry has it.
-const PRIOR_RISK: f64 = 0.05;
 
-/// The runs so far, and those that ended in an accepted finding.
+/// The runs so far, and those that ended in a known finding.
 #[derive(Debug, Clone, Copy, Default)]
 struct Losses {
     runs: f64,
@@ -25,7 +24,7 @@ struct Losses {
 
 impl Losses {
     fn risk(self) -> f64 {
-        (self.lost + PRIOR_RISK) / (self.runs + 1.0)
+        self.lost / (self.runs + 1.0)
     }
 }
 
@@ -53,34 +52,32 @@ impl Steering {
 
     pub(super) fn add_run(&mut self, trial: &Trial) {
         self.all.runs += 1.0;
-        self.change(trial, |losses| losses.runs += 1.0);
-    }
-
-    /// Counts a run as lost, and the experiments that showed that.
-    pub(super) fn add_loss(&mut self, trial: &Trial, experiments: usize) {
-        self.all.runs += experiments as f64;
-        self.all.lost += 1.0 + experiments as f64;
-        self.change(trial, |losses| losses.lost += 1.0);
-    }
-
-    fn change(&mut self, trial: &Trial, change: impl Fn(&mut Losses)) {
-        for choice in fault_choices(trial).into_iter().chain([trial.spec.workload.clone()]) {
-            change(self.choices.entry(choice).or_default());
+        for choice in choices(trial, None) {
+            self.choices.entry(choice).or_default().runs += 1.0;
         }
     }
 
-    /// The chance with which the next run should avoid accepted findings; none if there are none.
+    /// Counts a run as lost to a finding with these needs, and the experiments that showed that.
+    pub(super) fn add_loss(&mut self, trial: &Trial, needs: Option<&Needs>, experiments: usize) {
+        self.all.runs += experiments as f64;
+        self.all.lost += 1.0 + experiments as f64;
+        for choice in choices(trial, needs) {
+            self.choices.entry(choice).or_default().lost += 1.0;
+        }
+    }
+
+    /// The chance with which the next run should avoid known findings; none if there are none.
     pub(super) fn avoiding(&self) -> Option<f64> {
         let is_costly = self.all.lost > TOLERATED * self.all.runs;
         let has_losses = self.choices.values().any(|losses| losses.lost > 0.0);
         has_losses.then_some(if is_costly { AVOIDING_IF_COSTLY } else { AVOIDING })
     }
 
-    /// A measure from 0 to 1 for the chance that this trial is lost.
+    /// A measure for the chance that this trial is lost. A choice with many losses outweighs several
+    /// that were only in the same runs.
     pub(super) fn risk(&self, trial: &Trial) -> f64 {
-        let risk = |choice: &String| self.choices.get(choice).copied().unwrap_or_default().risk();
-        let of_faults = fault_choices(trial).iter().map(risk).fold(PRIOR_RISK, f64::max);
-        (of_faults * risk(&trial.spec.workload)).sqrt().min(1.0)
+        let known = choices(trial, None).into_iter().filter_map(|choice| self.choices.get(&choice));
+        known.map(|losses| losses.risk().powi(2)).sum()
     }
 }
 
@@ -88,9 +85,15 @@ fn step_choice(step: &Step) -> String {
     format!("{}{}", step.fault, if step.is_at_event() { " at an event" } else { "" })
 }
 
-fn fault_choices(trial: &Trial) -> BTreeSet<String> {
-    let timed = trial.faults().into_iter().map(str::to_owned);
-    timed.chain(trial.spec.steps.iter().map(step_choice)).collect()
+/// The workloads of a trial, and those of its faults that a finding with these needs may depend on.
+fn choices(trial: &Trial, needs: Option<&Needs>) -> BTreeSet<String> {
+    let is_needed = |kind: &str| {
+        let mut classes = FaultClass::of(kind).and_milder();
+        needs.is_none_or(|needs| classes.any(|class| needs.faults.contains(&class)))
+    };
+    let drawn = trial.faults().into_iter().filter(|kind| is_needed(kind));
+    let steps = trial.spec.steps.iter().filter(|step| is_needed(&step.fault)).map(step_choice);
+    drawn.chain(combined::parts(&trial.spec.workload)).map(str::to_owned).chain(steps).collect()
 }
 
 #[cfg(test)]
@@ -106,7 +109,7 @@ mod tests {
         let lost = trial("watch", "kill");
         steering.add_run(&lost);
         assert_eq!(steering.avoiding(), None);
-        steering.add_loss(&lost, 1);
+        steering.add_loss(&lost, None, 1);
         assert_eq!(steering.avoiding(), Some(AVOIDING_IF_COSTLY));
         let risks =
             [lost, trial("set", "kill"), trial("set", "pause")].map(|trial| steering.risk(&trial));

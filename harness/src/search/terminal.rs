@@ -6,15 +6,13 @@ use report::words;
 
 use super::coverage::Gap;
 use super::state::State;
+use super::untried;
 use crate::campaign::folder::INDEX;
 
 /// Most assertions that the last lines name; the page has all.
 const GOALS_SHOWN: usize = 10;
 
 pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String {
-    let never_acted = gaps.iter().filter(|gap| gap.never_acted.is_some()).count();
-    let acted = gaps.iter().filter(|gap| gap.never_acted.is_none());
-    let missing: usize = acted.map(|gap| gap.workloads.len() + gap.events.len()).sum();
     let mut text = format!("\nruns        {}\n{}", state.effort(), unjudged_lines(state));
     text += &state.controls.lines();
     if state.operations > 0 {
@@ -25,20 +23,17 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
         );
     }
     text += &format!(
-        "behaviours  {}, new in each tenth of the time: {}\n\
-         not reached {never_acted} of {} kinds of fault, and {missing} combinations of the others\n",
+        "behaviours  {}, new in each tenth of the time: {}\n",
         words::count(state.corpus.behaviours.len() as u64),
         state.curve().map(|new| new.to_string()).join(" "),
-        gaps.len(),
     );
     text.extend(
         state.corpus.function_coverage.totals().map(|totals| format!("functions   {totals}\n")),
     );
-    text.extend(
-        state.corpus.injection_points.totals().map(|totals| format!("sites       {totals}\n")),
-    );
+    text.extend(state.corpus.sites.totals().map(|totals| format!("sites       {totals}\n")));
     text += &goal_lines(state);
     text += &finding_lines(state, folder);
+    text += &untried_lines(state, gaps);
     if state.is_unfinished {
         text += "unfinished  the search ended before it had used its budget\n";
     }
@@ -47,6 +42,16 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
         folder.display(),
         folder.join(INDEX).display()
     )
+}
+
+/// What a search without new findings has not tried; empty for another one.
+pub(super) fn untried_lines(state: &State, gaps: &[Gap<'_>]) -> String {
+    if state.findings.counting().next().is_some() {
+        return String::new();
+    }
+    let lines =
+        untried::sentences(state, gaps).into_iter().map(|sentence| format!("  {sentence}\n"));
+    format!("not tried\n{}", lines.collect::<String>())
 }
 
 /// The accepted findings, and then the others with their pages in this folder.

@@ -15,13 +15,16 @@ use systems::ReadMode;
 
 use super::space::Space;
 use crate::run::spec::{Ending, FinalReads};
-use crate::run::{RunSpec, World};
+use crate::run::{RunSpec, World, combined};
 
 use crate::run::load::read_only;
+use crate::scenario::Step;
 
 /// The options that are drawn for every system. Those of a description take precedence.
 const ALWAYS_DRAWN: [&str; 7] =
     ["fault-order", "faults-at-once", "keys", "rate", "interval", "time-limit", "world"];
+/// Those that mean nothing to a run with steps.
+const OF_INTERVALS: [&str; 3] = ["fault-order", "faults-at-once", "interval"];
 const ORDERS: [Program; 2] = [Program::Mix, Program::Swarm];
 const FAULTS_AT_ONCE: [u8; 2] = [2, 3];
 const KEYS: [u16; 2] = [1, 3];
@@ -32,7 +35,7 @@ const RECOVERY_STARTS: u32 = 3;
 /// Intervals between faults, each with a time limit. The first 3 s and the last 2 s of a run have no
 /// faults, so only the first runs of a search take the shortest.
 const REAL_PACES: [Pace; 5] = [pace(2, 11), pace(2, 17), pace(2, 17), pace(3, 20), pace(7, 30)];
-/// The same for sealed runs. They are short, because runs with triggered faults repeat them.
+/// The same for sealed runs.
 const SEALED_PACES: [Pace; 7] =
     [pace(2, 9), pace(2, 9), pace(2, 11), pace(4, 9), pace(4, 12), pace(4, 12), pace(8, 12)];
 /// The shortest interval between faults.
@@ -147,7 +150,7 @@ struct Exposure {
 /// The choices for one run.
 #[derive(Debug, Clone)]
 pub(super) struct Trial {
-    /// The run without its system and its seed. Its steps are faults at events.
+    /// The run without its system and its seed.
     pub(super) spec: RunSpec,
     /// The options that count as choices also if they have their default values.
     drawn: BTreeSet<String>,
@@ -171,7 +174,7 @@ pub(super) struct Ranges<'a> {
     pub(super) world: World,
     pub(super) workload: &'a str,
     pub(super) faults: &'a [&'static str],
-    /// Kinds that take precedence wherever any kind may be drawn.
+    /// The kinds in the order of their turns, for wherever any kind may be drawn.
     pub(super) due: &'a [&'static str],
     pub(super) course: Course,
 }
@@ -219,7 +222,8 @@ impl Ranges<'_> {
             faults.extend(self.one_of(STRONG, &faults, rng));
         }
         for _ in faults.len()..rng.random_range(2..=most) {
-            let due = self.one_of(self.due, &faults, rng);
+            let due = self.due.iter().find(|due| faults.iter().all(|kind| kind != *due));
+            let due = due.map(|&kind| kind.to_owned());
             faults.extend(due.or_else(|| self.one_of(self.faults, &faults, rng)));
         }
         faults
@@ -276,7 +280,9 @@ impl Trial {
         if let Some(start) = space.slow_start {
             spec = stretched(spec, start, space);
         }
-        if space.description.hunt().local_reads.iter().any(|name| name == ranges.workload) {
+        let local_reads = &space.description.hunt().local_reads;
+        if combined::parts(ranges.workload).any(|part| local_reads.iter().any(|name| name == part))
+        {
             spec.read_mode = ReadMode::Local;
         }
         let kinds = space.faults(ranges.world);
@@ -301,6 +307,25 @@ impl Trial {
         self.spec.faults.split(',').filter(|kind| *kind != NO_FAULTS).collect()
     }
 
+    /// Its kinds of fault, with those of its steps.
+    pub(super) fn kinds(&self) -> BTreeSet<&str> {
+        let of_steps = self.spec.steps.iter().map(|step| step.fault.as_str());
+        of_steps.chain(self.faults()).collect()
+    }
+
+    /// Replaces its drawn faults by episodes with these steps.
+    pub(super) fn set_episodes(&mut self, steps: Vec<Step>) {
+        self.set_faults(&[]);
+        self.spec.episodes = !steps.is_empty();
+        self.spec.steps = steps;
+        let usual = RunSpec::default();
+        for name in OF_INTERVALS {
+            self.drawn.remove(name);
+            let value = usual.text(name).unwrap_or_default();
+            self.spec.set_from_text(name, &value).expect("an option takes its default");
+        }
+    }
+
     pub(super) fn set_faults(&mut self, kinds: &[String]) {
         self.spec.faults = if kinds.is_empty() { NO_FAULTS.to_owned() } else { kinds.join(",") };
     }
@@ -319,11 +344,12 @@ impl Trial {
             kinds.retain(|name| fault_kind(name).is_ok_and(|kind| kind.nodes_min <= nodes))
         });
         let description = &space.description;
-        let mut offered = description.offered_workloads().into_iter();
-        let workload = offered.find(|workload| workload.name == self.spec.workload);
-        if nodes == 1
-            || workload.is_none_or(|workload| read_only::refusal(description, workload).is_some())
-        {
+        let offered = description.offered_workloads();
+        let has_readers = |part: &str| {
+            let workload = offered.iter().find(|workload| workload.name == part);
+            workload.is_some_and(|workload| read_only::refusal(description, workload).is_none())
+        };
+        if nodes == 1 || !combined::parts(&self.spec.workload).all(has_readers) {
             self.spec.read_only_nodes = 0;
         }
         if nodes == 1 {
@@ -353,7 +379,8 @@ impl Trial {
     pub(super) fn choices(&self) -> BTreeSet<String> {
         let mut choices: BTreeSet<String> =
             self.faults().iter().map(|kind| format!("--faults={kind}")).collect();
-        choices.insert(format!("--workload={}", self.spec.workload));
+        choices
+            .extend(combined::parts(&self.spec.workload).map(|part| format!("--workload={part}")));
         for (name, value) in self.chosen_options() {
             let parts = if name == "settings" { usize::MAX } else { 1 };
             choices.extend(value.splitn(parts, ',').map(|part| format!("--{name}={part}")));
@@ -365,37 +392,15 @@ impl Trial {
         self.spec.world == world
     }
 
-    /// This trial in the world of another, with those of its faults that exist there.
-    pub(super) fn moved_to(&self, other: &Trial, faults: &[&str]) -> Trial {
+    /// This trial in a sealed world, with those of its faults that exist there.
+    pub(super) fn in_sealed_world(&self, space: &Space, rng: &mut ChaCha8Rng) -> Trial {
+        let faults = space.faults(World::Sealed);
         let mut trial = self.clone();
         trial.change_faults(|kinds| kinds.retain(|kind| faults.contains(&kind.as_str())));
-        if trial.faults().is_empty() {
-            trial.spec.faults.clone_from(&other.spec.faults);
-        }
-        Trial { spec: trial.spec.world(other.spec.world).rate(other.spec.rate), ..trial }
-    }
-
-    /// This trial with one part of another: its workload, one of its faults, or its options.
-    pub(super) fn mixed_with(mut self, other: Trial, rng: &mut ChaCha8Rng) -> Trial {
-        self.spec.steps.clear();
-        match rng.random_range(0..3) {
-            0 => {
-                self.spec = self.spec.workload(&other.spec.workload).read_mode(other.spec.read_mode)
-            }
-            1 => self.change_faults(|kinds| {
-                kinds.truncate(KINDS_MAX - 1);
-                let new =
-                    other.faults().into_iter().rfind(|new| kinds.iter().all(|kind| kind != new));
-                kinds.extend(new.map(str::to_owned));
-            }),
-            _ => {
-                let own = &self.spec;
-                let spec =
-                    other.spec.workload(&own.workload).faults(&own.faults).read_mode(own.read_mode);
-                self = Trial { spec, drawn: other.drawn };
-            }
-        }
-        self
+        trial.spec.steps.retain(|step| faults.contains(&step.fault.as_str()));
+        trial.spec.episodes &= !trial.spec.steps.is_empty();
+        let rate = if space.names("rate") { self.spec.rate } else { pick(&SEALED_RATES, rng) };
+        Trial { spec: trial.spec.world(World::Sealed).rate(rate), ..trial }
     }
 }
 

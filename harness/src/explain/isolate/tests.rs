@@ -37,7 +37,7 @@ fn isolated(run: &[&str], known: &[&[&str]], fails: impl Fn(&RunSpec) -> bool) -
                 let has_failed = fails(&specimen.spec(&wanted));
                 let attempt =
                     if has_failed { Attempt::Failed("again".into()) } else { Attempt::Passed };
-                specimen.attempts.entry(wanted.0).or_default().push(attempt);
+                specimen.add(wanted.0, attempt);
             }
         }
     }
@@ -86,4 +86,25 @@ fn a_failure_that_is_too_rare_to_tell_is_no_new_finding() {
     let (needs, runs) =
         isolated(&["partition", "clock-jump", "sync=off"], &[&["pause"]], only_once);
     assert_eq!((needs, runs), (Needs::example(&["pause"]), 6));
+}
+
+#[test]
+fn the_experiments_go_on_with_the_violated_workload_only_if_it_fails_alone() {
+    let after = |attempts: Vec<Attempt>| {
+        let spec = RunSpec::default().workload("set+lease").seed(0);
+        let variations = Variations::of(spec, &Baseline::default());
+        let specimen = Specimen::of(Symptom::default(), variations, Path::new("run"));
+        let mut specimen = Specimen { alone: Some("lease".to_owned()), ..specimen };
+        for attempt in attempts {
+            let wanted = specimen.needs(&[]).unwrap_err();
+            assert_eq!(specimen.spec(&wanted).args.workload, "lease");
+            specimen.add(wanted.0, attempt);
+        }
+        let needs = specimen.needs(&[]).unwrap().unwrap();
+        assert_eq!(specimen.runs(), 2);
+        let smallest = specimen.smallest_run(&needs).unwrap().display();
+        format!("{} in {smallest}", specimen.spec(&Wanted(needs)).workload)
+    };
+    assert_eq!(after(vec![Attempt::Passed, Attempt::Failed("alone".into())]), "lease in alone");
+    assert_eq!(after(vec![Attempt::Passed, Attempt::Passed]), "set+lease in run");
 }

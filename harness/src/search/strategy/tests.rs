@@ -2,11 +2,13 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Duration;
 
-use sealed::events::{Event, Kind};
-
 use super::*;
 use crate::run::prepare::fit::refusal;
-use crate::search::finding::Finding;
+use crate::run::prepare::subject::Subject;
+use crate::run::{RunSpec, combined};
+use crate::search::corpus::REACHED;
+use crate::search::plan::Common;
+use crate::search::space::Space;
 use crate::search::trial::STRONG;
 
 static NONE: Findings = Findings(Vec::new());
@@ -39,26 +41,29 @@ fn mine(more: &str) -> String {
 
 fn search(world: Option<World>, jobs: usize) -> Search {
     let space = etcd();
-    Search::new(Plan { seed: 1, space, world, jobs, common: Common::default(), is_guided: true })
+    Search::new(Plan {
+        seed: 1,
+        space,
+        world,
+        jobs,
+        common: Common::default(),
+        without: Vec::new(),
+    })
 }
 
-/// The first runs of a search in both worlds, each of which shows a new behaviour.
+/// The first runs of a search in both worlds.
 fn jobs(space: Space) -> Vec<Job> {
-    let plan =
-        Plan { seed: 1, space, world: None, jobs: 1, common: Common::default(), is_guided: true };
+    let plan = Plan {
+        seed: 1,
+        space,
+        world: None,
+        jobs: 1,
+        common: Common::default(),
+        without: Vec::new(),
+    };
     let mut search = Search::new(plan);
     let mut corpus = Corpus::default();
-    let next = |number: u32| {
-        let job = search.next(&mut corpus, &NONE);
-        corpus.learn(
-            search.ended(&job.name).unwrap().trial,
-            BTreeSet::from([number.to_string()]),
-            0,
-            1.0,
-        );
-        job
-    };
-    (0..200).map(next).collect()
+    (0..200).map(|_| search.next(&mut corpus, &NONE)).collect()
 }
 
 fn values(jobs: &[Job], option: &str) -> Vec<String> {
@@ -67,7 +72,11 @@ fn values(jobs: &[Job], option: &str) -> Vec<String> {
 }
 
 fn kinds(jobs: &[Job]) -> BTreeSet<&str> {
-    jobs.iter().flat_map(|job| job.spec.faults.split(',')).collect()
+    jobs.iter().flat_map(kinds_of).collect()
+}
+
+fn kinds_of(job: &Job) -> impl Iterator<Item = &str> {
+    job.spec.steps.iter().map(|step| step.fault.as_str()).chain(job.spec.faults.split(','))
 }
 
 fn faults(world: World) -> Vec<&'static str> {
@@ -80,25 +89,6 @@ fn has(job: &Job, argument: &str) -> bool {
 }
 
 #[test]
-fn every_workload_comes_once_and_then_variations_of_new_behaviour() {
-    let mut search = search(Some(World::Sealed), 1);
-    let mut corpus = Corpus::default();
-    let workloads = search.workloads.clone();
-    let first: Vec<Job> = workloads.iter().map(|_| search.next(&mut corpus, &NONE)).collect();
-    assert!(first.iter().map(|job| &job.spec.workload).eq(&workloads));
-    assert!(first.iter().all(|job| has(job, "--time-limit=9s")));
-
-    for (job, new) in first.iter().zip([1, 0]) {
-        let trial = search.ended(&job.name).unwrap().trial;
-        assert_eq!(corpus.learn(trial, BTreeSet::from(["a".to_owned()]), 0, 5.0), new);
-    }
-    let later: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &NONE)).collect();
-    let like = |old: &Job| later.iter().filter(|job| job.spec.faults == old.spec.faults).count();
-    assert!((8..60).contains(&like(&first[0])));
-    assert_eq!(like(&first[1]), 0);
-}
-
-#[test]
 fn the_first_runs_have_every_kind_of_fault() {
     for seed in 0..50 {
         let space = built_in("store");
@@ -108,7 +98,7 @@ fn the_first_runs_have_every_kind_of_fault() {
         let mut running = VecDeque::new();
         for _ in 0..30 {
             let job = search.next(&mut corpus, &NONE);
-            missing.retain(|kind| !job.spec.faults.split(',').any(|drawn| drawn == *kind));
+            missing.retain(|kind| !kinds_of(&job).any(|drawn| drawn == *kind));
             running.push_back(job.name);
             if running.len() == 4 {
                 search.ended(&running.pop_front().unwrap());
@@ -127,11 +117,13 @@ fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
     let mut pairs = BTreeSet::new();
     let mut alone = BTreeSet::new();
     for _ in 0..55 {
-        let Job { spec: case, name, .. } = search.next(&mut corpus, &NONE);
-        pairs.extend(case.faults.split(',').map(|kind| format!("{} {kind}", case.workload)));
-        alone.insert(case.faults.clone());
+        let job = search.next(&mut corpus, &NONE);
+        for workload in combined::parts(&job.spec.workload) {
+            pairs.extend(kinds_of(&job).map(|kind| format!("{workload} {kind}")));
+        }
+        alone.insert(job.spec.faults.clone());
         assert!(search.sweeping.len() <= 2);
-        running.push_back(name);
+        running.push_back(job.name);
         if running.len() == 3 {
             search.ended(&running.pop_front().unwrap());
         }
@@ -141,7 +133,7 @@ fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
         assert!(pairs.contains(&format!("mixed-sizes {kind}")), "{kind}");
     }
     assert!(STRONG.iter().all(|&kind| kind == "command" || alone.contains(kind)));
-    for workload in &search.workloads {
+    for workload in &search.plan.space.workloads {
         assert!(pairs.iter().any(|pair| pair.starts_with(&format!("{workload} "))), "{workload}");
     }
 }
@@ -166,8 +158,11 @@ fn only_the_store_is_searched_with_local_reads() {
     for (space, expected) in [(built_in("store"), 3), (etcd(), 0)] {
         let mut search = Search::new(Plan { space, ..search(None, 1).plan });
         let mut corpus = Corpus::default();
-        let first = (0..search.workloads.len()).map(|_| search.next(&mut corpus, &NONE));
-        assert_eq!(first.filter(|job| has(job, "--read-mode=local")).count(), expected);
+        let jobs: Vec<Job> = (0..40).map(|_| search.next(&mut corpus, &NONE)).collect();
+        let local = jobs.iter().filter(|job| has(job, "--read-mode=local"));
+        let workloads: BTreeSet<_> =
+            local.flat_map(|job| combined::parts(&job.spec.workload)).collect();
+        assert_eq!(workloads.len(), expected);
     }
 }
 
@@ -176,40 +171,10 @@ fn both_worlds_have_faults_of_packets() {
     let mut search = search(None, 1);
     let mut corpus = Corpus::default();
     let jobs = (0..400).map(|_| search.next(&mut corpus, &NONE));
-    let of_packets: Vec<_> = jobs.filter(|job| job.spec.faults.contains("reset")).collect();
+    let of_packets: Vec<_> = jobs.filter(|job| kinds_of(job).any(|kind| kind == "reset")).collect();
     for world in ["--world=real", "--world=sealed"] {
         assert!(of_packets.iter().any(|job| has(job, world)), "{world}");
     }
-}
-
-#[test]
-fn runs_near_a_finding_avoid_its_condition() {
-    let mut search = search(Some(World::Sealed), 1);
-    let mut corpus = Corpus::default();
-    let mut findings = Findings::default();
-    let mut of_bank = 0;
-    let mut with_finding = 0;
-    for _ in 0..1_000 {
-        let job = search.next(&mut corpus, &findings);
-        let trial = search.ended(&job.name).unwrap().trial;
-        of_bank += u32::from(trial.spec.workload == "bank");
-        if trial.spec.workload == "bank" && has(&job, "--keys=1") {
-            with_finding += 1;
-            findings.add(Finding::default().with_trial(trial, false), 1.0);
-        }
-    }
-    assert!(of_bank > 250, "{of_bank}");
-    assert!(with_finding < of_bank / 3, "{with_finding} of {of_bank}");
-    assert_eq!(
-        findings.0[0].conditions(),
-        [
-            "--disk-model=ext4",
-            "--keys=1",
-            "--recovery-limit=45s",
-            "--workload=bank",
-            "--world=sealed"
-        ]
-    );
 }
 
 #[test]
@@ -226,44 +191,6 @@ fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
     assert!(
         jobs.iter().filter(|job| job.spec.faults == "reset,slow-disk,client-pause").count() > 15
     );
-}
-
-#[test]
-fn a_triggered_fault_repeats_its_run_and_the_search_builds_on_it() {
-    let mut search = search(Some(World::Sealed), 1);
-    let mut corpus = Corpus::default();
-    let mut drawn = BTreeMap::new();
-    let mut most_steps = 0;
-    for number in 0..120_i64 {
-        let job = search.next(&mut corpus, &NONE);
-        let started = search.ended(&job.name).unwrap();
-        let first = drawn.entry(job.seed).or_insert(started.trial.clone());
-        let timed = |trial: &Trial| {
-            (trial.spec.workload.clone(), trial.spec.faults.clone(), trial.spec.rate)
-        };
-        assert_eq!(timed(first), timed(&started.trial));
-        for step in &started.trial.spec.steps {
-            let Step { fault, variant, .. } = step.clone();
-            let kind = nemesis::fault::fault_kind(&fault).unwrap();
-            assert!(nemesis::faults::trigger(kind, &variant.unwrap(), 5).is_ok(), "{step}");
-        }
-        most_steps = most_steps.max(started.trial.spec.steps.len());
-        // Each run has one injection point, which no other has; so a run has two steps only if it
-        // builds on one with a triggered fault.
-        let mut observed = Observed::default();
-        let name = "x".repeat(1 + number as usize);
-        let time = number * 50_000_000;
-        observed.events = vec![Event {
-            time,
-            node: 1,
-            kind: Kind::Rename,
-            name,
-            stack: Vec::new(),
-            is_struck: false,
-        }];
-        corpus.observe(&started, job.seed, 1.0, &observed, false);
-    }
-    assert!(drawn.len() < 70 && most_steps > 1, "{} runs, {most_steps} steps", drawn.len());
 }
 
 #[test]
@@ -301,14 +228,8 @@ fn a_machine_without_sealed_worlds_makes_real_runs() {
 fn a_continued_search_goes_on_as_if_it_had_not_ended() {
     let mut whole = search(Some(World::Sealed), 1);
     let mut corpus = Corpus::default();
-    for number in 0..40 {
-        let job = whole.next(&mut corpus, &NONE);
-        corpus.learn(
-            whole.ended(&job.name).unwrap().trial,
-            BTreeSet::from([number.to_string()]),
-            0,
-            1.0,
-        );
+    for _ in 0..40 {
+        whole.next(&mut corpus, &NONE);
     }
     let mut read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
     let mut continued = search(Some(World::Sealed), 1);
@@ -360,7 +281,8 @@ fn operators_and_own_faults_are_drawn() {
     let kinds = kinds(&jobs);
     assert!(kinds.contains("transfer") && kinds.contains("command") && !kinds.contains("wipe"));
     assert!(
-        jobs.iter().all(|job| !job.spec.faults.contains("command") || has(job, "--world=real"))
+        jobs.iter()
+            .all(|job| kinds_of(job).all(|kind| kind != "command") || has(job, "--world=real"))
     );
 }
 
@@ -420,11 +342,51 @@ fn a_slow_system_gets_longer_runs_and_time_to_recover() {
 }
 
 #[test]
-fn a_run_that_reached_an_assertion_is_varied_more_than_one_with_a_new_log_line() {
+fn the_first_runs_are_short_and_have_every_workload() {
+    let mut search =
+        Search::new(Plan { space: built_in("store"), ..search(Some(World::Sealed), 1).plan });
     let mut corpus = Corpus::default();
-    for text in ["log a".to_owned(), format!("{REACHED}sometimes")] {
-        let trial = Trial::new(RunSpec::default().workload(&text));
-        assert_eq!(corpus.learn(trial, BTreeSet::from([text]), 0, 1.0), 1);
+    let mut missing = search.plan.space.workloads.clone();
+    let runs = missing.len() / 2;
+    for _ in 0..runs {
+        let Job { spec, .. } = search.next(&mut corpus, &NONE);
+        assert!(spec.episodes);
+        missing.retain(|name| combined::parts(&spec.workload).all(|part| part != *name));
     }
-    assert!(corpus.parents[1].weight > 4.0 * corpus.parents[0].weight);
+    assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn one_of_the_first_runs_has_an_outage_of_over_ten_seconds() {
+    let jobs = jobs(described(&mine(""), "").unwrap());
+    let longest = |jobs: &[Job]| {
+        jobs.iter().flat_map(|job| &job.spec.steps).map(|step| step.length.as_secs()).max()
+    };
+    assert!(longest(&jobs[..3]) > Some(10) && longest(&jobs) > Some(60));
+}
+
+#[test]
+fn a_run_that_reached_an_assertion_is_varied_and_one_with_a_new_log_line_is_not() {
+    for (behaviour, is_varied) in [(format!("{REACHED}sometimes"), true), ("log a".into(), false)] {
+        let mut search = search(Some(World::Sealed), 1);
+        let mut corpus = Corpus::default();
+        let first = search.next(&mut corpus, &NONE);
+        let mut trial = search.ended(&first.name).unwrap().trial;
+        trial.spec.rate = 7.0;
+        assert_eq!(corpus.learn_behaviour(trial, BTreeSet::from([behaviour])), 1);
+        let later: Vec<Job> = (0..40).map(|_| search.next(&mut corpus, &NONE)).collect();
+        assert_eq!(later.iter().any(|job| has(job, "--rate=7")), is_varied);
+    }
+}
+
+#[test]
+fn the_knowledge_of_an_earlier_release_is_read() {
+    let stored = serde_json::json!({
+        "coverage": { "met": { "kill": ["set"] }, "skipped": {} },
+        "parents": [], "behaviours": ["log a"], "trials": 9, "repeated": 3, "costs": {},
+        "sites": { "sites": { "sync x": {} }, "routes": { "routes": [], "crashes": {} } },
+    });
+    let mut corpus: Corpus = serde_json::from_value(stored).unwrap();
+    let job = search(None, 1).next(&mut corpus, &NONE);
+    assert!(job.name.starts_with("0010-") && corpus.behaviours.contains("log a"));
 }

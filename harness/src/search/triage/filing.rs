@@ -68,7 +68,11 @@ impl Triage {
         });
         if entry.is_some() {
             state.acceptance.lost_runs += (experiments + found.trial().iter().count()) as u64;
-            found.trial().iter().for_each(|trial| steering.add_loss(trial, experiments));
+        }
+        let is_known = entry.is_some()
+            || state.findings.0.iter().any(|known| known.is_related(&found.symptom));
+        if let Some(trial) = found.trial().filter(|_| is_known) {
+            steering.add_loss(trial, found.needs.as_ref(), experiments);
         }
         let report = self.run_of(&found).join("report.html");
         let novelty = state.findings.add(found, state.seconds);

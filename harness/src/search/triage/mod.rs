@@ -19,8 +19,9 @@ use std::time::Instant;
 use platform::output;
 
 use super::finding::{Finding, Id, JudgedRun};
+use super::plan::Plan;
 use super::state::State;
-use super::strategy::{Plan, Search};
+use super::strategy::Search;
 use crate::campaign::folder::RUNS;
 use crate::campaign::jobs::{EndedJob, Job, ends_by};
 use crate::campaign::outcome::{Faults, Outcome};

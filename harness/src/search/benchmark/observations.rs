@@ -1,0 +1,60 @@
+//! `observed-bugs.jsonl`: the runs of a search, each with the planted bugs that would have acted in it.
+
+use std::collections::BTreeSet;
+use std::fs::{File, OpenOptions};
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context;
+use planted_bugs::benchmark::WOULD_ACT;
+use serde::{Deserialize, Serialize};
+
+use crate::search::trial::Trial;
+
+const FILE: &str = "observed-bugs.jsonl";
+
+/// A run of a search with `--bug observe`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Observation {
+    pub(super) trial: Trial,
+    pub(super) seed: u64,
+    /// The CPU time of the search at its end.
+    pub(super) cpu_seconds: f64,
+    /// Whether it has a violation although all bugs are off.
+    pub(super) has_failed: bool,
+    pub(super) bugs: BTreeSet<String>,
+}
+
+/// Adds the run in this folder to the file of a search.
+pub(in crate::search) fn record(
+    search: &Path,
+    run: &Path,
+    trial: &Trial,
+    seed: u64,
+    cpu: Duration,
+    has_failed: bool,
+) -> anyhow::Result<()> {
+    let mut bugs = BTreeSet::new();
+    for node in std::fs::read_dir(run.join("nodes"))? {
+        let Ok(log) = File::open(node?.path().join("log")) else { continue };
+        for line in BufReader::new(log).split(b'\n') {
+            let line = String::from_utf8_lossy(&line?).into_owned();
+            bugs.extend(line.split_once(WOULD_ACT).map(|(_, bug)| bug.trim().to_owned()));
+        }
+    }
+    let trial = trial.clone();
+    let observation = Observation { trial, seed, cpu_seconds: cpu.as_secs_f64(), has_failed, bugs };
+    let mut file = OpenOptions::new().create(true).append(true).open(search.join(FILE))?;
+    Ok(writeln!(file, "{}", serde_json::to_string(&observation)?)?)
+}
+
+/// The runs of the search in this folder, in the order of their ends.
+pub(super) fn read(search: &Path) -> anyhow::Result<Vec<Observation>> {
+    let path = search.join(FILE);
+    let read = || -> anyhow::Result<Vec<Observation>> {
+        let lines = BufReader::new(File::open(&path)?).lines();
+        lines.map(|line| Ok(serde_json::from_str(&line?)?)).collect()
+    };
+    read().with_context(|| format!("read {}", path.display()))
+}

@@ -1,0 +1,110 @@
+//! Episodes that need no knowledge of the system.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand_chacha::ChaCha8Rng;
+use sealed::events::Kind;
+use sealed::triggers::{Effect, Scope, Trigger};
+
+use super::episode::{Cluster, Episode, millis, step};
+use crate::scenario::Step;
+
+/// Numbers of faults in an episode.
+const COUNTS: [usize; 5] = [1, 2, 2, 3, 3];
+/// Share of the faults that hit the leader, of the kinds that can aim at it.
+const LEADER_SHARE: f64 = 0.55;
+/// Kinds that do their work in a moment, and the share of their faults that are short for that reason.
+const SUDDEN: [&str; 4] = ["kill", "power-loss", "transfer", "snapshot"];
+const SHORT_SHARE: f64 = 0.6;
+/// Share of the crashes and pauses of a sealed run that wait for one of the next events.
+const AT_EVENT_SHARE: f64 = 0.35;
+/// The kinds of those events, which every system has, and their greatest number.
+const EVENTS: [Kind; 4] = [Kind::Sync, Kind::Sync, Kind::Message, Kind::Answer];
+const EVENTS_MAX: u64 = 3;
+/// The faults of a long outage. One that stands twice is drawn twice as often.
+const OUTAGES: [Outage; 7] = [
+    Outage { kind: "partition", variant: "leader, both" },
+    Outage { kind: "partition", variant: "leader, both" },
+    Outage { kind: "partition", variant: "leader, both" },
+    Outage { kind: "partition", variant: "one, both" },
+    Outage { kind: "pause", variant: "leader" },
+    Outage { kind: "kill", variant: "leader" },
+    Outage { kind: "kill", variant: "one" },
+];
+
+struct Outage {
+    kind: &'static str,
+    variant: &'static str,
+}
+
+/// One to three overlapping faults of these kinds; none if the cluster can have none of them.
+pub(super) fn draw(
+    palette: &[&'static str],
+    cluster: &Cluster<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Option<Episode> {
+    let mut kinds: Vec<&str> = palette.iter().copied().filter(|kind| cluster.has(kind)).collect();
+    kinds.shuffle(rng);
+    kinds.truncate(if cluster.shape.keep_quorum { 1 } else { *COUNTS.choose(rng)? });
+    let mut episode = Episode::default();
+    for kind in kinds {
+        let variants = cluster.variants(kind);
+        let aims = rng.random_bool(LEADER_SHARE);
+        let aimed: Vec<_> =
+            variants.iter().filter(|fault| aims && fault.variant().contains("leader")).collect();
+        let fault = aimed.choose(rng).copied().or_else(|| variants.choose(rng))?;
+        if let Some(length) = fault.length_min() {
+            // A staged variant is an episode in itself.
+            let mut staged = Episode::default();
+            staged.add(step(Duration::ZERO, length, kind, &fault.variant()), Duration::ZERO);
+            return Some(staged);
+        }
+        let is_short = SUDDEN.contains(&kind) && rng.random_bool(SHORT_SHARE);
+        let length = millis(rng, if is_short { 150..=400 } else { 1_200..=3_200 });
+        // It begins at the latest a moment after the others have ended.
+        let latest = episode.length.as_millis() as u64 + 200;
+        let latest = if rng.random_bool(0.5) { latest.min(600) } else { latest };
+        let at = if episode.steps.is_empty() { Duration::ZERO } else { millis(rng, 0..=latest) };
+        let timed = step(at, length, kind, &fault.variant());
+        let waiting = rng.random_bool(AT_EVENT_SHARE).then(|| at_next_event(&timed, cluster, rng));
+        episode.add(waiting.flatten().unwrap_or(timed), at);
+    }
+    (!episode.steps.is_empty()).then_some(episode)
+}
+
+/// A crash or a pause like this one, which begins at one of the next syncs or messages.
+fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Step> {
+    let mut trigger = Trigger::after(*EVENTS.choose(rng)?);
+    trigger.number = rng.random_range(1..=EVENTS_MAX);
+    let effect = match timed.fault.as_str() {
+        "kill" => Effect::Kill,
+        "power-loss" => Effect::PowerLoss,
+        "pause" => Effect::Pause,
+        _ => return None,
+    };
+    trigger.scope = match effect {
+        Effect::Pause => Scope::Thread,
+        _ => *[Scope::One, Scope::One, Scope::Peer, Scope::All].choose(rng)?,
+    };
+    trigger.is_after = trigger.kind != Kind::Sync || rng.random_bool(0.5);
+    trigger.is_torn = effect == Effect::PowerLoss && rng.random_bool(0.5);
+    cluster.step_at_event(effect, &trigger, timed.at, timed.length)
+}
+
+/// One fault that outlasts the timeouts of a system; none if the cluster can have no such fault.
+pub(super) fn outage(
+    length: Duration,
+    cluster: &Cluster<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Option<Episode> {
+    let is_possible = |Outage { kind, variant }: &&Outage| {
+        cluster.has(kind) && cluster.variants(kind).iter().any(|fault| fault.variant() == *variant)
+    };
+    let possible: Vec<&Outage> = OUTAGES.iter().filter(is_possible).collect();
+    let Outage { kind, variant } = possible.choose(rng)?;
+    let mut episode = Episode::default();
+    episode.add(step(Duration::ZERO, length, kind, variant), Duration::ZERO);
+    Some(episode)
+}

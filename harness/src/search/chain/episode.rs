@@ -1,0 +1,117 @@
+//! An episode, and the faults that a cluster can have in one.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nemesis::fault::{ClusterShape, Fault, fault_kind};
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use sealed::triggers::{Effect, Scope, Trigger};
+
+use super::Attempt;
+use crate::run::RunSpec;
+use crate::scenario::{self, Setting, Step};
+use crate::search::space::Space;
+
+/// A step that would be shorter hardly acts.
+const STEP_MIN: Duration = Duration::from_millis(100);
+
+/// Faults that overlap or follow each other closely. Times count from its start.
+#[derive(Debug, Default)]
+pub(super) struct Episode {
+    pub(super) steps: Vec<Step>,
+    /// The time by which its events have probably come, and its faults are healed.
+    pub(super) length: Duration,
+    pub(super) attempts: Vec<Attempt>,
+}
+
+impl Episode {
+    /// Adds a step that is expected to begin at `start`, which is later than its `at` if it waits.
+    pub(super) fn add(&mut self, step: Step, start: Duration) {
+        self.length = self.length.max(start.max(step.at) + step.length);
+        self.steps.push(step);
+    }
+
+    /// Shortens it to this time.
+    pub(super) fn within(mut self, time: Duration) -> Episode {
+        self.length = self.length.min(time);
+        self.each_step(|step| step.length = step.length.min(time.saturating_sub(step.at)));
+        self.steps.retain(|step| step.length >= STEP_MIN);
+        self
+    }
+
+    /// Sorts its steps, and leaves out those that a run would refuse beside the earlier ones.
+    pub(super) fn possible_in(mut self, cluster: &Cluster<'_>) -> Episode {
+        let setting = Setting { cluster: cluster.shape, time_limit: Duration::MAX, seed: 0 };
+        self.steps.sort_by_key(|step| step.at);
+        for step in std::mem::take(&mut self.steps) {
+            let is_allowed = cluster.has(&step.fault);
+            self.steps.push(step);
+            if !is_allowed || scenario::planned(&self.steps, &setting).is_err() {
+                self.steps.pop();
+            }
+        }
+        self.attempts.retain(|attempt| self.steps.contains(&attempt.step));
+        self
+    }
+
+    pub(super) fn moved_by(mut self, time: Duration) -> Episode {
+        self.each_step(|step| step.at += time);
+        self
+    }
+
+    fn each_step(&mut self, change: impl Fn(&mut Step)) {
+        let of_attempts = self.attempts.iter_mut().map(|attempt| &mut attempt.step);
+        self.steps.iter_mut().chain(of_attempts).for_each(change);
+    }
+}
+
+/// The cluster of a run, with the faults that it may get.
+pub(super) struct Cluster<'a> {
+    pub(super) shape: ClusterShape,
+    pub(super) is_sealed: bool,
+    usable: &'a [&'static str],
+}
+
+impl<'a> Cluster<'a> {
+    pub(super) fn new(space: &Space, spec: &RunSpec, usable: &'a [&'static str]) -> Cluster<'a> {
+        let shape = ClusterShape { nodes: space.nodes(spec), keep_quorum: spec.keep_quorum };
+        Cluster { shape, is_sealed: spec.is_sealed(), usable }
+    }
+
+    pub(super) fn has(&self, kind: &str) -> bool {
+        self.usable.contains(&kind) && !self.variants(kind).is_empty()
+    }
+
+    pub(super) fn variants(&self, kind: &str) -> Vec<Arc<dyn Fault>> {
+        let kind = fault_kind(kind).ok().filter(|kind| kind.nodes_min <= self.shape.nodes);
+        kind.map_or_else(Vec::new, |kind| (kind.variants)(self.shape))
+    }
+
+    /// A step that waits for an event from `at` on; none if this cluster cannot have it.
+    pub(super) fn step_at_event(
+        &self,
+        effect: Effect,
+        trigger: &Trigger,
+        at: Duration,
+        length: Duration,
+    ) -> Option<Step> {
+        let kind = nemesis::faults::kind_of(effect);
+        let variant = trigger.to_string();
+        let takes_quorum = matches!(trigger.scope, Scope::All | Scope::Majority | Scope::Others);
+        let is_possible = self.is_sealed
+            && self.has(kind.name)
+            && !(takes_quorum && self.shape.keep_quorum)
+            && nemesis::faults::trigger(kind, &variant, self.shape.nodes).is_ok();
+        is_possible.then(|| step(at, length, kind.name, &variant))
+    }
+}
+
+pub(super) fn step(at: Duration, length: Duration, fault: &str, variant: &str) -> Step {
+    Step { at, length, fault: fault.to_owned(), variant: Some(variant.to_owned()), seed: None }
+}
+
+pub(super) fn millis(rng: &mut ChaCha8Rng, range: RangeInclusive<u64>) -> Duration {
+    Duration::from_millis(rng.random_range(range))
+}

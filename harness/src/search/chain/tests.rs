@@ -1,0 +1,140 @@
+use std::path::Path;
+
+use nemesis::fault::ClusterShape;
+use rand_chacha::rand_core::SeedableRng;
+use report::results::{NodeRole, RoleSample};
+use sealed::events::{Event, Kind, Observed};
+
+use super::*;
+use crate::run::RunSpec;
+use crate::run::prepare::subject::Subject;
+use crate::scenario::{self, BegunStep, Setting};
+use crate::search::function_coverage::FunctionCoverage;
+use crate::search::sites::Source;
+
+fn store() -> Space {
+    Space::new(&Subject::resolve("store", None, Path::new("results")).unwrap(), "").unwrap()
+}
+
+fn sealed() -> Trial {
+    Trial::new(RunSpec::default().world(World::Sealed).nodes(3).duration(Duration::from_secs(20)))
+}
+
+fn event(milliseconds: i64, node: u16, kind: Kind, name: &str) -> Event {
+    let time = milliseconds * 1_000_000;
+    Event { time, node, kind, name: name.to_owned(), stack: Vec::new(), is_struck: false }
+}
+
+/// A log that all nodes sync all the time, a file that n2 renames after a partition, and one that it
+/// creates during a command.
+fn sites() -> Sites {
+    let syncs = (0..600).map(|number| event(number * 30, 1 + number as u16 % 3, Kind::Sync, "log"));
+    let mut observed = Observed::default();
+    observed.events = syncs.collect();
+    observed.events.push(event(7_400, 2, Kind::Rename, "installed"));
+    observed.events.push(event(14_100, 2, Kind::Create, "copy"));
+    observed.events.sort_by_key(|event| event.time);
+    let begun = ["5s for 2s: partition one, both", "14s for 1s: snapshot any"].map(|text| {
+        let step: Step = text.parse().unwrap();
+        BegunStep { time: step.at, step }
+    });
+    let leader: NodeRole = serde_json::from_str(r#"{ "role": "leader", "term": 1 }"#).unwrap();
+    let roles = [RoleSample { time: 0, nodes: [(platform::NodeId(1), leader)].into() }];
+    let source = Source {
+        trial: &sealed(),
+        options: [("nodes".to_owned(), "3".to_owned())].into(),
+        begun: &begun,
+        roles: &roles,
+        observed: &observed,
+    };
+    let mut sites = Sites::default();
+    let new = sites.add(&source, &FunctionCoverage::default(), &mut ChaCha8Rng::seed_from_u64(0));
+    assert_eq!(new, 3);
+    sites
+}
+
+fn chain(
+    space: &Space,
+    sites: &Sites,
+    first: Option<&str>,
+    trial: &mut Trial,
+    seed: u64,
+) -> Vec<Attempt> {
+    let usable = space.faults(trial.spec.world);
+    let outline = Outline {
+        space,
+        palette: usable.clone(),
+        usable: &usable,
+        sites: Some(sites),
+        first_site: first,
+        pause: Duration::from_secs(1),
+        outage: seed.is_multiple_of(5).then_some(Duration::from_secs(13)),
+        is_short: false,
+    };
+    draw(trial, &outline, &mut ChaCha8Rng::seed_from_u64(seed))
+}
+
+/// The first episodes of so many chains at a site, which gets its windows in turn.
+fn turns(key: &str, count: u64) -> Vec<String> {
+    let mut sites = sites();
+    let turn = |seed| {
+        let mut trial = sealed();
+        let attempts = chain(&store(), &sites, Some(key), &mut trial, seed);
+        assert_eq!(attempts[0].site, key);
+        sites.count_try(key, attempts[0].window);
+        let first = trial
+            .spec
+            .steps
+            .iter()
+            .filter(|step| step.at < attempts[0].step.at + attempts[0].step.length);
+        first.map(ToString::to_string).collect::<Vec<_>>().join("; ")
+    };
+    (1..=count).map(turn).collect()
+}
+
+#[test]
+fn a_regular_site_gets_each_window_in_turn() {
+    let turns = turns("sync log", 7);
+    assert!(turns[..3].iter().all(|turn| turn.contains("for 100ms")), "{turns:#?}");
+    assert!(turns[3].contains("sync of leader: ./log") && turns[3].contains("partition same"));
+    assert!(["of n1", "of n2", "of n3", " all"].iter().all(|part| turns[4].contains(part)));
+    assert!(turns[5].contains("snapshot any"), "{turns:#?}");
+}
+
+#[test]
+fn a_window_repeats_what_led_to_its_site() {
+    let turns = turns("rename installed", 3);
+    assert!(turns.iter().all(|turn| turn.contains("for 2s: partition one, both")), "{turns:#?}");
+    assert!(turns.iter().all(|turn| !turn.contains("snapshot any")), "{turns:#?}");
+}
+
+#[test]
+fn a_site_is_left_to_runs_with_the_options_that_it_needs() {
+    let mut trial = sealed();
+    trial.spec.nodes = 5;
+    assert_eq!(chain(&store(), &sites(), None, &mut trial, 1), []);
+}
+
+#[test]
+fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
+    let mut short = store();
+    short.fix_time_limit(Duration::from_secs(7));
+    let sites = sites();
+    for seed in 0..300 {
+        let mut trial = sealed();
+        trial.spec.nodes = [3, 3, 1, 5][seed as usize % 4];
+        trial.spec.keep_quorum = seed % 7 == 0 && trial.spec.nodes > 1;
+        trial.spec.world = if seed % 3 == 0 { World::Real } else { World::Sealed };
+        trial.spec.time_limit = Duration::from_secs(7);
+        let is_fixed = seed % 2 == 0;
+        chain(&if is_fixed { short.clone() } else { store() }, &sites, None, &mut trial, seed);
+        let steps = &trial.spec.steps;
+        let time_limit = trial.spec.time_limit;
+        let cluster = ClusterShape { nodes: trial.spec.nodes, keep_quorum: trial.spec.keep_quorum };
+        let setting = Setting { cluster, time_limit, seed };
+        assert!(scenario::planned(steps, &setting).is_ok(), "{steps:#?}");
+        assert!(!steps.is_empty() && steps.is_sorted_by_key(|step| step.at), "{steps:#?}");
+        assert_eq!(time_limit.as_secs() == 7, is_fixed);
+        assert!(trial.is_in(World::Sealed) || !steps.iter().any(Step::is_at_event));
+    }
+}

@@ -1,0 +1,187 @@
+//! Episodes that hold a window open at a site: they repeat what led to it, and wait for it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use sealed::events::Kind;
+use sealed::triggers::{Effect, Scope, Trigger};
+
+use super::Attempt;
+use super::episode::{Cluster, Episode, millis, step};
+use crate::scenario::Step;
+use crate::search::sites::{Cause, Site, Sites, Window};
+use crate::search::trial::Trial;
+
+/// A fault at a site. One that stands twice in a list is drawn twice as often.
+struct Choice {
+    effect: Effect,
+    scope: Scope,
+    /// In milliseconds.
+    lengths: &'static [u64],
+}
+
+impl Choice {
+    const fn new(effect: Effect, scope: Scope, lengths: &'static [u64]) -> Choice {
+        Choice { effect, scope, lengths }
+    }
+}
+
+/// Faults that test the files of a node. They are too short for a snapshot to repair those.
+const CRASHES: [Choice; 6] = [
+    Choice::new(Effect::Kill, Scope::One, &[100]),
+    Choice::new(Effect::Kill, Scope::One, &[100]),
+    Choice::new(Effect::Kill, Scope::One, &[100]),
+    Choice::new(Effect::PowerLoss, Scope::One, &[100]),
+    Choice::new(Effect::PowerLoss, Scope::One, &[100]),
+    Choice::new(Effect::PowerLoss, Scope::All, &[100]),
+];
+/// Faults under which a node and the others go on differently.
+const DISRUPTIONS: [Choice; 8] = [
+    Choice::new(Effect::Kill, Scope::One, &[1_500, 3_000]),
+    Choice::new(Effect::Kill, Scope::Peer, &[300, 1_500]),
+    Choice::new(Effect::PowerLoss, Scope::Peer, &[300, 1_500]),
+    Choice::new(Effect::Kill, Scope::Others, &[300]),
+    Choice::new(Effect::PowerLoss, Scope::Majority, &[100, 1_500]),
+    Choice::new(Effect::Pause, Scope::Thread, &[100, 600]),
+    Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
+    Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
+];
+/// Most crashes in one episode. Each costs little, and a restart leads to the sites of a start.
+const CRASHES_MAX: usize = 8;
+/// Time that each further crash adds to an episode, and by which it begins to wait later.
+const CRASH_SPACING: Duration = Duration::from_millis(250);
+/// A node is cut off for so long that the others elect a leader and go on.
+const CUT: Duration = Duration::from_millis(2_400);
+/// Lengths of a stall, in milliseconds: it ends while its node is cut off, or afterwards.
+const STALLS: [u64; 2] = [2_000, 3_400];
+/// Time for which all nodes wait at a site before they crash, and the length of that crash.
+const GATHERING: Duration = Duration::from_millis(600);
+const CRASH_OF_ALL: Duration = Duration::from_millis(300);
+
+/// An episode at the site with the key `first`, or at another one that fits and is not `taken`.
+pub(super) fn draw(
+    sites: &Sites,
+    first: Option<&str>,
+    trial: &Trial,
+    taken: &BTreeSet<String>,
+    cluster: &Cluster<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Option<Episode> {
+    let is_free = |site: &Site| site.fits(trial) && !taken.contains(&site.key());
+    let site = first.and_then(|key| sites.get(key)).or_else(|| sites.draw(is_free, rng))?;
+    site.windows_in_turn().into_iter().find_map(|window| {
+        let cause = site.cause_for(window, rng);
+        let mut episode = Episode::default();
+        for step in &cause.steps {
+            episode.add(step.clone(), step.at);
+        }
+        let target = Target { site, cause, cluster };
+        let waiting = match window {
+            Window::Crash | Window::Interrupted => target.hit(&CRASHES, &mut episode, rng),
+            Window::Disruption => target.hit(&DISRUPTIONS, &mut episode, rng),
+            Window::Stall => target.stall(&mut episode, rng),
+            Window::Together => target.gather(&mut episode, rng),
+        }?;
+        episode.attempts.push(Attempt { site: site.key(), window, step: waiting });
+        if window == Window::Crash && site.kind.is_of_file() {
+            let is_other = |other: &Site| is_free(other) && other.key() != site.key();
+            add_crashes(&mut episode, sites.due_for_crash(cause, is_other), cluster, rng);
+        }
+        Some(episode)
+    })
+}
+
+/// Adds a crash at each of the first of these sites.
+fn add_crashes(
+    episode: &mut Episode,
+    sites: Vec<&Site>,
+    cluster: &Cluster<'_>,
+    rng: &mut ChaCha8Rng,
+) {
+    let room = if cluster.shape.keep_quorum { 0 } else { CRASHES_MAX - 1 };
+    for (site, number) in sites.into_iter().take(room).zip(1..) {
+        let target = Target { site, cause: &site.cause, cluster };
+        let Some(step) = target.fault(&CRASHES, CRASH_SPACING * number, rng) else { continue };
+        episode.add(step.clone(), site.cause.delay);
+        episode.length += CRASH_SPACING;
+        episode.attempts.push(Attempt { site: site.key(), window: Window::Crash, step });
+    }
+}
+
+/// A site, with what leads to it. The functions for windows return the step that waits for it, or
+/// none if the cluster cannot have their faults.
+struct Target<'a> {
+    site: &'a Site,
+    cause: &'a Cause,
+    cluster: &'a Cluster<'a>,
+}
+
+impl Target<'_> {
+    fn trigger(&self, scope: Scope, rng: &mut ChaCha8Rng) -> Trigger {
+        let mut trigger = Trigger::after_named(self.site.kind, &self.site.name);
+        trigger.scope = scope;
+        trigger.is_after = match trigger.kind {
+            Kind::Call => false,
+            Kind::Sync => rng.random_bool(0.5),
+            _ => true,
+        };
+        trigger
+    }
+
+    /// One of these faults, which waits from `at` on.
+    fn fault(&self, choices: &[Choice], at: Duration, rng: &mut ChaCha8Rng) -> Option<Step> {
+        let possible = choices.iter().filter_map(|choice| {
+            let mut trigger = self.trigger(choice.scope, rng);
+            trigger.is_torn = choice.effect == Effect::PowerLoss && rng.random_bool(0.5);
+            let length = Duration::from_millis(*choice.lengths.choose(rng)?);
+            self.cluster.step_at_event(choice.effect, &trigger, at, length)
+        });
+        possible.collect::<Vec<_>>().choose(rng).cloned()
+    }
+
+    fn hit(&self, choices: &[Choice], episode: &mut Episode, rng: &mut ChaCha8Rng) -> Option<Step> {
+        let step = self.fault(choices, Duration::ZERO, rng)?;
+        episode.add(step.clone(), self.cause.delay);
+        Some(step)
+    }
+
+    /// A thread stalls at the site while its node is cut off and the others move on.
+    fn stall(&self, episode: &mut Episode, rng: &mut ChaCha8Rng) -> Option<Step> {
+        let trigger = self.trigger(Scope::Thread, rng);
+        let length = Duration::from_millis(*STALLS.choose(rng)?);
+        let mut stall =
+            self.cluster.step_at_event(Effect::Pause, &trigger, Duration::ZERO, length)?;
+        if self.site.is_on_leader && self.cause.steps.is_empty() {
+            stall.variant = stall.variant.map(|variant| variant.replacen(": ", " of leader: ", 1));
+        }
+        episode.add(stall.clone(), self.cause.delay);
+        // The other threads of the node may go on for a moment. No step must come between the two.
+        let latest = if self.cause.steps.is_empty() && rng.random_bool(0.5) { 450 } else { 0 };
+        let cut = step(millis(rng, 0..=latest), CUT, "partition", "same, both");
+        episode.add(cut, self.cause.delay);
+        Some(stall)
+    }
+
+    /// All nodes wait at the site, and then crash.
+    fn gather(&self, episode: &mut Episode, rng: &mut ChaCha8Rng) -> Option<Step> {
+        let kinds = ["kill", "power-loss"].into_iter().filter(|kind| self.cluster.has(kind));
+        let kinds: Vec<&str> = kinds.filter(|_| !self.cluster.shape.keep_quorum).collect();
+        let kind = kinds.choose(rng)?;
+        let crash_at = episode.length.max(self.cause.delay) + GATHERING;
+        let mut trigger = self.trigger(Scope::Thread, rng);
+        let mut first = None;
+        for node in 1..=self.cluster.shape.nodes {
+            trigger.node = Some(node);
+            let length = crash_at + CRASH_OF_ALL;
+            let wait =
+                self.cluster.step_at_event(Effect::Pause, &trigger, Duration::ZERO, length)?;
+            first.get_or_insert_with(|| wait.clone());
+            episode.add(wait, Duration::ZERO);
+        }
+        episode.add(step(crash_at, CRASH_OF_ALL, kind, "all"), crash_at);
+        first
+    }
+}

@@ -1,0 +1,249 @@
+//! Learns the sites of a run, and what led to each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use platform::NodeId;
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use report::results::RoleSample;
+use sealed::events::{self, Call, Event, Kind, Observed};
+
+use super::{Cause, SITES_MAX, Site, Sites, key};
+
+use crate::run::combined;
+use crate::scenario::{BegunStep, Step};
+use crate::search::behaviour::WOULD_ACT;
+use crate::search::function_coverage::FunctionCoverage;
+use crate::search::trial::Trial;
+
+/// Chance that a later cause with as many faults replaces that of a site, so that its context varies.
+const REPLACED: f64 = 0.3;
+/// Most faults of a cause.
+const STEPS_MAX: usize = 3;
+/// A fault counts as a cause until so long after its heal.
+const AFTERMATH: Duration = Duration::from_millis(2_500);
+/// Faults whose times are no further apart belong together.
+const CLOSE: Duration = Duration::from_millis(500);
+/// Time that a site may come later than it did before, and the longest wait for a regular one.
+const SLACK: Duration = Duration::from_millis(300);
+const PERIOD_MAX: Duration = Duration::from_secs(3);
+/// A site comes by itself if it came in so many of the quarters of a run, on some node without a
+/// fault in force.
+const QUARTERS_MIN: usize = 4;
+/// The kinds of fault that are commands of an operator.
+const COMMANDS: [&str; 4] = ["transfer", "snapshot", "membership", "command"];
+/// Most calls around a function that add to its weight. Many rare functions at once are a rare task,
+/// and a single one is mostly a detail of a library.
+const BURST_MAX: usize = 25;
+/// File operations this close together, in nanoseconds, belong to one task.
+const TASK_SPAN: i64 = 20_000_000;
+/// The folder in which Python keeps compiled modules. They are no data of a node.
+const COMPILED: &str = "__pycache__";
+
+/// A run whose events are learned.
+pub(in crate::search) struct Source<'a> {
+    pub(in crate::search) trial: &'a Trial,
+    /// Its options that change the system, by their long names.
+    pub(in crate::search) options: BTreeMap<String, String>,
+    pub(in crate::search) begun: &'a [BegunStep],
+    pub(in crate::search) roles: &'a [RoleSample],
+    pub(in crate::search) observed: &'a Observed,
+}
+
+/// An event or a call at a site.
+struct Occurrence {
+    node: u16,
+    time: Duration,
+    weight: f64,
+}
+
+/// The occurrences of each site of a run, by its kind and name.
+type Occurrences = BTreeMap<(Kind, String), Vec<Occurrence>>;
+
+impl Sites {
+    /// Learns the sites of a run. Returns the number of new patterns of file operations.
+    pub(in crate::search) fn add(
+        &mut self,
+        source: &Source<'_>,
+        coverage: &FunctionCoverage,
+        rng: &mut ChaCha8Rng,
+    ) -> usize {
+        let mut occurrences = source.events();
+        occurrences.append(&mut source.calls(self, coverage));
+        let mut new = 0;
+        for ((kind, name), all) in occurrences {
+            let key = key(kind, &name);
+            let Some(seen) = source.site(kind, name, &all, rng) else { continue };
+            if let Some(site) = self.0.get_mut(&key) {
+                site.runs += 1;
+                site.merge(seen, rng.random_bool(REPLACED));
+            } else if self.0.len() < SITES_MAX {
+                self.0.insert(key, seen);
+                new += usize::from(kind.is_of_file());
+            }
+        }
+        new
+    }
+}
+
+impl Source<'_> {
+    /// The time of an event, if it came while the run had its load.
+    fn time(&self, nanoseconds: i64) -> Option<Duration> {
+        let time = Duration::from_nanos(nanoseconds.try_into().ok()?);
+        (time < self.trial.spec.time_limit).then_some(time)
+    }
+
+    fn events(&self) -> Occurrences {
+        let mut occurrences = Occurrences::new();
+        let is_site = |event: &&Event| {
+            event.kind != Kind::Call && !event.kind.is_of_socket() && !event.name.contains(COMPILED)
+        };
+        for event in self.observed.events.iter().filter(is_site) {
+            let Some(time) = self.time(event.time) else { continue };
+            if event.name.contains(WOULD_ACT) {
+                continue;
+            }
+            let name = match event.kind {
+                Kind::Role => event.name.clone(),
+                _ => events::pattern(&event.name),
+            };
+            let all = occurrences.entry((event.kind, name)).or_default();
+            let weight = all.first().map_or_else(|| self.task_of(event), |first| first.weight);
+            all.push(Occurrence { node: event.node, time, weight });
+        }
+        occurrences
+    }
+
+    /// A weight for the number of different file operations in the task of an event.
+    fn task_of(&self, event: &Event) -> f64 {
+        let all = &self.observed.events;
+        let position = |time: i64| all.partition_point(|other| other.time < time);
+        let near = &all[position(event.time - TASK_SPAN)..position(event.time + TASK_SPAN)];
+        let own = near.iter().filter(|other| other.node == event.node && other.kind.is_of_file());
+        let patterns: BTreeSet<_> =
+            own.map(|other| (other.kind, events::pattern(&other.name))).collect();
+        (patterns.len().clamp(1, BURST_MAX) as f64).sqrt()
+    }
+
+    /// Of the calls between two changes of a node's files, only the rarest becomes a site.
+    fn calls(&self, known: &Sites, coverage: &FunctionCoverage) -> Occurrences {
+        let mut groups: BTreeMap<(u16, u64), Vec<(&Call, &str)>> = BTreeMap::new();
+        for call in self.observed.calls.iter().filter(|call| self.time(call.time).is_some()) {
+            let named = coverage.name(call.function).map(|name| (call, name));
+            groups.entry((call.node, call.changes)).or_default().extend(named);
+        }
+        let mut occurrences = Occurrences::new();
+        for group in groups.into_values() {
+            let rank = |(call, name): &(&Call, &str)| {
+                let is_new = known.get(&key(Kind::Call, name)).is_none();
+                (coverage.count(call.function), is_new, name.contains(['{', '<']))
+            };
+            let Some((call, name)) = group.iter().copied().min_by_key(rank) else { continue };
+            let is_rare = |(other, _): &&(&Call, &str)| {
+                coverage.count(other.function) <= 2 * coverage.count(call.function)
+            };
+            let weight = (group.iter().filter(is_rare).count().min(BURST_MAX) as f64).sqrt();
+            let same = self.observed.calls.iter().filter(|other| other.function == call.function);
+            let all = same.filter_map(|other| {
+                Some(Occurrence { node: other.node, time: self.time(other.time)?, weight })
+            });
+            occurrences.entry((Kind::Call, name.to_owned())).or_insert_with(|| all.collect());
+        }
+        occurrences
+    }
+
+    fn site(
+        &self,
+        kind: Kind,
+        name: String,
+        all: &[Occurrence],
+        rng: &mut ChaCha8Rng,
+    ) -> Option<Site> {
+        let nodes: BTreeSet<u16> = all.iter().map(|occurrence| occurrence.node).collect();
+        let is_on_leader = |occurrence: &Occurrence| {
+            let time = occurrence.time.as_nanos() as u64;
+            let sample = self.roles.iter().rfind(|sample| sample.time <= time);
+            let role = sample.and_then(|sample| sample.nodes.get(&NodeId(occurrence.node)));
+            role.is_some_and(|role| role.role == "leader")
+        };
+        Some(Site {
+            kind,
+            name,
+            cause: self.regular(all, nodes.len()).or_else(|| self.simplest_cause(all, rng))?,
+            commands: self.commands(all),
+            options: self.options.clone(),
+            workloads: combined::parts(&self.trial.spec.workload).map(str::to_owned).collect(),
+            is_on_leader: all.iter().any(is_on_leader),
+            is_on_all: nodes.len() == usize::from(self.trial.spec.nodes),
+            runs: 1,
+            weight: all.first()?.weight,
+            tries: BTreeMap::new(),
+            opened: BTreeSet::new(),
+        })
+    }
+
+    /// The wait for a site that comes by itself, all through the run and more often than faults do.
+    fn regular(&self, all: &[Occurrence], nodes: usize) -> Option<Cause> {
+        let limit = self.trial.spec.time_limit;
+        let quarter = |occurrence: &Occurrence| (occurrence.time * 4).div_duration_f64(limit) as u8;
+        let quarters: BTreeSet<u8> = all.iter().map(quarter).collect();
+        let period = limit.mul_f64(nodes as f64 / all.len() as f64);
+        let is_regular = quarters.len() >= QUARTERS_MIN
+            && period <= PERIOD_MAX
+            && all.len() > self.begun.len() * nodes;
+        is_regular.then(|| Cause { steps: Vec::new(), delay: whole(period + SLACK) })
+    }
+
+    /// One of the causes with the fewest faults.
+    fn simplest_cause(&self, all: &[Occurrence], rng: &mut ChaCha8Rng) -> Option<Cause> {
+        let causes: Vec<Cause> = all.iter().map(|one| self.cause_at(one.time)).collect();
+        let fewest = causes.iter().map(|cause| cause.steps.len()).min()?;
+        let simplest: Vec<&Cause> =
+            causes.iter().filter(|cause| cause.steps.len() == fewest).collect();
+        simplest.choose(rng).map(|&cause| cause.clone())
+    }
+
+    /// The last faults before this time that belong together.
+    fn cause_at(&self, time: Duration) -> Cause {
+        let mut before: Vec<&BegunStep> =
+            self.begun.iter().filter(|begun| begun.time < time).collect();
+        before.sort_by_key(|begun| std::cmp::Reverse(begun.time));
+        let mut faults: Vec<&BegunStep> = Vec::new();
+        for begun in before {
+            let reach = if faults.is_empty() { AFTERMATH } else { CLOSE };
+            let next = faults.last().map_or(time, |later| later.time);
+            if faults.len() < STEPS_MAX && begun.time + begun.step.length + reach >= next {
+                faults.push(begun);
+            }
+        }
+        faults.reverse();
+        cause(&faults, time)
+    }
+
+    /// The commands of operators during which a site came.
+    fn commands(&self, all: &[Occurrence]) -> BTreeMap<String, Cause> {
+        let commands = self.begun.iter().filter(|begun| COMMANDS.contains(&&*begun.step.fault));
+        let with_cause = commands.filter_map(|begun| {
+            let span = begun.time..begun.time + begun.step.length;
+            let during = all.iter().find(|occurrence| span.contains(&occurrence.time))?;
+            Some((begun.step.fault.clone(), cause(&[begun], during.time)))
+        });
+        with_cause.collect()
+    }
+}
+
+/// The cause of an event at this time. Its steps begin at the times at which these did, because
+/// their own events may not come again.
+fn cause(faults: &[&BegunStep], time: Duration) -> Cause {
+    let Some(first) = faults.first() else {
+        return Cause { steps: Vec::new(), delay: Duration::from_secs(1) };
+    };
+    let timed = |begun: &&BegunStep| Step { at: whole(begun.time - first.time), ..begun.timed() };
+    Cause { steps: faults.iter().map(timed).collect(), delay: whole(time - first.time + SLACK) }
+}
+
+fn whole(time: Duration) -> Duration {
+    Duration::from_millis(time.as_millis() as u64)
+}

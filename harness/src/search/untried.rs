@@ -1,0 +1,92 @@
+//! What a search has not tried, in words. A search without findings proves nothing about that. Pure.
+
+use report::words;
+
+use super::coverage::{ELECTION, Gap, INSTALLATION};
+use super::sites::Progress;
+use super::state::State;
+
+/// Most names in one sentence; the index has all.
+const NAMES_MAX: usize = 6;
+
+/// A sentence for each kind of gap, and then the longest outage and the changes of the leader.
+pub(super) fn sentences(state: &State, gaps: &[Gap<'_>]) -> Vec<String> {
+    let coverage = &state.corpus.coverage;
+    let (never, acted): (Vec<&Gap<'_>>, Vec<&Gap<'_>>) =
+        gaps.iter().partition(|gap| gap.never_acted.is_some());
+    let has_acted = |kind: &str| acted.iter().any(|gap| gap.fault == kind);
+    let workloads = || state.workloads.iter().map(String::as_str);
+
+    let idle =
+        workloads().filter(|workload| acted.iter().all(|gap| gap.workloads.contains(workload)));
+    let idle: Vec<&str> = idle.collect();
+    let with_workloads = acted.iter().flat_map(|gap| {
+        let missing = gap.workloads.iter().filter(|workload| !idle.contains(workload));
+        missing.map(|workload| format!("{} with {workload}", gap.fault))
+    });
+    let with_faults = acted.iter().flat_map(|gap| {
+        let missing = gap.events.iter().filter(|other| has_acted(other) && gap.fault < **other);
+        missing.map(|other| format!("{} with {other}", gap.fault))
+    });
+    let progress = state.corpus.sites.progress();
+    let of_windows = progress.iter().filter(|progress| progress.opened > 0).flat_map(|progress| {
+        let missing = workloads().filter(|name| !coverage.has_met_window(progress.window, name));
+        missing.map(|workload| format!("{} with {workload}", progress.window.words()))
+    });
+    let without_event = |event| {
+        let missing = acted.iter().filter(move |gap| gap.events.contains(&event));
+        missing.map(|gap| gap.fault.to_owned())
+    };
+    let has_installed = without_event(INSTALLATION).count() < acted.len();
+
+    let mut sentences: Vec<String> = [
+        list("faults that never acted", never.iter().map(|gap| gap.fault.to_owned())),
+        list("workloads that met no fault", idle.iter().map(ToString::to_string)),
+        list("faults and workloads never combined", with_workloads),
+        list("faults never combined", with_faults),
+        list("windows and workloads never combined", of_windows),
+        list("faults that never met a change of the leader", without_event(ELECTION))
+            .filter(|_| coverage.elections > 0),
+        list("faults that never met the installation of a snapshot", without_event(INSTALLATION))
+            .filter(|_| has_installed),
+        Some(windows(&progress)),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
+    sentences.push(match coverage.longest_outage {
+        0 => "outages: no node was away".to_owned(),
+        longest => format!("outages longer than {}", words::duration(longest)),
+    });
+    sentences.push(match coverage.elections {
+        _ if !coverage.has_seen_leader => {
+            "a change of the leader: no node said that it leads".to_owned()
+        }
+        0 => "a change of the leader: it never changed".to_owned(),
+        changes => format!("(the leader changed {})", words::counted(changes, "time")),
+    });
+    sentences
+}
+
+/// Such as `faults that never acted (8): loss, wipe, ...`; none without names.
+fn list(what: &str, names: impl Iterator<Item = String>) -> Option<String> {
+    let names: Vec<String> = names.collect();
+    // From all over the list, because it is sorted.
+    let shown = names.iter().step_by(names.len().div_ceil(NAMES_MAX).max(1));
+    let shown: Vec<&str> = shown.map(String::as_str).collect();
+    let more = if shown.len() < names.len() { ", ..." } else { "" };
+    let count = words::count(names.len() as u64);
+    (!names.is_empty()).then(|| format!("{what} ({count}): {}{more}", shown.join(", ")))
+}
+
+fn windows(progress: &[Progress]) -> String {
+    if progress.is_empty() {
+        return "faults at places in the code: only sealed runs find such sites".to_owned();
+    }
+    let part = |progress: &Progress| {
+        let [left, all] =
+            [progress.all - progress.opened, progress.all].map(|count| words::count(count as u64));
+        format!("{} at {left} of {all}", progress.window.words())
+    };
+    format!("windows at sites: {}", progress.iter().map(part).collect::<Vec<_>>().join(", "))
+}
