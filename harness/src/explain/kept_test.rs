@@ -11,6 +11,7 @@ use sealed::triggers::Trigger;
 use super::sighting::Sighting;
 use crate::run::RunSpec;
 use crate::run::sealed_world::near;
+use crate::scenario::BegunStep;
 use crate::scenario::{Identity, Scenario, ScenarioError, Step, triggered_at};
 use crate::usage::BadUsage;
 
@@ -109,22 +110,16 @@ pub(crate) fn hide_folders(scenario: &mut Scenario) {
     }
 }
 
-/// A step that had a part in a run.
-pub(super) struct Begun {
-    pub(super) step: Step,
-    /// The time of its event, or else the one from which it waited.
-    pub(super) time: Duration,
-}
-
 /// The steps of a run, without those whose event never came, as far as they changed nothing.
-pub(super) fn begun_steps(spec: &RunSpec, faults: &[FaultRecord]) -> Vec<Begun> {
+pub(super) fn begun_steps(spec: &RunSpec, faults: &[FaultRecord]) -> Vec<BegunStep> {
     // There a step has a part in the times and nodes of others.
     let keeps_all = spec.episodes || spec.steps.iter().any(Step::is_dependent);
     let begun = spec.steps.iter().enumerate().filter_map(|(position, step)| {
         let trigger = step.variant.as_deref().and_then(|variant| variant.parse::<Trigger>().ok());
         let time = triggered_at(&spec.steps, position, faults).map(Duration::from_nanos);
         let has_part = time.is_some() || trigger.is_none_or(|trigger| trigger.kind.is_of_socket());
-        (has_part || keeps_all).then(|| Begun { step: step.clone(), time: time.unwrap_or(step.at) })
+        (has_part || keeps_all)
+            .then(|| BegunStep { step: step.clone(), time: time.unwrap_or(step.at) })
     });
     begun.collect()
 }

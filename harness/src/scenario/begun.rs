@@ -8,15 +8,16 @@ use sealed::triggers::{Scope, Trigger};
 use super::step::Step;
 use super::triggered_at;
 
-/// A step whose fault was injected.
+/// A step that had a part in a run.
 #[derive(Debug, Clone)]
 pub(crate) struct BegunStep {
     pub(crate) step: Step,
+    /// The time at which its fault began, or else the one from which it waited.
     pub(crate) time: Duration,
 }
 
 impl BegunStep {
-    /// Those of the steps that have such a record.
+    /// Those of the steps whose faults were injected.
     pub(crate) fn all(steps: &[Step], faults: &[FaultRecord]) -> Vec<BegunStep> {
         let begun = steps.iter().enumerate().filter_map(|(position, step)| {
             let is_own = |fault: &&FaultRecord| {

@@ -30,7 +30,7 @@ mod order;
 mod plan;
 mod step;
 
-pub(crate) use begun::BegunStep;
+pub(crate) use begun::{BegunStep, variant_for};
 pub use expand::expand;
 pub use file::{Scenario, ScenarioError};
 pub(crate) use identity::{Damage, FaultClass, Identity, Needs, Rate, Symptom};

@@ -30,11 +30,13 @@ const FIRST_OUTAGE: u64 = 2;
 /// Their lengths in seconds, which take turns. They outlast timeouts of 5, 10, 15, 30 and 60 s.
 const OUTAGES: [u64; 8] = [13, 18, 13, 35, 13, 7, 18, 65];
 /// Time that a cluster gets after an episode, before the next one is due.
-const PAUSE: Duration = Duration::from_millis(1_200);
+const PAUSE: Duration = Duration::from_millis(1_600);
 /// Share of the runs whose load is drawn too.
 const VARIED_LOAD_SHARE: f64 = 0.6;
-/// Clients of each of several workloads. One may wait for a node while the other asks it again.
-const CLIENTS_PER_NODE: u16 = 2;
+/// Several workloads together get so many times the rate of one.
+const SHARED_RATE_FACTOR: f64 = 1.4;
+/// Most keys of each of several workloads, so that their few operations still meet on a key.
+const SHARED_KEYS_MAX: u16 = 2;
 
 /// The inputs for drawing a run.
 pub(super) struct Draw<'a> {
@@ -127,10 +129,10 @@ fn draw_load(trial: &mut Trial, space: &Space, rng: &mut ChaCha8Rng) {
     }
     let workloads = combined::parts(&spec.workload).count() as f64;
     if workloads > 1.0 {
-        let divisor = if space.names("rate") { workloads } else { workloads.sqrt() };
-        spec.rate = (spec.rate / divisor).ceil();
-        if !space.names("concurrency") {
-            spec.concurrency = spec.concurrency.min((CLIENTS_PER_NODE * space.nodes(spec)).into());
+        let factor = if space.names("rate") { 1.0 } else { SHARED_RATE_FACTOR };
+        spec.rate = (spec.rate * factor / workloads).ceil();
+        if !space.names("keys") {
+            spec.keys = spec.keys.min(SHARED_KEYS_MAX);
         }
     }
 }

@@ -10,8 +10,8 @@ use super::merge::join_maps;
 
 /// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
 /// and tell nothing.
-const ORDINARY_SHARE: f64 = 0.6;
-const ORDINARY_RUNS_MIN: u32 = 8;
+const ORDINARY_SHARE: f64 = 0.7;
+const ORDINARY_RUNS_MIN: u32 = 3;
 
 /// The functions that sealed runs have called, by their ids.
 #[derive(Debug, Default, Serialize, Deserialize)]

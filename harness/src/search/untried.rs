@@ -63,7 +63,7 @@ pub(super) fn sentences(state: &State, gaps: &[Gap<'_>]) -> Vec<String> {
             "a change of the leader: no node said that it leads".to_owned()
         }
         0 => "a change of the leader: it never changed".to_owned(),
-        changes => format!("(the leader changed {})", words::counted(changes, "time")),
+        changes => format!("more than {} of the leader", words::counted(changes, "change")),
     });
     sentences
 }

@@ -8,15 +8,15 @@ use std::time::Duration;
 use nemesis::fault::{ClusterShape, FAULTS};
 use report::recorded_run;
 use sealed::events::Kind;
-use sealed::triggers::{Scope, Trigger};
+use sealed::triggers::Trigger;
 use systems::Adapter;
 
-use crate::explain::kept_test::{Begun, begun_steps};
+use crate::explain::kept_test::begun_steps;
 use crate::explain::sighting::Sighting;
 use crate::run::prepare::fit::missing_fault;
 use crate::run::prepare::moved;
 use crate::run::{RunSpec, World};
-use crate::scenario::{self, FaultClass, Needs, Scenario, Setting, Step};
+use crate::scenario::{self, BegunStep, FaultClass, Needs, Scenario, Setting, Step, variant_for};
 
 /// The options that change the system under test.
 const OPTIONS: [&str; 7] =
@@ -96,7 +96,7 @@ pub(super) struct Variations {
 }
 
 /// The run in this folder, and its steps that began.
-fn recorded(run: &Path) -> anyhow::Result<(RunSpec, Vec<Begun>)> {
+fn recorded(run: &Path) -> anyhow::Result<(RunSpec, Vec<BegunStep>)> {
     let path = run.join(scenario::FILE);
     let written = Scenario::read(&path)?;
     let mut spec = moved::followed_from(RunSpec::with_steps_of(&written)?, &written.options, &path);
@@ -112,16 +112,10 @@ fn recorded(run: &Path) -> anyhow::Result<(RunSpec, Vec<Begun>)> {
 pub(crate) fn in_real_world(run: &Path, attempt: u32) -> anyhow::Result<RunSpec> {
     let (spec, begun) = recorded(run)?;
     let seed = spec.seed.unwrap_or_default().wrapping_add(attempt.into());
-    let timed = begun.into_iter().map(|Begun { step, time }| {
-        let Some(trigger) = trigger(&step) else { return step };
-        let target = match trigger.scope {
-            Scope::All => "all",
-            Scope::Majority | Scope::Others => "majority",
-            _ => "one",
-        };
-        let length = step.length.min(spec.time_limit.saturating_sub(time));
-        // The node of the event cannot be named, so each attempt draws one.
-        Step { at: time, length, variant: Some(variant(&step.fault, target)), seed: None, ..step }
+    // The node of an event cannot be named, so each attempt draws one.
+    let timed = begun.iter().map(BegunStep::timed).map(|step| Step {
+        length: step.length.min(spec.time_limit.saturating_sub(step.at)),
+        ..step
     });
     let steps = possible(timed.collect(), &spec);
     Ok(spec.world(World::Real).seed(seed).steps(steps))
@@ -261,7 +255,7 @@ impl Variations {
                 }
                 None => {
                     let mut words = step.variant.iter().flat_map(|variant| variant.split(", "));
-                    variant(kind, words.find(|word| TARGETS.contains(word)).unwrap_or("one"))
+                    variant_for(kind, words.find(|word| TARGETS.contains(word)).unwrap_or("one"))
                 }
             };
             Step { length, fault: (*kind).to_owned(), variant: Some(variant), ..step.clone() }
@@ -273,15 +267,6 @@ impl Variations {
 
 fn trigger(step: &Step) -> Option<Trigger> {
     step.variant.as_deref().filter(|_| step.is_at_event())?.parse().ok()
-}
-
-/// The variant of a kind that hits these nodes.
-fn variant(kind: &str, target: &str) -> String {
-    match (kind, target) {
-        ("partition", "one" | "leader") => format!("{target}, both"),
-        ("partition", _) => "halves, both".to_owned(),
-        _ => target.to_owned(),
-    }
 }
 
 /// Those of the steps that a run can have. Two of one kind must not overlap.

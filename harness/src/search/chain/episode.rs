@@ -37,18 +37,22 @@ impl Episode {
     pub(super) fn within(mut self, time: Duration) -> Episode {
         self.length = self.length.min(time);
         self.each_step(|step| step.length = step.length.min(time.saturating_sub(step.at)));
-        self.steps.retain(|step| step.length >= STEP_MIN);
         self
     }
 
-    /// Sorts its steps, and leaves out those that a run would refuse beside the earlier ones.
+    /// Sorts its steps, and leaves out those that hardly act or that a run would refuse beside the
+    /// earlier ones.
     pub(super) fn possible_in(mut self, cluster: &Cluster<'_>) -> Episode {
         let setting = Setting { cluster: cluster.shape, time_limit: Duration::MAX, seed: 0 };
-        self.steps.sort_by_key(|step| step.at);
+        scenario::sort(&mut self.steps, |step| step);
+        let mut has_step_before = false;
         for step in std::mem::take(&mut self.steps) {
-            let is_allowed = cluster.has(&step.fault);
+            let is_allowed = cluster.has(&step.fault)
+                && step.length >= STEP_MIN
+                && (has_step_before || !step.names_same());
             self.steps.push(step);
-            if !is_allowed || scenario::planned(&self.steps, &setting).is_err() {
+            has_step_before = is_allowed && scenario::planned(&self.steps, &setting).is_ok();
+            if !has_step_before {
                 self.steps.pop();
             }
         }

@@ -26,12 +26,16 @@ use self::episode::{Cluster, Episode, millis};
 use super::sites::{Sites, Window};
 use super::space::Space;
 use super::trial::Trial;
-use crate::run::World;
+use crate::run::{World, combined};
 use crate::scenario::Step;
 
 /// The time after which a chain begins no further episode, unless its time limit is given.
 const LENGTH: Duration = Duration::from_secs(20);
 const SHORT_LENGTH: Duration = Duration::from_secs(8);
+/// Operations cost most of the time of a sealed run. So its chain is shorter if it would have more
+/// than these, but not shorter than this.
+const SEALED_OPERATIONS: f64 = 700.0;
+const LENGTH_MIN: Duration = Duration::from_secs(3);
 /// Time before the first episode, in which the workloads write something that can be lost.
 const START: Duration = Duration::from_millis(1_200);
 /// Time that the last episode leaves before the time limit.
@@ -80,6 +84,15 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     let rest = if space.names("interval") { trial.spec.interval / 2 } else { Duration::ZERO };
     let pause = outline.pause.max(rest);
     let mut length = if outline.is_short { SHORT_LENGTH } else { LENGTH };
+    let workloads = combined::parts(&trial.spec.workload).count() as f64;
+    if trial.is_in(World::Sealed) {
+        if outline.outage.is_some() && !space.names("rate") {
+            trial.spec.rate = trial.spec.rate.min((OUTAGE_RATE_MAX / workloads).ceil());
+        }
+        let affordable =
+            Duration::try_from_secs_f64(SEALED_OPERATIONS / (trial.spec.rate * workloads));
+        length = affordable.unwrap_or_default().clamp(LENGTH_MIN, length);
+    }
     let mut outage = outline.outage;
     let mut first_site = outline.first_site;
     let mut taken = BTreeSet::new();
@@ -87,7 +100,8 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     let mut steps = Vec::new();
     let mut at = START + millis(rng, 0..=400);
     let mut end = at;
-    while at + EPISODE_MIN <= given_end.unwrap_or(length) {
+    while at + EPISODE_MIN <= given_end.unwrap_or(length) || outage.is_some() && given_end.is_none()
+    {
         let sites = outline.sites.filter(|_| first_site.is_some() || rng.random_bool(WINDOW_SHARE));
         let episode = match outage.take_if(|_| !steps.is_empty() || given_end.is_some()) {
             Some(outage) => {
@@ -111,9 +125,6 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     }
     if given_end.is_none() {
         trial.spec.time_limit = Duration::from_secs((end + END).as_secs_f64().ceil() as u64);
-    }
-    if outline.outage.is_some() && trial.is_in(World::Sealed) && !space.names("rate") {
-        trial.spec.rate = trial.spec.rate.min(OUTAGE_RATE_MAX);
     }
     trial.set_episodes(steps);
     attempts

@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use sealed::events::Kind;
-use sealed::triggers::{Effect, Scope, Trigger};
+use sealed::triggers::{Effect, Scope, Trigger, Whose};
 
 use super::Attempt;
 use super::episode::{Cluster, Episode, millis, step};
@@ -150,13 +150,12 @@ impl Target<'_> {
 
     /// A thread stalls at the site while its node is cut off and the others move on.
     fn stall(&self, episode: &mut Episode, rng: &mut ChaCha8Rng) -> Option<Step> {
-        let trigger = self.trigger(Scope::Thread, rng);
-        let length = Duration::from_millis(*STALLS.choose(rng)?);
-        let mut stall =
-            self.cluster.step_at_event(Effect::Pause, &trigger, Duration::ZERO, length)?;
+        let mut trigger = self.trigger(Scope::Thread, rng);
         if self.site.is_on_leader && self.cause.steps.is_empty() {
-            stall.variant = stall.variant.map(|variant| variant.replacen(": ", " of leader: ", 1));
+            trigger.whose = Some(Whose::Leader);
         }
+        let length = Duration::from_millis(*STALLS.choose(rng)?);
+        let stall = self.cluster.step_at_event(Effect::Pause, &trigger, Duration::ZERO, length)?;
         episode.add(stall.clone(), self.cause.delay);
         // The other threads of the node may go on for a moment. No step must come between the two.
         let latest = if self.cause.steps.is_empty() && rng.random_bool(0.5) { 450 } else { 0 };

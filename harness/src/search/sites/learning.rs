@@ -22,6 +22,8 @@ use crate::search::trial::Trial;
 const REPLACED: f64 = 0.3;
 /// Most faults of a cause.
 const STEPS_MAX: usize = 3;
+/// A long outage is shortened to this as the cause of a site that came after its heal.
+const FAULT_MAX: Duration = Duration::from_secs(4);
 /// A fault counts as a cause until so long after its heal.
 const AFTERMATH: Duration = Duration::from_millis(2_500);
 /// Faults whose times are no further apart belong together.
@@ -240,6 +242,16 @@ fn cause(faults: &[&BegunStep], time: Duration) -> Cause {
     let Some(first) = faults.first() else {
         return Cause { steps: Vec::new(), delay: Duration::from_secs(1) };
     };
+    if let [only] = faults
+        && only.step.length > FAULT_MAX
+        && time >= only.time + only.step.length
+    {
+        let steps = vec![Step { at: Duration::ZERO, length: FAULT_MAX, ..only.timed() }];
+        return Cause {
+            steps,
+            delay: whole(time - only.time - only.step.length + FAULT_MAX + SLACK),
+        };
+    }
     let timed = |begun: &&BegunStep| Step { at: whole(begun.time - first.time), ..begun.timed() };
     Cause { steps: faults.iter().map(timed).collect(), delay: whole(time - first.time + SLACK) }
 }
