@@ -59,10 +59,11 @@ impl Draw<'_> {
             && (world == World::Sealed || rng.random_bool(REAL_CHAIN_SHARE));
         let sites = Some(&corpus.sites)
             .filter(|_| is_chain && world == World::Sealed && plan.has(Technique::Windows));
-        let site = sites
+        let first = sites
             .filter(|_| !is_short && parent.is_none() && rng.random_bool(FROM_SITE_SHARE))
             .and_then(|sites| sites.draw(|_| true, rng));
 
+        let site = first.map(|first| first.site);
         let workload = self.workloads(site, rng);
         let due = corpus.kinds_in_turn(&usable, rng);
         let course = if is_short || is_chain { Course::Short } else { Course::draw(rng) };
@@ -87,13 +88,13 @@ impl Draw<'_> {
         };
         let outage = (corpus.chains >= FIRST_OUTAGE + corpus.outages * OUTAGE_EVERY)
             .then(|| Duration::from_secs(OUTAGES[corpus.outages as usize % OUTAGES.len()]));
-        let first_site = site.filter(|site| site.fits(&trial)).map(Site::key);
+
         let outline = Outline {
             space,
             palette,
             usable: &usable,
             sites,
-            first_site: first_site.as_deref(),
+            first: first.filter(|first| first.site.fits(&trial)),
             pause: PAUSE,
             outage,
             is_short,

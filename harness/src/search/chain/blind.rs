@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger};
 
-use super::episode::{Cluster, Episode, millis, step};
+use super::episode::{Cluster, Episode, for_power_loss, millis, step};
 use crate::scenario::Step;
 
 /// Numbers of faults in an episode.
@@ -23,6 +23,9 @@ const AT_EVENT_SHARE: f64 = 0.35;
 /// The kinds of those events, which every system has, and their greatest number.
 const EVENTS: [Kind; 4] = [Kind::Sync, Kind::Sync, Kind::Message, Kind::Answer];
 const EVENTS_MAX: u64 = 3;
+/// A short crash at an event comes so many times, because chance decides what it tears.
+const VOLLEY: u32 = 4;
+const VOLLEY_GAP: Duration = Duration::from_millis(300);
 /// The faults of a long outage. One that stands twice is drawn twice as often.
 const OUTAGES: [Outage; 7] = [
     Outage { kind: "partition", variant: "leader, both" },
@@ -69,7 +72,14 @@ pub(super) fn draw(
         let at = if episode.steps.is_empty() { Duration::ZERO } else { millis(rng, 0..=latest) };
         let timed = step(at, length, kind, &fault.variant());
         let waiting = rng.random_bool(AT_EVENT_SHARE).then(|| at_next_event(&timed, cluster, rng));
-        episode.add(waiting.flatten().unwrap_or(timed), at);
+        let Some(waiting) = waiting.flatten() else {
+            episode.add(timed, at);
+            continue;
+        };
+        for number in 0..if is_short { VOLLEY } else { 1 } {
+            let at = at + (length + VOLLEY_GAP) * number;
+            episode.add(Step { at, ..waiting.clone() }, at);
+        }
     }
     (!episode.steps.is_empty()).then_some(episode)
 }
@@ -89,7 +99,9 @@ fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> O
         _ => *[Scope::One, Scope::One, Scope::Peer, Scope::All].choose(rng)?,
     };
     trigger.is_after = trigger.kind != Kind::Sync || rng.random_bool(0.5);
-    trigger.is_torn = effect == Effect::PowerLoss && rng.random_bool(0.5);
+    if effect == Effect::PowerLoss {
+        for_power_loss(&mut trigger, rng);
+    }
     cluster.step_at_event(effect, &trigger, timed.at, timed.length)
 }
 

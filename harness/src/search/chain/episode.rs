@@ -7,6 +7,7 @@ use std::time::Duration;
 use nemesis::fault::{ClusterShape, Fault, fault_kind};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger};
 
 use super::Attempt;
@@ -118,4 +119,10 @@ pub(super) fn step(at: Duration, length: Duration, fault: &str, variant: &str) -
 
 pub(super) fn millis(rng: &mut ChaCha8Rng, range: RangeInclusive<u64>) -> Duration {
     Duration::from_millis(rng.random_range(range))
+}
+
+/// Makes a power loss come mostly before a sync, where there is something to lose, and tear the writes.
+pub(super) fn for_power_loss(trigger: &mut Trigger, rng: &mut ChaCha8Rng) {
+    trigger.is_after &= trigger.kind != Kind::Sync || rng.random_bool(0.3);
+    trigger.is_torn = rng.random_bool(0.7);
 }

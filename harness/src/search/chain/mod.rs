@@ -23,7 +23,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use self::episode::{Cluster, Episode, millis};
-use super::sites::{Sites, Window};
+use super::sites::{Opening, Sites, Window};
 use super::space::Space;
 use super::trial::Trial;
 use crate::run::{World, combined};
@@ -35,7 +35,7 @@ const SHORT_LENGTH: Duration = Duration::from_secs(8);
 /// Operations cost most of the time of a sealed run. So its chain is shorter if it would have more
 /// than these, but not shorter than this.
 const SEALED_OPERATIONS: f64 = 700.0;
-const LENGTH_MIN: Duration = Duration::from_secs(3);
+const LENGTH_MIN: Duration = Duration::from_secs(7);
 /// Time before the first episode, in which the workloads write something that can be lost.
 const START: Duration = Duration::from_millis(1_200);
 /// Time that the last episode leaves before the time limit.
@@ -44,7 +44,8 @@ const END: Duration = Duration::from_millis(1_200);
 const EPISODE_MIN: Duration = Duration::from_millis(800);
 /// Share of the episodes that hold a window open, if a site fits.
 const WINDOW_SHARE: f64 = 0.55;
-/// Most operations in a second of a sealed run with a long outage, which would cost most of its time.
+/// Most operations in a second of a sealed chain, and of one with a long outage.
+const RATE_MAX: f64 = 110.0;
 const OUTAGE_RATE_MAX: f64 = 20.0;
 
 /// The inputs of a chain.
@@ -56,8 +57,8 @@ pub(super) struct Outline<'a> {
     pub(super) usable: &'a [&'static str],
     /// The sites for its windows; none for blind episodes only.
     pub(super) sites: Option<&'a Sites>,
-    /// The key of the site with which it begins.
-    pub(super) first_site: Option<&'a str>,
+    /// The window with which it begins.
+    pub(super) first: Option<Opening<'a>>,
     /// Time that the cluster gets to recover after an episode.
     pub(super) pause: Duration,
     /// The length of an outage that it must have.
@@ -86,15 +87,16 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     let mut length = if outline.is_short { SHORT_LENGTH } else { LENGTH };
     let workloads = combined::parts(&trial.spec.workload).count() as f64;
     if trial.is_in(World::Sealed) {
-        if outline.outage.is_some() && !space.names("rate") {
-            trial.spec.rate = trial.spec.rate.min((OUTAGE_RATE_MAX / workloads).ceil());
+        if !space.names("rate") {
+            let most = if outline.outage.is_some() { OUTAGE_RATE_MAX } else { RATE_MAX };
+            trial.spec.rate = trial.spec.rate.min((most / workloads).ceil());
         }
         let affordable =
             Duration::try_from_secs_f64(SEALED_OPERATIONS / (trial.spec.rate * workloads));
         length = affordable.unwrap_or_default().clamp(LENGTH_MIN, length);
     }
     let mut outage = outline.outage;
-    let mut first_site = outline.first_site;
+    let mut first = outline.first;
     let mut taken = BTreeSet::new();
     let mut attempts = Vec::new();
     let mut steps = Vec::new();
@@ -102,15 +104,14 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     let mut end = at;
     while at + EPISODE_MIN <= given_end.unwrap_or(length) || outage.is_some() && given_end.is_none()
     {
-        let sites = outline.sites.filter(|_| first_site.is_some() || rng.random_bool(WINDOW_SHARE));
+        let sites = outline.sites.filter(|_| first.is_some() || rng.random_bool(WINDOW_SHARE));
         let episode = match outage.take_if(|_| !steps.is_empty() || given_end.is_some()) {
             Some(outage) => {
                 length += outage / 2;
                 blind::outage(outage, &cluster, rng)
             }
-            None => sites.and_then(|sites| {
-                windows::draw(sites, first_site.take(), trial, &taken, &cluster, rng)
-            }),
+            None => sites
+                .and_then(|sites| windows::draw(sites, first.take(), trial, &taken, &cluster, rng)),
         };
         let Some(episode) = episode.or_else(|| blind::draw(&outline.palette, &cluster, rng)) else {
             break;

@@ -56,7 +56,7 @@ fn sites() -> Sites {
 fn chain(
     space: &Space,
     sites: &Sites,
-    first: Option<&str>,
+    first: Option<Opening<'_>>,
     trial: &mut Trial,
     seed: u64,
 ) -> Vec<Attempt> {
@@ -66,7 +66,7 @@ fn chain(
         palette: usable.clone(),
         usable: &usable,
         sites: Some(sites),
-        first_site: first,
+        first,
         pause: Duration::from_secs(1),
         outage: seed.is_multiple_of(5).then_some(Duration::from_secs(13)),
         is_short: false,
@@ -74,38 +74,50 @@ fn chain(
     draw(trial, &outline, &mut ChaCha8Rng::seed_from_u64(seed))
 }
 
-/// The first episodes of so many chains at a site, which gets its windows in turn.
-fn turns(key: &str, count: u64) -> Vec<String> {
-    let mut sites = sites();
-    let turn = |seed| {
-        let mut trial = sealed();
-        let attempts = chain(&store(), &sites, Some(key), &mut trial, seed);
-        assert_eq!(attempts[0].site, key);
-        sites.count_try(key, attempts[0].window);
-        let first = trial
-            .spec
-            .steps
-            .iter()
-            .filter(|step| step.at < attempts[0].step.at + attempts[0].step.length);
-        first.map(ToString::to_string).collect::<Vec<_>>().join("; ")
-    };
-    (1..=count).map(turn).collect()
+/// The first episode of a chain that begins with this window.
+fn episode(key: &str, window: Window) -> String {
+    let sites = sites();
+    let mut trial = sealed();
+    let first = Opening { site: sites.get(key).unwrap(), window };
+    let attempts = chain(&store(), &sites, Some(first), &mut trial, 1);
+    assert_eq!((attempts[0].site.as_str(), attempts[0].window), (key, window));
+    let end = attempts[0].step.at + attempts[0].step.length;
+    let first = trial.spec.steps.iter().filter(|step| step.at < end);
+    first.map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
 #[test]
-fn a_regular_site_gets_each_window_in_turn() {
-    let turns = turns("sync log", 7);
-    assert!(turns[..3].iter().all(|turn| turn.contains("for 100ms")), "{turns:#?}");
-    assert!(turns[3].contains("sync of leader: ./log") && turns[3].contains("partition same"));
-    assert!(["of n1", "of n2", "of n3", " all"].iter().all(|part| turns[4].contains(part)));
-    assert!(turns[5].contains("snapshot any"), "{turns:#?}");
+fn a_regular_site_can_have_each_window() {
+    let [crash, stall, together, interrupted, _] =
+        Window::ALL.map(|window| episode("sync log", window));
+    assert!(crash.contains("for 100ms"), "{crash}");
+    assert!(stall.contains("sync of leader: ./log") && stall.contains("partition same"), "{stall}");
+    assert!(["of n1", "of n2", "of n3", " all"].iter().all(|part| together.contains(part)));
+    assert!(interrupted.contains("snapshot any"), "{interrupted}");
+}
+
+#[test]
+fn every_site_gets_all_its_windows_in_turn() {
+    let mut sites = sites();
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    for _ in 0..60 {
+        let Opening { site, window } = sites.draw(|_| true, &mut rng).unwrap();
+        let key = site.key();
+        sites.count_try(&key, window);
+        sites.count_result(&key, window, true);
+    }
+    let progress = sites.progress();
+    assert_eq!(progress.len(), Window::ALL.len());
+    assert!(progress.iter().all(|window| window.opened == window.all), "{progress:#?}");
 }
 
 #[test]
 fn a_window_repeats_what_led_to_its_site() {
-    let turns = turns("rename installed", 3);
-    assert!(turns.iter().all(|turn| turn.contains("for 2s: partition one, both")), "{turns:#?}");
-    assert!(turns.iter().all(|turn| !turn.contains("snapshot any")), "{turns:#?}");
+    for window in [Window::Crash, Window::Stall, Window::Disruption] {
+        let episode = episode("rename installed", window);
+        assert!(episode.contains("for 2s: partition one, both"), "{episode}");
+        assert!(!episode.contains("snapshot any"), "{episode}");
+    }
 }
 
 #[test]

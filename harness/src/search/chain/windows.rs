@@ -10,9 +10,9 @@ use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger, Whose};
 
 use super::Attempt;
-use super::episode::{Cluster, Episode, millis, step};
+use super::episode::{Cluster, Episode, for_power_loss, millis, step};
 use crate::scenario::Step;
-use crate::search::sites::{Cause, Site, Sites, Window};
+use crate::search::sites::{Cause, Opening, Site, Sites, Window};
 use crate::search::trial::Trial;
 
 /// A fault at a site. One that stands twice in a list is drawn twice as often.
@@ -61,37 +61,40 @@ const STALLS: [u64; 2] = [2_000, 3_400];
 const GATHERING: Duration = Duration::from_millis(600);
 const CRASH_OF_ALL: Duration = Duration::from_millis(300);
 
-/// An episode at the site with the key `first`, or at another one that fits and is not `taken`.
+/// An episode with the `first` window, or with one at a site that fits and is not `taken`. If the
+/// cluster cannot have its faults, the site gets another window.
 pub(super) fn draw(
     sites: &Sites,
-    first: Option<&str>,
+    first: Option<Opening<'_>>,
     trial: &Trial,
     taken: &BTreeSet<String>,
     cluster: &Cluster<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
     let is_free = |site: &Site| site.fits(trial) && !taken.contains(&site.key());
-    let site = first.and_then(|key| sites.get(key)).or_else(|| sites.draw(is_free, rng))?;
-    site.windows_in_turn().into_iter().find_map(|window| {
-        let cause = site.cause_for(window, rng);
-        let mut episode = Episode::default();
-        for step in &cause.steps {
-            episode.add(step.clone(), step.at);
-        }
-        let target = Target { site, cause, cluster };
-        let waiting = match window {
-            Window::Crash | Window::Interrupted => target.hit(&CRASHES, &mut episode, rng),
-            Window::Disruption => target.hit(&DISRUPTIONS, &mut episode, rng),
-            Window::Stall => target.stall(&mut episode, rng),
-            Window::Together => target.gather(&mut episode, rng),
-        }?;
-        episode.attempts.push(Attempt { site: site.key(), window, step: waiting });
-        if window == Window::Crash && site.kind.is_of_file() {
-            let is_other = |other: &Site| is_free(other) && other.key() != site.key();
-            add_crashes(&mut episode, sites.due_for_crash(cause, is_other), cluster, rng);
-        }
-        Some(episode)
-    })
+    let Opening { site, window } = first.or_else(|| sites.draw(is_free, rng))?;
+    std::iter::once(window).chain(Window::ALL).filter(|window| site.has(*window)).find_map(
+        |window| {
+            let cause = site.cause_for(window, rng);
+            let mut episode = Episode::default();
+            for step in &cause.steps {
+                episode.add(step.clone(), step.at);
+            }
+            let target = Target { site, cause, cluster };
+            let waiting = match window {
+                Window::Crash | Window::Interrupted => target.hit(&CRASHES, &mut episode, rng),
+                Window::Disruption => target.hit(&DISRUPTIONS, &mut episode, rng),
+                Window::Stall => target.stall(&mut episode, rng),
+                Window::Together => target.gather(&mut episode, rng),
+            }?;
+            episode.attempts.push(Attempt { site: site.key(), window, step: waiting });
+            if window == Window::Crash && site.kind.is_of_file() {
+                let is_other = |other: &Site| is_free(other) && other.key() != site.key();
+                add_crashes(&mut episode, sites.due_for_crash(cause, is_other), cluster, rng);
+            }
+            Some(episode)
+        },
+    )
 }
 
 /// Adds a crash at each of the first of these sites.
@@ -135,7 +138,9 @@ impl Target<'_> {
     fn fault(&self, choices: &[Choice], at: Duration, rng: &mut ChaCha8Rng) -> Option<Step> {
         let possible = choices.iter().filter_map(|choice| {
             let mut trigger = self.trigger(choice.scope, rng);
-            trigger.is_torn = choice.effect == Effect::PowerLoss && rng.random_bool(0.5);
+            if choice.effect == Effect::PowerLoss {
+                for_power_loss(&mut trigger, rng);
+            }
             let length = Duration::from_millis(*choice.lengths.choose(rng)?);
             self.cluster.step_at_event(choice.effect, &trigger, at, length)
         });

@@ -174,6 +174,7 @@ impl Source<'_> {
             kind,
             name,
             cause: self.regular(all, nodes.len()).or_else(|| self.simplest_cause(all, rng))?,
+            is_cause_doubtful: false,
             commands: self.commands(all),
             options: self.options.clone(),
             workloads: combined::parts(&self.trial.spec.workload).map(str::to_owned).collect(),
@@ -195,15 +196,14 @@ impl Source<'_> {
         let is_regular = quarters.len() >= QUARTERS_MIN
             && period <= PERIOD_MAX
             && all.len() > self.begun.len() * nodes;
-        is_regular.then(|| Cause { steps: Vec::new(), delay: whole(period + SLACK) })
+        is_regular.then(|| Cause { steps: Vec::new(), delay: whole(period + SLACK), is_regular })
     }
 
     /// One of the causes with the fewest faults.
     fn simplest_cause(&self, all: &[Occurrence], rng: &mut ChaCha8Rng) -> Option<Cause> {
         let causes: Vec<Cause> = all.iter().map(|one| self.cause_at(one.time)).collect();
-        let fewest = causes.iter().map(|cause| cause.steps.len()).min()?;
-        let simplest: Vec<&Cause> =
-            causes.iter().filter(|cause| cause.steps.len() == fewest).collect();
+        let fewest = causes.iter().map(Cause::rank).min()?;
+        let simplest: Vec<&Cause> = causes.iter().filter(|cause| cause.rank() == fewest).collect();
         simplest.choose(rng).map(|&cause| cause.clone())
     }
 
@@ -240,20 +240,19 @@ impl Source<'_> {
 /// their own events may not come again.
 fn cause(faults: &[&BegunStep], time: Duration) -> Cause {
     let Some(first) = faults.first() else {
-        return Cause { steps: Vec::new(), delay: Duration::from_secs(1) };
+        return Cause { delay: Duration::from_secs(1), ..Cause::default() };
     };
     if let [only] = faults
         && only.step.length > FAULT_MAX
         && time >= only.time + only.step.length
     {
         let steps = vec![Step { at: Duration::ZERO, length: FAULT_MAX, ..only.timed() }];
-        return Cause {
-            steps,
-            delay: whole(time - only.time - only.step.length + FAULT_MAX + SLACK),
-        };
+        let delay = whole(time - only.time - only.step.length + FAULT_MAX + SLACK);
+        return Cause { steps, delay, is_regular: false };
     }
     let timed = |begun: &&BegunStep| Step { at: whole(begun.time - first.time), ..begun.timed() };
-    Cause { steps: faults.iter().map(timed).collect(), delay: whole(time - first.time + SLACK) }
+    let delay = whole(time - first.time + SLACK);
+    Cause { steps: faults.iter().map(timed).collect(), delay, is_regular: false }
 }
 
 fn whole(time: Duration) -> Duration {

@@ -1,7 +1,8 @@
 //! Sites: the places in the nodes' code at which a fault can begin, and what leads to each. Pure.
 //!
-//! A site is a function, or the pattern of a file operation, a log line or a role. Each gets its
-//! [`Window`]s in turn. The rarer a site is and the fewer it has had, the more likely it is drawn.
+//! A site is a function, or the pattern of a file operation, a log line or a role. The sites
+//! take turns for each [`Window`]: the rarer one is and the less often it has had that window, the
+//! more likely it is drawn.
 
 mod learning;
 mod window;
@@ -24,8 +25,11 @@ use crate::scenario::Step;
 
 /// Most sites. A program may write other words into every log line.
 const SITES_MAX: usize = 20_000;
-/// The shares of the windows at operations on files, at functions, at log lines and at roles.
-const SHARES: [f64; 4] = [0.55, 0.3, 0.12, 0.03];
+/// Factor of the chance of a stall at a site that comes all the time. Every write may pass it.
+const BUSY_FACTOR: f64 = 20.0;
+const BUSY_DELAY_MAX: Duration = Duration::from_millis(600);
+/// Factor of the chance of an outage at a site that a fault leads to, such as one of a recovery.
+const CAUSED_FACTOR: f64 = 3.0;
 /// A window whose site did not come counts as so much of one that opened.
 const MISSED: f64 = 0.4;
 /// Most that the number of runs with a file operation lowers its chance. Programs have few of them.
@@ -38,9 +42,16 @@ pub(super) struct Cause {
     pub(super) steps: Vec<Step>,
     /// The time after which the site has probably come.
     pub(super) delay: Duration,
+    /// Whether the site came all through a run.
+    is_regular: bool,
 }
 
 impl Cause {
+    /// The lower, the surer it leads to its site. A rare event without a fault may not come again.
+    fn rank(&self) -> usize {
+        if self.steps.is_empty() && !self.is_regular { usize::MAX } else { self.steps.len() }
+    }
+
     fn has_restart(&self) -> bool {
         self.steps.iter().any(|step| matches!(step.fault.as_str(), "kill" | "power-loss"))
     }
@@ -51,8 +62,9 @@ pub(super) struct Site {
     pub(super) kind: Kind,
     /// The name of the function, or the pattern.
     pub(super) name: String,
-    /// The cause with the fewest faults.
+    /// The cause with the fewest faults, and whether the site stayed away when it was last repeated.
     pub(super) cause: Cause,
+    is_cause_doubtful: bool,
     /// For each kind of operator's command during which it came: that command.
     commands: BTreeMap<String, Cause>,
     /// The options of the system, and the workloads, that all runs with it had.
@@ -97,7 +109,7 @@ impl Site {
         &self.workloads
     }
 
-    fn has(&self, window: Window) -> bool {
+    pub(super) fn has(&self, window: Window) -> bool {
         match window {
             Window::Crash | Window::Disruption => true,
             Window::Stall => self.kind != Kind::Role,
@@ -107,16 +119,7 @@ impl Site {
     }
 
     fn tries(&self, window: Window) -> f64 {
-        self.tries.get(&window).copied().unwrap_or(0.0) / window.share(self.kind)
-    }
-
-    /// Its windows, the one that is due first.
-    pub(super) fn windows_in_turn(&self) -> Vec<Window> {
-        let order = Window::order(self.kind).into_iter();
-        let mut windows: Vec<Window> = order.filter(|window| self.has(*window)).collect();
-        windows
-            .sort_by(|one, other| self.tries(*one).floor().total_cmp(&self.tries(*other).floor()));
-        windows
+        self.tries.get(&window).copied().unwrap_or(0.0)
     }
 
     pub(super) fn cause_for(&self, window: Window, rng: &mut ChaCha8Rng) -> &Cause {
@@ -124,37 +127,40 @@ impl Site {
         command.filter(|_| window == Window::Interrupted).unwrap_or(&self.cause)
     }
 
-    /// Its position in [`SHARES`].
-    fn class(&self) -> usize {
-        match self.kind {
-            Kind::Call => 1,
-            Kind::Log => 2,
-            Kind::Role => 3,
-            _ => 0,
-        }
+    /// Sites of one class share the windows that [`Window::share`] gives their kind.
+    fn class(&self) -> &str {
+        if self.kind.is_of_file() { "files" } else { self.kind.word() }
     }
 
     /// Sites of one group compete, so that a large library does not get all windows.
     fn group(&self) -> &str {
         match self.kind {
             Kind::Call => functions::module(&self.name).split("::").next().unwrap_or_default(),
-            kind if kind.is_of_file() => "files",
-            kind => kind.word(),
+            _ => self.class(),
         }
     }
 
-    fn score(&self) -> f64 {
+    fn score(&self, window: Window) -> f64 {
         let commonness = f64::from(self.runs).sqrt();
         let commonness =
             if self.kind.is_of_file() { commonness.min(COMMON_FILE_MAX) } else { commonness };
-        let tries = 1.0 + self.tries.values().sum::<f64>();
-        self.weight / (commonness * tries * tries)
+        // Each file operation of a task leaves other files for a crash. For other windows they are alike.
+        let is_alike = self.kind.is_of_file() && window != Window::Crash;
+        let weight = if is_alike { self.weight.recip() } else { self.weight };
+        let is_busy = self.cause.is_regular && self.cause.delay <= BUSY_DELAY_MAX;
+        let factor = match window {
+            Window::Stall | Window::Together if is_busy => BUSY_FACTOR,
+            Window::Disruption if !self.cause.steps.is_empty() => CAUSED_FACTOR,
+            _ => 1.0,
+        };
+        weight * factor / (commonness * (1.0 + self.tries(window)).powi(2))
     }
 
     /// Adds what another run or another shard has seen of it, without the counts.
     fn merge(&mut self, other: Site, replaces_equal: bool) {
-        let [own, others] = [&self.cause, &other.cause].map(|cause| cause.steps.len());
-        if others < own || others == own && replaces_equal {
+        let [own, others] = [&self.cause, &other.cause].map(Cause::rank);
+        if others < own || others == own && replaces_equal || self.is_cause_doubtful {
+            self.is_cause_doubtful = false;
             self.cause = other.cause;
             self.weight = other.weight;
         }
@@ -164,6 +170,13 @@ impl Site {
         self.is_on_leader |= other.is_on_leader;
         self.is_on_all |= other.is_on_all;
     }
+}
+
+/// A window at a site.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Opening<'a> {
+    pub(super) site: &'a Site,
+    pub(super) window: Window,
 }
 
 /// The sites that can have a window, and those at which it has opened.
@@ -183,29 +196,38 @@ impl Sites {
         self.0.get(key)
     }
 
-    /// Draws one of the sites that fit.
-    pub(super) fn draw(&self, fits: impl Fn(&Site) -> bool, rng: &mut ChaCha8Rng) -> Option<&Site> {
-        let fitting: Vec<&Site> = self.0.values().filter(|site| fits(site)).collect();
-        let mut groups: BTreeMap<(usize, &str), f64> = BTreeMap::new();
-        for site in &fitting {
-            *groups.entry((site.class(), site.group())).or_default() += site.score();
+    /// Draws a window at one of the sites that fit.
+    pub(super) fn draw(
+        &self,
+        fits: impl Fn(&Site) -> bool,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<Opening<'_>> {
+        let fitting = self.0.values().filter(|site| fits(site));
+        let all = fitting.flat_map(|site| Window::ALL.map(|window| Opening { site, window }));
+        let all: Vec<Opening<'_>> =
+            all.filter(|Opening { site, window }| site.has(*window)).collect();
+        let mut groups: BTreeMap<(Window, &str, &str), f64> = BTreeMap::new();
+        for &Opening { site, window } in &all {
+            *groups.entry((window, site.class(), site.group())).or_default() += site.score(window);
         }
-        let mut classes = [0.0; SHARES.len()];
-        groups.iter().for_each(|((class, _), sum)| classes[*class] += sum.sqrt());
-        let chance = |site: &&Site| {
-            let class = site.class();
-            SHARES[class] * site.score() / groups[&(class, site.group())].sqrt() / classes[class]
+        let mut classes: BTreeMap<(Window, &str), f64> = BTreeMap::new();
+        for (&(window, class, _), sum) in &groups {
+            *classes.entry((window, class)).or_default() += sum.sqrt();
+        }
+        let chance = |&Opening { site, window }: &Opening<'_>| {
+            let group = groups[&(window, site.class(), site.group())];
+            window.share(site.kind) * site.score(window)
+                / group.sqrt()
+                / classes[&(window, site.class())]
         };
-        fitting.choose_weighted(rng, chance).ok().copied()
+        all.choose_weighted(rng, chance).ok().copied()
     }
 
     /// The file operations that come in an episode with this cause and a crash, those with the fewest
     /// crashes first.
     pub(super) fn due_for_crash(&self, cause: &Cause, fits: impl Fn(&Site) -> bool) -> Vec<&Site> {
         let comes = |own: &Cause| {
-            own.steps.is_empty()
-                || own.steps == cause.steps
-                || own.steps.len() == 1 && own.has_restart()
+            own.is_regular || own.steps == cause.steps || own.steps.len() == 1 && own.has_restart()
         };
         let of_files = self.0.values().filter(|site| site.kind.is_of_file());
         let mut due: Vec<&Site> =
@@ -222,6 +244,7 @@ impl Sites {
     /// Notes whether the site of that window has come.
     pub(super) fn count_result(&mut self, key: &str, window: Window, has_opened: bool) {
         self.change(key, |site| {
+            site.is_cause_doubtful = !has_opened && window != Window::Interrupted;
             if has_opened {
                 site.opened.insert(window);
             } else if let Some(tries) = site.tries.get_mut(&window) {

@@ -3,10 +3,6 @@
 use sealed::events::Kind;
 use serde::{Deserialize, Serialize};
 
-/// Crashes at file operations get so many times the turns of another window, because an episode has
-/// room for several.
-const FILE_CRASH_SHARE: f64 = 3.0;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(in crate::search) enum Window {
@@ -26,17 +22,21 @@ impl Window {
     pub(in crate::search) const ALL: [Window; 5] =
         [Window::Crash, Window::Stall, Window::Together, Window::Interrupted, Window::Disruption];
 
-    /// The order of the turns at a site. A crash leaves the same files wherever it comes between two
-    /// file operations, so it is the last window of any other site.
-    pub(super) fn order(kind: Kind) -> [Window; 5] {
-        let mut order = Window::ALL;
-        order.rotate_left(usize::from(!kind.is_of_file()));
-        order
-    }
-
-    /// Its number of tries in one turn.
+    /// Its share of all windows at sites of this kind, in percent.
     pub(super) fn share(self, kind: Kind) -> f64 {
-        if self == Window::Crash && kind.is_of_file() { FILE_CRASH_SHARE } else { 1.0 }
+        let [files, functions, log_lines, roles] = match self {
+            Window::Crash => [24, 2, 5, 1],
+            Window::Stall => [8, 8, 4, 0],
+            Window::Together => [7, 2, 3, 0],
+            Window::Interrupted => [3, 2, 4, 3],
+            Window::Disruption => [9, 3, 9, 3],
+        };
+        f64::from(match kind {
+            Kind::Call => functions,
+            Kind::Log => log_lines,
+            Kind::Role => roles,
+            _ => files,
+        })
     }
 
     /// Its name for people.
