@@ -33,10 +33,10 @@ const OUTAGES: [u64; 8] = [13, 18, 13, 35, 13, 7, 18, 65];
 const PAUSE: Duration = Duration::from_millis(1_600);
 /// Share of the runs whose load is drawn too.
 const VARIED_LOAD_SHARE: f64 = 0.6;
+/// Numbers of workloads in a run, once each has had one. Fewer get more operations each.
+const WORKLOAD_COUNTS: [usize; 4] = [2, 3, WORKLOADS_MAX, WORKLOADS_MAX];
 /// Several workloads together get so many times the rate of one.
 const SHARED_RATE_FACTOR: f64 = 1.4;
-/// Most keys of each of several workloads, so that their few operations still meet on a key.
-const SHARED_KEYS_MAX: u16 = 2;
 
 /// The inputs for drawing a run.
 pub(super) struct Draw<'a> {
@@ -64,7 +64,7 @@ impl Draw<'_> {
             .and_then(|sites| sites.draw(|_| true, rng));
 
         let site = first.map(|first| first.site);
-        let workload = self.workloads(site, rng);
+        let workload = self.workloads(site, is_short, rng);
         let due = corpus.kinds_in_turn(&usable, rng);
         let course = if is_short || is_chain { Course::Short } else { Course::draw(rng) };
         let ranges =
@@ -104,13 +104,18 @@ impl Draw<'_> {
     }
 
     /// The workloads that a site needs, and those whose turn it is, as far as they go together.
-    fn workloads(&self, site: Option<&Site>, rng: &mut ChaCha8Rng) -> String {
+    fn workloads(&self, site: Option<&Site>, is_short: bool, rng: &mut ChaCha8Rng) -> String {
         let space = &self.plan.space;
         let needed = site.into_iter().flat_map(Site::needed_workloads).map(String::as_str);
-        let needed = needed.filter(|name| space.workloads.contains(name));
-        let most = if self.plan.has(Technique::Workloads) { WORKLOADS_MAX } else { 1 };
+        let needed: Vec<&str> = needed.filter(|name| space.workloads.contains(name)).collect();
+        let most = match self.plan.has(Technique::Workloads) {
+            true if is_short => WORKLOADS_MAX,
+            true => *WORKLOAD_COUNTS.choose(rng).unwrap_or(&1),
+            false => 1,
+        };
+        let most = most.max(needed.len());
         let mut chosen: Vec<&str> = Vec::new();
-        for name in needed.chain(self.corpus.workloads_in_turn(&space.workloads, rng)) {
+        for name in needed.into_iter().chain(self.corpus.workloads_in_turn(&space.workloads, rng)) {
             if chosen.len() < most && !chosen.contains(&name) {
                 chosen.push(name);
                 if chosen.len() > 1 && !combined::can_combine(&space.description, &chosen) {
@@ -132,9 +137,6 @@ fn draw_load(trial: &mut Trial, space: &Space, rng: &mut ChaCha8Rng) {
     if workloads > 1.0 {
         let factor = if space.names("rate") { 1.0 } else { SHARED_RATE_FACTOR };
         spec.rate = (spec.rate * factor / workloads).ceil();
-        if !space.names("keys") {
-            spec.keys = spec.keys.min(SHARED_KEYS_MAX);
-        }
     }
 }
 

@@ -30,7 +30,7 @@ pub struct HuntSpec {
     /// Continue the search in this folder, with its system, its findings and all that it has learned
     #[arg(long = "continue", value_name = "FOLDER", conflicts_with_all = ["system", "seed", "bug", "out"])]
     pub continued: Option<PathBuf>,
-    /// Duration of each run; 0s draws one of 9 to 30 s
+    /// Duration of each run; with 0s it depends on the faults that the run draws
     #[arg(long, default_value = "0s", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
     /// Make all runs in this world [default: both, if the system works in a sealed world]
