@@ -34,7 +34,7 @@ fn similar_ones_keep_apart() {
 fn a_violation_is_named() {
     let dir = TestFolder::new();
     let ended = dir.expect_run(1, &arguments("--workload register+set --bug scan-cut"));
-    assert!(ended.stdout.contains("failed: workload set: "), "{}", ended.stdout);
+    assert!(ended.stdout.contains("Invalid  set-full: workload set: "), "{}", ended.stdout);
     let run = dir.only_run();
     dir.run(&["check", run.path()]).assert_code(1);
     dir.run(&["check", run.path(), "--model", "register"]).assert_code(0);

@@ -372,10 +372,10 @@ fn a_run_that_reached_an_assertion_is_varied_and_one_with_a_new_log_line_is_not(
         let mut corpus = Corpus::default();
         let first = search.next(&mut corpus, &NONE);
         let mut trial = search.ended(&first.name).unwrap().trial;
-        trial.spec.rate = 7.0;
+        trial.spec.rate = 1.0;
         assert_eq!(corpus.learn_behaviour(trial, BTreeSet::from([behaviour])), 1);
         let later: Vec<Job> = (0..40).map(|_| search.next(&mut corpus, &NONE)).collect();
-        assert_eq!(later.iter().any(|job| has(job, "--rate=7")), is_varied);
+        assert_eq!(later.iter().any(|job| job.spec.rate == 1.0), is_varied);
     }
 }
 
