@@ -36,7 +36,7 @@ const FAULT_NAMES_MAX: usize = 120;
 /// The same for a list of workloads.
 const WORKLOAD_NAMES_MAX: usize = 60;
 /// The time before the time limit at which the fault of `--ending` begins, and its length.
-const ENDING_LEAD: Duration = Duration::from_millis(600);
+pub(crate) const ENDING_LEAD: Duration = Duration::from_millis(600);
 const ENDING_LENGTH: Duration = Duration::from_millis(300);
 /// Least time between two comparisons of the replicas.
 const COMPARISON_MIN: Duration = Duration::from_millis(100);

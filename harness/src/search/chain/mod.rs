@@ -23,7 +23,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use self::episode::{Cluster, Episode, millis};
-use super::sites::{Opening, Sites, Window};
+use super::sites::{Opening, Sites, Timing, Window};
 use super::space::Space;
 use super::trial::Trial;
 use crate::run::{World, combined};
@@ -38,6 +38,9 @@ const SEALED_OPERATIONS: f64 = 700.0;
 const LENGTH_MIN: Duration = Duration::from_secs(7);
 /// Time before the first episode, in which the workloads write something that can be lost.
 const START: Duration = Duration::from_millis(1_200);
+/// A share of the chains begins later, to see what a cluster does by itself in its first seconds.
+const LATE_START_SHARE: f64 = 0.5;
+const LATE_START: Duration = Duration::from_secs(3);
 /// Time that the last episode leaves before the time limit.
 const END: Duration = Duration::from_millis(1_200);
 /// An episode is not begun with less time than this.
@@ -100,7 +103,15 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     let mut taken = BTreeSet::new();
     let mut attempts = Vec::new();
     let mut steps = Vec::new();
-    let mut at = START + millis(rng, 0..=400);
+    let mut at = match first {
+        Some(Opening { site, window })
+            if site.cause.timing == Timing::Early && window != Window::Interrupted =>
+        {
+            Duration::ZERO
+        }
+        None if given_end.is_none() && rng.random_bool(LATE_START_SHARE) => LATE_START,
+        _ => START + millis(rng, 0..=400),
+    };
     let mut end = at;
     while at + EPISODE_MIN <= given_end.unwrap_or(length) || outage.is_some() && given_end.is_none()
     {

@@ -25,12 +25,15 @@ fn event(milliseconds: i64, node: u16, kind: Kind, name: &str) -> Event {
     Event { time, node, kind, name: name.to_owned(), stack: Vec::new(), is_struck: false }
 }
 
-/// A log that all nodes sync all the time, a file that n2 renames after a partition, and one that it
-/// creates during a command.
+/// A log that all nodes sync all the time, a file that n2 renames before the first fault, one that
+/// it renames after a partition, and one that it creates during a command.
 fn sites() -> Sites {
-    let syncs = (0..600).map(|number| event(number * 30, 1 + number as u16 % 3, Kind::Sync, "log"));
+    let syncs =
+        (0..1200).map(|number| event(number * 30, 1 + number as u16 % 3, Kind::Sync, "log"));
     let mut observed = Observed::default();
     observed.events = syncs.collect();
+    observed.events.push(event(1_500, 2, Kind::Rename, "next-log"));
+    observed.events.push(event(19_800, 2, Kind::Create, "after-ending"));
     observed.events.push(event(7_400, 2, Kind::Rename, "installed"));
     observed.events.push(event(14_100, 2, Kind::Create, "copy"));
     observed.events.sort_by_key(|event| event.time);
@@ -49,7 +52,7 @@ fn sites() -> Sites {
     };
     let mut sites = Sites::default();
     let new = sites.add(&source, &FunctionCoverage::default(), &mut ChaCha8Rng::seed_from_u64(0));
-    assert_eq!(new, 3);
+    assert_eq!(new, 4);
     sites
 }
 
@@ -100,7 +103,7 @@ fn a_regular_site_can_have_each_window() {
 fn every_site_gets_all_its_windows_in_turn() {
     let mut sites = sites();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
-    for _ in 0..60 {
+    for _ in 0..120 {
         let Opening { site, window } = sites.draw(|_| true, &mut rng).unwrap();
         let key = site.key();
         sites.count_try(&key, window);
@@ -118,6 +121,12 @@ fn a_window_repeats_what_led_to_its_site() {
         assert!(episode.contains("for 2s: partition one, both"), "{episode}");
         assert!(!episode.contains("snapshot any"), "{episode}");
     }
+}
+
+#[test]
+fn a_site_that_came_before_any_fault_is_awaited_from_the_start() {
+    let episode = episode("rename next-log", Window::Crash);
+    assert!(episode.starts_with("0s for 100ms") && episode.contains("next-log"), "{episode}");
 }
 
 #[test]

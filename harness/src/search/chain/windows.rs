@@ -12,7 +12,7 @@ use sealed::triggers::{Effect, Scope, Trigger, Whose};
 use super::Attempt;
 use super::episode::{Cluster, Episode, for_power_loss, millis, step};
 use crate::scenario::Step;
-use crate::search::sites::{Cause, Opening, Site, Sites, Window};
+use crate::search::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use crate::search::trial::Trial;
 
 /// A fault at a site. One that stands twice in a list is drawn twice as often.
@@ -72,7 +72,8 @@ pub(super) fn draw(
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
     let is_free = |site: &Site| site.fits(trial) && !taken.contains(&site.key());
-    let Opening { site, window } = first.or_else(|| sites.draw(is_free, rng))?;
+    let is_later = |site: &Site| is_free(site) && site.cause.timing != Timing::Early;
+    let Opening { site, window } = first.or_else(|| sites.draw(is_later, rng))?;
     std::iter::once(window).chain(Window::ALL).filter(|window| site.has(*window)).find_map(
         |window| {
             let cause = site.cause_for(window, rng);

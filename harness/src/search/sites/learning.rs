@@ -10,9 +10,10 @@ use rand_chacha::ChaCha8Rng;
 use report::results::RoleSample;
 use sealed::events::{self, Call, Event, Kind, Observed};
 
-use super::{Cause, SITES_MAX, Site, Sites, key};
+use super::{Cause, SITES_MAX, Site, Sites, Timing, key};
 
 use crate::run::combined;
+use crate::run::prepare::resolved::ENDING_LEAD;
 use crate::scenario::{BegunStep, Step};
 use crate::search::behaviour::WOULD_ACT;
 use crate::search::function_coverage::FunctionCoverage;
@@ -91,10 +92,10 @@ impl Sites {
 }
 
 impl Source<'_> {
-    /// The time of an event, if it came while the run had its load.
+    /// The time of an event, if it came while the run had its load, and before the fault of `--ending`.
     fn time(&self, nanoseconds: i64) -> Option<Duration> {
         let time = Duration::from_nanos(nanoseconds.try_into().ok()?);
-        (time < self.trial.spec.time_limit).then_some(time)
+        (time + ENDING_LEAD < self.trial.spec.time_limit).then_some(time)
     }
 
     fn events(&self) -> Occurrences {
@@ -196,7 +197,11 @@ impl Source<'_> {
         let is_regular = quarters.len() >= QUARTERS_MIN
             && period <= PERIOD_MAX
             && all.len() > self.begun.len() * nodes;
-        is_regular.then(|| Cause { steps: Vec::new(), delay: whole(period + SLACK), is_regular })
+        is_regular.then(|| Cause {
+            steps: Vec::new(),
+            delay: whole(period + SLACK),
+            timing: Timing::Regular,
+        })
     }
 
     /// One of the causes with the fewest faults.
@@ -211,6 +216,9 @@ impl Source<'_> {
     fn cause_at(&self, time: Duration) -> Cause {
         let mut before: Vec<&BegunStep> =
             self.begun.iter().filter(|begun| begun.time < time).collect();
+        if before.is_empty() {
+            return Cause { steps: Vec::new(), delay: whole(time + SLACK), timing: Timing::Early };
+        }
         before.sort_by_key(|begun| std::cmp::Reverse(begun.time));
         let mut faults: Vec<&BegunStep> = Vec::new();
         for begun in before {
@@ -248,11 +256,11 @@ fn cause(faults: &[&BegunStep], time: Duration) -> Cause {
     {
         let steps = vec![Step { at: Duration::ZERO, length: FAULT_MAX, ..only.timed() }];
         let delay = whole(time - only.time - only.step.length + FAULT_MAX + SLACK);
-        return Cause { steps, delay, is_regular: false };
+        return Cause { steps, delay, timing: Timing::Caused };
     }
     let timed = |begun: &&BegunStep| Step { at: whole(begun.time - first.time), ..begun.timed() };
     let delay = whole(time - first.time + SLACK);
-    Cause { steps: faults.iter().map(timed).collect(), delay, is_regular: false }
+    Cause { steps: faults.iter().map(timed).collect(), delay, timing: Timing::Caused }
 }
 
 fn whole(time: Duration) -> Duration {

@@ -32,6 +32,8 @@ const BUSY_DELAY_MAX: Duration = Duration::from_millis(600);
 const CAUSED_FACTOR: f64 = 3.0;
 /// A window whose site did not come counts as so much of one that opened.
 const MISSED: f64 = 0.4;
+/// A file operation that has had so many crashes gets further ones only when it is drawn.
+const ADDED_CRASHES_MAX: f64 = 3.0;
 /// Most that the number of runs with a file operation lowers its chance. Programs have few of them.
 const COMMON_FILE_MAX: f64 = 3.0;
 
@@ -42,14 +44,31 @@ pub(super) struct Cause {
     pub(super) steps: Vec<Step>,
     /// The time after which the site has probably come.
     pub(super) delay: Duration,
-    /// Whether the site came all through a run.
-    is_regular: bool,
+    pub(super) timing: Timing,
+}
+
+/// When a site comes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Timing {
+    /// After the steps of its cause; without any, at a time that is not known.
+    #[default]
+    Caused,
+    /// All through a run.
+    Regular,
+    /// Before the first fault, and perhaps only then. Its delay counts from the start of the load.
+    Early,
 }
 
 impl Cause {
     /// The lower, the surer it leads to its site. A rare event without a fault may not come again.
     fn rank(&self) -> usize {
-        if self.steps.is_empty() && !self.is_regular { usize::MAX } else { self.steps.len() }
+        match self.timing {
+            Timing::Regular => 0,
+            Timing::Early => 1,
+            Timing::Caused if self.steps.is_empty() => usize::MAX,
+            Timing::Caused => self.steps.len(),
+        }
     }
 
     fn has_restart(&self) -> bool {
@@ -147,7 +166,7 @@ impl Site {
         // Each file operation of a task leaves other files for a crash. For other windows they are alike.
         let is_alike = self.kind.is_of_file() && window != Window::Crash;
         let weight = if is_alike { self.weight.recip() } else { self.weight };
-        let is_busy = self.cause.is_regular && self.cause.delay <= BUSY_DELAY_MAX;
+        let is_busy = self.cause.timing == Timing::Regular && self.cause.delay <= BUSY_DELAY_MAX;
         let factor = match window {
             Window::Stall | Window::Together if is_busy => BUSY_FACTOR,
             Window::Disruption if !self.cause.steps.is_empty() => CAUSED_FACTOR,
@@ -216,9 +235,9 @@ impl Sites {
         }
         let chance = |&Opening { site, window }: &Opening<'_>| {
             let group = groups[&(window, site.class(), site.group())];
-            window.share(site.kind) * site.score(window)
-                / group.sqrt()
-                / classes[&(window, site.class())]
+            // A class whose sites have all had this window leaves its share to the others.
+            let share = window.share(site.kind) / (1.0 + site.tries(window));
+            share * site.score(window) / group.sqrt() / classes[&(window, site.class())]
         };
         all.choose_weighted(rng, chance).ok().copied()
     }
@@ -227,9 +246,12 @@ impl Sites {
     /// crashes first.
     pub(super) fn due_for_crash(&self, cause: &Cause, fits: impl Fn(&Site) -> bool) -> Vec<&Site> {
         let comes = |own: &Cause| {
-            own.is_regular || own.steps == cause.steps || own.steps.len() == 1 && own.has_restart()
+            own.timing == Timing::Regular
+                || own.timing == cause.timing && own.steps == cause.steps
+                || own.steps.len() == 1 && own.has_restart()
         };
-        let of_files = self.0.values().filter(|site| site.kind.is_of_file());
+        let is_due = |site: &&Site| site.tries(Window::Crash) < ADDED_CRASHES_MAX;
+        let of_files = self.0.values().filter(|site| site.kind.is_of_file()).filter(is_due);
         let mut due: Vec<&Site> =
             of_files.filter(|site| comes(&site.cause) && fits(site)).collect();
         due.sort_by(|one, other| one.tries(Window::Crash).total_cmp(&other.tries(Window::Crash)));
