@@ -22,7 +22,7 @@ use crate::plan::PlannedFault;
 use crate::record::{FaultOutcome, FaultRecord, OPTIONAL};
 
 /// Least time between the planned end of an episode and the start of the next one.
-const EPISODE_GAP: Duration = Duration::from_millis(500);
+pub const EPISODE_GAP: Duration = Duration::from_millis(500);
 
 /// Whether a step waits for an event of the leader.
 pub fn awaits_leader(plan: &[PlannedFault]) -> bool {

@@ -1,7 +1,7 @@
 //! Finds out by experiment which faults and settings a failed run needs, and so which defect it has.
 //!
 //! ```text
-//! a run of several workloads: only the violated one ── fails ──> go on with this run
+//! the episodes around the violation, or only its workload ── fails ──> go on with this run
 //! for each known finding with such a symptom, the most demanding first:
 //!     the run without what that finding needs ── fails ──> another defect; go on with this run
 //!     the run with only that, against the whole run ── only the whole one fails ──> another defect
@@ -16,11 +16,12 @@
 //! [`Specimen::needs`] is pure: it answers from the attempts so far, or names the next one. So a
 //! search can make the attempts between its other runs.
 
+mod excerpt;
 mod pooled;
 mod variations;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
 pub(crate) use self::pooled::{Experiments, Limits};
@@ -35,8 +36,7 @@ use crate::scenario::{Needs, Symptom};
 /// Attempts after which something counts as needed: all faults or settings, and one class of fault.
 const TRIES_WITHOUT_ALL: usize = 2;
 const TRIES_WITHOUT_ONE: usize = 3;
-/// Attempts with only the violated workload, after which the others stay.
-const TRIES_ALONE: usize = 2;
+
 /// Failures with further seeds that tell a run from its reduced form, which has had none. Fewer are
 /// enough if the damage differs too, or if only a setting is in question.
 const CLEAR_LEAD: usize = 6;
@@ -77,9 +77,9 @@ pub(crate) struct Specimen {
     variations: Variations,
     /// The attempts with each part of the run, in the order of their seeds.
     attempts: BTreeMap<Needs, Vec<Attempt>>,
-    /// The violated workload of a combined run, as long as it is being tried alone.
-    alone: Option<String>,
-    /// The attempts with it alone. The one that fails changes places with the given run.
+    /// The smaller runs that are still to be tried, before any experiment.
+    smaller: VecDeque<RunSpec>,
+    /// The attempts with those. The one that fails takes the place of the given run.
     earlier: Vec<Attempt>,
     pub(crate) if_unknown: IfUnknown,
 }
@@ -92,8 +92,8 @@ impl Specimen {
         baseline: &Baseline,
     ) -> anyhow::Result<Specimen> {
         let variations = Variations::new(run, sighting, baseline)?;
-        let specimen = Specimen::of(sighting.symptom.clone(), variations, run);
-        Ok(Specimen { alone: sighting.workload.clone(), ..specimen })
+        let smaller = variations.smaller(sighting.workload.as_deref());
+        Ok(Specimen { smaller, ..Specimen::of(sighting.symptom.clone(), variations, run) })
     }
 
     fn of(symptom: Symptom, variations: Variations, run: &Path) -> Specimen {
@@ -102,7 +102,7 @@ impl Specimen {
             symptom,
             variations,
             attempts,
-            alone: None,
+            smaller: VecDeque::new(),
             earlier: Vec::new(),
             if_unknown: IfUnknown::FindNeeds,
         }
@@ -110,8 +110,8 @@ impl Specimen {
 
     /// The run to make.
     pub(crate) fn spec(&self, Wanted(kept): &Wanted) -> RunSpec {
-        match &self.alone {
-            Some(workload) => self.variations.spec(kept, self.earlier.len()).workload(workload),
+        match self.smaller.front() {
+            Some(smaller) => smaller.clone(),
             None => self.variations.spec(kept, self.attempts.get(kept).map_or(0, Vec::len)),
         }
     }
@@ -131,15 +131,16 @@ impl Specimen {
     }
 
     fn add(&mut self, kept: Needs, attempt: Attempt) {
-        let Some(workload) = self.alone.take() else {
+        let Some(smaller) = self.smaller.pop_front() else {
             return self.attempts.entry(kept).or_default().push(attempt);
         };
         if attempt.folder().is_some() {
-            self.variations.keep_only(&workload, self.earlier.len());
-            self.earlier.extend(self.attempts.insert(kept, vec![attempt]).into_iter().flatten());
+            self.smaller.clear();
+            self.variations.go_on_with(smaller);
+            let replaced = self.attempts.insert(self.variations.all(), vec![attempt]);
+            self.earlier.extend(replaced.into_iter().flatten());
         } else {
             self.earlier.push(attempt);
-            self.alone = (self.earlier.len() < TRIES_ALONE).then_some(workload);
         }
     }
 
@@ -163,7 +164,7 @@ impl Specimen {
 
     /// Those of one of the known findings with such a symptom, or else its own; none if it gives up.
     pub(crate) fn needs(&self, known: &[Known]) -> Result<Option<Needs>, Wanted> {
-        if self.alone.is_some() {
+        if !self.smaller.is_empty() {
             return Err(Wanted(self.variations.all()));
         }
         let mut known: Vec<&Known> = known.iter().collect();

@@ -93,8 +93,9 @@ fn the_experiments_go_on_with_the_violated_workload_only_if_it_fails_alone() {
     let after = |attempts: Vec<Attempt>| {
         let spec = RunSpec::default().workload("set+lease").seed(0);
         let variations = Variations::of(spec, &Baseline::default());
+        let smaller = variations.smaller(Some("lease"));
         let specimen = Specimen::of(Symptom::default(), variations, Path::new("run"));
-        let mut specimen = Specimen { alone: Some("lease".to_owned()), ..specimen };
+        let mut specimen = Specimen { smaller, ..specimen };
         for attempt in attempts {
             let wanted = specimen.needs(&[]).unwrap_err();
             assert_eq!(specimen.spec(&wanted).args.workload, "lease");

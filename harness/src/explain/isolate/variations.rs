@@ -1,7 +1,8 @@
 //! Makes runs that have only some of the faults and settings of a failed one, or milder faults in
 //! their places.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use sealed::events::Kind;
 use sealed::triggers::Trigger;
 use systems::Adapter;
 
+use super::excerpt::excerpt;
 use crate::explain::kept_test::begun_steps;
 use crate::explain::sighting::Sighting;
 use crate::run::prepare::fit::missing_fault;
@@ -23,6 +25,8 @@ const OPTIONS: [&str; 7] =
     ["disk-model", "first-start", "fsync", "setup", "shards", "snapshot-entries", "storage"];
 /// The words with which variants name their nodes.
 const TARGETS: [&str; 5] = ["one", "leader", "minority", "majority", "all"];
+/// Most smaller runs that are tried before the experiments.
+const SMALLER_MAX: usize = 3;
 /// Least length of an outage that stands for a restart, which takes time of its own.
 const OUTAGE_MIN: Duration = Duration::from_secs(1);
 
@@ -89,6 +93,8 @@ impl Baseline {
 pub(super) struct Variations {
     /// The run, without the steps that cannot have had a part in its violation.
     spec: RunSpec,
+    /// The time of its violation.
+    span: Option<RangeInclusive<Duration>>,
     baseline: Baseline,
     /// Its settings and options as [`Needs`] has them, and those that differ from the baseline.
     present: BTreeSet<String>,
@@ -131,7 +137,15 @@ impl Variations {
         let end =
             sighting.span.as_ref().map_or(Duration::MAX, |span| Duration::from_nanos(span.end));
         let steps = begun.into_iter().filter(|begun| begun.time <= end).map(|begun| begun.step);
-        Ok(Variations::of(spec.steps(steps.collect()), baseline))
+        let mut steps: Vec<Step> = steps.collect();
+        scenario::sort(&mut steps, |step| step);
+        // A cluster that does not recover gets no further fault.
+        let faults = recorded_run::faults(run)?;
+        let last = faults.iter().filter_map(|fault| fault.installed_time).max();
+        let span = sighting.span.clone().or(last.map(|time| time..time));
+        let span =
+            span.map(|span| Duration::from_nanos(span.start)..=Duration::from_nanos(span.end));
+        Ok(Variations { span, ..Variations::of(spec.steps(steps), baseline) })
     }
 
     pub(super) fn of(spec: RunSpec, baseline: &Baseline) -> Variations {
@@ -151,13 +165,24 @@ impl Variations {
                 unusual.insert(option);
             }
         }
-        Variations { spec, baseline: baseline.clone(), present, unusual }
+        Variations { spec, span: None, baseline: baseline.clone(), present, unusual }
     }
 
-    /// Goes on with the run of only this workload, which has failed in this attempt.
-    pub(super) fn keep_only(&mut self, workload: &str, attempt: usize) {
-        let seed = self.spec.seed.unwrap_or_default().wrapping_add(attempt as u64);
-        self.spec = self.spec.clone().workload(workload).seed(seed);
+    /// Smaller runs that may have the violation too, in the order in which to try them: the episodes
+    /// around it, and only its workload.
+    pub(super) fn smaller(&self, workload: Option<&str>) -> VecDeque<RunSpec> {
+        let alone = self.spec.clone().workload(workload.unwrap_or(&self.spec.workload));
+        let short = self.span.as_ref().and_then(|span| excerpt(&alone, span));
+        let forms = short.iter().chain(workload.map(|_| &alone));
+        let seed = self.spec.seed.unwrap_or_default();
+        let tries =
+            |form: &RunSpec| [0, 1].map(|attempt| form.clone().seed(seed.wrapping_add(attempt)));
+        forms.flat_map(tries).take(SMALLER_MAX).collect()
+    }
+
+    /// Goes on with one of the smaller runs, which has failed.
+    pub(super) fn go_on_with(&mut self, smaller: RunSpec) {
+        self.spec = smaller;
     }
 
     /// Everything that the run has.
