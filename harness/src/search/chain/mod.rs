@@ -47,9 +47,10 @@ const END: Duration = Duration::from_millis(1_200);
 const EPISODE_MIN: Duration = Duration::from_millis(800);
 /// Share of the episodes that hold a window open, if a site fits.
 const WINDOW_SHARE: f64 = 0.55;
-/// Most operations in a second of a sealed chain, and of one with a long outage.
+/// Most operations in a second of a sealed chain, and of one that is there for a long outage or
+/// for its windows.
 const RATE_MAX: f64 = 110.0;
-const OUTAGE_RATE_MAX: f64 = 20.0;
+const QUIET_RATE_MAX: f64 = 24.0;
 
 /// The inputs of a chain.
 pub(super) struct Outline<'a> {
@@ -87,11 +88,13 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     // A description that names an interval asks for as much rest between faults.
     let rest = if space.names("interval") { trial.spec.interval / 2 } else { Duration::ZERO };
     let pause = outline.pause.max(rest);
+    let mut first = outline.first;
     let mut length = if outline.is_short { SHORT_LENGTH } else { LENGTH };
     let workloads = combined::parts(&trial.spec.workload).count() as f64;
     if trial.is_in(World::Sealed) {
         if !space.names("rate") {
-            let most = if outline.outage.is_some() { OUTAGE_RATE_MAX } else { RATE_MAX };
+            let is_quiet = outline.outage.is_some() || first.is_some();
+            let most = if is_quiet { QUIET_RATE_MAX } else { RATE_MAX };
             trial.spec.rate = trial.spec.rate.min((most / workloads).ceil());
         }
         let affordable =
@@ -99,7 +102,7 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
         length = affordable.unwrap_or_default().clamp(LENGTH_MIN, length);
     }
     let mut outage = outline.outage;
-    let mut first = outline.first;
+
     let mut taken = BTreeSet::new();
     let mut attempts = Vec::new();
     let mut steps = Vec::new();

@@ -11,12 +11,19 @@ use crate::explain::accepted::Entry;
 use crate::explain::isolate::{IfUnknown, Known, Specimen};
 use crate::explain::sighting::repeating;
 use crate::run::process::command_line;
+use crate::scenario::FaultClass;
 use crate::scenario::Needs;
 use crate::search::finding::{Finding, Id, Stage};
 use crate::search::findings::Novelty;
 use crate::search::state::State;
 use crate::search::status;
 use crate::search::steering::Steering;
+
+/// The violations that are left to file, and whether the folder of their run is needed already.
+pub(super) struct Filed {
+    pub(super) others: Vec<Finding>,
+    pub(super) is_needed: bool,
+}
 
 impl Triage {
     /// Takes the violations of a run. Returns whether its folder is needed.
@@ -50,6 +57,29 @@ impl Triage {
             }
         }
         is_needed
+    }
+
+    /// Files the violations of an entry's own scenario that it covers, and returns the others. If that
+    /// has no fault beyond the entry's needs, experiments could leave out nothing else.
+    pub(super) fn file_retried(
+        &mut self,
+        state: &mut State,
+        steering: &mut Steering,
+        position: usize,
+        found: Vec<Finding>,
+    ) -> Filed {
+        let Entry { finding: identity, scenario, .. } = &self.accepted.entries[position];
+        let needs = identity.needs.clone().filter(|needs| {
+            scenario.steps.iter().all(|step| needs.faults.contains(&FaultClass::of(&step.fault)))
+        });
+        let (own, others): (Vec<_>, Vec<_>) =
+            found.into_iter().partition(|found| needs.is_some() && identity.covers(&found.symptom));
+        let mut is_needed = false;
+        for mut found in own {
+            found.needs.clone_from(&needs);
+            is_needed |= self.file(state, steering, found, 0);
+        }
+        Filed { others, is_needed }
     }
 
     /// Adds a violation to the findings, and prints what is new. Returns whether its folder is needed.

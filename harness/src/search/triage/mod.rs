@@ -258,6 +258,9 @@ impl Triage {
                     .acceptance
                     .count_runs(&self.accepted.entries[*entry].label(), is_decided.into());
                 state.acceptance.lost_runs += 1;
+                let filed = self.file_retried(state, &mut search.steering, *entry, found);
+                found = filed.others;
+                is_needed = filed.is_needed;
             }
         }
         // An experiment repeats a known violation by design, but it may meet another one.
