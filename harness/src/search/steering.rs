@@ -38,12 +38,16 @@ pub(super) struct Steering {
 }
 
 impl Steering {
-    /// Begins as if the scenario of each entry had been a run.
+    /// Begins as if the scenario of each entry had been a lost run. A check may have the name of
+    /// another workload that has it too.
     pub(super) fn new(accepted: &Accepted) -> Steering {
         let mut steering = Steering::default();
         for entry in &accepted.entries {
             let steps = entry.scenario.steps.iter().map(step_choice);
-            for choice in steps.chain(entry.scenario.options.get("workload")) {
+            let checks = entry.finding.symptoms.iter().map(|symptom| symptom.check().to_owned());
+            steering.all.runs += 1.0;
+            steering.all.lost += 1.0;
+            for choice in steps.chain(checks).chain(entry.scenario.options.get("workload")) {
                 steering.choices.insert(choice, Losses { runs: 1.0, lost: 1.0 });
             }
         }
