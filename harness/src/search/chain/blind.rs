@@ -43,9 +43,11 @@ struct Outage {
 }
 
 /// One to three overlapping faults of these kinds; none if the cluster can have none of them.
+/// With `may_wait` some begin at events.
 pub(super) fn draw(
     palette: &[&'static str],
     cluster: &Cluster<'_>,
+    may_wait: bool,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
     let mut kinds: Vec<&str> = palette.iter().copied().filter(|kind| cluster.has(kind)).collect();
@@ -71,7 +73,8 @@ pub(super) fn draw(
         let latest = if rng.random_bool(0.5) { latest.min(600) } else { latest };
         let at = if episode.steps.is_empty() { Duration::ZERO } else { millis(rng, 0..=latest) };
         let timed = step(at, length, kind, &fault.variant());
-        let waiting = rng.random_bool(AT_EVENT_SHARE).then(|| at_next_event(&timed, cluster, rng));
+        let waiting = (may_wait && rng.random_bool(AT_EVENT_SHARE))
+            .then(|| at_next_event(&timed, cluster, rng));
         let Some(waiting) = waiting.flatten() else {
             episode.add(timed, at);
             continue;

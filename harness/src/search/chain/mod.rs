@@ -12,6 +12,23 @@
 
 mod blind;
 mod episode;
+
+/// Lowers the rate of a sealed run that needs little load. Returns the length of its chain.
+fn limit_load(trial: &mut Trial, outline: &Outline<'_>) -> Duration {
+    let length = if outline.is_short { SHORT_LENGTH } else { LENGTH };
+    if !trial.is_in(World::Sealed) {
+        return length;
+    }
+    let workloads = combined::parts(&trial.spec.workload).count() as f64;
+    if !outline.space.names("rate") {
+        let is_quiet = outline.outage.is_some() || outline.first.is_some();
+        let most = if is_quiet { QUIET_RATE_MAX } else { RATE_MAX };
+        trial.spec.rate = trial.spec.rate.min((most / workloads).ceil());
+    }
+    let affordable = Duration::try_from_secs_f64(SEALED_OPERATIONS / (trial.spec.rate * workloads));
+    affordable.unwrap_or_default().clamp(LENGTH_MIN, length)
+}
+
 #[cfg(test)]
 mod tests;
 mod windows;
@@ -89,20 +106,8 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     let rest = if space.names("interval") { trial.spec.interval / 2 } else { Duration::ZERO };
     let pause = outline.pause.max(rest);
     let mut first = outline.first;
-    let mut length = if outline.is_short { SHORT_LENGTH } else { LENGTH };
-    let workloads = combined::parts(&trial.spec.workload).count() as f64;
-    if trial.is_in(World::Sealed) {
-        if !space.names("rate") {
-            let is_quiet = outline.outage.is_some() || first.is_some();
-            let most = if is_quiet { QUIET_RATE_MAX } else { RATE_MAX };
-            trial.spec.rate = trial.spec.rate.min((most / workloads).ceil());
-        }
-        let affordable =
-            Duration::try_from_secs_f64(SEALED_OPERATIONS / (trial.spec.rate * workloads));
-        length = affordable.unwrap_or_default().clamp(LENGTH_MIN, length);
-    }
+    let mut length = limit_load(trial, outline);
     let mut outage = outline.outage;
-
     let mut taken = BTreeSet::new();
     let mut attempts = Vec::new();
     let mut steps = Vec::new();
@@ -116,9 +121,18 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
         _ => START + millis(rng, 0..=400),
     };
     let mut end = at;
-    while at + EPISODE_MIN <= given_end.unwrap_or(length) || outage.is_some() && given_end.is_none()
-    {
-        let sites = outline.sites.filter(|_| first.is_some() || rng.random_bool(WINDOW_SHARE));
+    loop {
+        // A run in which no fault acts has no verdict, and an event may never come.
+        let has_sure_fault =
+            steps.iter().any(|step: &Step| !step.is_dependent() && !step.is_at_event());
+        let has_time = at + EPISODE_MIN <= given_end.unwrap_or(length);
+        let is_incomplete = (outage.is_some() || !has_sure_fault) && at < LENGTH + length;
+        if !has_time && (given_end.is_some() || !is_incomplete) {
+            break;
+        }
+        let may_miss = has_sure_fault || has_time && given_end.is_none();
+        let sites =
+            outline.sites.filter(|_| first.is_some() || may_miss && rng.random_bool(WINDOW_SHARE));
         let episode = match outage.take_if(|_| !steps.is_empty() || given_end.is_some()) {
             Some(outage) => {
                 length += outage / 2;
@@ -127,7 +141,8 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
             None => sites
                 .and_then(|sites| windows::draw(sites, first.take(), trial, &taken, &cluster, rng)),
         };
-        let Some(episode) = episode.or_else(|| blind::draw(&outline.palette, &cluster, rng)) else {
+        let blind = || blind::draw(&outline.palette, &cluster, has_sure_fault, rng);
+        let Some(episode) = episode.or_else(blind) else {
             break;
         };
         let episode: Episode = episode.within(given_end.map_or(Duration::MAX, |end| end - at));
