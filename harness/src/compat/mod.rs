@@ -8,3 +8,4 @@ pub(crate) mod cli;
 pub(crate) mod commands;
 pub(crate) mod root;
 pub(crate) mod run;
+mod starts;

@@ -138,10 +138,11 @@ pub(in crate::run) async fn record(
         plan.clone(),
         began,
     );
-    let mut nemesis = NemesisThread::start(injector.in_sequence(sequence.clone()))?;
+    let mut nemesis = NemesisThread::serving(injector.in_sequence(sequence.clone()))?;
     let mut episodes = spec.episodes.then(|| EpisodeWatch::new(options, sequence, began));
     let began_at = jiff::Timestamp::now().as_nanosecond();
-    let roles = RoleWatch::start(cluster.clone(), &run_folder.file("roles.jsonl"), began, leaders)?;
+    let roles =
+        RoleWatch::recording(cluster.clone(), &run_folder.file("roles.jsonl"), began, leaders)?;
     let logs = LogWatch::start(cluster.clone(), &run_folder.path(), began, options.first_fault())?;
     let compared = spec
         .compare_every

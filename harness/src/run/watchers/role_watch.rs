@@ -34,7 +34,7 @@ pub struct RoleWatch {
 impl RoleWatch {
     /// Starts to record samples to `path`. Times count from `began`. With `leaders`, a sealed world
     /// hears of each new leader.
-    pub(in crate::run) fn start(
+    pub(crate) fn recording(
         cluster: Arc<Cluster>,
         path: &Path,
         began: Instant,
@@ -55,7 +55,7 @@ impl RoleWatch {
 }
 
 /// The nodes that a sealed world takes for the leaders.
-pub(in crate::run) struct ToldLeaders(Vec<u16>);
+pub(crate) struct ToldLeaders(Vec<u16>);
 
 impl ToldLeaders {
     /// Tells the world who leads now.

@@ -19,7 +19,7 @@ pub struct NemesisThread {
 
 impl NemesisThread {
     /// Starts the thread.
-    pub fn start(injector: Injector) -> std::io::Result<NemesisThread> {
+    pub(crate) fn serving(injector: Injector) -> std::io::Result<NemesisThread> {
         // Both queues are bounded by the length of the plan.
         let (actions, inbox) = mpsc::channel::<Action>();
         let (outbox, reports) = async_mpsc::unbounded_channel();
