@@ -158,7 +158,8 @@ impl Sequence {
     /// The position of the last episode in which a fault has begun.
     pub fn latest_episode(&self) -> Option<usize> {
         let state = self.state.lock();
-        let begun = self.steps.iter().zip(&state.progress).filter(|(_, it)| it.has_begun);
+        let begun =
+            self.steps.iter().zip(&state.progress).filter(|(_, progress)| progress.has_begun);
         begun.map(|(step, _)| step.episode).max()
     }
 

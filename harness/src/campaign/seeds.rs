@@ -8,7 +8,7 @@ use systems::setup::{SetupSpec, processes};
 use workloads::registry::workload;
 
 use crate::run::RunSpec;
-use crate::run::prepare::resolved::drawn_plan;
+use crate::run::prepare::plans::drawn_plan;
 use crate::run::prepare::subject::Subject;
 
 /// Upper limit for the seeds of runs, so that they are short enough to type.

@@ -11,8 +11,7 @@ use sealed::triggers::Trigger;
 use super::sighting::Sighting;
 use crate::run::RunSpec;
 use crate::run::sealed_world::near;
-use crate::scenario::BegunStep;
-use crate::scenario::{Identity, Scenario, ScenarioError, Step, triggered_at};
+use crate::scenario::{BegunStep, Identity, Scenario, ScenarioError, Step, triggered_at};
 use crate::usage::BadUsage;
 
 /// Options that a reader wants to see, also with their default values.

@@ -44,7 +44,7 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
     )
 }
 
-/// What a search without new findings has not tried; empty for another one.
+/// The lines about the gaps of a search without new findings; empty for another one.
 pub(super) fn untried_lines(state: &State, gaps: &[Gap<'_>]) -> String {
     if state.findings.counting().next().is_some() {
         return String::new();

@@ -1,4 +1,4 @@
-//! What a search has not tried, in words. A search without findings proves nothing about that. Pure.
+//! The gaps of a search, in words. A search without findings proves nothing about those. Pure.
 
 use report::words;
 

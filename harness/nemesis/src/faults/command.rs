@@ -42,7 +42,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Characters of the output of a command that are kept.
 const OUTPUT_MAX: usize = 2_000;
-/// Ends the error of a fault that nobody has tried in a sealed world.
+/// Ends the error of a fault that is not known to work in a sealed world.
 const SEALED_HINT: &str = " (a sealed world has no other machines and no firewall; if the fault needs \
     them, give it `sealed = false`)";
 

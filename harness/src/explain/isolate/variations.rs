@@ -101,8 +101,15 @@ pub(super) struct Variations {
     unusual: BTreeSet<String>,
 }
 
-/// The run in this folder, and its steps that began.
-fn recorded(run: &Path) -> anyhow::Result<(RunSpec, Vec<BegunStep>)> {
+/// The options and faults of a run that has ended.
+struct Recorded {
+    spec: RunSpec,
+    begun: Vec<BegunStep>,
+    /// The time at which its last fault began, in nanoseconds.
+    last_fault: Option<u64>,
+}
+
+fn recorded(run: &Path) -> anyhow::Result<Recorded> {
     let path = run.join(scenario::FILE);
     let written = Scenario::read(&path)?;
     let mut spec = moved::followed_from(RunSpec::with_steps_of(&written)?, &written.options, &path);
@@ -110,13 +117,15 @@ fn recorded(run: &Path) -> anyhow::Result<(RunSpec, Vec<BegunStep>)> {
     if let Some(setup) = recorded_run::info(run)?.setup.and_then(|setup| setup.parse().ok()) {
         spec.setup = setup;
     }
-    let begun = begun_steps(&spec, &recorded_run::faults(run)?);
-    Ok((spec, begun))
+    let faults = recorded_run::faults(run)?;
+    let begun = begun_steps(&spec, &faults);
+    let last_fault = faults.iter().filter_map(|fault| fault.installed_time).max();
+    Ok(Recorded { spec, begun, last_fault })
 }
 
 /// The sealed run in this folder for the real world, with its faults at the times of their events.
 pub(crate) fn in_real_world(run: &Path, attempt: u32) -> anyhow::Result<RunSpec> {
-    let (spec, begun) = recorded(run)?;
+    let Recorded { spec, begun, .. } = recorded(run)?;
     let seed = spec.seed.unwrap_or_default().wrapping_add(attempt.into());
     // The node of an event cannot be named, so each attempt draws one.
     let timed = begun.iter().map(BegunStep::timed).map(|step| Step {
@@ -133,16 +142,14 @@ impl Variations {
         sighting: &Sighting,
         baseline: &Baseline,
     ) -> anyhow::Result<Variations> {
-        let (spec, begun) = recorded(run)?;
+        let Recorded { spec, begun, last_fault } = recorded(run)?;
         let end =
             sighting.span.as_ref().map_or(Duration::MAX, |span| Duration::from_nanos(span.end));
         let steps = begun.into_iter().filter(|begun| begun.time <= end).map(|begun| begun.step);
         let mut steps: Vec<Step> = steps.collect();
         scenario::sort(&mut steps, |step| step);
         // A cluster that does not recover gets no further fault.
-        let faults = recorded_run::faults(run)?;
-        let last = faults.iter().filter_map(|fault| fault.installed_time).max();
-        let span = sighting.span.clone().or(last.map(|time| time..time));
+        let span = sighting.span.clone().or(last_fault.map(|time| time..time));
         let span =
             span.map(|span| Duration::from_nanos(span.start)..=Duration::from_nanos(span.end));
         Ok(Variations { span, ..Variations::of(spec.steps(steps), baseline) })

@@ -2,6 +2,7 @@
 
 pub(crate) mod fit;
 pub(crate) mod moved;
+pub(crate) mod plans;
 pub(crate) mod resolved;
 pub(crate) mod store_program;
 pub(crate) mod subject;

@@ -4,15 +4,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nemesis::fault::{ClusterShape, FaultKind, Requirement, fault_kind, is_all, parse_faults};
-use nemesis::faults::trigger;
-use nemesis::plan::{PlanOptions, PlannedFault, left_out, plan};
+use nemesis::fault::{FaultKind, Requirement, is_all, parse_faults};
+
+use nemesis::plan::{PlannedFault, left_out};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
 use record::program;
 use systems::{Adapter, Operator, ReadMode, Settings, StorageMode, SystemEntry};
 use workloads::workload::Workload;
 
+use super::plans::{check_first_step, drawn_plan, plan_options, written_plan};
 use super::subject::Subject;
 use crate::run::World;
 use crate::run::combined;
@@ -21,11 +22,10 @@ use crate::run::load::runner::{FailFast, Limits};
 use crate::run::random_seed;
 use crate::run::sealed_world::{near, search_path};
 use crate::run::spec::{Ending, FinalReads, RunSpec};
-use crate::scenario::{self, Scenario, Setting, Step};
+use crate::scenario::{self, Scenario, Step};
 use crate::usage::{BadUsage, check_bug, unknown};
 use check::promise::{self, Part, Promise};
 use report::combined::Clients;
-use systems::seed::stream;
 use systems::setup::{Setup, SetupSpec, processes};
 
 /// Limits of `--rate`, in operations per second.
@@ -546,78 +546,6 @@ fn setup(
         processes::make_room(&mut setup, clients);
     }
     Ok(Some(setup))
-}
-
-fn check_first_step(steps: &[Step]) -> Result<(), BadUsage> {
-    match steps.first().filter(|step| step.names_same()) {
-        Some(step) => Err(BadUsage(format!(
-            "the step `{step}`: `same` is the node of the step before, and this is the first one"
-        ))),
-        None => Ok(()),
-    }
-}
-
-/// Plans the faults of these steps, which must be sorted by their times.
-fn written_plan(steps: &[Step], spec: &RunSpec, seed: u64) -> Result<Vec<PlannedFault>, BadUsage> {
-    check_first_step(steps)?;
-    for step in steps.iter().filter(|step| step.is_at_event()) {
-        let variant = step.variant.as_deref().unwrap_or_default();
-        if spec.world != World::Sealed {
-            return Err(BadUsage(format!(
-                "the variant {variant:?} names an exact moment, which only a sealed world knows\n\
-                 hint: --world sealed"
-            )));
-        }
-        if let Ok(Err(reason)) =
-            fault_kind(&step.fault).map(|kind| trigger(kind, variant, spec.nodes))
-        {
-            return Err(BadUsage(format!(
-                "the step `{step}`: {reason}\nhint: docs/sealed.md, \"Faults at events\""
-            )));
-        }
-    }
-    let setting = Setting {
-        cluster: ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum },
-        time_limit: spec.time_limit,
-        seed: stream(seed, "plan"),
-    };
-    scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
-}
-
-/// Draws the faults of a run.
-pub(crate) fn drawn_plan(
-    faults: &[&'static FaultKind],
-    spec: &RunSpec,
-    seed: u64,
-) -> Result<Vec<PlannedFault>, BadUsage> {
-    if !faults.is_empty() && spec.interval.as_secs_f64() < 2.0 {
-        return Err(BadUsage(
-            "--interval must be at least 2s, so that a fault can act and heal\nhint: --interval 9s"
-                .to_owned(),
-        ));
-    }
-    if !faults.is_empty() && spec.time_limit < spec.interval + nemesis::plan::MARGIN {
-        return Err(BadUsage(format!(
-            "--time-limit {} leaves no room for a fault at --interval {}\n\
-             hint: a longer time limit, or --faults none",
-            humantime::format_duration(spec.time_limit),
-            humantime::format_duration(spec.interval)
-        )));
-    }
-    Ok(plan(&plan_options(faults, spec, seed)))
-}
-
-fn plan_options(faults: &[&'static FaultKind], spec: &RunSpec, seed: u64) -> PlanOptions {
-    PlanOptions {
-        kinds: faults.to_vec(),
-        interval: spec.interval,
-        time_limit: spec.time_limit,
-        nodes: spec.nodes,
-        keep_quorum: spec.keep_quorum,
-        program: spec.program,
-        at_once_max: spec.faults_at_once,
-        seed: stream(seed, "plan"),
-    }
 }
 
 #[cfg(test)]

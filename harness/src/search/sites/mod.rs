@@ -37,7 +37,7 @@ const ADDED_CRASHES_MAX: f64 = 3.0;
 /// Most that the number of runs with a file operation lowers its chance. Programs have few of them.
 const COMMON_FILE_MAX: f64 = 3.0;
 
-/// What has led to a site.
+/// The faults that have led to a site, and its timing.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Cause {
     /// Faults, with times from the first one's start; none for a site that comes by itself.
