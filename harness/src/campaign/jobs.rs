@@ -89,7 +89,9 @@ struct Running {
     out: PathBuf,
     started: String,
     /// Number of signals that it got because it took too long.
-    signals: usize,
+        signals: usize,
+    /// Whether it got one because the budget was used up.
+    is_late: bool,
 }
 
 /// Makes all jobs in the folder of a night, and further ones from `more` while there is time. Calls
@@ -151,12 +153,13 @@ pub(crate) fn execute(
 fn start(pool: &mut Pool<'_, Running>, root: &Path, job: Job) -> io::Result<()> {
     let out = root.join(RUNS).join(&job.slot);
     let request = Request::new(job.spec.clone(), &out);
-    pool.start(Running { job, out, started: now(), signals: 0 }, request)
+    pool.start(Running { job, out, started: now(), signals: 0, is_late: false }, request)
 }
 
 fn signal_late_runs(pool: &mut Pool<'_, Running>, late: LateSignal) {
-    pool.signal_each(|Running { job, .. }, _| {
+    pool.signal_each(|Running { job, is_late, .. }, _| {
         (late.is_for_real_runs || job.spec.is_sealed()).then(|| {
+            *is_late = true;
             let name = format!("{}, seed {}", job.name, job.seed);
             output::note(&format!(
                 "the budget is used up: sending {} to the run {name}",
@@ -169,9 +172,13 @@ fn signal_late_runs(pool: &mut Pool<'_, Running>, late: LateSignal) {
 
 fn finish(root: &Path, running: Running, run: ChildRun) -> EndedJob {
     let mut record = RunRecord::new(root, &running.job, running.started, &run);
-    if running.signals > 0 && run.results.is_none() {
+    if (running.signals > 0 || running.is_late) && run.results.is_none() {
+        let reason = match running.is_late {
+            true => "when the budget and its --grace were used up",
+            false => "far longer than other runs take",
+        };
         record.summary = format!(
-            "it was stopped after {} s, far longer than other runs take. See {}",
+            "it was stopped after {} s, {reason}. See {}",
             run.took.as_secs(),
             running.out.display()
         );

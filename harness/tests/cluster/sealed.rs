@@ -431,8 +431,9 @@ fn what_does_not_work_there_is_refused() {
 
 fn a_search_is_continued() {
     let dir = TestFolder::new();
-    // A run is started only if 12 s are left behind its time limit.
-    let limits = ["--world=sealed", "--side-by-side=1", "--time-limit=7s", "--budget=23s"];
+    // The grace lets the last run end on a busy machine.
+    let limits =
+        ["--world=sealed", "--side-by-side=1", "--time-limit=7s", "--budget=10s", "--grace=5m"];
     let first = dir.run(&[&["hunt", "--system=etcd", "--seed=1"][..], &limits].concat());
     let (_, folder) = first.stdout.rsplit_once("--continue ").expect("a command");
     let folder = std::path::Path::new(folder.trim());

@@ -3,6 +3,7 @@
 //! These are a write and a read, on any node, because in some systems only the leader serves.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use check::promise::Part;
 use report::combined::Clients;
@@ -13,10 +14,23 @@ use workloads::history::{Event, EventKind, Value};
 /// Longest error in a sentence, in characters.
 const ERROR_MAX: usize = 200;
 
+/// Time beyond the recovery limit for operations that the workload has not attempted yet, and the
+/// interval in which they are looked at.
+pub(crate) const OVERTIME_MAX: Duration = Duration::from_secs(10);
+pub(crate) const OVERTIME_STEP: Duration = Duration::from_secs(1);
+
 /// The operations that have not succeeded yet.
 #[derive(Debug, Default)]
 pub(crate) struct ProofOfService {
     missing: Vec<Wanted>,
+}
+
+/// The end of the wait for a proof.
+pub(crate) struct Proved {
+    /// A sentence for each operation that has not succeeded.
+    pub(crate) gaps: Vec<String>,
+    /// The time that counts against the system. It is zero if the proof had to wait for attempts.
+    pub(crate) took: Duration,
 }
 
 #[derive(Debug)]
@@ -99,8 +113,13 @@ impl ProofOfService {
         self.missing.is_empty()
     }
 
+    /// Whether it lacks only operations that were not attempted. Those say nothing about the system.
+    pub(crate) fn awaits_attempts(&self) -> bool {
+        !self.is_complete() && self.missing.iter().all(|wanted| wanted.errors.is_empty())
+    }
+
     /// A sentence for each operation that has not succeeded.
-    pub(in crate::run) fn gaps(&self) -> Vec<String> {
+    pub(crate) fn gaps(&self) -> Vec<String> {
         self.missing.iter().map(Wanted::gap).collect()
     }
 }
@@ -163,7 +182,9 @@ mod tests {
     fn reads_alone_prove_no_service() {
         let mut proof = ProofOfService::new(&["read", "write", "cas"]);
         proof.observe(&completion("read", "1", "n1", None));
+        assert!(proof.awaits_attempts());
         proof.observe(&completion("write", "1", "n1", Some("locked")));
+        assert!(!proof.awaits_attempts());
         assert_eq!(proof.gaps(), ["no `write` succeeded (1 attempt ended by: locked)"]);
         proof.observe(&completion("write", "1", "n2", None));
         assert!(proof.is_complete());

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::timeout;
 use workloads::history::Event;
 
-use super::proof_of_service::ProofOfService;
+use super::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
 
 pub(crate) struct ProofUnderLoad {
     /// The time before which no fault has begun.
@@ -48,24 +49,33 @@ impl ProofUnderLoad {
         }
     }
 
-    /// Waits for the proof that `make` derives from the healthy events. Returns its gaps at the limit.
-    pub(super) async fn gaps(
+    /// Waits for the proof that `make` derives from the healthy events.
+    pub(super) async fn prove(
         &self,
         make: impl FnOnce(&[Event]) -> ProofOfService,
         limit: Duration,
-    ) -> Vec<String> {
+    ) -> Proved {
+        let began = Instant::now();
         let proof = make(&self.healthy.lock());
-        *self.open.lock() = Some(Open { proof, writes_from: Instant::now() + limit / 4 });
+        *self.open.lock() = Some(Open { proof, writes_from: began + limit / 4 });
         let _closing = Closing(&self.open);
         self.asked.notify_one();
-        let complete = async {
-            while self.open.lock().as_ref().is_some_and(|open| !open.proof.is_complete()) {
+        let holds = |condition: fn(&ProofOfService) -> bool| {
+            self.open.lock().as_ref().is_some_and(|open| condition(&open.proof))
+        };
+        let complete = || async {
+            while !holds(ProofOfService::is_complete) {
                 self.completed.notified().await;
             }
         };
-        // The gaps tell whether the limit was reached.
-        let _ = tokio::time::timeout(limit, complete).await;
-        self.open.lock().as_ref().map_or_else(Vec::new, |open| open.proof.gaps())
+        // The gaps tell whether a limit was reached.
+        let _ = timeout(limit, complete()).await;
+        let took = (!holds(ProofOfService::awaits_attempts)).then(|| began.elapsed());
+        while holds(ProofOfService::awaits_attempts) && began.elapsed() < limit + OVERTIME_MAX {
+            let _ = timeout(OVERTIME_STEP, complete()).await;
+        }
+        let gaps = self.open.lock().as_ref().map_or_else(Vec::new, |open| open.proof.gaps());
+        Proved { gaps, took: took.unwrap_or_default() }
     }
 
     /// Asks the dispatcher to end the main phase.

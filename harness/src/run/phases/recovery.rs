@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use workloads::history::Event;
 
 use super::final_reads;
-use super::proof_of_service::ProofOfService;
+use super::proof_of_service::{ProofOfService, Proved};
 use super::proof_under_load::ProofUnderLoad;
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::nodes::cluster::Cluster;
@@ -25,6 +25,8 @@ use crate::run::prepare::resolved::ResolvedRun;
 
 /// Pause between recovery probes of one node.
 const POLL: Duration = Duration::from_millis(50);
+/// Least time for a probe, so that no node fails it only because earlier steps have used up the limit.
+const PROBE_MIN: Duration = Duration::from_secs(1);
 /// Time in which a node that follows its leader reaches the position that the leader had.
 const CATCH_UP_MOMENT: Duration = Duration::from_millis(150);
 /// Time limit for reading the positions of a node.
@@ -68,8 +70,8 @@ pub(in crate::run) async fn measure(
         // The probes may have taken the last free sessions, so the workload gets the longer limit.
         let limit = options.recovery_limit().saturating_sub(time);
         let proof = proof_of_service(options, cluster, dispatcher.events());
-        let (proof, took) = dispatcher.run_recovery(proof, limit).await?;
-        facts.unrecovered = proof.gaps();
+        let Proved { gaps, took } = dispatcher.run_recovery(proof, limit).await?;
+        facts.unrecovered = gaps;
         time += took;
         if time > options.spec.recovery_limit {
             facts.recovery_limit = options.recovery_limit().as_nanos() as u64;
@@ -90,16 +92,19 @@ pub(in crate::run) async fn measure_under_load(
     let limit = options.spec.recovery_limit;
     let mut facts = RunFacts { recovery_limit: limit.as_nanos() as u64, ..RunFacts::default() };
     probe(system, cluster, options, limit, &mut facts).await;
+    let mut time = began.elapsed();
     if facts.unrecovered.is_empty() {
         cluster.note_serving();
-        let left = options.recovery_limit().saturating_sub(began.elapsed());
+        let left = options.recovery_limit().saturating_sub(time);
         let proof = |events: &[Event]| proof_of_service(options, cluster, events);
-        facts.unrecovered = under_load.gaps(proof, left).await;
-        if began.elapsed() > limit {
+        let Proved { gaps, took } = under_load.prove(proof, left).await;
+        facts.unrecovered = gaps;
+        time += took;
+        if time > limit {
             facts.recovery_limit = options.recovery_limit().as_nanos() as u64;
         }
     }
-    conclude(system, cluster, options, began.elapsed(), &mut facts).await;
+    conclude(system, cluster, options, time, &mut facts).await;
     facts
 }
 
@@ -130,6 +135,7 @@ async fn probe(
     limit: Duration,
     facts: &mut RunFacts,
 ) {
+    let limit = limit.max(PROBE_MIN);
     let more = options.refusal_time();
     let outcomes = join_all(cluster.nodes().iter().map(|&node| {
         let serving = move || async move {

@@ -19,7 +19,7 @@ use crate::run::load::following::Following;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::scheduler::{Decision, Scheduler};
 use crate::run::nodes::cluster::Cluster;
-use crate::run::phases::proof_of_service::ProofOfService;
+use crate::run::phases::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
 use crate::run::phases::proof_under_load::ProofUnderLoad;
 use crate::run::process::stop::Stop;
 
@@ -166,19 +166,30 @@ impl Dispatcher {
         result
     }
 
-    /// Runs the workload without faults until the proof is complete, or for `limit`. Returns the
-    /// proof, and the time that it took.
+    /// Starts operations again until the proof is complete or the limit is reached.
     pub(crate) async fn run_recovery(
         &mut self,
         proof: ProofOfService,
         limit: Duration,
-    ) -> Result<(ProofOfService, Duration), RunnerError> {
+    ) -> Result<Proved, RunnerError> {
         let start = self.options.began.elapsed();
         self.proof = Some((proof, None));
         self.scheduler.resume(start, start + limit);
-        let result = self.drive(None, &mut Dispatched::default()).await;
+        let mut result = self.drive(None, &mut Dispatched::default()).await;
+        let mut has_waited_for_attempts = false;
+        while result.is_ok()
+            && self.proof.as_ref().is_some_and(|(proof, _)| proof.awaits_attempts())
+            && self.options.began.elapsed() < start + limit + OVERTIME_MAX
+        {
+            has_waited_for_attempts = true;
+            let now = self.options.began.elapsed();
+            self.scheduler.resume(now, now + OVERTIME_STEP);
+            result = self.drive(None, &mut Dispatched::default()).await;
+        }
         let (proof, completed) = self.proof.take().unwrap_or_default();
-        result.map(|()| (proof, completed.map_or(limit, |time| time - start)))
+        let took = completed.map_or(limit, |time| time - start);
+        let took = if has_waited_for_attempts { Duration::ZERO } else { took };
+        result.map(|()| Proved { gaps: proof.gaps(), took })
     }
 
     /// The history so far.
