@@ -89,7 +89,7 @@ struct Running {
     out: PathBuf,
     started: String,
     /// Number of signals that it got because it took too long.
-        signals: usize,
+    signals: usize,
     /// Whether it got one because the budget was used up.
     is_late: bool,
 }

@@ -36,7 +36,7 @@ pub use file::{Scenario, ScenarioError};
 pub(crate) use identity::{Damage, FaultClass, Identity, Needs, Rate, Symptom};
 pub(crate) use options::{INTERNAL, table_arguments};
 pub use options::{Options, of_run};
-pub(crate) use order::{sort, with_steps_before};
+pub(crate) use order::{possible, sort, with_steps_before};
 pub use plan::{Setting, StepError, planned, steps};
 pub(crate) use step::triggered_at;
 pub use step::{Step, StepSeed};

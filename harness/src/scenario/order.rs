@@ -1,7 +1,9 @@
 //! The order of steps. A step with `same` belongs to the one before it in the list, so the two are
 //! moved and dropped together.
 
-use super::Step;
+use nemesis::fault::fault_kind;
+
+use super::{Setting, Step, planned};
 
 /// Sorts steps by their start. A step with `same` stays behind the one before it.
 pub(crate) fn sort<T>(items: &mut Vec<T>, step: impl Fn(&T) -> &Step) {
@@ -30,6 +32,29 @@ pub(crate) fn with_steps_before(all: &[Step], kept: &[Step]) -> Vec<Step> {
     }
     steps.reverse();
     steps
+}
+
+/// Those of these steps that are allowed, and that a run takes beside the earlier ones; in order. A step
+/// with `same` is left out with the one before it.
+pub(crate) fn possible(
+    mut steps: Vec<Step>,
+    setting: &Setting,
+    is_allowed: impl Fn(&Step) -> bool,
+) -> Vec<Step> {
+    sort(&mut steps, |step| step);
+    let mut kept = Vec::new();
+    let mut has_step_before = false;
+    for step in steps {
+        let has_nodes =
+            fault_kind(&step.fault).is_ok_and(|kind| kind.nodes_min <= setting.cluster.nodes);
+        let is_wanted = has_nodes && is_allowed(&step) && (has_step_before || !step.names_same());
+        kept.push(step);
+        has_step_before = is_wanted && planned(&kept, setting).is_ok();
+        if !has_step_before {
+            kept.pop();
+        }
+    }
+    kept
 }
 
 #[cfg(test)]

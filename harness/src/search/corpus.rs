@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rand::seq::{IndexedMutRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::SeedableRng;
+
 use report::recorded_run::RecordedRun;
 use sealed::events::Observed;
 use serde::{Deserialize, Serialize};
 
+use super::chain::Survey;
 use super::coverage::Coverage;
 use super::function_coverage::FunctionCoverage;
+use super::load::turn_cost;
 use super::merge::join_maps;
 use super::sites::{Sites, Source};
 use super::space::Space;
@@ -26,10 +28,10 @@ pub(super) const REACHED: &str = "assertion ";
 const VARIED_SHARE_MAX: f64 = 0.3;
 /// Most runs to vary that a merged search keeps.
 const MERGED_PARENTS_MAX: usize = 1_000;
+/// A dear workload begins with this share, so that the others have their first turns before it.
+const DEAR_FIRST_SHARE: f64 = 0.3;
 /// So many new functions count like one new behaviour.
 const FUNCTIONS_IN_BEHAVIOUR: usize = 10;
-/// Most workloads of one run.
-pub(super) const WORKLOADS_MAX: usize = 4;
 
 /// A run that has reached an assertion first.
 #[derive(Debug, Serialize, Deserialize)]
@@ -51,6 +53,7 @@ pub(super) struct Corpus {
     /// Number of chains of episodes among them, and of those with a long outage.
     pub(super) chains: u64,
     pub(super) outages: u64,
+    pub(super) survey: Survey,
     /// Number of trials with each kind of fault.
     trials_with: BTreeMap<String, u64>,
     /// The part of all trials that each workload had. One that runs alone has all of its trial.
@@ -67,6 +70,7 @@ impl Corpus {
     pub(super) fn join(&mut self, other: Corpus) {
         self.coverage.join(other.coverage);
         self.behaviours.extend(other.behaviours);
+        self.survey = self.survey.max(other.survey);
         if other.trials > self.trials {
             self.trials = other.trials;
             self.swept = other.swept;
@@ -91,15 +95,17 @@ impl Corpus {
     pub(super) fn count(&mut self, started: &Started) {
         let trial = &started.trial;
         self.chains += u64::from(trial.spec.episodes);
-        self.outages += u64::from(started.has_outage);
+        self.outages += u64::from(started.chain.has_outage);
+        self.survey = started.chain.survey.unwrap_or(self.survey);
         for kind in trial.kinds() {
             *self.trials_with.entry(kind.to_owned()).or_default() += 1;
         }
         let workloads: Vec<&str> = combined::parts(&trial.spec.workload).collect();
         for &workload in &workloads {
-            *self.shares.entry(workload.to_owned()).or_default() += 1.0 / workloads.len() as f64;
+            *self.shares.entry(workload.to_owned()).or_default() +=
+                turn_cost(workload) / workloads.len() as f64;
         }
-        for attempt in &started.attempts {
+        for attempt in &started.chain.attempts {
             self.sites.count_try(&attempt.site, attempt.window);
         }
     }
@@ -117,9 +123,9 @@ impl Corpus {
     ) -> usize {
         let trial = &started.trial;
         let begun = BegunStep::all(&trial.spec.steps, &run.faults);
-        for attempt in &started.attempts {
+        for attempt in &started.chain.attempts {
             let has_opened = begun.iter().any(|begun| begun.step == attempt.step);
-            self.sites.count_result(&attempt.site, attempt.window, has_opened);
+            self.sites.count_result(attempt, has_opened);
             if has_opened {
                 self.coverage.add_window(attempt.window, &trial.spec.workload);
             }
@@ -133,8 +139,8 @@ impl Corpus {
             let options = space.system_options(&with_setup_of(trial, run).spec);
             let source =
                 Source { trial, options, begun: &begun, roles: &run.facts.roles, observed };
-            let mut rng = ChaCha8Rng::seed_from_u64(self.trials);
-            new += self.sites.add(&source, &self.function_coverage, &mut rng);
+
+            new += self.sites.add(&source, &self.function_coverage);
         }
         new
     }
@@ -171,7 +177,10 @@ impl Corpus {
         let mut workloads = workloads.to_vec();
         // With some chance, so that the same ones do not stay together.
         let mut thousandths = |share: &f64| ((share + rng.random_range(0.0..0.6)) * 1e3) as u64;
-        workloads.sort_by_cached_key(|name| self.shares.get(*name).map(&mut thousandths));
+        workloads.sort_by_cached_key(|name| {
+            let unless_tried = (turn_cost(name) > 1.0).then_some(&DEAR_FIRST_SHARE);
+            self.shares.get(*name).or(unless_tried).map(&mut thousandths)
+        });
         workloads
     }
 

@@ -37,8 +37,9 @@ use crate::run::sealed_world::{self, repetition};
 
 /// The search ends after so many runs in a row that could not be made.
 const FAILURES_MAX: u32 = 8;
-/// Time after which the files of the search are written again.
+/// Least time after which the files of the search are written again, also in times that it took.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+const SAVE_FACTOR: u32 = 50;
 /// Time after the search for the runs on which its exit code depends, in runs and at least.
 const DECIDING_RUNS: u32 = 8;
 const DECIDING_MIN: Duration = Duration::from_secs(300);
@@ -201,8 +202,9 @@ impl Hunt {
             }
             let shared = &mut *self.lock();
             if Instant::now() >= next_save || shared.state.findings.0.len() > saved_findings {
+                let began = Instant::now();
                 self.save(shared, false)?;
-                next_save = Instant::now() + SAVE_INTERVAL;
+                next_save = Instant::now() + SAVE_INTERVAL.max(began.elapsed() * SAVE_FACTOR);
                 saved_findings = shared.state.findings.0.len();
             } else if let Some(shard) = &self.shard {
                 // Its machine may vanish at any time.
@@ -358,7 +360,7 @@ impl Hunt {
         }
         #[cfg(all(debug_assertions, feature = "planted-bugs"))]
         if let Some(folder) = folder.as_ref().filter(|_| !run.repetition && !outcome.is_not_made())
-            && self.lock().state.bug.as_deref() == Some(planted_bugs::benchmark::OBSERVE)
+            && self.lock().state.bug.as_deref().is_some_and(super::benchmark::is_observing)
         {
             let has_failed = !found.is_empty() || outcome == Outcome::NotRecovered;
             let trial = &started.trial;

@@ -11,7 +11,7 @@ use super::merge::join_maps;
 /// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
 /// and tell nothing.
 const ORDINARY_SHARE: f64 = 0.7;
-const ORDINARY_RUNS_MIN: u32 = 3;
+const ORDINARY_RUNS_MIN: u32 = 2;
 
 /// The functions that sealed runs have called, by their ids.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -35,6 +35,7 @@ mod goals;
 mod hunted;
 
 mod junit;
+mod load;
 pub(crate) mod merge;
 mod page;
 mod plan;

@@ -27,6 +27,17 @@ const OTHER_NODES: [u16; 9] = [3, 5, 4, 6, 7, 8, 9, 2, 1];
 /// Most combinations of options and settings that are drawn until the description accepts one.
 const ATTEMPTS_MAX: usize = 200;
 const TIME_LIMIT: &str = "time-limit";
+/// Options that hardly change the code which a node runs.
+const OF_THE_TEST: [&str; 8] = [
+    TIME_LIMIT,
+    "rate",
+    "interval",
+    "nodes",
+    "disk-model",
+    "recovery-limit",
+    "vary-load",
+    "bursts",
+];
 
 /// One value of each option, by its long name, as the description has it. The settings are one option.
 type Options = BTreeMap<String, String>;
@@ -206,11 +217,33 @@ impl Space {
         external.and_then(|external| external.addresses.len().try_into().ok()).unwrap_or(spec.nodes)
     }
 
-    /// The options of a run that the description draws for the system, by their long names.
-    pub(super) fn system_options(&self, spec: &RunSpec) -> BTreeMap<String, String> {
-        let is_of_load = |name: &&str| [TIME_LIMIT, "rate", "interval"].contains(name);
-        let names = self.described_options().filter(|name| !is_of_load(name)).chain(["settings"]);
+    /// The long names of the drawn options that change the code which a node runs.
+    fn options_of_system(&self) -> impl Iterator<Item = &str> {
+        self.described_options().filter(|name| !OF_THE_TEST.contains(name))
+    }
+
+    /// The values that a run has for those, and its settings.
+    pub(super) fn system_options(&self, spec: &RunSpec) -> Options {
+        let names = self.options_of_system().chain(["settings"]);
         names.filter_map(|name| Some((name.to_owned(), spec.text(name)?))).collect()
+    }
+
+    /// The first value that the description has for each of those.
+    pub(super) fn first_options(&self) -> Options {
+        let first = |name: &str| Some((name.to_owned(), self.options[name].first()?.clone()));
+        let spec =
+            applied(RunSpec::default(), &self.options_of_system().filter_map(first).collect());
+        self.system_options(&spec)
+    }
+
+    /// The trial with the fewest nodes, if the description allows that.
+    pub(super) fn with_fewest_nodes(&self, trial: Trial) -> Trial {
+        let numbers = self.options.get("nodes").into_iter().flatten();
+        let numbers = numbers.filter_map(|nodes| nodes.parse::<u16>().ok());
+        // Most defects of replication need a majority that is not the whole cluster.
+        let Some(fewest) = numbers.filter(|nodes| *nodes >= FEW_NODES).min() else { return trial };
+        let options = Options::from([("nodes".to_owned(), fewest.to_string())]);
+        self.with_options(&trial, &options).unwrap_or(trial)
     }
 
     /// The trial with these options of an earlier run; none if the description no longer allows that.

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use systems::setup::SetupSpec;
 
-use super::chain::Attempt;
+use super::chain::Chain;
 use super::corpus::Corpus;
 
 use super::draw::Draw;
@@ -27,8 +27,8 @@ use crate::run::sealed_world::Observation;
 
 /// The functions of the first sealed runs are watched, and then those of one in so many. That costs
 /// half as much again as the run, and few functions are new after the first runs.
-const WATCHED_FIRST: u32 = 6;
-const WATCHED_EVERY: u64 = 6;
+const WATCHED_FIRST: u32 = 3;
+const WATCHED_EVERY: u64 = 8;
 /// One of so many of those is watched from the start of its cluster.
 const WATCHED_FROM_START: u32 = 32;
 /// Number of runs that are drawn to avoid known findings. The one with the least risk is made.
@@ -44,9 +44,7 @@ const SEALED_FAILURES_MAX: u32 = 3;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Started {
     pub(super) trial: Trial,
-    pub(super) attempts: Vec<Attempt>,
-    /// Whether one of its episodes is a long outage.
-    pub(super) has_outage: bool,
+    pub(super) chain: Chain,
     pub(super) watches_functions: bool,
 }
 

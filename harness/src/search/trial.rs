@@ -27,7 +27,7 @@ const ALWAYS_DRAWN: [&str; 7] =
 const OF_INTERVALS: [&str; 3] = ["fault-order", "faults-at-once", "interval"];
 const ORDERS: [Program; 2] = [Program::Mix, Program::Swarm];
 const FAULTS_AT_ONCE: [u8; 2] = [2, 3];
-const KEYS: [u16; 2] = [1, 3];
+const KEYS: [u16; 3] = [1, 3, 3];
 /// The runs of a slow system get their length once for each such part of its start, 2 to 4 times.
 const STRETCH_UNIT: Duration = Duration::from_secs(10);
 /// A slow system may need so many times as long to recover as to start.
@@ -85,6 +85,13 @@ const EXPOSURES: [&[Exposure]; 4] = [
         Exposure { preset: |spec| spec.ending(Ending::PowerLoss), needs: Some("power-loss") },
     ],
     &[
+        // These reads can take more operations than the rest of the run.
+        NO_EXPOSURE,
+        NO_EXPOSURE,
+        NO_EXPOSURE,
+        NO_EXPOSURE,
+        NO_EXPOSURE,
+        NO_EXPOSURE,
         NO_EXPOSURE,
         Exposure {
             preset: |spec| spec.final_reads(FinalReads::EachLeader),

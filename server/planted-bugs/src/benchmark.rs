@@ -5,7 +5,8 @@
 //! a bug's line are repeated with that bug. The method is that of Magma (Hazimeh et al., 2020).
 //!
 //! With one of these bugs on, a node writes the same lines and makes the same system calls until
-//! that bug acts. So a sealed run follows the course that it had with `observe`.
+//! that bug acts. So a sealed run follows the course that it had with `observe`, if both names are
+//! [`padded`].
 
 use crate::Bug;
 
@@ -14,6 +15,20 @@ pub const OBSERVE: &str = "observe";
 
 /// The start of that line. The name of the bug follows; a process writes it once for each bug.
 pub const WOULD_ACT: &str = "planted bug would act: ";
+
+/// The length of a padded name.
+const PADDED_LENGTH: usize = 32;
+
+/// The name with dots behind it. Arguments of different lengths move the memory of a node, and with it
+/// the course of a sealed run.
+pub fn padded(name: &str) -> String {
+    format!("{name:.<PADDED_LENGTH$}")
+}
+
+/// The name without those dots.
+pub fn unpadded(name: &str) -> &str {
+    name.trim_end_matches('.')
+}
 
 /// A bug of the benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

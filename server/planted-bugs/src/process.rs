@@ -41,8 +41,8 @@ pub(crate) struct Process {
 /// before the process has other threads.
 pub fn run(mut args: ServeArgs) -> i32 {
     let Some(name) = args.bug.take() else { return cli::run(args) };
-    let benchmarked = Benchmarked::from_name(&name);
-    if benchmarked.is_some() || name == OBSERVE {
+    let benchmarked = Benchmarked::from_name(benchmark::unpadded(&name));
+    if benchmarked.is_some() || benchmark::unpadded(&name) == OBSERVE {
         return published::run(args, benchmarked);
     }
     let Some(bug) = Bug::from_name(&name) else {

@@ -3,10 +3,11 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use nemesis::sequence::EPISODE_GAP;
+use nemesis::sequence::Sequence;
 
+use super::variations::setting;
 use crate::run::RunSpec;
-use crate::scenario::Step;
+use crate::scenario::{self, Step};
 
 /// Time before the first episode of an excerpt, and after its last one.
 const LEAD: Duration = Duration::from_millis(1_200);
@@ -17,22 +18,14 @@ const SHARE_MAX: f64 = 0.75;
 /// The run with only the episodes that were the latest ones at some time of `span`; none if that is
 /// most of it. Its steps must be sorted.
 pub(super) fn excerpt(spec: &RunSpec, span: &RangeInclusive<Duration>) -> Option<RunSpec> {
-    let mut start = spec.steps.first().filter(|_| spec.episodes)?.at;
-    let mut end = start;
-    let mut steps: Vec<Step> = Vec::new();
-    for step in &spec.steps {
-        if step.at >= end + EPISODE_GAP && !step.names_same() {
-            if step.at > *span.end() {
-                break;
-            }
-            if step.at <= *span.start() {
-                steps.clear();
-                start = step.at;
-            }
-        }
-        end = end.max(step.at + step.length);
-        steps.push(step.clone());
-    }
+    let plan = scenario::planned(&spec.steps, &setting(spec)).ok().filter(|_| spec.episodes)?;
+    let sequence = Sequence::in_episodes(&plan, None);
+    let starts = || sequence.episodes().iter().map(|episode| episode.start);
+    let start = starts().rfind(|start| start <= span.start()).or(starts().next())?;
+    let next = starts().find(|next| next > span.end() && *next > start).unwrap_or(Duration::MAX);
+    let kept = spec.steps.iter().filter(|step| (start..next).contains(&step.at));
+    let mut steps: Vec<Step> = kept.cloned().collect();
+    let end = steps.iter().map(|step| step.at + step.length).max()?;
     let shift = start.saturating_sub(LEAD);
     steps.iter_mut().for_each(|step| step.at -= shift);
     let time_limit = (end.max(*span.end()) + TAIL).min(spec.time_limit).saturating_sub(shift);

@@ -293,7 +293,7 @@ impl Variations {
             Step { length, fault: (*kind).to_owned(), variant: Some(variant), ..step.clone() }
         };
         let mut steps = kinds.iter().cycle().skip(attempt).take(kinds.len()).map(of_kind);
-        steps.find(|step| can_plan(std::slice::from_ref(step), &self.spec))
+        steps.find(|step| !possible(vec![step.clone()], &self.spec).is_empty())
     }
 }
 
@@ -302,27 +302,11 @@ fn trigger(step: &Step) -> Option<Trigger> {
 }
 
 /// Those of the steps that a run can have. Two of one kind must not overlap.
-fn possible(mut steps: Vec<Step>, spec: &RunSpec) -> Vec<Step> {
-    scenario::sort(&mut steps, |step| step);
-    if can_plan(&steps, spec) {
-        return steps;
-    }
-    let mut kept = Vec::new();
-    for step in steps {
-        kept.push(step);
-        if !can_plan(&kept, spec) {
-            kept.pop();
-        }
-    }
-    kept
+fn possible(steps: Vec<Step>, spec: &RunSpec) -> Vec<Step> {
+    scenario::possible(steps, &setting(spec), |_| true)
 }
 
-fn can_plan(steps: &[Step], spec: &RunSpec) -> bool {
+pub(super) fn setting(spec: &RunSpec) -> Setting {
     let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
-    let has_nodes = |step: &Step| {
-        nemesis::fault::fault_kind(&step.fault).is_ok_and(|kind| kind.nodes_min <= spec.nodes)
-    };
-    steps.iter().all(has_nodes)
-        && scenario::planned(steps, &Setting { cluster, time_limit: spec.time_limit, seed: 0 })
-            .is_ok()
+    Setting { cluster, time_limit: spec.time_limit, seed: 0 }
 }

@@ -69,6 +69,7 @@ pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracl
     try_change(&mut best, oracle, "steps one after the other, from the start", closed_up);
     shorter(&mut best, oracle);
     try_change(&mut best, oracle, "the usual load", |candidate| candidate.vary_load = false);
+    try_change(&mut best, oracle, "no bursts", |candidate| candidate.bursts = false);
     for nodes in NODES {
         if nodes < best.nodes {
             try_fewer(&mut best, oracle, &format!("nodes {nodes}"), |candidate| {

@@ -1,65 +1,138 @@
-//! Bursts and lulls that take turns, and together keep the mean rate. Pure.
+//! `--bursts`: the load follows the faults. Operations cost most of the time of a sealed run, and
+//! matter most while a fault begins and heals. Pure.
+//!
+//! ```text
+//! faults     ██████████            ████████████████████████████
+//! rate     ▔▔▔▔▔▔▔▔▔▔▔▔▔▁▁▁▁▁▁▁▁▁▔▔▔▔▔▔▔▔▔▔▔▔▁▁▁▁▁▁▁▁▁▁▁▁▁▁▁▔▔▔▔▔▁▁▁▁
+//! volleys    ↑         ↑           ↑                           ↑
+//! ```
 
+use std::ops::Range;
 use std::time::Duration;
 
+use nemesis::plan::PlannedFault;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// Factors of the rate in a burst. With 1 the load is even.
-const BURSTS: [f64; 4] = [1.0, 2.0, 4.0, 8.0];
-/// The factor in a lull. Even a short fault must still meet operations.
-const LULL: f64 = 0.25;
-/// Seconds from one burst to the next.
-const PERIODS: std::ops::Range<f64> = 0.5..3.0;
+/// The part of the rate that remains in a lull.
+const LULL: f64 = 0.15;
+/// The whole rate holds from so long before a fault begins or heals, until so long after it has healed.
+const BEFORE: Duration = Duration::from_millis(400);
+const AFTER: Duration = Duration::from_millis(300);
+/// It holds for so long after the start of a long fault, and of the wait for an event.
+const BUSY_MAX: Duration = Duration::from_secs(4);
+const WAITING: Duration = Duration::from_millis(1_000);
+/// Share of the runs with volleys, in which many clients start an operation at the same moment.
+const VOLLEYS_SHARE: f64 = 0.5;
+/// Most time by which a volley comes before a fault, so that its operations are under way.
+const LEAD_MAX: Duration = Duration::from_millis(6);
+/// Most time by which one follows a heal, or the start of the wait for an event.
+const LAG_MAX: Duration = Duration::from_millis(60);
+/// Least time between two volleys.
+const VOLLEY_GAP: Duration = Duration::from_millis(700);
+/// The share of the clients in a volley. The others are still free if the fault holds these up.
+const CLIENTS_SHARE: f64 = 0.6;
 
-/// The course of the rate. Each period begins with its burst, so that faults soon meet data.
-#[derive(Debug, Clone, Copy)]
+/// The course of the rate. The default is an even one.
+#[derive(Debug, Clone, Default)]
 pub(super) struct Bursts {
-    factor: f64,
-    /// In seconds.
-    period: f64,
+    /// Both in order.
+    lulls: Vec<Range<Duration>>,
+    volleys: Vec<Duration>,
 }
 
 impl Bursts {
-    /// None for an even load.
-    pub(super) fn draw(seed: u64) -> Option<Bursts> {
+    pub(super) fn around(plan: &[PlannedFault], seed: u64) -> Bursts {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let factor = BURSTS[rng.random_range(0..BURSTS.len())];
-        (factor > 1.0).then(|| Bursts { factor, period: rng.random_range(PERIODS) })
+        let has_volleys = rng.random_bool(VOLLEYS_SHARE);
+        let mut up_to = |most: Duration| most.mul_f64(rng.random());
+        let mut busy = Vec::new();
+        let mut volleys = Vec::new();
+        for fault @ PlannedFault { start, stop, .. } in plan {
+            let waits = nemesis::faults::strike(fault).is_some();
+            let end = if waits { (*start + WAITING).max(*stop) } else { *stop };
+            busy.push(start.saturating_sub(BEFORE)..end.min(*start + BUSY_MAX) + AFTER);
+            busy.push(stop.saturating_sub(BEFORE)..*stop + AFTER);
+            let first =
+                if waits { *start + up_to(LAG_MAX) } else { start.saturating_sub(up_to(LEAD_MAX)) };
+            volleys.extend([first, *stop + up_to(LAG_MAX)].into_iter().filter(|_| has_volleys));
+        }
+        volleys.sort();
+        volleys.dedup_by(|later, earlier| *later < *earlier + VOLLEY_GAP);
+        Bursts { lulls: between(busy), volleys }
     }
 
-    /// The end of a pause from `start` that would last `gap` under an even load.
-    pub(super) fn after(self, start: Duration, gap: Duration) -> Duration {
-        let Bursts { factor, period } = self;
-        let burst = period * (1.0 - LULL) / (factor - LULL);
-        // `even` is the time in which an even load makes as many operations.
-        let within = start.as_secs_f64() % period;
-        let even =
-            within.min(burst) * factor + (within - burst).max(0.0) * LULL + gap.as_secs_f64();
-        let rest = even % period;
-        let end =
-            (even - rest) + (rest / factor).min(burst) + (rest - burst * factor).max(0.0) / LULL;
-        start + Duration::from_secs_f64((end - within).max(0.0))
+    /// The next start of a client that has started an operation at `last`, and would wait for `gap`
+    /// under an even load.
+    pub(super) fn next_start(
+        &self,
+        last: Duration,
+        gap: Duration,
+        rng: &mut ChaCha8Rng,
+    ) -> Duration {
+        let mut due = last + gap;
+        for lull in &self.lulls[self.lulls.partition_point(|lull| lull.end <= last)..] {
+            let from = lull.start.max(last);
+            let Some(rest) = due.checked_sub(from) else { break };
+            let within = rest.div_f64(LULL).min(lull.end - from);
+            due += within.mul_f64(1.0 - LULL);
+        }
+        let volley = self.volleys.get(self.volleys.partition_point(|time| *time <= last));
+        volley.copied().filter(|time| *time < due && rng.random_bool(CLIENTS_SHARE)).unwrap_or(due)
     }
+}
+
+/// The gaps between these spans, which may overlap.
+fn between(mut spans: Vec<Range<Duration>>) -> Vec<Range<Duration>> {
+    spans.sort_by_key(|span| span.start);
+    let mut gaps = Vec::new();
+    let mut covered = spans.first().map_or(Duration::ZERO, |first| first.start);
+    for span in spans {
+        gaps.extend((covered < span.start).then_some(covered..span.start));
+        covered = covered.max(span.end);
+    }
+    gaps
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::RunSpec;
+    use crate::run::prepare::resolved::ResolvedRun;
+
+    /// The starts of 20 clients with one operation a second each, in milliseconds.
+    fn starts(seed: u64) -> Vec<u128> {
+        let words = ["--faults=none", "--step=2s for 2s: pause one", "--step=15s for 2s: kill one"];
+        let spec = RunSpec::from_words(words.map(str::to_owned)).unwrap();
+        let bursts = Bursts::around(&ResolvedRun::resolve(spec).unwrap().plan, seed);
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut starts = Vec::new();
+        for client in 0..20 {
+            let mut start = Duration::from_millis(client * 50 + 20);
+            while start.as_secs() < 20 {
+                starts.push(start.as_millis());
+                start = bursts.next_start(start, Duration::from_secs(1), &mut rng);
+            }
+        }
+        starts
+    }
+
+    fn count(starts: &[u128], span: Range<u128>) -> usize {
+        starts.iter().filter(|start| span.contains(start)).count()
+    }
 
     #[test]
-    fn bursts_and_lulls_keep_the_mean_rate() {
-        let bursts = Bursts { factor: 4.0, period: 2.0 };
-        let next = |start: &Duration| Some(bursts.after(*start, Duration::from_millis(10)));
-        let starts: Vec<Duration> =
-            std::iter::successors(Some(Duration::ZERO), next).take(2_000).collect();
-        let count = |from, to| {
-            starts.iter().filter(|start| (from..to).contains(&start.as_millis())).count()
-        };
-        for (found, expected) in
-            [(count(0, 10_000), 1_000), (count(2_000, 2_400), 160), (count(3_000, 3_400), 10)]
-        {
-            assert!(found.abs_diff(expected) <= 1, "{found} for {expected}");
+    fn faults_have_the_whole_rate_and_the_time_between_them_a_part() {
+        for starts in (0..10).map(starts) {
+            assert!((36..=60).contains(&count(&starts, 14_990..17_000)), "{starts:?}");
+            assert!((20..=40).contains(&count(&starts, 4_500..14_500)), "{starts:?}");
         }
+    }
+
+    #[test]
+    fn in_some_runs_most_clients_start_just_before_a_fault() {
+        let together: Vec<usize> =
+            (0..10).map(|seed| count(&starts(seed), 14_993..15_000)).collect();
+        assert!(together.contains(&0) && together.iter().any(|count| *count > 10), "{together:?}");
     }
 }

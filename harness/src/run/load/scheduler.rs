@@ -117,7 +117,7 @@ enum Phase {
 pub struct Scheduler {
     options: SchedulerOptions,
     sources: Vec<Source>,
-    bursts: Option<Bursts>,
+    bursts: Bursts,
     workers: Vec<Worker>,
     /// Actions of the nemesis, by time.
     actions: VecDeque<(Duration, Action)>,
@@ -134,14 +134,14 @@ impl Scheduler {
         plan: &[PlannedFault],
     ) -> Scheduler {
         let source = Source::new(generator, 0..options.concurrency);
-        Scheduler::with_sources(options, vec![source], None, plan)
+        Scheduler::with_sources(options, vec![source], Bursts::default(), plan)
     }
 
     /// The same for workloads with consecutive workers. Each has the rate of the options.
     pub(super) fn with_sources(
         options: SchedulerOptions,
         mut sources: Vec<Source>,
-        bursts: Option<Bursts>,
+        bursts: Bursts,
         plan: &[PlannedFault],
     ) -> Scheduler {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
@@ -253,11 +253,14 @@ impl Scheduler {
         self.workers.iter_mut().for_each(|worker| worker.start = now);
     }
 
-    /// Lets each worker start an operation soon, and write from `writes_from` on, so that the schedule
+    /// Lets the `awaited` workers start an operation soon, and write from `writes_from` on, so that the schedule
     /// alone cannot prevent a recovery between episodes.
-    pub(crate) fn hurry(&mut self, now: Duration, writes_from: Duration) {
+    pub(crate) fn hurry(&mut self, now: Duration, writes_from: Duration, awaited: &[Range<usize>]) {
         let latest = now + Duration::from_secs_f64(1.0 / RESUMED_RATE_MIN);
-        self.workers.iter_mut().for_each(|worker| worker.start = worker.start.min(latest));
+        for position in awaited.iter().cloned().flatten() {
+            let worker = &mut self.workers[position];
+            worker.start = worker.start.min(latest);
+        }
         self.sources.iter_mut().for_each(|source| source.first_reads.give_up_by(writes_from));
     }
 
@@ -345,7 +348,7 @@ impl Scheduler {
         // Uniform over [0, 2 gap): irregular, but with the requested rate.
         let gap = gap.mul_f64(self.rng.random_range(0.0..2.0));
         state.busy = true;
-        state.start = self.bursts.map_or(scheduled + gap, |bursts| bursts.after(scheduled, gap));
+        state.start = self.bursts.next_start(scheduled, gap, &mut self.rng);
         Decision::Invoke { worker, process: state.process, invocation, scheduled }
     }
 }

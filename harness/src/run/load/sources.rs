@@ -46,8 +46,8 @@ pub(in crate::run) fn scheduler(
         time_limit: spec.time_limit,
         seed: stream(run.seed, "scheduler"),
     };
-    let bursts = spec.vary_load.then(|| Bursts::draw(stream(run.seed, "bursts"))).flatten();
-    Scheduler::with_sources(options, sources, bursts, timed)
+    let bursts = spec.bursts.then(|| Bursts::around(&run.plan, stream(run.seed, "bursts")));
+    Scheduler::with_sources(options, sources, bursts.unwrap_or_default(), timed)
 }
 
 /// The workload of each worker.

@@ -3,6 +3,7 @@
 //! These are a write and a read, on any node, because in some systems only the leader serves.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use check::promise::Part;
@@ -111,6 +112,11 @@ impl ProofOfService {
 
     pub(crate) fn is_complete(&self) -> bool {
         self.missing.is_empty()
+    }
+
+    /// The workers of the workloads whose operations it lacks.
+    pub(super) fn awaited_workers(&self) -> Vec<Range<usize>> {
+        self.missing.iter().map(|wanted| wanted.clients.workers()).collect()
     }
 
     /// Whether it lacks only operations that were not attempted. Those say nothing about the system.

@@ -1,6 +1,7 @@
 //! A proof of service in the middle of a run, from the operations that run anyway. The watcher of the
 //! episodes asks for it, and the dispatcher serves it.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -26,6 +27,12 @@ struct Open {
     proof: ProofOfService,
     /// The time from which writes must be attempted, even if reads should come first.
     writes_from: Instant,
+}
+
+/// The operations that an open proof needs.
+pub(crate) struct Demand {
+    pub(crate) workers: Vec<Range<usize>>,
+    pub(crate) writes_from: Instant,
 }
 
 /// Closes the proof, also if the wait for it is cancelled.
@@ -88,9 +95,11 @@ impl ProofUnderLoad {
         self.has_ended.load(Ordering::Relaxed)
     }
 
-    /// While a proof is open, the time from which writes must be attempted.
-    pub(crate) fn writes_from(&self) -> Option<Instant> {
-        self.open.lock().as_ref().map(|open| open.writes_from)
+    /// None unless a proof is open.
+    pub(crate) fn demand(&self) -> Option<Demand> {
+        let open = self.open.lock();
+        let Open { proof, writes_from } = open.as_ref()?;
+        Some(Demand { workers: proof.awaited_workers(), writes_from: *writes_from })
     }
 
     /// Waits until a proof is opened, or the load must end.

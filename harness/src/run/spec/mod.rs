@@ -112,9 +112,12 @@ pub struct RunSpec {
     /// Number of nodes, from the last one, whose clients only read
     #[arg(long, default_value_t = 0, value_name = "NUMBER")]
     pub read_only_nodes: u16,
-    /// Draw the shares of operations, their sizes, and bursts from the seed
+    /// Draw the shares of operations and their sizes from the seed
     #[arg(long)]
     pub vary_load: bool,
+    /// Concentrate the load on the faults: little between them, and volleys as they begin and heal
+    #[arg(long)]
+    pub bursts: bool,
     /// Repeat a sealed run of an earlier release: leave out newer work, whose system calls would move
     /// all times
     #[arg(long, hide = true)]

@@ -82,6 +82,7 @@ options! {
     "keys" keys: pub fn keys(u16);
     "read-only-nodes" read_only_nodes: pub fn read_only_nodes(u16);
     "vary-load" vary_load: pub fn vary_load(bool);
+    "bursts" bursts: pub fn bursts(bool);
     "operation-timeout" operation_timeout: pub fn operation_timeout(Duration);
 
     "faults" faults: pub fn faults(&str);

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 use parking_lot::Mutex;
-use planted_bugs::benchmark::{BUGS, OBSERVE};
+use planted_bugs::benchmark::{BUGS, OBSERVE, padded, unpadded};
 use platform::output;
 use report::exit_code::{Exit, Tally};
 
@@ -53,7 +53,7 @@ pub(crate) struct BenchmarkSpec {
     #[arg(long)]
     held_out: bool,
     /// Most runs of one search that are repeated for one bug
-    #[arg(long, default_value_t = 25, value_name = "NUMBER")]
+    #[arg(long, default_value_t = 10, value_name = "NUMBER")]
     repetitions: usize,
     /// Folder for the searches, which must be new
     #[arg(long, default_value = "results/bench-hunt", value_name = "FOLDER")]
@@ -129,6 +129,11 @@ pub(crate) fn benchmark(spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
     Ok(tally)
 }
 
+/// Whether this value of `--bug` makes the bugs say where they would act.
+pub(super) fn is_observing(bug: &str) -> bool {
+    unpadded(bug) == OBSERVE
+}
+
 /// Makes one search on each core at a time.
 fn search_all(spec: &BenchmarkSpec) -> anyhow::Result<Vec<Searched>> {
     let all = || {
@@ -166,7 +171,7 @@ fn search(variant: Variant, seed: u64, budget: Duration, out: &Path) -> anyhow::
     let log = std::fs::File::create(out.join("log"))?;
     Command::new(std::env::current_exe()?)
         .args(["hunt", "--world=sealed", "--jobs=1", "--explain-budget=0s"])
-        .arg(format!("--bug={OBSERVE}"))
+        .arg(format!("--bug={}", padded(OBSERVE)))
         .arg(format!("--seed={seed}"))
         .arg(format!("--cpu-budget={}ms", budget.as_millis()))
         .arg(format!("--budget={}s", (budget * REAL_TIME_FACTOR).as_secs()))
@@ -201,7 +206,7 @@ impl<'a> Measurement<'a> {
         let Searched { variant, seed, .. } = self.search;
         let name = format!("{}-{}-{seed}-{}", self.bug, variant.name(), self.repeated + 1);
         let mut spec = run.trial.spec.clone();
-        spec.bug = Some(self.bug.to_owned());
+        spec.bug = Some(padded(self.bug));
         Some(Job { is_short: true, ..Job::new(&name, spec, run.seed, name.clone()) })
     }
 }

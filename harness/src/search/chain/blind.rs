@@ -10,11 +10,12 @@ use sealed::triggers::{Effect, Scope, Trigger};
 
 use super::episode::{Cluster, Episode, for_power_loss, millis, step};
 use crate::scenario::Step;
+use crate::search::trial::STRONG;
 
 /// Numbers of faults in an episode.
-const COUNTS: [usize; 5] = [1, 2, 2, 3, 3];
+const COUNTS: [usize; 5] = [1, 2, 2, 2, 3];
 /// Share of the faults that hit the leader, of the kinds that can aim at it.
-const LEADER_SHARE: f64 = 0.55;
+const LEADER_SHARE: f64 = 0.6;
 /// Kinds that do their work in a moment, and the share of their faults that are short for that reason.
 const SUDDEN: [&str; 4] = ["kill", "power-loss", "transfer", "snapshot"];
 const SHORT_SHARE: f64 = 0.6;
@@ -42,7 +43,8 @@ struct Outage {
     variant: &'static str,
 }
 
-/// One to three overlapping faults of these kinds; none if the cluster can have none of them.
+/// One to three overlapping faults of these kinds; none if the cluster can have none of them. A kind
+/// that stands twice is drawn twice as often.
 /// With `may_wait` some begin at events.
 pub(super) fn draw(
     palette: &[&'static str],
@@ -50,9 +52,18 @@ pub(super) fn draw(
     may_wait: bool,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
-    let mut kinds: Vec<&str> = palette.iter().copied().filter(|kind| cluster.has(kind)).collect();
+    let count = if cluster.shape.keep_quorum { 1 } else { *COUNTS.choose(rng)? };
+    let mut drawn: Vec<&str> = palette.iter().copied().filter(|kind| cluster.has(kind)).collect();
+    drawn.shuffle(rng);
+    // Most faults only slow a cluster down, so one of the others comes along.
+    let strong = drawn.iter().find(|kind| STRONG.contains(kind));
+    let mut kinds: Vec<&str> = Vec::new();
+    for kind in strong.into_iter().chain(&drawn) {
+        if kinds.len() < count && !kinds.contains(kind) {
+            kinds.push(kind);
+        }
+    }
     kinds.shuffle(rng);
-    kinds.truncate(if cluster.shape.keep_quorum { 1 } else { *COUNTS.choose(rng)? });
     let mut episode = Episode::default();
     for kind in kinds {
         let variants = cluster.variants(kind);

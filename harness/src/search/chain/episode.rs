@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, Fault, fault_kind};
 use rand::RngExt;
+use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger};
@@ -17,6 +18,10 @@ use crate::search::space::Space;
 
 /// A step that would be shorter hardly acts.
 const STEP_MIN: Duration = Duration::from_millis(100);
+
+/// The length of a crash at the end of an episode, and the most by which that of a leader comes before it.
+const LAST_CRASH: Duration = Duration::from_millis(200);
+const LEADER_EARLIER_MAX: u64 = 900;
 
 /// Faults that overlap or follow each other closely. Times count from its start.
 #[derive(Debug, Default)]
@@ -34,6 +39,18 @@ impl Episode {
         self.steps.push(step);
     }
 
+    /// Adds a short crash of the leader or of all nodes, around the time at which its faults heal.
+    pub(super) fn end_with_crash(&mut self, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) {
+        let kinds: Vec<&str> =
+            ["kill", "power-loss"].into_iter().filter(|kind| cluster.has(kind)).collect();
+        let Some(kind) = kinds.choose(rng).filter(|_| !cluster.shape.keep_quorum) else { return };
+        let (variant, at) = match rng.random_bool(0.6) {
+            true => ("all", self.length + millis(rng, 0..=400)),
+            false => ("leader", self.length.saturating_sub(millis(rng, 0..=LEADER_EARLIER_MAX))),
+        };
+        self.add(step(at, LAST_CRASH, kind, variant), at);
+    }
+
     /// Shortens it to this time.
     pub(super) fn within(mut self, time: Duration) -> Episode {
         self.length = self.length.min(time);
@@ -45,18 +62,8 @@ impl Episode {
     /// earlier ones.
     pub(super) fn possible_in(mut self, cluster: &Cluster<'_>) -> Episode {
         let setting = Setting { cluster: cluster.shape, time_limit: Duration::MAX, seed: 0 };
-        scenario::sort(&mut self.steps, |step| step);
-        let mut has_step_before = false;
-        for step in std::mem::take(&mut self.steps) {
-            let is_allowed = cluster.has(&step.fault)
-                && step.length >= STEP_MIN
-                && (has_step_before || !step.names_same());
-            self.steps.push(step);
-            has_step_before = is_allowed && scenario::planned(&self.steps, &setting).is_ok();
-            if !has_step_before {
-                self.steps.pop();
-            }
-        }
+        let is_allowed = |step: &Step| cluster.has(&step.fault) && step.length >= STEP_MIN;
+        self.steps = scenario::possible(self.steps, &setting, is_allowed);
         self.attempts.retain(|attempt| self.steps.contains(&attempt.step));
         self
     }

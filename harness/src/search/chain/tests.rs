@@ -36,6 +36,8 @@ fn sites() -> Sites {
     observed.events.push(event(19_800, 2, Kind::Create, "after-ending"));
     observed.events.push(event(7_400, 2, Kind::Rename, "installed"));
     observed.events.push(event(14_100, 2, Kind::Create, "copy"));
+    let settings = ["settings:", "[limits]", "keys = many", "bytes = few"];
+    observed.events.extend(settings.map(|line| event(7_501, 2, Kind::Log, line)));
     observed.events.sort_by_key(|event| event.time);
     let begun = ["5s for 2s: partition one, both", "14s for 1s: snapshot any"].map(|text| {
         let step: Step = text.parse().unwrap();
@@ -45,13 +47,13 @@ fn sites() -> Sites {
     let roles = [RoleSample { time: 0, nodes: [(platform::NodeId(1), leader)].into() }];
     let source = Source {
         trial: &sealed(),
-        options: [("nodes".to_owned(), "3".to_owned())].into(),
+        options: [("snapshot-entries".to_owned(), "10000".to_owned())].into(),
         begun: &begun,
         roles: &roles,
         observed: &observed,
     };
     let mut sites = Sites::default();
-    let new = sites.add(&source, &FunctionCoverage::default(), &mut ChaCha8Rng::seed_from_u64(0));
+    let new = sites.add(&source, &FunctionCoverage::default());
     assert_eq!(new, 4);
     sites
 }
@@ -59,30 +61,26 @@ fn sites() -> Sites {
 fn chain(
     space: &Space,
     sites: &Sites,
-    first: Option<Opening<'_>>,
+    purpose: Purpose<'_>,
     trial: &mut Trial,
     seed: u64,
-) -> Vec<Attempt> {
+) -> Chain {
     let usable = space.faults(trial.spec.world);
-    let outline = Outline {
-        space,
-        palette: usable.clone(),
-        usable: &usable,
-        sites: Some(sites),
-        first,
-        pause: Duration::from_secs(1),
-        outage: seed.is_multiple_of(5).then_some(Duration::from_secs(13)),
-        is_short: false,
-    };
+    let outline =
+        Outline { space, purpose, palette: usable.clone(), usable: &usable, sites: Some(sites) };
     draw(trial, &outline, &mut ChaCha8Rng::seed_from_u64(seed))
+}
+
+fn windows<'a>(sites: &'a Sites, key: &str, window: Window) -> Purpose<'a> {
+    let openings = sites.get(key).unwrap().openings(|_| true);
+    Purpose::Windows(openings.into_iter().find(|opening| opening.window == window).unwrap())
 }
 
 /// The first episode of a chain that begins with this window.
 fn episode(key: &str, window: Window) -> String {
     let sites = sites();
     let mut trial = sealed();
-    let first = Opening { site: sites.get(key).unwrap(), window };
-    let attempts = chain(&store(), &sites, Some(first), &mut trial, 1);
+    let attempts = chain(&store(), &sites, windows(&sites, key, window), &mut trial, 1).attempts;
     assert_eq!((attempts[0].site.as_str(), attempts[0].window), (key, window));
     let end = attempts[0].step.at + attempts[0].step.length;
     let first = trial.spec.steps.iter().filter(|step| step.at < end);
@@ -99,15 +97,61 @@ fn a_regular_site_can_have_each_window() {
     assert!(interrupted.contains("snapshot any"), "{interrupted}");
 }
 
+fn attempt(Opening { site, window, cause }: Opening<'_>) -> Attempt {
+    let step = "1s for 1s: kill one".parse().unwrap();
+    Attempt { site: site.key(), window, cause: Some(cause.key()), step }
+}
+
+#[test]
+fn a_cause_after_which_its_site_stays_away_loses_its_turns() {
+    let mut sites = sites();
+    let turns = |sites: &Sites| {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let drawn =
+            (0..300).map(|_| sites.draw(&[Window::Stall], |site, _| site.name != "log", &mut rng));
+        drawn.filter(|opening| opening.unwrap().site.name == "installed").count()
+    };
+    let before = turns(&sites);
+    let Purpose::Windows(first) = windows(&sites, "rename installed", Window::Crash) else {
+        panic!()
+    };
+    let missed = attempt(first);
+    (0..3).for_each(|_| sites.count_result(&missed, false));
+    assert!(turns(&sites) * 2 < before, "{before}");
+}
+
+#[test]
+fn a_list_of_log_lines_gives_sites_only_for_its_start() {
+    let sites = sites();
+    assert!(sites.get("log settings:").is_some() && sites.get("log keys = many").is_none());
+}
+
+#[test]
+fn the_survey_has_one_fault_at_a_time_and_goes_on_in_the_next_chain() {
+    let mut space = store();
+    space.fix_time_limit(Duration::from_secs(10));
+    let mut survey = Survey::default();
+    let mut kinds = Vec::new();
+    while !survey.is_complete {
+        let mut trial = Trial::new(sealed().spec.duration(Duration::from_secs(10)));
+        let next =
+            chain(&space, &Sites::default(), Purpose::Survey(survey.episodes), &mut trial, 1);
+        assert!(next.survey.unwrap() > survey);
+        let made = next.survey.unwrap().episodes - survey.episodes;
+        kinds.extend(trial.spec.steps.into_iter().take(made).map(|step| step.fault));
+        survey = next.survey.unwrap();
+    }
+    assert_eq!(kinds, ["kill", "transfer", "kill", "partition", "snapshot", "membership"]);
+}
+
 #[test]
 fn every_site_gets_all_its_windows_in_turn() {
     let mut sites = sites();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
-    for _ in 0..120 {
-        let Opening { site, window } = sites.draw(|_| true, &mut rng).unwrap();
-        let key = site.key();
-        sites.count_try(&key, window);
-        sites.count_result(&key, window, true);
+    for _ in 0..400 {
+        let attempt = attempt(sites.draw(&Window::ALL, |_, _| true, &mut rng).unwrap());
+        sites.count_try(&attempt.site, attempt.window);
+        sites.count_result(&attempt, true);
     }
     let progress = sites.progress();
     assert_eq!(progress.len(), Window::ALL.len());
@@ -132,8 +176,11 @@ fn a_site_that_came_before_any_fault_is_awaited_from_the_start() {
 #[test]
 fn a_site_is_left_to_runs_with_the_options_that_it_needs() {
     let mut trial = sealed();
-    trial.spec.nodes = 5;
-    assert_eq!(chain(&store(), &sites(), None, &mut trial, 1), []);
+    let sites = sites();
+    let purpose = windows(&sites, "sync log", Window::Stall);
+    assert!(chain(&store(), &sites, purpose, &mut trial.clone(), 1).attempts.len() > 1);
+    trial.spec.snapshot_entries = 20;
+    assert_eq!(chain(&store(), &sites, purpose, &mut trial, 1).attempts.len(), 1);
 }
 
 #[test]
@@ -148,7 +195,13 @@ fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
         trial.spec.world = if seed % 3 == 0 { World::Real } else { World::Sealed };
         trial.spec.time_limit = Duration::from_secs(7);
         let is_fixed = seed % 2 == 0;
-        chain(&if is_fixed { short.clone() } else { store() }, &sites, None, &mut trial, seed);
+        let purpose = match seed % 5 {
+            0 => Purpose::Outage(Duration::from_secs(13)),
+            1 => Purpose::Survey(0),
+            2 => windows(&sites, "sync log", Window::ALL[seed as usize / 5 % Window::ALL.len()]),
+            _ => Purpose::Broad,
+        };
+        chain(&if is_fixed { short.clone() } else { store() }, &sites, purpose, &mut trial, seed);
         let steps = &trial.spec.steps;
         let time_limit = trial.spec.time_limit;
         let cluster = ClusterShape { nodes: trial.spec.nodes, keep_quorum: trial.spec.keep_quorum };

@@ -1,6 +1,5 @@
 //! Episodes that hold a window open at a site: they repeat what led to it, and wait for it.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -12,8 +11,7 @@ use sealed::triggers::{Effect, Scope, Trigger, Whose};
 use super::Attempt;
 use super::episode::{Cluster, Episode, for_power_loss, millis, step};
 use crate::scenario::Step;
-use crate::search::sites::{Cause, Opening, Site, Sites, Timing, Window};
-use crate::search::trial::Trial;
+use crate::search::sites::{Cause, Opening, Site, Sites, Window};
 
 /// A fault at a site. One that stands twice in a list is drawn twice as often.
 struct Choice {
@@ -30,13 +28,24 @@ impl Choice {
 }
 
 /// Faults that test the files of a node. They are too short for a snapshot to repair those.
-const CRASHES: [Choice; 6] = [
+const CRASHES: [Choice; 4] = [
     Choice::new(Effect::Kill, Scope::One, &[100]),
     Choice::new(Effect::Kill, Scope::One, &[100]),
-    Choice::new(Effect::Kill, Scope::One, &[100]),
-    Choice::new(Effect::PowerLoss, Scope::One, &[100]),
     Choice::new(Effect::PowerLoss, Scope::One, &[100]),
     Choice::new(Effect::PowerLoss, Scope::All, &[100]),
+];
+/// Those after which the others go on, so that further crashes can follow.
+const CRASHES_OF_ONE: [Choice; 2] = [
+    Choice::new(Effect::Kill, Scope::One, &[100]),
+    Choice::new(Effect::PowerLoss, Scope::One, &[100]),
+];
+const POWER_LOSS: [Choice; 1] = [Choice::new(Effect::PowerLoss, Scope::One, &[100])];
+/// Crashes during a command. The long ones outlast the wait for the node.
+const INTERRUPTIONS: [Choice; 4] = [
+    Choice::new(Effect::Kill, Scope::One, &[100, 1_500]),
+    Choice::new(Effect::Kill, Scope::One, &[1_500]),
+    Choice::new(Effect::PowerLoss, Scope::One, &[100, 1_500]),
+    Choice::new(Effect::Cut, Scope::One, &[1_500]),
 ];
 /// Faults under which a node and the others go on differently.
 const DISRUPTIONS: [Choice; 8] = [
@@ -50,69 +59,56 @@ const DISRUPTIONS: [Choice; 8] = [
     Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
 ];
 /// Most crashes in one episode. Each costs little, and a restart leads to the sites of a start.
-const CRASHES_MAX: usize = 8;
+const CRASHES_MAX: usize = 7;
 /// Time that each further crash adds to an episode, and by which it begins to wait later.
-const CRASH_SPACING: Duration = Duration::from_millis(250);
+const CRASH_SPACING: Duration = Duration::from_millis(300);
 /// A node is cut off for so long that the others elect a leader and go on.
 const CUT: Duration = Duration::from_millis(2_400);
 /// Lengths of a stall, in milliseconds: it ends while its node is cut off, or afterwards.
 const STALLS: [u64; 2] = [2_000, 3_400];
+/// Share of the stalls and outages after which nodes crash, so that they must do with their files.
+const FOLLOWED_SHARE: f64 = 0.4;
 /// Time for which all nodes wait at a site before they crash, and the length of that crash.
 const GATHERING: Duration = Duration::from_millis(600);
 const CRASH_OF_ALL: Duration = Duration::from_millis(300);
 
-/// An episode with the `first` window, or with one at a site that fits and is not `taken`. If the
-/// cluster cannot have its faults, the site gets another window.
+/// An episode with this window, and with crashes at further sites that fit. If the cluster cannot have
+/// its faults, the site gets another window.
 pub(super) fn draw(
     sites: &Sites,
-    first: Option<Opening<'_>>,
-    trial: &Trial,
-    taken: &BTreeSet<String>,
+    Opening { site, window, cause }: Opening<'_>,
+    fits: impl Fn(&Site, &Cause) -> bool,
     cluster: &Cluster<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
-    let is_free = |site: &Site| site.fits(trial) && !taken.contains(&site.key());
-    let is_later = |site: &Site| is_free(site) && site.cause.timing != Timing::Early;
-    let Opening { site, window } = first.or_else(|| sites.draw(is_later, rng))?;
-    std::iter::once(window).chain(Window::ALL).filter(|window| site.has(*window)).find_map(
-        |window| {
-            let cause = site.cause_for(window, rng);
-            let mut episode = Episode::default();
-            for step in &cause.steps {
-                episode.add(step.clone(), step.at);
+    let target = Target { site, cause, cluster };
+    let others = Window::ALL.into_iter().filter(|other| *other != Window::Interrupted);
+    std::iter::once(window).chain(others).filter(|window| site.has(*window)).find_map(|window| {
+        let mut episode = Episode::default();
+        for step in &cause.steps {
+            episode.add(step.clone(), step.at);
+        }
+        let step = match window {
+            Window::Crash => target.hit(&CRASHES, &mut episode, rng),
+            Window::Interrupted => target.hit(&INTERRUPTIONS, &mut episode, rng),
+            Window::Disruption => target.hit(&DISRUPTIONS, &mut episode, rng),
+            Window::Stall => target.stall(&mut episode, rng),
+            Window::Together => target.gather(&mut episode, rng),
+        }?;
+        episode.attempts.push(Attempt { site: site.key(), window, cause: Some(cause.key()), step });
+        match window {
+            Window::Crash if site.kind.is_of_file() => {
+                let is_other =
+                    |other: &Site, own: &Cause| !std::ptr::eq(other, site) && fits(other, own);
+                target.add_crashes(sites.due_for_crash(cause, is_other, rng), &mut episode, rng);
             }
-            let target = Target { site, cause, cluster };
-            let waiting = match window {
-                Window::Crash | Window::Interrupted => target.hit(&CRASHES, &mut episode, rng),
-                Window::Disruption => target.hit(&DISRUPTIONS, &mut episode, rng),
-                Window::Stall => target.stall(&mut episode, rng),
-                Window::Together => target.gather(&mut episode, rng),
-            }?;
-            episode.attempts.push(Attempt { site: site.key(), window, step: waiting });
-            if window == Window::Crash && site.kind.is_of_file() {
-                let is_other = |other: &Site| is_free(other) && other.key() != site.key();
-                add_crashes(&mut episode, sites.due_for_crash(cause, is_other), cluster, rng);
+            Window::Stall | Window::Disruption if rng.random_bool(FOLLOWED_SHARE) => {
+                episode.end_with_crash(cluster, rng);
             }
-            Some(episode)
-        },
-    )
-}
-
-/// Adds a crash at each of the first of these sites.
-fn add_crashes(
-    episode: &mut Episode,
-    sites: Vec<&Site>,
-    cluster: &Cluster<'_>,
-    rng: &mut ChaCha8Rng,
-) {
-    let room = if cluster.shape.keep_quorum { 0 } else { CRASHES_MAX - 1 };
-    for (site, number) in sites.into_iter().take(room).zip(1..) {
-        let target = Target { site, cause: &site.cause, cluster };
-        let Some(step) = target.fault(&CRASHES, CRASH_SPACING * number, rng) else { continue };
-        episode.add(step.clone(), site.cause.delay);
-        episode.length += CRASH_SPACING;
-        episode.attempts.push(Attempt { site: site.key(), window: Window::Crash, step });
-    }
+            _ => {}
+        }
+        Some(episode)
+    })
 }
 
 /// A site, with what leads to it. The functions for windows return the step that waits for it, or
@@ -152,6 +148,28 @@ impl Target<'_> {
         let step = self.fault(choices, Duration::ZERO, rng)?;
         episode.add(step.clone(), self.cause.delay);
         Some(step)
+    }
+
+    /// Adds a crash at each of the first of these other sites.
+    fn add_crashes(&self, sites: Vec<&Site>, episode: &mut Episode, rng: &mut ChaCha8Rng) {
+        let room = if self.cluster.shape.keep_quorum { 0 } else { CRASHES_MAX - 1 };
+        for (site, number) in sites.into_iter().take(room).zip(1..) {
+            let choices = match number as usize {
+                last if last == room => &CRASHES[..],
+                _ if site.is_busy_sync() => &POWER_LOSS,
+                _ => &CRASHES_OF_ONE,
+            };
+            let other = Target { site, ..*self };
+            let Some(step) = other.fault(choices, CRASH_SPACING * number, rng) else { continue };
+            episode.add(step.clone(), self.cause.delay);
+            episode.length += CRASH_SPACING;
+            episode.attempts.push(Attempt {
+                site: site.key(),
+                window: Window::Crash,
+                cause: None,
+                step,
+            });
+        }
     }
 
     /// A thread stalls at the site while its node is cut off and the others move on.

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use platform::NodeId;
-use rand::RngExt;
-use rand::seq::IndexedRandom;
-use rand_chacha::ChaCha8Rng;
+
 use report::results::RoleSample;
 use sealed::events::{self, Call, Event, Kind, Observed};
 
+use super::cause::{COMMANDS, SHORT};
 use super::{Cause, SITES_MAX, Site, Sites, Timing, key};
 
 use crate::run::combined;
@@ -19,11 +18,11 @@ use crate::search::behaviour::WOULD_ACT;
 use crate::search::function_coverage::FunctionCoverage;
 use crate::search::trial::Trial;
 
-/// Chance that a later cause with as many faults replaces that of a site, so that its context varies.
-const REPLACED: f64 = 0.3;
 /// Most faults of a cause.
 const STEPS_MAX: usize = 3;
-/// A long outage is shortened to this as the cause of a site that came after its heal.
+/// Bounds of an outage as the cause of a site that came after its heal. A short one may have been
+/// enough only under a high load.
+const FAULT_MIN: Duration = Duration::from_secs(2);
 const FAULT_MAX: Duration = Duration::from_secs(4);
 /// A fault counts as a cause until so long after its heal.
 const AFTERMATH: Duration = Duration::from_millis(2_500);
@@ -35,13 +34,18 @@ const PERIOD_MAX: Duration = Duration::from_secs(3);
 /// A site comes by itself if it came in so many of the quarters of a run, on some node without a
 /// fault in force.
 const QUARTERS_MIN: usize = 4;
-/// The kinds of fault that are commands of an operator.
-const COMMANDS: [&str; 4] = ["transfer", "snapshot", "membership", "command"];
+/// A site must come once so long after the last heal to count as regular.
+const CALM: Duration = Duration::from_secs(1);
+/// A regular site belongs to a command if it comes so soon after its start.
+const AT_ONCE: Duration = Duration::from_millis(50);
+/// Of the log lines of a node within this time, in nanoseconds, only the first few are sites. The others
+/// are the rest of a message, or a list of settings.
+const LINES_SPAN: i64 = 1_000_000;
+const LINES_MAX: usize = 2;
 /// Most calls around a function that add to its weight. Many rare functions at once are a rare task,
 /// and a single one is mostly a detail of a library.
 const BURST_MAX: usize = 25;
-/// File operations this close together, in nanoseconds, belong to one task.
-const TASK_SPAN: i64 = 20_000_000;
+
 /// The folder in which Python keeps compiled modules. They are no data of a node.
 const COMPILED: &str = "__pycache__";
 
@@ -71,17 +75,15 @@ impl Sites {
         &mut self,
         source: &Source<'_>,
         coverage: &FunctionCoverage,
-        rng: &mut ChaCha8Rng,
     ) -> usize {
         let mut occurrences = source.events();
         occurrences.append(&mut source.calls(self, coverage));
         let mut new = 0;
         for ((kind, name), all) in occurrences {
             let key = key(kind, &name);
-            let Some(seen) = source.site(kind, name, &all, rng) else { continue };
+            let Some(seen) = source.site(kind, name, &all) else { continue };
             if let Some(site) = self.0.get_mut(&key) {
-                site.runs += 1;
-                site.merge(seen, rng.random_bool(REPLACED));
+                site.merge(seen, u32::saturating_add);
             } else if self.0.len() < SITES_MAX {
                 self.0.insert(key, seen);
                 new += usize::from(kind.is_of_file());
@@ -103,9 +105,16 @@ impl Source<'_> {
         let is_site = |event: &&Event| {
             event.kind != Kind::Call && !event.kind.is_of_socket() && !event.name.contains(COMPILED)
         };
+        let mut recent_lines: BTreeMap<u16, Vec<i64>> = BTreeMap::new();
         for event in self.observed.events.iter().filter(is_site) {
             let Some(time) = self.time(event.time) else { continue };
             if event.name.contains(WOULD_ACT) {
+                continue;
+            }
+            let lines = recent_lines.entry(event.node).or_default();
+            lines.retain(|time| event.kind == Kind::Log && event.time - time < LINES_SPAN);
+            lines.extend((event.kind == Kind::Log).then_some(event.time));
+            if lines.len() > LINES_MAX {
                 continue;
             }
             let name = match event.kind {
@@ -113,21 +122,11 @@ impl Source<'_> {
                 _ => events::pattern(&event.name),
             };
             let all = occurrences.entry((event.kind, name)).or_default();
-            let weight = all.first().map_or_else(|| self.task_of(event), |first| first.weight);
+            // A rename mostly makes a task take effect.
+            let weight = if event.kind == Kind::Rename { 2.0 } else { 1.0 };
             all.push(Occurrence { node: event.node, time, weight });
         }
         occurrences
-    }
-
-    /// A weight for the number of different file operations in the task of an event.
-    fn task_of(&self, event: &Event) -> f64 {
-        let all = &self.observed.events;
-        let position = |time: i64| all.partition_point(|other| other.time < time);
-        let near = &all[position(event.time - TASK_SPAN)..position(event.time + TASK_SPAN)];
-        let own = near.iter().filter(|other| other.node == event.node && other.kind.is_of_file());
-        let patterns: BTreeSet<_> =
-            own.map(|other| (other.kind, events::pattern(&other.name))).collect();
-        (patterns.len().clamp(1, BURST_MAX) as f64).sqrt()
     }
 
     /// Of the calls between two changes of a node's files, only the rarest becomes a site.
@@ -157,13 +156,7 @@ impl Source<'_> {
         occurrences
     }
 
-    fn site(
-        &self,
-        kind: Kind,
-        name: String,
-        all: &[Occurrence],
-        rng: &mut ChaCha8Rng,
-    ) -> Option<Site> {
+    fn site(&self, kind: Kind, name: String, all: &[Occurrence]) -> Option<Site> {
         let nodes: BTreeSet<u16> = all.iter().map(|occurrence| occurrence.node).collect();
         let is_on_leader = |occurrence: &Occurrence| {
             let time = occurrence.time.as_nanos() as u64;
@@ -174,14 +167,10 @@ impl Source<'_> {
         Some(Site {
             kind,
             name,
-            cause: self.regular(all, nodes.len()).or_else(|| self.simplest_cause(all, rng))?,
-            is_cause_doubtful: false,
-            commands: self.commands(all),
-            options: self.options.clone(),
-            workloads: combined::parts(&self.trial.spec.workload).map(str::to_owned).collect(),
+            causes: self.causes(kind, all, nodes.len()),
             is_on_leader: all.iter().any(is_on_leader),
             is_on_all: nodes.len() == usize::from(self.trial.spec.nodes),
-            runs: 1,
+
             weight: all.first()?.weight,
             tries: BTreeMap::new(),
             opened: BTreeSet::new(),
@@ -196,28 +185,58 @@ impl Source<'_> {
         let period = limit.mul_f64(nodes as f64 / all.len() as f64);
         let is_regular = quarters.len() >= QUARTERS_MIN
             && period <= PERIOD_MAX
-            && all.len() > self.begun.len() * nodes;
+            && all.len() > self.begun.len() * nodes
+            && all.iter().any(|occurrence| self.is_calm(occurrence.time));
         is_regular.then(|| Cause {
-            steps: Vec::new(),
             delay: whole(period + SLACK),
             timing: Timing::Regular,
+            ..Cause::default()
         })
     }
 
-    /// One of the causes with the fewest faults.
-    fn simplest_cause(&self, all: &[Occurrence], rng: &mut ChaCha8Rng) -> Option<Cause> {
-        let causes: Vec<Cause> = all.iter().map(|one| self.cause_at(one.time)).collect();
-        let fewest = causes.iter().map(Cause::rank).min()?;
-        let simplest: Vec<&Cause> = causes.iter().filter(|cause| cause.rank() == fewest).collect();
-        simplest.choose(rng).map(|&cause| cause.clone())
+    /// The wait for a function that the first operations call. Only its first call is known, but later
+    /// operations probably call it too.
+    fn of_every_operation(&self, kind: Kind, all: &[Occurrence]) -> Option<Cause> {
+        let is_at_once = |call: &Occurrence| call.time < SLACK && self.is_calm(call.time);
+        (kind == Kind::Call && all.iter().any(is_at_once)).then(|| Cause {
+            delay: SLACK,
+            timing: Timing::Regular,
+            ..Cause::default()
+        })
+    }
+
+    /// Whether no fault was in force at this time, or shortly before.
+    fn is_calm(&self, time: Duration) -> bool {
+        self.begun
+            .iter()
+            .all(|begun| time < begun.time || begun.time + begun.step.length + CALM < time)
+    }
+
+    /// The causes of these occurrences of a site, by their keys. Each has the time of its first one.
+    fn causes(&self, kind: Kind, all: &[Occurrence], nodes: usize) -> BTreeMap<String, Cause> {
+        let found: Vec<Cause> =
+            match self.regular(all, nodes).or_else(|| self.of_every_operation(kind, all)) {
+                Some(regular) => std::iter::once(regular).chain(self.commands(all)).collect(),
+                None => all.iter().map(|occurrence| self.cause_at(occurrence.time)).collect(),
+            };
+        let mut causes = BTreeMap::new();
+        for cause in found {
+            causes.entry(cause.key()).or_insert_with(|| Cause {
+                options: self.options.clone(),
+                workloads: combined::parts(&self.trial.spec.workload).map(str::to_owned).collect(),
+                hits: 1,
+                ..cause
+            });
+        }
+        causes
     }
 
     /// The last faults before this time that belong together.
     fn cause_at(&self, time: Duration) -> Cause {
         let mut before: Vec<&BegunStep> =
-            self.begun.iter().filter(|begun| begun.time < time).collect();
+            self.begun.iter().filter(|begun| begun.time <= time).collect();
         if before.is_empty() {
-            return Cause { steps: Vec::new(), delay: whole(time + SLACK), timing: Timing::Early };
+            return Cause { delay: whole(time + SLACK), timing: Timing::Early, ..Cause::default() };
         }
         before.sort_by_key(|begun| std::cmp::Reverse(begun.time));
         let mut faults: Vec<&BegunStep> = Vec::new();
@@ -232,15 +251,14 @@ impl Source<'_> {
         cause(&faults, time)
     }
 
-    /// The commands of operators during which a site came.
-    fn commands(&self, all: &[Occurrence]) -> BTreeMap<String, Cause> {
+    /// The commands of operators that a regular site followed at once.
+    fn commands(&self, all: &[Occurrence]) -> impl Iterator<Item = Cause> {
         let commands = self.begun.iter().filter(|begun| COMMANDS.contains(&&*begun.step.fault));
-        let with_cause = commands.filter_map(|begun| {
-            let span = begun.time..begun.time + begun.step.length;
+        commands.filter_map(|begun| {
+            let span = begun.time..begun.time + AT_ONCE;
             let during = all.iter().find(|occurrence| span.contains(&occurrence.time))?;
-            Some((begun.step.fault.clone(), cause(&[begun], during.time)))
-        });
-        with_cause.collect()
+            Some(cause(&[begun], during.time))
+        })
     }
 }
 
@@ -251,16 +269,19 @@ fn cause(faults: &[&BegunStep], time: Duration) -> Cause {
         return Cause { delay: Duration::from_secs(1), ..Cause::default() };
     };
     if let [only] = faults
-        && only.step.length > FAULT_MAX
+        && only.step.length > SHORT
         && time >= only.time + only.step.length
     {
-        let steps = vec![Step { at: Duration::ZERO, length: FAULT_MAX, ..only.timed() }];
-        let delay = whole(time - only.time - only.step.length + FAULT_MAX + SLACK);
-        return Cause { steps, delay, timing: Timing::Caused };
+        let length = only.step.length.clamp(FAULT_MIN, FAULT_MAX);
+        let steps = vec![Step { at: Duration::ZERO, length, ..only.timed() }];
+        let delay = whole(time - only.time - only.step.length + length + SLACK);
+        // It is not known whether a shorter fault is enough.
+        let misses = u32::from(length < only.step.length);
+        return Cause { steps, delay, misses, ..Cause::default() };
     }
     let timed = |begun: &&BegunStep| Step { at: whole(begun.time - first.time), ..begun.timed() };
     let delay = whole(time - first.time + SLACK);
-    Cause { steps: faults.iter().map(timed).collect(), delay, timing: Timing::Caused }
+    Cause { steps: faults.iter().map(timed).collect(), delay, ..Cause::default() }
 }
 
 fn whole(time: Duration) -> Duration {

@@ -1,99 +1,53 @@
 //! Sites: the places in the nodes' code at which a fault can begin, and what leads to each. Pure.
 //!
 //! A site is a function, or the pattern of a file operation, a log line or a role. The sites
-//! take turns for each [`Window`]: the rarer one is and the less often it has had that window, the
-//! more likely it is drawn.
+//! take turns for each [`Window`]: the surer its [`Cause`] and the less often it has had that window,
+//! the more likely it is drawn.
 
+mod cause;
 mod learning;
 mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use rand::seq::{IndexedRandom, IteratorRandom};
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use sealed::events::Kind;
 use sealed::functions;
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::cause::{Cause, Timing};
 pub(super) use self::learning::Source;
 pub(super) use self::window::Window;
+use super::chain::Attempt;
 use super::merge::join_maps;
-use super::trial::Trial;
-use crate::run::combined;
-use crate::scenario::Step;
 
 /// Most sites. A program may write other words into every log line.
 const SITES_MAX: usize = 20_000;
+/// Most causes of a site, besides commands. Only those with this share of the best one's worth are used.
+const CAUSES_MAX: usize = 8;
+const WORTH_MIN: f64 = 0.4;
 /// Factor of the chance of a stall at a site that comes all the time. Every write may pass it.
 const BUSY_FACTOR: f64 = 20.0;
-const BUSY_DELAY_MAX: Duration = Duration::from_millis(600);
-/// Factor of the chance of an outage at a site that a fault leads to, such as one of a recovery.
-const CAUSED_FACTOR: f64 = 3.0;
+
+/// Factor of the chance of a window at a site of the work that follows an outage.
+const CAUSED_FACTOR: f64 = 6.0;
 /// A window whose site did not come counts as so much of one that opened.
 const MISSED: f64 = 0.4;
-/// A file operation that has had so many crashes gets further ones only when it is drawn.
+/// A site that has had so many crashes gets further ones only when it is drawn.
 const ADDED_CRASHES_MAX: f64 = 3.0;
-/// Most that the number of runs with a file operation lowers its chance. Programs have few of them.
-const COMMON_FILE_MAX: f64 = 3.0;
-
-/// The faults that have led to a site, and its timing.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Cause {
-    /// Faults, with times from the first one's start; none for a site that comes by itself.
-    pub(super) steps: Vec<Step>,
-    /// The time after which the site has probably come.
-    pub(super) delay: Duration,
-    pub(super) timing: Timing,
-}
-
-/// When a site comes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Timing {
-    /// After the steps of its cause; without any, at a time that is not known.
-    #[default]
-    Caused,
-    /// All through a run.
-    Regular,
-    /// Before the first fault, and perhaps only then. Its delay counts from the start of the load.
-    Early,
-}
-
-impl Cause {
-    /// The lower, the surer it leads to its site. A rare event without a fault may not come again.
-    fn rank(&self) -> usize {
-        match self.timing {
-            Timing::Regular => 0,
-            Timing::Early => 1,
-            Timing::Caused if self.steps.is_empty() => usize::MAX,
-            Timing::Caused => self.steps.len(),
-        }
-    }
-
-    fn has_restart(&self) -> bool {
-        self.steps.iter().any(|step| matches!(step.fault.as_str(), "kill" | "power-loss"))
-    }
-}
+const BUSY_CRASHES: usize = 2;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Site {
     pub(super) kind: Kind,
     /// The name of the function, or the pattern.
     pub(super) name: String,
-    /// The cause with the fewest faults, and whether the site stayed away when it was last repeated.
-    pub(super) cause: Cause,
-    is_cause_doubtful: bool,
-    /// For each kind of operator's command during which it came: that command.
-    commands: BTreeMap<String, Cause>,
-    /// The options of the system, and the workloads, that all runs with it had.
-    options: BTreeMap<String, String>,
-    workloads: BTreeSet<String>,
+    /// By their keys.
+    causes: BTreeMap<String, Cause>,
     pub(super) is_on_leader: bool,
     /// Whether a run had it on every node.
     is_on_all: bool,
-    /// Number of runs that reached it.
-    runs: u32,
     /// A factor of its chance, for the size of the task that it belongs to.
     weight: f64,
     /// Number of windows that were tried, and those that have opened.
@@ -110,30 +64,12 @@ impl Site {
         key(self.kind, &self.name)
     }
 
-    /// Whether this trial has all that the runs with the site had in common.
-    pub(super) fn fits(&self, trial: &Trial) -> bool {
-        let has_part = |name: &String| combined::parts(&trial.spec.workload).any(|own| own == name);
-        self.workloads.iter().all(has_part)
-            && self
-                .options
-                .iter()
-                .all(|(name, value)| trial.spec.text(name).as_ref() == Some(value))
-    }
-
-    pub(super) fn needed_options(&self) -> &BTreeMap<String, String> {
-        &self.options
-    }
-
-    pub(super) fn needed_workloads(&self) -> &BTreeSet<String> {
-        &self.workloads
-    }
-
     pub(super) fn has(&self, window: Window) -> bool {
         match window {
             Window::Crash | Window::Disruption => true,
             Window::Stall => self.kind != Kind::Role,
             Window::Together => self.kind != Kind::Role && self.is_on_all,
-            Window::Interrupted => !self.commands.is_empty(),
+            Window::Interrupted => self.causes.values().any(|cause| cause.command().is_some()),
         }
     }
 
@@ -141,61 +77,94 @@ impl Site {
         self.tries.get(&window).copied().unwrap_or(0.0)
     }
 
-    pub(super) fn cause_for(&self, window: Window, rng: &mut ChaCha8Rng) -> &Cause {
-        let command = self.commands.values().choose(rng);
-        command.filter(|_| window == Window::Interrupted).unwrap_or(&self.cause)
+    /// Whether it is a sync that the operations lead to all the time.
+    pub(super) fn is_busy_sync(&self) -> bool {
+        self.kind == Kind::Sync && self.causes.values().any(Cause::is_busy)
     }
 
-    /// Sites of one class share the windows that [`Window::share`] gives their kind.
-    fn class(&self) -> &str {
-        if self.kind.is_of_file() { "files" } else { self.kind.word() }
+    /// The causes that are about as good as its best one.
+    fn good_causes(&self) -> impl Iterator<Item = &Cause> {
+        let best = self.causes.values().map(Cause::worth).fold(0.0, f64::max);
+        self.causes.values().filter(move |cause| cause.worth() >= best * WORTH_MIN)
     }
 
-    /// Sites of one group compete, so that a large library does not get all windows.
-    fn group(&self) -> &str {
-        match self.kind {
-            Kind::Call => functions::module(&self.name).split("::").next().unwrap_or_default(),
-            _ => self.class(),
+    /// Its windows with the best cause that fits, and one for each command.
+    pub(super) fn openings(&self, fits: impl Fn(&Cause) -> bool) -> Vec<Opening<'_>> {
+        let fitting = self.good_causes().filter(|cause| fits(cause));
+        let best = fitting.max_by(|one, other| one.worth().total_cmp(&other.worth()));
+        let windows = Window::ALL.into_iter().filter(|window| *window != Window::Interrupted);
+        let usual = windows.filter(|window| self.has(*window));
+        let usual = usual.filter_map(|window| Some(Opening { site: self, window, cause: best? }));
+        let commands =
+            self.causes.values().filter(|cause| cause.command().is_some() && fits(cause));
+        usual
+            .chain(commands.map(|cause| Opening { site: self, window: Window::Interrupted, cause }))
+            .collect()
+    }
+
+    /// Adds what another run or another shard has seen of it. `count` joins the counts of a cause.
+    fn merge(&mut self, other: Site, count: fn(u32, u32) -> u32) {
+        join_maps(&mut self.causes, other.causes, |own, other| {
+            own.hits = count(own.hits, other.hits);
+            own.misses = count(own.misses, other.misses);
+            own.merge(other);
+        });
+        let mut worths: Vec<f64> = self.causes.values().map(Cause::worth).collect();
+        worths.sort_by(|one, other| other.total_cmp(one));
+        if let Some(least) = worths.get(CAUSES_MAX - 1) {
+            self.causes.retain(|_, cause| cause.worth() >= *least || cause.command().is_some());
         }
-    }
-
-    fn score(&self, window: Window) -> f64 {
-        let commonness = f64::from(self.runs).sqrt();
-        let commonness =
-            if self.kind.is_of_file() { commonness.min(COMMON_FILE_MAX) } else { commonness };
-        // Each file operation of a task leaves other files for a crash. For other windows they are alike.
-        let is_alike = self.kind.is_of_file() && window != Window::Crash;
-        let weight = if is_alike { self.weight.recip() } else { self.weight };
-        let is_busy = self.cause.timing == Timing::Regular && self.cause.delay <= BUSY_DELAY_MAX;
-        let factor = match window {
-            Window::Stall | Window::Together if is_busy => BUSY_FACTOR,
-            Window::Disruption if !self.cause.steps.is_empty() => CAUSED_FACTOR,
-            _ => 1.0,
-        };
-        weight * factor / (commonness * (1.0 + self.tries(window)).powi(2))
-    }
-
-    /// Adds what another run or another shard has seen of it, without the counts.
-    fn merge(&mut self, other: Site, replaces_equal: bool) {
-        let [own, others] = [&self.cause, &other.cause].map(Cause::rank);
-        if others < own || others == own && replaces_equal || self.is_cause_doubtful {
-            self.is_cause_doubtful = false;
-            self.cause = other.cause;
-            self.weight = other.weight;
-        }
-        self.commands.extend(other.commands);
-        self.options.retain(|name, value| other.options.get(name) == Some(value));
-        self.workloads.retain(|name| other.workloads.contains(name));
         self.is_on_leader |= other.is_on_leader;
         self.is_on_all |= other.is_on_all;
     }
 }
 
-/// A window at a site.
+/// A window at a site, and the way there.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Opening<'a> {
     pub(super) site: &'a Site,
     pub(super) window: Window,
+    pub(super) cause: &'a Cause,
+}
+
+/// The openings that get one of the shares of [`Window::share`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Class {
+    window: Window,
+    kind: &'static str,
+}
+
+/// Openings that are alike. The chance of a group grows only with the root of its size, so that a
+/// library or a folder with many files does not get all windows.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Group<'a> {
+    class: Class,
+    name: &'a str,
+}
+
+impl<'a> Opening<'a> {
+    fn group(&self) -> Group<'a> {
+        let Opening { site, window, cause } = *self;
+        let name = match site.kind {
+            _ if window == Window::Interrupted => cause.command().unwrap_or_default(),
+            Kind::Call => functions::module(&site.name).split("::").next().unwrap_or_default(),
+            kind if kind.is_of_file() => site.name.rsplit_once('/').unwrap_or_default().0,
+            _ => "",
+        };
+        let kind = if site.kind.is_of_file() { "files" } else { site.kind.word() };
+        Group { class: Class { window, kind }, name }
+    }
+
+    fn score(&self) -> f64 {
+        let Opening { site, window, cause } = *self;
+
+        let factor = match window {
+            Window::Stall | Window::Together if cause.is_busy() => BUSY_FACTOR,
+            Window::Crash | Window::Disruption if cause.is_outage() => CAUSED_FACTOR,
+            _ => 1.0,
+        };
+        site.weight * factor * cause.worth() / (1.0 + site.tries(window)).powi(2)
+    }
 }
 
 /// The sites that can have a window, and those at which it has opened.
@@ -215,47 +184,62 @@ impl Sites {
         self.0.get(key)
     }
 
-    /// Draws a window at one of the sites that fit.
+    /// Draws one of these windows, at a site with a cause that fits.
     pub(super) fn draw(
         &self,
-        fits: impl Fn(&Site) -> bool,
+        windows: &[Window],
+        fits: impl Fn(&Site, &Cause) -> bool,
         rng: &mut ChaCha8Rng,
     ) -> Option<Opening<'_>> {
-        let fitting = self.0.values().filter(|site| fits(site));
-        let all = fitting.flat_map(|site| Window::ALL.map(|window| Opening { site, window }));
+        let all = self.0.values().flat_map(|site| site.openings(|cause| fits(site, cause)));
         let all: Vec<Opening<'_>> =
-            all.filter(|Opening { site, window }| site.has(*window)).collect();
-        let mut groups: BTreeMap<(Window, &str, &str), f64> = BTreeMap::new();
-        for &Opening { site, window } in &all {
-            *groups.entry((window, site.class(), site.group())).or_default() += site.score(window);
+            all.filter(|opening| windows.contains(&opening.window)).collect();
+        let mut groups: BTreeMap<Group<'_>, f64> = BTreeMap::new();
+        for opening in &all {
+            *groups.entry(opening.group()).or_default() += opening.score();
         }
-        let mut classes: BTreeMap<(Window, &str), f64> = BTreeMap::new();
-        for (&(window, class, _), sum) in &groups {
-            *classes.entry((window, class)).or_default() += sum.sqrt();
+        let mut classes: BTreeMap<Class, f64> = BTreeMap::new();
+        for (group, sum) in &groups {
+            *classes.entry(group.class).or_default() += sum.sqrt();
         }
-        let chance = |&Opening { site, window }: &Opening<'_>| {
-            let group = groups[&(window, site.class(), site.group())];
+        let chance = |opening: &Opening<'_>| {
+            let Opening { site, window, .. } = *opening;
+            let group = opening.group();
             // A class whose sites have all had this window leaves its share to the others.
-            let share = window.share(site.kind) / (1.0 + site.tries(window));
-            share * site.score(window) / group.sqrt() / classes[&(window, site.class())]
+            let share = window.share(site.kind) / (1.0 + site.tries(window)).sqrt();
+            share * opening.score() / groups[&group].sqrt() / classes[&group.class]
         };
-        all.choose_weighted(rng, chance).ok().copied()
+        let chances: Vec<f64> = all.iter().map(chance).collect();
+        let positions: Vec<usize> = (0..all.len()).collect();
+        positions
+            .choose_weighted(rng, |position| chances[*position])
+            .ok()
+            .map(|position| all[*position])
     }
 
-    /// The file operations that come in an episode with this cause and a crash, those with the fewest
-    /// crashes first.
-    pub(super) fn due_for_crash(&self, cause: &Cause, fits: impl Fn(&Site) -> bool) -> Vec<&Site> {
-        let comes = |own: &Cause| {
-            own.timing == Timing::Regular
-                || own.timing == cause.timing && own.steps == cause.steps
-                || own.steps.len() == 1 && own.has_restart()
+    /// The sites other than functions that come in an episode with this cause and a crash, those with
+    /// the fewest crashes first. A busy sync comes before them each time, because chance decides what a
+    /// power loss tears there.
+    pub(super) fn due_for_crash(
+        &self,
+        cause: &Cause,
+        fits: impl Fn(&Site, &Cause) -> bool,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<&Site> {
+        let key = cause.key();
+        let is_due = |site: &&Site| {
+            let comes_anyway = |own: &&Cause| own.timing == Timing::Regular || own.is_restart();
+            let mut causes = site.good_causes().filter(comes_anyway).chain(site.causes.get(&key));
+            !matches!(site.kind, Kind::Call | Kind::Role)
+                && (site.tries(Window::Crash) < ADDED_CRASHES_MAX || site.is_busy_sync())
+                && causes.any(|own| fits(site, own))
         };
-        let is_due = |site: &&Site| site.tries(Window::Crash) < ADDED_CRASHES_MAX;
-        let of_files = self.0.values().filter(|site| site.kind.is_of_file()).filter(is_due);
-        let mut due: Vec<&Site> =
-            of_files.filter(|site| comes(&site.cause) && fits(site)).collect();
-        due.sort_by(|one, other| one.tries(Window::Crash).total_cmp(&other.tries(Window::Crash)));
-        due
+        let mut due: Vec<&Site> = self.0.values().filter(is_due).collect();
+        due.shuffle(rng);
+        let busy = due.iter().copied().find(|site| site.is_busy_sync());
+        due.retain(|site| !site.is_busy_sync());
+        due.sort_by_key(|site| site.tries(Window::Crash).round() as u64);
+        busy.into_iter().cycle().take(BUSY_CRASHES).chain(due).collect()
     }
 
     /// Counts a window when its run starts, so that the runs beside it take others.
@@ -264,13 +248,16 @@ impl Sites {
     }
 
     /// Notes whether the site of that window has come.
-    pub(super) fn count_result(&mut self, key: &str, window: Window, has_opened: bool) {
-        self.change(key, |site| {
-            site.is_cause_doubtful = !has_opened && window != Window::Interrupted;
+    pub(super) fn count_result(&mut self, attempt: &Attempt, has_opened: bool) {
+        self.change(&attempt.site, |site| {
             if has_opened {
-                site.opened.insert(window);
-            } else if let Some(tries) = site.tries.get_mut(&window) {
-                *tries = (*tries - 1.0).max(0.0) + MISSED;
+                site.opened.insert(attempt.window);
+                return;
+            }
+            let tries = site.tries.entry(attempt.window).or_default();
+            *tries = (*tries - 1.0).max(0.0) + MISSED;
+            if let Some(cause) = attempt.cause.as_ref().and_then(|key| site.causes.get_mut(key)) {
+                cause.misses += 1;
             }
         });
     }
@@ -285,11 +272,10 @@ impl Sites {
             self.0.contains_key(key) || free.checked_sub(1).map(|less| free = less).is_some()
         });
         join_maps(&mut self.0, other.0, |own, mut other| {
-            own.runs = own.runs.max(other.runs);
             own.opened.append(&mut other.opened);
             let tries = std::mem::take(&mut other.tries);
             join_maps(&mut own.tries, tries, |own, other| *own = own.max(other));
-            own.merge(other, false);
+            own.merge(other, u32::max);
         });
     }
 

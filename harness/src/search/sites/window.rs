@@ -22,14 +22,17 @@ impl Window {
     pub(in crate::search) const ALL: [Window; 5] =
         [Window::Crash, Window::Stall, Window::Together, Window::Interrupted, Window::Disruption];
 
+    /// Those whose effect depends on the operations that are under way.
+    pub(in crate::search) const OF_OPERATIONS: [Window; 2] = [Window::Stall, Window::Interrupted];
+
     /// Its share of all windows at sites of this kind, in percent.
     pub(super) fn share(self, kind: Kind) -> f64 {
         let [files, functions, log_lines, roles] = match self {
-            Window::Crash => [24, 2, 5, 1],
-            Window::Stall => [8, 8, 4, 0],
-            Window::Together => [7, 2, 3, 0],
-            Window::Interrupted => [3, 2, 4, 3],
-            Window::Disruption => [9, 3, 9, 3],
+            Window::Crash => [23, 1, 6, 1],
+            Window::Stall => [11, 6, 2, 0],
+            Window::Together => [9, 1, 2, 0],
+            Window::Interrupted => [5, 1, 7, 1],
+            Window::Disruption => [12, 1, 10, 1],
         };
         f64::from(match kind {
             Kind::Call => functions,

@@ -342,18 +342,36 @@ fn a_slow_system_gets_longer_runs_and_time_to_recover() {
 }
 
 #[test]
-fn the_first_runs_are_short_and_have_every_workload() {
+fn the_first_runs_have_every_workload() {
     let mut search =
         Search::new(Plan { space: built_in("store"), ..search(Some(World::Sealed), 1).plan });
     let mut corpus = Corpus::default();
     let mut missing = search.plan.space.workloads.clone();
-    let runs = missing.len() / 2;
+    let runs = missing.len();
     for _ in 0..runs {
         let Job { spec, .. } = search.next(&mut corpus, &NONE);
         assert!(spec.episodes);
         missing.retain(|name| combined::parts(&spec.workload).all(|part| part != *name));
     }
     assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn most_broad_chains_meet_leases_watches_and_transactions_together() {
+    let mut search =
+        Search::new(Plan { space: built_in("store"), ..search(Some(World::Sealed), 1).plan });
+    let mut corpus = Corpus::default();
+    let features = [
+        &["lease", "lock", "lock-set"][..],
+        &["watch"],
+        &["append", "wr", "bank", "multi-register"],
+    ];
+    let has_all = |job: &Job| {
+        let has_one =
+            |names: &&[&str]| combined::parts(&job.spec.workload).any(|part| names.contains(&part));
+        features.iter().all(has_one)
+    };
+    assert!((0..100).map(|_| search.next(&mut corpus, &NONE)).filter(has_all).count() > 70);
 }
 
 #[test]

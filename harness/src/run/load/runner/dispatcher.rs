@@ -258,8 +258,9 @@ impl Dispatcher {
             if under_load.as_ref().is_some_and(|proof| proof.has_ended()) {
                 self.scheduler.stop();
             }
-            if let Some(time) = under_load.as_ref().and_then(|proof| proof.writes_from()) {
-                self.scheduler.hurry(now, time.saturating_duration_since(self.options.began));
+            if let Some(demand) = under_load.as_ref().and_then(|proof| proof.demand()) {
+                let writes_from = demand.writes_from.saturating_duration_since(self.options.began);
+                self.scheduler.hurry(now, writes_from, &demand.workers);
             }
             let wake = match self.scheduler.next(now) {
                 Decision::Invoke { worker, process, invocation, scheduled } => {
