@@ -16,8 +16,8 @@ const LEAN_WORKLOADS: usize = 2;
 /// A system with few features still gets so many workloads in a run.
 const WORKLOADS_MIN: usize = 3;
 /// Operations in a second of a sealed chain, over all its workloads.
-const BROAD_RATES: [f64; 3] = [50.0, 65.0, 100.0];
-const LEAN_RATE: f64 = 40.0;
+const BROAD_RATES: [f64; 3] = [45.0, 60.0, 90.0];
+const LEAN_RATE: f64 = 36.0;
 
 /// In other runs several workloads together get so many times the rate of one.
 const SHARED_RATE_FACTOR: f64 = 1.4;

@@ -18,10 +18,10 @@ use rand_chacha::ChaCha8Rng;
 const LULL: f64 = 0.15;
 /// The whole rate holds from so long before a fault begins or heals, until so long after it has healed.
 const BEFORE: Duration = Duration::from_millis(400);
-const AFTER: Duration = Duration::from_millis(300);
+const AFTER: Duration = Duration::from_millis(800);
 /// It holds for so long after the start of a long fault, and of the wait for an event.
 const BUSY_MAX: Duration = Duration::from_secs(4);
-const WAITING: Duration = Duration::from_millis(1_000);
+const WAITING: Duration = Duration::from_millis(500);
 /// Share of the runs with volleys, in which many clients start an operation at the same moment.
 const VOLLEYS_SHARE: f64 = 0.5;
 /// Most time by which a volley comes before a fault, so that its operations are under way.
@@ -125,7 +125,7 @@ mod tests {
     fn faults_have_the_whole_rate_and_the_time_between_them_a_part() {
         for starts in (0..10).map(starts) {
             assert!((36..=60).contains(&count(&starts, 14_990..17_000)), "{starts:?}");
-            assert!((20..=40).contains(&count(&starts, 4_500..14_500)), "{starts:?}");
+            assert!((20..=40).contains(&count(&starts, 4_800..14_500)), "{starts:?}");
         }
     }
 

@@ -112,7 +112,8 @@ fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> O
         Effect::Pause => Scope::Thread,
         _ => *[Scope::One, Scope::One, Scope::Peer, Scope::All].choose(rng)?,
     };
-    trigger.is_after = trigger.kind != Kind::Sync || rng.random_bool(0.5);
+    trigger.is_after =
+        trigger.kind != Kind::Sync || effect == Effect::Pause || rng.random_bool(0.5);
     if effect == Effect::PowerLoss {
         for_power_loss(&mut trigger, rng);
     }

@@ -120,12 +120,15 @@ struct Target<'a> {
 }
 
 impl Target<'_> {
-    fn trigger(&self, scope: Scope, rng: &mut ChaCha8Rng) -> Trigger {
+    fn trigger(&self, effect: Effect, scope: Scope, rng: &mut ChaCha8Rng) -> Trigger {
         let mut trigger = Trigger::after_named(self.site.kind, &self.site.name);
         trigger.scope = scope;
         trigger.is_after = match trigger.kind {
             Kind::Call => false,
-            Kind::Sync => rng.random_bool(0.5),
+            // Only a crash can come before a sync.
+            Kind::Sync => {
+                !matches!(effect, Effect::Kill | Effect::PowerLoss) || rng.random_bool(0.5)
+            }
             _ => true,
         };
         trigger
@@ -134,7 +137,7 @@ impl Target<'_> {
     /// One of these faults, which waits from `at` on.
     fn fault(&self, choices: &[Choice], at: Duration, rng: &mut ChaCha8Rng) -> Option<Step> {
         let possible = choices.iter().filter_map(|choice| {
-            let mut trigger = self.trigger(choice.scope, rng);
+            let mut trigger = self.trigger(choice.effect, choice.scope, rng);
             if choice.effect == Effect::PowerLoss {
                 for_power_loss(&mut trigger, rng);
             }
@@ -174,7 +177,7 @@ impl Target<'_> {
 
     /// A thread stalls at the site while its node is cut off and the others move on.
     fn stall(&self, episode: &mut Episode, rng: &mut ChaCha8Rng) -> Option<Step> {
-        let mut trigger = self.trigger(Scope::Thread, rng);
+        let mut trigger = self.trigger(Effect::Pause, Scope::Thread, rng);
         if self.site.is_on_leader && self.cause.steps.is_empty() {
             trigger.whose = Some(Whose::Leader);
         }
@@ -194,7 +197,7 @@ impl Target<'_> {
         let kinds: Vec<&str> = kinds.filter(|_| !self.cluster.shape.keep_quorum).collect();
         let kind = kinds.choose(rng)?;
         let crash_at = episode.length.max(self.cause.delay) + GATHERING;
-        let mut trigger = self.trigger(Scope::Thread, rng);
+        let mut trigger = self.trigger(Effect::Pause, Scope::Thread, rng);
         let mut first = None;
         for node in 1..=self.cluster.shape.nodes {
             trigger.node = Some(node);

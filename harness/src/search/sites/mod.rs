@@ -32,6 +32,8 @@ const BUSY_FACTOR: f64 = 20.0;
 
 /// Factor of the chance of a window at a site of the work that follows an outage.
 const CAUSED_FACTOR: f64 = 6.0;
+/// Factor of that of a crash at a function during a command, which calls many.
+const CALL_FACTOR: f64 = 0.02;
 /// A window whose site did not come counts as so much of one that opened.
 const MISSED: f64 = 0.4;
 /// A site that has had so many crashes gets further ones only when it is drawn.
@@ -129,29 +131,32 @@ pub(super) struct Opening<'a> {
 
 /// The openings that get one of the shares of [`Window::share`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Class {
+struct Class<'a> {
     window: Window,
-    kind: &'static str,
+    /// The kind of their sites, or their command.
+    kind: &'a str,
 }
 
 /// Openings that are alike. The chance of a group grows only with the root of its size, so that a
 /// library or a folder with many files does not get all windows.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Group<'a> {
-    class: Class,
+    class: Class<'a>,
     name: &'a str,
 }
 
 impl<'a> Opening<'a> {
     fn group(&self) -> Group<'a> {
         let Opening { site, window, cause } = *self;
+        let kind = if site.kind.is_of_file() { "files" } else { site.kind.word() };
+        if let Some(command) = cause.command().filter(|_| window == Window::Interrupted) {
+            return Group { class: Class { window, kind: command }, name: kind };
+        }
         let name = match site.kind {
-            _ if window == Window::Interrupted => cause.command().unwrap_or_default(),
             Kind::Call => functions::module(&site.name).split("::").next().unwrap_or_default(),
             kind if kind.is_of_file() => site.name.rsplit_once('/').unwrap_or_default().0,
             _ => "",
         };
-        let kind = if site.kind.is_of_file() { "files" } else { site.kind.word() };
         Group { class: Class { window, kind }, name }
     }
 
@@ -161,6 +166,7 @@ impl<'a> Opening<'a> {
         let factor = match window {
             Window::Stall | Window::Together if cause.is_busy() => BUSY_FACTOR,
             Window::Crash | Window::Disruption if cause.is_outage() => CAUSED_FACTOR,
+            Window::Interrupted if site.kind == Kind::Call => CALL_FACTOR,
             _ => 1.0,
         };
         site.weight * factor * cause.worth() / (1.0 + site.tries(window)).powi(2)
@@ -198,7 +204,7 @@ impl Sites {
         for opening in &all {
             *groups.entry(opening.group()).or_default() += opening.score();
         }
-        let mut classes: BTreeMap<Class, f64> = BTreeMap::new();
+        let mut classes: BTreeMap<Class<'_>, f64> = BTreeMap::new();
         for (group, sum) in &groups {
             *classes.entry(group.class).or_default() += sum.sqrt();
         }

@@ -25,13 +25,14 @@ impl Window {
     /// Those whose effect depends on the operations that are under way.
     pub(in crate::search) const OF_OPERATIONS: [Window; 2] = [Window::Stall, Window::Interrupted];
 
-    /// Its share of all windows at sites of this kind, in percent.
+    /// Its share of all windows at sites of this kind, roughly in percent. Each kind of command has
+    /// that of `Interrupted`.
     pub(super) fn share(self, kind: Kind) -> f64 {
         let [files, functions, log_lines, roles] = match self {
             Window::Crash => [23, 1, 6, 1],
             Window::Stall => [11, 6, 2, 0],
             Window::Together => [9, 1, 2, 0],
-            Window::Interrupted => [5, 1, 7, 1],
+            Window::Interrupted => [6; 4],
             Window::Disruption => [12, 1, 10, 1],
         };
         f64::from(match kind {
