@@ -29,7 +29,7 @@ const VARIED_SHARE_MAX: f64 = 0.3;
 /// Most runs to vary that a merged search keeps.
 const MERGED_PARENTS_MAX: usize = 1_000;
 /// A dear workload begins with this share, so that the others have their first turns before it.
-const DEAR_FIRST_SHARE: f64 = 0.3;
+const DEAR_FIRST_SHARE: f64 = 0.6;
 /// So many new functions count like one new behaviour.
 const FUNCTIONS_IN_BEHAVIOUR: usize = 10;
 
@@ -56,7 +56,7 @@ pub(super) struct Corpus {
     pub(super) survey: Survey,
     /// Number of trials with each kind of fault.
     trials_with: BTreeMap<String, u64>,
-    /// The part of all trials that each workload had. One that runs alone has all of its trial.
+    /// The turns that each workload had. One that shares its trial gets fewer operations, but all faults.
     shares: BTreeMap<String, f64>,
     #[serde(rename = "reach")]
     pub(super) function_coverage: FunctionCoverage,
@@ -103,7 +103,7 @@ impl Corpus {
         let workloads: Vec<&str> = combined::parts(&trial.spec.workload).collect();
         for &workload in &workloads {
             *self.shares.entry(workload.to_owned()).or_default() +=
-                turn_cost(workload) / workloads.len() as f64;
+                turn_cost(workload) / (workloads.len() as f64).sqrt();
         }
         for attempt in &started.chain.attempts {
             self.sites.count_try(&attempt.site, attempt.window);

@@ -40,11 +40,13 @@ pub(super) struct Draw<'a> {
     pub(super) world: World,
     /// An earlier run whose options, workloads and kinds of fault it takes.
     pub(super) parent: Option<&'a Trial>,
+    /// Whether the system has known defects.
+    pub(super) expects_violation: bool,
 }
 
 impl<'a> Draw<'a> {
     pub(super) fn run(&self, rng: &mut ChaCha8Rng) -> Started {
-        let Draw { plan, corpus, world, parent } = *self;
+        let Draw { plan, corpus, world, parent, expects_violation } = *self;
         let space = &plan.space;
         let mut usable = space.faults(world);
         usable.retain(|kind| corpus.coverage.is_usable(kind));
@@ -61,7 +63,14 @@ impl<'a> Draw<'a> {
             Some(parent) => due.into_iter().filter(|kind| parent.kinds().contains(kind)).collect(),
             None => palette(&due, rng),
         };
-        let outline = Outline { space, purpose, palette, usable: &usable, sites: self.sites() };
+        let outline = Outline {
+            space,
+            purpose,
+            palette,
+            usable: &usable,
+            sites: self.sites(),
+            is_short: expects_violation,
+        };
         let chain = chain::draw(&mut trial, &outline, rng);
         Started { trial, chain, ..Started::default() }
     }

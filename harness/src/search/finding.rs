@@ -159,13 +159,18 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    /// The violations of a run: one for each assertion, and one for all other checks.
+    /// The violations of a run: one for each assertion, one for a crash and the recovery that it
+    /// prevents, and one for all other checks.
     pub(super) fn from_run(run: &JudgedRun<'_>) -> Vec<Finding> {
         let seen = sightings(&run.root.join(run.folder), run.results);
         let (alone, together): (Vec<_>, Vec<_>) = seen.iter().partition(|seen| seen.stands_alone());
         let mut findings: Vec<Finding> =
             alone.into_iter().map(|seen| Finding::new(run, seen)).collect();
-        if let Some((first, further)) = together.split_first() {
+        let has_crash = together.iter().any(|seen| seen.symptom.check() == "crash");
+        let is_of_crash =
+            |seen: &&Sighting| has_crash && matches!(seen.symptom.check(), "crash" | "recovery");
+        let (of_crash, others): (Vec<_>, Vec<_>) = together.into_iter().partition(is_of_crash);
+        for (first, further) in [others, of_crash].iter().filter_map(|group| group.split_first()) {
             let further = further.iter().map(|seen| Finding::new(run, seen)).collect();
             findings.push(Finding::new(run, first).with_further(further));
         }

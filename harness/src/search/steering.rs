@@ -15,6 +15,9 @@ const TOLERATED: f64 = 0.08;
 const AVOIDING_IF_COSTLY: f64 = 0.95;
 const AVOIDING: f64 = 0.3;
 
+/// The part of the risk of a workload that it is assumed to have with a setting that it never had.
+const UNTRIED: f64 = 0.5;
+
 /// The runs so far, and those that ended in a known finding.
 #[derive(Debug, Clone, Copy, Default)]
 struct Losses {
@@ -31,7 +34,8 @@ impl Losses {
 /// The losses with each workload and each kind of fault.
 #[derive(Debug, Default)]
 pub(super) struct Steering {
-    /// By the name of a workload, of a kind of fault, or by that and ` at an event`.
+    /// By the name of a workload, of a kind of fault, by that and ` at an event`, or by a workload with a
+    /// setting.
     choices: BTreeMap<String, Losses>,
     /// With the experiments on the lost runs.
     all: Losses,
@@ -56,7 +60,7 @@ impl Steering {
 
     pub(super) fn add_run(&mut self, trial: &Trial) {
         self.all.runs += 1.0;
-        for choice in choices(trial, None) {
+        for choice in choices(trial, None).into_iter().chain(all_with_settings(trial)) {
             self.choices.entry(choice).or_default().runs += 1.0;
         }
     }
@@ -65,7 +69,7 @@ impl Steering {
     pub(super) fn add_loss(&mut self, trial: &Trial, needs: Option<&Needs>, experiments: usize) {
         self.all.runs += experiments as f64;
         self.all.lost += 1.0 + experiments as f64;
-        for choice in choices(trial, needs) {
+        for choice in choices(trial, needs).into_iter().chain(all_with_settings(trial)) {
             self.choices.entry(choice).or_default().lost += 1.0;
         }
     }
@@ -78,11 +82,29 @@ impl Steering {
     }
 
     /// A measure for the chance that this trial is lost. A choice with many losses outweighs several
-    /// that were only in the same runs.
+    /// that were only in the same runs. A workload is as safe as its safest setting makes it.
     pub(super) fn risk(&self, trial: &Trial) -> f64 {
-        let known = choices(trial, None).into_iter().filter_map(|choice| self.choices.get(&choice));
-        known.map(|losses| losses.risk().powi(2)).sum()
+        let risk = |choice: &String| self.choices.get(choice).map(|losses| losses.risk());
+        let least = |choice: String| {
+            let alone = risk(&choice).unwrap_or(0.0);
+            let with =
+                with_settings(trial, &choice).map(|pair| risk(&pair).unwrap_or(alone * UNTRIED));
+            with.fold(alone, f64::min)
+        };
+        choices(trial, None).into_iter().map(|choice| least(choice).powi(2)).sum()
     }
+}
+
+/// A workload of this trial with each of its settings; nothing for another choice.
+fn with_settings<'a>(trial: &'a Trial, workload: &'a str) -> impl Iterator<Item = String> {
+    let is_workload = combined::parts(&trial.spec.workload).any(|own| own == workload);
+    let settings =
+        trial.spec.settings.iter().filter(move |_| is_workload).flat_map(|all| all.split(','));
+    settings.map(move |setting| format!("{workload} with {setting}"))
+}
+
+fn all_with_settings(trial: &Trial) -> impl Iterator<Item = String> {
+    combined::parts(&trial.spec.workload).flat_map(|workload| with_settings(trial, workload))
 }
 
 fn step_choice(step: &Step) -> String {
@@ -120,5 +142,26 @@ mod tests {
         assert!(risks[0] > risks[1] && risks[1] > risks[2], "{risks:?}");
         (0..30).for_each(|_| steering.add_run(&trial("set", "pause")));
         assert_eq!(steering.avoiding(), Some(AVOIDING));
+    }
+
+    #[test]
+    fn a_workload_is_not_avoided_with_a_setting_that_spares_it() {
+        let trial = |settings: &str| {
+            let mut spec = RunSpec::default().workload("watch").faults("none");
+            spec.settings = Some(settings.to_owned());
+            Trial::new(spec)
+        };
+        let mut steering = Steering::new(&Accepted::default());
+        for settings in
+            ["a=1,progress=on", "a=2,progress=on", "a=1,progress=off", "a=2,progress=off"]
+        {
+            steering.add_run(&trial(settings));
+            if settings.ends_with("on") {
+                steering.add_loss(&trial(settings), Some(&Needs::default()), 0);
+            }
+        }
+        let [on, off] =
+            ["a=1,progress=on", "a=1,progress=off"].map(|all| steering.risk(&trial(all)));
+        assert!(on > off, "{on} {off}");
     }
 }

@@ -157,7 +157,9 @@ impl Search {
         };
         let parent = corpus.parent(fits, rng);
         let steers = self.steering.avoiding().is_some_and(|chance| rng.random_bool(chance));
-        let draw = Draw { plan: &self.plan, corpus, world, parent: parent.as_ref() };
+        let expects_violation = !findings.0.is_empty() || self.steering.avoiding().is_some();
+        let draw =
+            Draw { plan: &self.plan, corpus, world, parent: parent.as_ref(), expects_violation };
         let candidates = if steers { STEERED_CANDIDATES } else { 1 };
         let risk = |started: &Started| self.steering.risk(&started.trial);
         (0..candidates)

@@ -11,7 +11,7 @@ use crate::scenario::{self, Step};
 
 /// Time before the first episode of an excerpt, and after its last one.
 const LEAD: Duration = Duration::from_millis(1_200);
-const TAIL: Duration = Duration::from_secs(2);
+pub(super) const TAIL: Duration = Duration::from_secs(2);
 /// An excerpt that has more of the run than this saves too little.
 const SHARE_MAX: f64 = 0.75;
 

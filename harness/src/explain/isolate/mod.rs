@@ -202,6 +202,12 @@ impl Specimen {
     /// Leaves out and weakens what the failure does not need.
     fn least(&self, mut failing: Needs) -> Result<Needs, Wanted> {
         self.try_less(&mut failing, TRIES_WITHOUT_ALL, |less| less.faults.clear())?;
+        if let Some(nearby) = self.variations.nearby().filter(|_| failing == self.variations.all())
+            && !self.fails_again()?
+        {
+            // Experiments on a long run that fails so rarely would take minutes, and all pass.
+            return Ok(nearby);
+        }
         for class in failing.faults.clone().into_iter().rev() {
             if failing.faults.len() > 1 {
                 self.try_less(&mut failing, TRIES_WITHOUT_ONE, |less| {
@@ -232,6 +238,16 @@ impl Specimen {
             }
         }
         Ok(needs)
+    }
+
+    /// Whether the whole run fails with one of the next seeds.
+    fn fails_again(&self) -> Result<bool, Wanted> {
+        for number in 1..=TRIES_WITHOUT_ALL {
+            if self.attempt(&self.variations.all(), number)?.folder().is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Applies a change, and keeps it if the run still fails.

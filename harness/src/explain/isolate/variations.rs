@@ -12,11 +12,12 @@ use sealed::events::Kind;
 use sealed::triggers::Trigger;
 use systems::Adapter;
 
-use super::excerpt::excerpt;
+use super::excerpt::{TAIL, excerpt};
 use crate::explain::kept_test::begun_steps;
 use crate::explain::sighting::Sighting;
 use crate::run::prepare::fit::missing_fault;
 use crate::run::prepare::moved;
+use crate::run::spec::Ending;
 use crate::run::{RunSpec, World};
 use crate::scenario::{self, BegunStep, FaultClass, Needs, Scenario, Setting, Step, variant_for};
 
@@ -152,7 +153,12 @@ impl Variations {
         let span = sighting.span.clone().or(last_fault.map(|time| time..time));
         let span =
             span.map(|span| Duration::from_nanos(span.start)..=Duration::from_nanos(span.end));
-        Ok(Variations { span, ..Variations::of(spec.steps(steps), baseline) })
+        let mut spec = spec.steps(steps);
+        if let Some(span) = span.as_ref().filter(|_| spec.episodes && spec.ending == Ending::None) {
+            let ends = spec.steps.iter().map(|step| step.at + step.length);
+            spec.time_limit = spec.time_limit.min(ends.fold(*span.end(), Duration::max) + TAIL);
+        }
+        Ok(Variations { span, ..Variations::of(spec, baseline) })
     }
 
     pub(super) fn of(spec: RunSpec, baseline: &Baseline) -> Variations {
@@ -187,9 +193,17 @@ impl Variations {
         forms.flat_map(tries).take(SMALLER_MAX).collect()
     }
 
+    /// The classes of the faults around the violation, if the run has other episodes too.
+    pub(super) fn nearby(&self) -> Option<Needs> {
+        let short = excerpt(&self.spec, self.span.as_ref()?)?;
+        let faults = short.steps.iter().map(|step| FaultClass::of(&step.fault)).collect();
+        Some(Needs { faults, ..Needs::default() })
+    }
+
     /// Goes on with one of the smaller runs, which has failed.
     pub(super) fn go_on_with(&mut self, smaller: RunSpec) {
         self.spec = smaller;
+        self.span = None;
     }
 
     /// Everything that the run has.

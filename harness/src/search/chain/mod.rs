@@ -35,6 +35,7 @@ use crate::scenario::Step;
 
 /// The time after which a chain begins no further episode, unless its time limit is given.
 const LENGTH: Duration = Duration::from_secs(24);
+const SHORT_LENGTH: Duration = Duration::from_secs(6);
 /// Operations cost most of the time of a sealed run. So its chain is shorter if it would have more
 /// than these on so many nodes, but not shorter than this.
 const SEALED_OPERATIONS: f64 = 1_400.0;
@@ -78,6 +79,8 @@ pub(super) struct Outline<'a> {
     pub(super) usable: &'a [&'static str],
     /// The sites for its windows; none for blind episodes only.
     pub(super) sites: Option<&'a Sites>,
+    /// A violation wastes the rest of its chain, and the experiments on a short one cost less.
+    pub(super) is_short: bool,
 }
 
 /// A window that a chain tries to open.
@@ -177,7 +180,7 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
         outage: None,
         taken: BTreeSet::new(),
     };
-    let mut length = length(trial);
+    let mut length = if outline.is_short { SHORT_LENGTH } else { length(trial) };
     let given_end = space.names("time-limit").then(|| trial.spec.time_limit.saturating_sub(END));
     let is_late = given_end.is_none() && rng.random_bool(LATE_START_SHARE);
     let mut at = START + millis(rng, 0..=400);

@@ -66,8 +66,14 @@ fn chain(
     seed: u64,
 ) -> Chain {
     let usable = space.faults(trial.spec.world);
-    let outline =
-        Outline { space, purpose, palette: usable.clone(), usable: &usable, sites: Some(sites) };
+    let outline = Outline {
+        space,
+        purpose,
+        palette: usable.clone(),
+        usable: &usable,
+        sites: Some(sites),
+        is_short: seed.is_multiple_of(11),
+    };
     draw(trial, &outline, &mut ChaCha8Rng::seed_from_u64(seed))
 }
 
