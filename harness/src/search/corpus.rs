@@ -164,8 +164,12 @@ impl Corpus {
     ) -> Vec<&'static str> {
         let mut kinds = kinds.to_vec();
         kinds.shuffle(rng);
-        kinds.sort_by_key(|kind| self.trials_with.get(*kind).copied().unwrap_or(0));
+        kinds.sort_by_key(|kind| self.trials_with(kind));
         kinds
+    }
+
+    pub(super) fn trials_with(&self, kind: &str) -> u64 {
+        self.trials_with.get(kind).copied().unwrap_or(0)
     }
 
     /// These workloads, those with the least share so far first. Untried ones keep their order.

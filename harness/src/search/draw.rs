@@ -17,8 +17,12 @@ use crate::run::World;
 
 /// Share of the real runs that are chains. The others have their faults in intervals.
 const REAL_CHAIN_SHARE: f64 = 0.5;
-/// Share of the sealed chains that are there for windows.
-const WINDOWS_SHARE: f64 = 0.6;
+/// Whether the sealed chains are there for windows, in turn. A system with known defects probably has
+/// more that need no window.
+const WINDOW_TURNS: &[bool] = &[true, true, false, true, false];
+const WINDOW_TURNS_WITH_DEFECTS: &[bool] = &[false, true, false];
+/// A kind of fault with fewer trials is in the first episode of the next broad chain.
+const TRIALS_MIN: u64 = 5;
 /// Chance that a chain may have a strong kind of fault. Without some, the others reach further.
 const STRONG_SHARE: f64 = 0.6;
 /// The kinds that are drawn so many times as often as others.
@@ -26,7 +30,7 @@ const USUAL_KINDS: [&str; 3] = ["partition", "pause", "kill"];
 const USUAL_WEIGHT: usize = 3;
 /// Number of kinds in a chain whose turn it is, and their weight.
 const DUE_KINDS: usize = 3;
-const DUE_WEIGHT: usize = 3;
+const DUE_WEIGHT: usize = 2;
 /// One of so many chains has a long outage, beginning with the third.
 const OUTAGE_EVERY: u64 = 10;
 const FIRST_OUTAGE: u64 = 2;
@@ -59,6 +63,10 @@ impl<'a> Draw<'a> {
         trial.fit(space);
         let Some(purpose) = purpose else { return Started { trial, ..Started::default() } };
 
+        let untried = due
+            .first()
+            .copied()
+            .filter(|kind| corpus.trials_with(kind) < TRIALS_MIN && parent.is_none());
         let palette = match parent {
             Some(parent) => due.into_iter().filter(|kind| parent.kinds().contains(kind)).collect(),
             None => palette(&due, rng),
@@ -67,6 +75,7 @@ impl<'a> Draw<'a> {
             space,
             purpose,
             palette,
+            untried,
             usable: &usable,
             sites: self.sites(),
             is_short: expects_violation,
@@ -86,9 +95,10 @@ impl<'a> Draw<'a> {
             let seconds = OUTAGES[corpus.outages as usize % OUTAGES.len()];
             return Purpose::Outage(Duration::from_secs(seconds));
         }
+        let turns = if self.expects_violation { WINDOW_TURNS_WITH_DEFECTS } else { WINDOW_TURNS };
         match self.sites().filter(|_| self.parent.is_none()) {
             Some(_) if !corpus.survey.is_complete => Purpose::Survey(corpus.survey.episodes),
-            Some(sites) if rng.random_bool(WINDOWS_SHARE) => {
+            Some(sites) if turns[corpus.chains as usize % turns.len()] => {
                 sites.draw(&Window::ALL, |_, _| true, rng).map_or(Purpose::Broad, Purpose::Windows)
             }
             _ => Purpose::Broad,
@@ -138,7 +148,7 @@ fn palette(due: &[&'static str], rng: &mut ChaCha8Rng) -> Vec<&'static str> {
     let mut kinds = Vec::new();
     for (position, &kind) in due.iter().enumerate() {
         let weight = match kind {
-            _ if position < DUE_KINDS && !STRONG.contains(&kind) => DUE_WEIGHT,
+            _ if position < DUE_KINDS => DUE_WEIGHT,
             _ if !STRONG.contains(&kind) || !rng.random_bool(STRONG_SHARE) => 0,
             _ if USUAL_KINDS.contains(&kind) => USUAL_WEIGHT,
             _ => 1,

@@ -166,9 +166,9 @@ impl Finding {
         let (alone, together): (Vec<_>, Vec<_>) = seen.iter().partition(|seen| seen.stands_alone());
         let mut findings: Vec<Finding> =
             alone.into_iter().map(|seen| Finding::new(run, seen)).collect();
-        let has_crash = together.iter().any(|seen| seen.symptom.check() == "crash");
+        let has_crash = together.iter().any(|seen| seen.symptom.check() == CRASH);
         let is_of_crash =
-            |seen: &&Sighting| has_crash && matches!(seen.symptom.check(), "crash" | "recovery");
+            |seen: &&Sighting| has_crash && matches!(seen.symptom.check(), CRASH | RECOVERY);
         let (of_crash, others): (Vec<_>, Vec<_>) = together.into_iter().partition(is_of_crash);
         for (first, further) in [others, of_crash].iter().filter_map(|group| group.split_first()) {
             let further = further.iter().map(|seen| Finding::new(run, seen)).collect();

@@ -48,6 +48,7 @@ struct Outage {
 /// With `may_wait` some begin at events.
 pub(super) fn draw(
     palette: &[&'static str],
+    required: Option<&'static str>,
     cluster: &Cluster<'_>,
     may_wait: bool,
     rng: &mut ChaCha8Rng,
@@ -58,7 +59,7 @@ pub(super) fn draw(
     // Most faults only slow a cluster down, so one of the others comes along.
     let strong = drawn.iter().find(|kind| STRONG.contains(kind));
     let mut kinds: Vec<&str> = Vec::new();
-    for kind in strong.into_iter().chain(&drawn) {
+    for kind in required.iter().filter(|kind| cluster.has(kind)).chain(strong).chain(&drawn) {
         if kinds.len() < count && !kinds.contains(kind) {
             kinds.push(kind);
         }

@@ -75,6 +75,8 @@ pub(super) struct Outline<'a> {
     pub(super) purpose: Purpose<'a>,
     /// The kinds of fault of its blind episodes.
     pub(super) palette: Vec<&'static str>,
+    /// A kind that its first blind episode must have.
+    pub(super) untried: Option<&'static str>,
     /// The kinds of fault that its other episodes may have.
     pub(super) usable: &'a [&'static str],
     /// The sites for its windows; none for blind episodes only.
@@ -131,6 +133,7 @@ struct Episodes<'a> {
     surveyed: Vec<Episode>,
     first: Option<Opening<'a>>,
     outage: Option<Duration>,
+    untried: Option<&'static str>,
     /// The keys of the sites that have had a window.
     taken: BTreeSet<String>,
 }
@@ -143,7 +146,9 @@ impl Episodes<'_> {
             None if is_sure && self.surveyed.is_empty() => None,
             None => self.surveyed.pop().or_else(|| self.window(rng)),
         };
-        episode.or_else(|| blind::draw(&self.outline.palette, &self.cluster, !is_sure, rng))
+        episode.or_else(|| {
+            blind::draw(&self.outline.palette, self.untried.take(), &self.cluster, !is_sure, rng)
+        })
     }
 
     fn window(&mut self, rng: &mut ChaCha8Rng) -> Option<Episode> {
@@ -178,6 +183,7 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
         surveyed: Vec::new(),
         first: None,
         outage: None,
+        untried: outline.untried,
         taken: BTreeSet::new(),
     };
     let mut length = if outline.is_short { SHORT_LENGTH } else { length(trial) };

@@ -70,6 +70,7 @@ fn chain(
         space,
         purpose,
         palette: usable.clone(),
+        untried: None,
         usable: &usable,
         sites: Some(sites),
         is_short: seed.is_multiple_of(11),
