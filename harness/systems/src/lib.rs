@@ -532,6 +532,10 @@ pub trait System: Nodes {
         Box::pin(async move { register_error(node, client).await.is_none() })
     }
 
+    /// Lets no later probe wait for one that is under way. A request to a node that was away may hang
+    /// long after the heal.
+    fn abandon_probes(&self) {}
+
     /// The error with which a node refuses clients, if the system can tell it.
     fn refusal(&self, _node: NodeId, _address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         Box::pin(async { None })

@@ -56,6 +56,9 @@ pub(in crate::run) async fn measure(
     facts: &mut RunFacts,
 ) -> Result<(), RunnerError> {
     let began = Instant::now();
+    if !options.spec.earlier_release {
+        system.abandon_probes();
+    }
     probe(system, cluster, options, options.spec.recovery_limit.saturating_sub(waited), facts)
         .await;
     let serves = facts.unrecovered.is_empty() && facts.harness_failures.is_empty();
@@ -91,6 +94,7 @@ pub(in crate::run) async fn measure_under_load(
     let began = Instant::now();
     let limit = options.spec.recovery_limit;
     let mut facts = RunFacts { recovery_limit: limit.as_nanos() as u64, ..RunFacts::default() };
+    system.abandon_probes();
     probe(system, cluster, options, limit, &mut facts).await;
     let mut time = began.elapsed();
     if facts.unrecovered.is_empty() {

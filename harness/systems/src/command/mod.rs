@@ -152,6 +152,10 @@ impl System for ClientPrograms {
     fn serves(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async move { self.status.ask(address).await.is_some() })
     }
+
+    fn abandon_probes(&self) {
+        self.status.abandon_requests();
+    }
 }
 
 struct AdaptedClient {

@@ -45,6 +45,11 @@ impl StatusPrograms {
         (slowest * TIMES_SLOWEST).min(self.context.status_timeout).max(STATUS_PATIENCE)
     }
 
+    /// Gives each node with an open request a new program. The old one ends with that request.
+    pub(super) fn abandon_requests(&self) {
+        self.programs.lock().retain(|_, program| program.try_lock().is_ok());
+    }
+
     pub(super) fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
     }

@@ -65,6 +65,23 @@ async fn an_error_that_comes_after_the_caller_gave_up_is_kept() {
 }
 
 #[tokio::test]
+async fn a_probe_after_a_heal_does_not_wait_for_an_older_request() {
+    let folder = tempfile::tempdir().unwrap();
+    let asked = folder.path().join("asked");
+    let answer = format!("mkdir {} && exec sleep 100; echo '{{\"type\":\"ok\"}}'", asked.display());
+    let system = system(folder.path(), &answer, "90s");
+    let address = "127.0.0.1:1".parse().unwrap();
+    let probes = async {
+        while !asked.exists() {
+            system.status(address, Duration::from_millis(50)).await;
+        }
+        system.abandon_probes();
+        system.serves(NodeId(1), address).await
+    };
+    assert_eq!(tokio::time::timeout(Duration::from_secs(60), probes).await, Ok(true));
+}
+
+#[tokio::test]
 async fn a_program_without_a_status_is_ended_and_says_so() {
     let folder = tempfile::tempdir().unwrap();
     let system = system(folder.path(), "exec sleep 100", "1s");

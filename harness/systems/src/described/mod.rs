@@ -280,4 +280,8 @@ impl System for Described {
     fn refusal(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         self.wire.refusal(node, address)
     }
+
+    fn abandon_probes(&self) {
+        self.wire.abandon_probes();
+    }
 }
