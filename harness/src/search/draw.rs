@@ -31,6 +31,8 @@ const USUAL_WEIGHT: usize = 3;
 /// Number of kinds in a chain whose turn it is, and their weight.
 const DUE_KINDS: usize = 3;
 const DUE_WEIGHT: usize = 2;
+/// The first chains are short. In a long one several shallow defects would show at once.
+const SHORT_CHAINS: u64 = 4;
 /// One of so many chains has a long outage, beginning with the third.
 const OUTAGE_EVERY: u64 = 10;
 const FIRST_OUTAGE: u64 = 2;
@@ -78,7 +80,7 @@ impl<'a> Draw<'a> {
             untried,
             usable: &usable,
             sites: self.sites(),
-            is_short: expects_violation,
+            is_short: expects_violation || corpus.chains < SHORT_CHAINS,
         };
         let chain = chain::draw(&mut trial, &outline, rng);
         Started { trial, chain, ..Started::default() }
