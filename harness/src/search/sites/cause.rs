@@ -19,7 +19,8 @@ pub(super) const SHORT: Duration = Duration::from_millis(500);
 const OVERHEAD: f64 = 2.0;
 /// A run in which the site stayed away outweighs so many in which it came.
 const MISS_WEIGHT: f64 = 3.0;
-/// Factors of the worth of a cause that serves once in a run, and of one that gives no time.
+/// Factors of the worth of a cause that needs a fault, that serves once in a run, or that gives no time.
+const FAULT_FACTOR: f64 = 0.8;
 const EARLY_FACTOR: f64 = 0.25;
 const UNKNOWN_FACTOR: f64 = 0.05;
 
@@ -74,7 +75,7 @@ impl Cause {
             Timing::Regular => 1.0,
             Timing::Early => EARLY_FACTOR,
             Timing::Caused if self.steps.is_empty() => UNKNOWN_FACTOR,
-            Timing::Caused => (self.steps.len() as f64).powi(-2),
+            Timing::Caused => FAULT_FACTOR / (self.steps.len() as f64).powi(2),
         };
         chance * factor / (self.delay.as_secs_f64() + OVERHEAD)
     }
