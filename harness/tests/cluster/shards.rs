@@ -29,9 +29,10 @@ pub(crate) fn tests() -> Vec<Test> {
     ]
 }
 
+/// With fewer operations, some seeds have no `cas` or `delete` that succeeds.
 const SUITE: &str = r#"
 reruns = 0
-options = { world = "sealed", nodes = 1, rate = 20, time-limit = "2s" }
+options = { world = "sealed", nodes = 1, rate = 120, time-limit = "2s" }
 matrix = [{ workloads = ["register", "set", "counter", "kv"], faults = ["none"] }]
 "#;
 

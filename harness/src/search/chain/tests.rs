@@ -216,7 +216,9 @@ fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
         assert!(scenario::planned(steps, &setting).is_ok(), "{steps:#?}");
         assert!(!steps.is_empty() && steps.is_sorted_by_key(|step| step.at), "{steps:#?}");
         assert!(time_limit.as_secs() == 7 || !is_fixed);
-        assert!(steps.iter().any(|step| !step.is_at_event() && !step.is_dependent()), "{steps:#?}");
+        let is_sure = steps.iter().any(|step| !step.is_at_event() && !step.is_dependent());
+        // A given time limit may leave room only for the first window.
+        assert!(is_sure || is_fixed && matches!(purpose, Purpose::Windows(_)), "{steps:#?}");
         assert!(trial.is_in(World::Sealed) || !steps.iter().any(Step::is_at_event));
     }
 }
