@@ -41,9 +41,7 @@ impl Episode {
 
     /// Adds a short crash of the leader or of all nodes, around the time at which its faults heal.
     pub(super) fn end_with_crash(&mut self, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) {
-        let kinds: Vec<&str> =
-            ["kill", "power-loss"].into_iter().filter(|kind| cluster.has(kind)).collect();
-        let Some(kind) = kinds.choose(rng).filter(|_| !cluster.shape.keep_quorum) else { return };
+        let Some(kind) = cluster.crash_of_all(rng) else { return };
         let (variant, at) = match rng.random_bool(0.6) {
             true => ("all", self.length + millis(rng, 0..=400)),
             false => ("leader", self.length.saturating_sub(millis(rng, 0..=LEADER_EARLIER_MAX))),
@@ -99,6 +97,13 @@ impl<'a> Cluster<'a> {
     pub(super) fn variants(&self, kind: &str) -> Vec<Arc<dyn Fault>> {
         let kind = fault_kind(kind).ok().filter(|kind| kind.nodes_min <= self.shape.nodes);
         kind.map_or_else(Vec::new, |kind| (kind.variants)(self.shape))
+    }
+
+    /// A kind of crash that all its nodes may have at once.
+    pub(super) fn crash_of_all(&self, rng: &mut ChaCha8Rng) -> Option<&'static str> {
+        let mut kinds = vec!["kill", "power-loss"];
+        kinds.retain(|kind| self.has(kind) && !self.shape.keep_quorum);
+        kinds.choose(rng).copied()
     }
 
     /// A step that waits for an event from `at` on; none if this cluster cannot have it.

@@ -193,9 +193,7 @@ impl Target<'_> {
 
     /// All nodes wait at the site, and then crash.
     fn gather(&self, episode: &mut Episode, rng: &mut ChaCha8Rng) -> Option<Step> {
-        let kinds = ["kill", "power-loss"].into_iter().filter(|kind| self.cluster.has(kind));
-        let kinds: Vec<&str> = kinds.filter(|_| !self.cluster.shape.keep_quorum).collect();
-        let kind = kinds.choose(rng)?;
+        let kind = self.cluster.crash_of_all(rng)?;
         let crash_at = episode.length.max(self.cause.delay) + GATHERING;
         let mut trigger = self.trigger(Effect::Pause, Scope::Thread, rng);
         let mut first = None;

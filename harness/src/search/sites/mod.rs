@@ -215,12 +215,7 @@ impl Sites {
             let share = window.share(site.kind) / (1.0 + site.tries(window)).sqrt();
             share * opening.score() / groups[&group].sqrt() / classes[&group.class]
         };
-        let chances: Vec<f64> = all.iter().map(chance).collect();
-        let positions: Vec<usize> = (0..all.len()).collect();
-        positions
-            .choose_weighted(rng, |position| chances[*position])
-            .ok()
-            .map(|position| all[*position])
+        all.choose_weighted(rng, chance).ok().copied()
     }
 
     /// The sites other than functions that come in an episode with this cause and a crash, those with
