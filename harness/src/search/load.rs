@@ -24,9 +24,9 @@ const SHARED_RATE_FACTOR: f64 = 1.4;
 /// Share of the runs with `--vary-load`.
 const VARIED_SHARE: f64 = 0.4;
 
-/// The turns that a run counts as for a dear workload, and for the one with large values.
+/// The turns that a run counts as for a dear workload, and for one that is wanted more often.
 const DEAR_TURNS: f64 = 4.0;
-const SIZED_TURNS: f64 = 0.35;
+const FREQUENT_TURNS: f64 = 0.35;
 
 /// A part of a system with code of its own. Workloads of one feature mostly find the same defects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,12 +56,14 @@ fn feature(space: &Space, name: &'static str) -> Feature {
 }
 
 /// The number of turns that a run with this workload counts as. One operation of some takes many
-/// requests, and only large values make writes that a disk can tear.
+/// requests. Only large values make writes that a disk can tear, and `revisions` covers several
+/// features, but shares no run.
 pub(super) fn turn_cost(workload: &str) -> f64 {
     use Interface::*;
     match workloads::registry::workload(workload).map(|workload| workload.interface) {
         Some(Lock | LockSet | Sequential) => DEAR_TURNS,
-        Some(SizedRegister) => SIZED_TURNS,
+        Some(SizedRegister) => FREQUENT_TURNS,
+        _ if workload == "revisions" => FREQUENT_TURNS,
         _ => 1.0,
     }
 }

@@ -109,3 +109,18 @@ fn the_experiments_go_on_with_the_violated_workload_only_if_it_fails_alone() {
     assert_eq!(after(vec![Attempt::Passed, Attempt::Failed("alone".into())]), "lease in alone");
     assert_eq!(after(vec![Attempt::Passed, Attempt::Passed]), "set+lease in run");
 }
+
+#[test]
+fn a_step_does_not_depend_on_the_one_that_chose_its_node() {
+    let description = systems::Adapter::parse(DESCRIPTION, "db.toml", Path::new("/")).unwrap();
+    let target = |second: &str, attempt| {
+        let steps =
+            ["1s for 2s: clock-jump leader, forward", second].map(|text| text.parse().unwrap());
+        let spec = RunSpec::default().seed(0).steps(steps.into());
+        let variations = Variations::of(spec, &Baseline::new(&description));
+        variations.spec(&Needs::example(&["pause"]), attempt).steps.pop()?.variant
+    };
+    assert_eq!(target("2s for 1s: pause same", 0).as_deref(), Some("one"));
+    assert_eq!(target("2s for 1s: pause leader", 0).as_deref(), Some("leader"));
+    assert_eq!(target("2s for 1s: pause leader", 1).as_deref(), Some("one"));
+}

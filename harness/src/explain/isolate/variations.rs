@@ -263,12 +263,22 @@ impl Variations {
 
     /// The run with only `kept`. Its first attempt has the seed of the failed run.
     pub(super) fn spec(&self, kept: &Needs, attempt: usize) -> RunSpec {
-        let steps = self.spec.steps.iter().filter_map(|step| match self.form_in(step, kept)? {
-            form if form == FaultClass::of(&step.fault) => Some(step.clone()),
-            form => self.in_form(step, form, attempt),
-        });
+        let mut steps = Vec::new();
+        let mut lacks_step_before = false;
+        for step in &self.spec.steps {
+            let varied = self.form_in(step, kept).and_then(|form| match form {
+                form if form == FaultClass::of(&step.fault) => Some(step.clone()),
+                form => self.in_form(step, form, attempt),
+            });
+            let is_left_out = varied.is_none();
+            steps.extend(varied.map(|step| match lacks_step_before {
+                true => self.retargeted(&step, attempt).unwrap_or(step),
+                false => step,
+            }));
+            lacks_step_before = is_left_out;
+        }
         let seed = self.spec.seed.unwrap_or_default().wrapping_add(attempt as u64);
-        let mut spec = self.spec.clone().seed(seed).steps(possible(steps.collect(), &self.spec));
+        let mut spec = self.spec.clone().seed(seed).steps(possible(steps, &self.spec));
         let mut settings = self.baseline.settings_of(&spec);
         for left_out in self.unusual.difference(&kept.settings) {
             let name = left_out.split('=').next().unwrap_or_default();
@@ -284,6 +294,19 @@ impl Variations {
             }
         }
         spec
+    }
+
+    /// A step on any one node, if its own target depended on the step before it, which is left out.
+    /// That step may have moved the leader, so further attempts try other nodes.
+    fn retargeted(&self, step: &Step, attempt: usize) -> Option<Step> {
+        let is_relative = |word: &str| word == "same" || word == "leader" && attempt > 0;
+        let words = step.variant.as_deref().filter(|_| !step.is_at_event())?.split(", ");
+        let words: Vec<&str> =
+            words.map(|word| if is_relative(word) { "one" } else { word }).collect();
+        let variant =
+            Some(words.join(", ")).filter(|variant| Some(variant) != step.variant.as_ref())?;
+        possible(vec![Step { variant: Some(variant), seed: None, ..step.clone() }], &self.spec)
+            .pop()
     }
 
     /// A step of a milder class at the same time and on the same nodes. Its kinds take turns.

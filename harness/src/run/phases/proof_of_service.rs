@@ -44,6 +44,8 @@ struct Wanted {
     node: Option<String>,
     /// The errors of the attempts, with their numbers.
     errors: BTreeMap<String, u64>,
+    /// Whether an attempt has begun. One that hangs has no error yet.
+    is_invoked: bool,
 }
 
 impl ProofOfService {
@@ -56,6 +58,7 @@ impl ProofOfService {
             clients: Clients::all(1),
             node: None,
             errors: BTreeMap::new(),
+            is_invoked: false,
         };
         ProofOfService {
             missing: [false, true].into_iter().filter_map(first).map(wanted).collect(),
@@ -100,6 +103,13 @@ impl ProofOfService {
         self
     }
 
+    /// Notes the start of an operation that has time enough to complete before the limit.
+    pub(super) fn observe_invocation(&mut self, invocation: &Event) {
+        for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(invocation)) {
+            wanted.is_invoked = true;
+        }
+    }
+
     /// Notes the completion of an operation.
     pub(crate) fn observe(&mut self, completion: &Event) {
         self.missing.retain(|wanted| !(wanted.is_attempt(completion) && is_ok(completion)));
@@ -121,7 +131,8 @@ impl ProofOfService {
 
     /// Whether it lacks only operations that were not attempted. Those say nothing about the system.
     pub(crate) fn awaits_attempts(&self) -> bool {
-        !self.is_complete() && self.missing.iter().all(|wanted| wanted.errors.is_empty())
+        let is_untried = |wanted: &Wanted| wanted.errors.is_empty() && !wanted.is_invoked;
+        !self.is_complete() && self.missing.iter().all(is_untried)
     }
 
     /// A sentence for each operation that has not succeeded.
@@ -147,6 +158,7 @@ impl Wanted {
             format!("{} ended by: {error}", words::counted(**count, "attempt"))
         });
         let reasons = match commonest.collect::<Vec<_>>().join(", ") {
+            text if text.is_empty() && self.is_invoked => "no attempt was answered".to_owned(),
             text if text.is_empty() => "none was attempted".to_owned(),
             text => text,
         };
@@ -199,6 +211,20 @@ mod tests {
         proof.observe(&completion("txn", r#"[["r",1,[]]]"#, "n1", None));
         assert!(!proof.is_complete());
         proof.observe(&completion("txn", r#"[["r",1,[]],["append",1,2]]"#, "n1", None));
+        assert!(proof.is_complete());
+    }
+
+    #[test]
+    fn an_operation_that_hangs_is_an_attempt() {
+        let invocation = |f| Event { kind: EventKind::Invoke, ..completion(f, "1", "n1", None) };
+        let mut proof = ProofOfService::new(&["read", "write"]);
+        proof.observe_invocation(&invocation("read"));
+        proof.observe(&completion("read", "1", "n1", None));
+        assert!(proof.awaits_attempts());
+        proof.observe_invocation(&invocation("write"));
+        assert!(!proof.awaits_attempts());
+        assert_eq!(proof.gaps(), ["no `write` succeeded (no attempt was answered)"]);
+        proof.observe(&completion("write", "1", "n1", None));
         assert!(proof.is_complete());
     }
 

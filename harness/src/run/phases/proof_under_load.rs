@@ -27,6 +27,8 @@ struct Open {
     proof: ProofOfService,
     /// The time from which writes must be attempted, even if reads should come first.
     writes_from: Instant,
+    /// An operation that begins later may still be open at the limit without any fault of the system.
+    half_time: Instant,
 }
 
 /// The operations that an open proof needs.
@@ -64,7 +66,8 @@ impl ProofUnderLoad {
     ) -> Proved {
         let began = Instant::now();
         let proof = make(&self.healthy.lock());
-        *self.open.lock() = Some(Open { proof, writes_from: began + limit / 4 });
+        *self.open.lock() =
+            Some(Open { proof, writes_from: began + limit / 4, half_time: began + limit / 2 });
         let _closing = Closing(&self.open);
         self.asked.notify_one();
         let holds = |condition: fn(&ProofOfService) -> bool| {
@@ -98,13 +101,21 @@ impl ProofUnderLoad {
     /// None unless a proof is open.
     pub(crate) fn demand(&self) -> Option<Demand> {
         let open = self.open.lock();
-        let Open { proof, writes_from } = open.as_ref()?;
+        let Open { proof, writes_from, .. } = open.as_ref()?;
         Some(Demand { workers: proof.awaited_workers(), writes_from: *writes_from })
     }
 
     /// Waits until a proof is opened, or the load must end.
     pub(crate) async fn asked(&self) {
         self.asked.notified().await;
+    }
+
+    /// Notes the start of an operation.
+    pub(crate) fn observe_invocation(&self, invocation: &Event) {
+        if let Some(open) = self.open.lock().as_mut().filter(|open| Instant::now() < open.half_time)
+        {
+            open.proof.observe_invocation(invocation);
+        }
     }
 
     /// Notes the completion of an operation.

@@ -12,6 +12,7 @@ use crate::search::trial::Trial;
 /// The kinds of fault that are commands of an operator.
 pub(super) const COMMANDS: [&str; 4] = ["transfer", "snapshot", "membership", "command"];
 const OUTAGES: [&str; 4] = ["kill", "power-loss", "pause", "partition"];
+const STARTS: [&str; 3] = ["kill", "power-loss", "restart"];
 const BUSY_DELAY_MAX: Duration = Duration::from_millis(600);
 /// After a fault that lasts no longer, a node only starts again and has missed little.
 pub(super) const SHORT: Duration = Duration::from_millis(500);
@@ -95,6 +96,11 @@ impl Cause {
     /// Whether its site comes all the time.
     pub(super) fn is_busy(&self) -> bool {
         self.timing == Timing::Regular && self.delay <= BUSY_DELAY_MAX
+    }
+
+    /// Whether it starts a node again.
+    pub(super) fn has_start(&self) -> bool {
+        self.steps.iter().any(|step| STARTS.contains(&step.fault.as_str()))
     }
 
     /// Whether any crash has the same effect.

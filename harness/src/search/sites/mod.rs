@@ -90,13 +90,19 @@ impl Site {
         self.causes.values().filter(move |cause| cause.worth() >= best * WORTH_MIN)
     }
 
-    /// Its windows with the best cause that fits, and one for each command.
+    /// Its windows with the best cause that fits, and one for each command. A start and a running node
+    /// may do the same to a file in different code, so every second try avoids a start if it can.
     pub(super) fn openings(&self, fits: impl Fn(&Cause) -> bool) -> Vec<Opening<'_>> {
-        let fitting = self.good_causes().filter(|cause| fits(cause));
-        let best = fitting.max_by(|one, other| one.worth().total_cmp(&other.worth()));
+        let by_worth = |one: &&Cause, other: &&Cause| one.worth().total_cmp(&other.worth());
+        let best = self.good_causes().filter(|cause| fits(cause)).max_by(by_worth);
+        let without_start = self.causes.values().filter(|cause| !cause.has_start() && fits(cause));
+        let second = without_start.max_by(by_worth).filter(|_| best.is_some_and(Cause::has_start));
+        let opening = |window: Window| {
+            let is_second_try = self.tries(window) % 2.0 >= 1.0;
+            Some(Opening { site: self, window, cause: second.filter(|_| is_second_try).or(best)? })
+        };
         let windows = Window::ALL.into_iter().filter(|window| *window != Window::Interrupted);
-        let usual = windows.filter(|window| self.has(*window));
-        let usual = usual.filter_map(|window| Some(Opening { site: self, window, cause: best? }));
+        let usual = windows.filter(|window| self.has(*window)).filter_map(opening);
         let commands =
             self.causes.values().filter(|cause| cause.command().is_some() && fits(cause));
         usual

@@ -356,6 +356,9 @@ impl Dispatcher {
         if let Some(watch) = &mut self.options.fail_fast {
             watch.push(event);
         }
+        if let Some(proof) = &self.proof_under_load {
+            proof.observe_invocation(event);
+        }
         self.open[worker] = Some((process, invocation.clone()));
         Ok(self.workers.invoke(worker, invocation)?)
     }
