@@ -423,8 +423,12 @@ impl Finding {
     pub(super) fn is_related(&self, other: &Symptom) -> bool {
         let is_of_data =
             |symptom: &Symptom| !symptom.quoted && ![CRASH, RECOVERY].contains(&symptom.check());
-        let is_view =
-            is_of_data(&self.symptom) && is_of_data(other) && self.symptom.kind != other.kind;
+        // Two anomalies that name different guarantees may share a run by chance.
+        let is_specific = |symptom: &Symptom| symptom.damage.is_none() && !symptom.is_whole_check();
+        let is_view = is_of_data(&self.symptom)
+            && is_of_data(other)
+            && self.symptom.kind != other.kind
+            && !(is_specific(&self.symptom) && is_specific(other));
         self.forms().any(|own| own.is_related(other))
             || is_view && self.companions.iter().any(|companion| companion.is_like(other))
     }

@@ -3,7 +3,7 @@
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use workloads::workload::Interface;
+use workloads::workload::{Interface, REVISIONS};
 
 use super::chain::Purpose;
 use super::space::Space;
@@ -18,6 +18,8 @@ const WORKLOADS_MIN: usize = 3;
 /// Operations in a second of a sealed chain, over all its workloads.
 const BROAD_RATES: [f64; 3] = [45.0, 60.0, 90.0];
 const LEAN_RATE: f64 = 36.0;
+/// Only under a steady, high load does a watch fall behind.
+const REVISIONS_RATE: f64 = 200.0;
 
 /// In other runs several workloads together get so many times the rate of one.
 const SHARED_RATE_FACTOR: f64 = 1.4;
@@ -63,7 +65,7 @@ pub(super) fn turn_cost(workload: &str) -> f64 {
     match workloads::registry::workload(workload).map(|workload| workload.interface) {
         Some(Lock | LockSet | Sequential) => DEAR_TURNS,
         Some(SizedRegister) => FREQUENT_TURNS,
-        _ if workload == "revisions" => FREQUENT_TURNS,
+        _ if workload == REVISIONS.name => FREQUENT_TURNS,
         _ => 1.0,
     }
 }
@@ -125,6 +127,7 @@ pub(super) fn set_rate(
     let workloads = combined::parts(&trial.spec.workload).count() as f64;
     let whole = match purpose.filter(|_| trial.is_in(World::Sealed)) {
         _ if space.names("rate") => trial.spec.rate,
+        Some(_) if trial.spec.workload == REVISIONS.name => REVISIONS_RATE,
         Some(Purpose::Survey(_) | Purpose::Windows(_) | Purpose::Outage(_)) => LEAN_RATE,
         Some(Purpose::Broad) => *BROAD_RATES.choose(rng).unwrap_or(&LEAN_RATE),
         None if workloads > 1.0 => trial.spec.rate * SHARED_RATE_FACTOR,
@@ -140,6 +143,7 @@ pub(super) fn vary(trial: &mut Trial, space: &Space, is_chain: bool, rng: &mut C
         trial.spec.vary_load = rng.random_bool(VARIED_SHARE);
     }
     if !space.names("bursts") {
-        trial.spec.bursts = is_chain && trial.is_in(World::Sealed);
+        trial.spec.bursts =
+            is_chain && trial.is_in(World::Sealed) && trial.spec.workload != REVISIONS.name;
     }
 }
