@@ -149,7 +149,10 @@ pub fn checks(
         .iter()
         .map(|expected| property(&operations, expected, workload, budget))
         .collect();
-    checks.push(workloads::checker::exercised(&operations, workload.required));
+    // The commands of a test template have a check of their own.
+    if !workload.expectations.is_empty() || !workload.required.is_empty() {
+        checks.push(workloads::checker::exercised(&operations, workload.required));
+    }
     checks
 }
 

@@ -3,11 +3,13 @@
 //! ```text
 //! DIGEST/root         the files of an image
 //! DIGEST/config.json  its configuration
+//! DIGEST/extras.json  the owners of its files, and its health check
 //! DIGEST/layer        an empty folder, on which containers mount their memory
 //! sources/HASH        the digest of a compressed archive or of an exported name
 //! partial             the image that is being unpacked; renamed when it is complete
 //! ```
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::unix::fs::MetadataExt;
@@ -18,6 +20,7 @@ use platform::output;
 
 use crate::bundle::Bundle;
 use crate::export::Exporter;
+use crate::extras::{self, Extras};
 use crate::image::{CONFIG, LAYER, ROOT};
 use crate::limits::Quota;
 use crate::manifest::Manifest;
@@ -56,6 +59,11 @@ impl Cache {
         Some(self.folder.join(name)).filter(|folder| is_digest && folder.join(CONFIG).exists())
     }
 
+    /// Whether an image is unpacked with all that this release records.
+    fn has_whole(&self, digest: &str) -> bool {
+        self.find(digest).is_some_and(|folder| folder.join(extras::FILE).exists())
+    }
+
     /// Unpacks an image unless that was done before. Returns its digest.
     pub(crate) fn add(&self, source: &Source) -> io::Result<String> {
         let path = match source {
@@ -85,7 +93,7 @@ impl Cache {
         }
         let bundle = Bundle::open(path)?;
         let manifest = Manifest::read(&bundle)?;
-        if self.find(&manifest.digest).is_none() {
+        if !self.has_whole(&manifest.digest) {
             self.unpack(source, &bundle, &manifest, &self.lock()?)?;
         }
         Ok(manifest.digest)
@@ -100,7 +108,7 @@ impl Cache {
     ) -> io::Result<String> {
         let note =
             self.folder.join("sources").join(digest_of(identity.as_bytes()).replace(':', "-"));
-        let known = || fs::read_to_string(&note).ok().filter(|digest| self.find(digest).is_some());
+        let known = || fs::read_to_string(&note).ok().filter(|digest| self.has_whole(digest));
         if let Some(digest) = known() {
             return Ok(digest);
         }
@@ -163,7 +171,7 @@ impl Cache {
         manifest: &Manifest,
         partial: &Partial,
     ) -> io::Result<()> {
-        if self.find(&manifest.digest).is_some() {
+        if self.has_whole(&manifest.digest) {
             return Ok(());
         }
         let draft = partial.folder.join("image");
@@ -172,11 +180,13 @@ impl Cache {
         }
         let mut quota = Quota::new(self.mib_max);
         let mut progress = Progress::begin(source);
+        let mut owners = BTreeMap::new();
         for (number, (name, digest)) in (1..).zip(&manifest.layers) {
             let layer = format!("layer {number} of {}", manifest.layers.len());
             let show = |bytes| progress.show(&layer, bytes);
-            let found = layers::apply(bundle.file(name)?, &draft.join(ROOT), &mut quota, show)
-                .map_err(failed(&layer))?;
+            let found =
+                layers::apply(bundle.file(name)?, &draft.join(ROOT), &mut quota, &mut owners, show)
+                    .map_err(failed(&layer))?;
             if found != *digest {
                 return refuse(format!(
                     "{layer}: it is damaged: its content does not match its digest"
@@ -188,9 +198,15 @@ impl Cache {
         let mut config = serde_json::to_value(config)?;
         config.sort_all_objects();
         fs::write(draft.join(CONFIG), config.to_string())?;
+        let extras = Extras { owners, health_check: manifest.health_check.clone() };
+        fs::write(draft.join(extras::FILE), serde_json::to_vec(&extras)?)?;
         // After a crash of the machine, the cache must not have an image with empty files.
         nix::unistd::syncfs(File::open(&draft)?)?;
         let folder = self.folder.join(manifest.digest.trim_start_matches("sha256:"));
+        if self.find(&manifest.digest).is_some() {
+            // An earlier release has unpacked it, and a run may use its files.
+            return fs::rename(draft.join(extras::FILE), folder.join(extras::FILE));
+        }
         if folder.exists() {
             fs::remove_dir_all(&folder)?;
         }

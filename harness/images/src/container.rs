@@ -1,14 +1,19 @@
 //! The surroundings of a program in an image, and the command that starts it there.
 
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use nix::unistd::gethostname;
 use platform::{LAUNCHER_ARGUMENT, machine, own_process};
 use serde::{Deserialize, Serialize};
 
 use crate::context::shared_folder;
 use crate::enter::OF_THE_KERNEL;
 use crate::user::User;
-use crate::{AddedFile, Image, ImageError};
+use crate::{AddedFile, DiskRoot, Image, ImageError, refuse};
 
 /// A folder of the machine that a container sees.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,6 +45,25 @@ pub struct Container {
     /// Whether the program may create namespaces. Other processes then see its files under the paths
     /// that they have in the image, at which the machine has others.
     pub allows_namespaces: bool,
+    /// Whether it has the users of the machine, which needs [`has_all_users`](crate::has_all_users).
+    /// Otherwise its one user owns all files.
+    #[serde(default)]
+    pub has_all_users: bool,
+    /// Whether its files still need the owners that they have in the image.
+    #[serde(default)]
+    pub is_new: bool,
+    /// The paths of the binds that it cannot change.
+    #[serde(default)]
+    pub read_only: Vec<PathBuf>,
+    /// The paths of the binds whose files do not come from the image.
+    #[serde(default)]
+    pub foreign: Vec<PathBuf>,
+    /// Its root, if that is not the overlay.
+    #[serde(default)]
+    pub disk_root: Option<DiskRoot>,
+    /// The Unix socket on the machine at which it takes a [`LiveCommand`](crate::LiveCommand).
+    #[serde(default)]
+    pub agent: Option<PathBuf>,
 }
 
 impl Container {
@@ -59,12 +83,43 @@ impl Container {
             layer: None,
             hosts: Vec::new(),
             allows_namespaces: false,
+            has_all_users: false,
+            is_new: false,
+            read_only: Vec::new(),
+            foreign: Vec::new(),
+            disk_root: None,
+            agent: None,
         })
     }
 
     /// Whether its user is root.
     pub fn is_root(&self) -> bool {
         self.user.uid == 0
+    }
+
+    /// Gives a file of the machine to its user, if that is not the owner of all files anyway.
+    pub fn give_to_user(&self, path: &Path) -> io::Result<()> {
+        match self.has_all_users {
+            true => std::os::unix::fs::chown(path, Some(self.user.uid), Some(self.user.gid)),
+            false => Ok(()),
+        }
+    }
+
+    /// A program with its variables, for a process within it. By default it has its user.
+    pub(crate) fn program(
+        &self,
+        argv: &[impl AsRef<OsStr>],
+        user: Option<&User>,
+    ) -> io::Result<Command> {
+        let [program, arguments @ ..] = argv else { return refuse("the command is empty") };
+        let mut command = Command::new(program);
+        command.args(arguments).env_clear().env("HOSTNAME", gethostname()?);
+        command.envs(self.environment.iter().cloned());
+        if self.has_all_users {
+            let user = user.unwrap_or(&self.user);
+            command.uid(user.uid).gid(user.gid);
+        }
+        Ok(command)
     }
 
     /// Whether a path of the machine is the same file in the container.

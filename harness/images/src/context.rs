@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
 use crate::limits::Quota;
-use crate::{Image, ImageError, Source, refuse};
+use crate::{Image, ImageError, Source, refuse, users};
 
 /// The variable with a [`Context`] as JSON.
 const VARIABLE: &str = "BREAKWATER_IMAGES";
@@ -26,6 +26,8 @@ struct Context {
     shared: Option<PathBuf>,
     /// The digest that each source must have.
     digests: BTreeMap<String, String>,
+    /// Whether containers can have all users. The first process decides that, outside of any world.
+    has_all_users: Option<bool>,
     #[serde(skip)]
     loaded: BTreeMap<String, Arc<Image>>,
 }
@@ -77,6 +79,7 @@ pub fn load(source: &Source) -> Result<Arc<Image>, ImageError> {
     }
     let image = Arc::new(context.read(source).map_err(|error| ImageError::new(source, error))?);
     context.digests.insert(source.to_string(), image.digest().to_owned());
+    context.has_all_users.get_or_insert_with(users::can_have_all);
     context.loaded.insert(source.to_string(), image.clone());
     Ok(image)
 }
@@ -107,9 +110,15 @@ pub fn environment_within(cache: &Path, shared: &Path) -> Option<(&'static str, 
         cache: Some(cache.to_owned()),
         shared: Some(shared.to_owned()),
         digests,
+        has_all_users: Some(has_all_users()),
         loaded: BTreeMap::new(),
     };
     context.variable()
+}
+
+/// Whether the programs in a container can change their user. Otherwise it has only one.
+pub fn has_all_users() -> bool {
+    CONTEXT.lock().has_all_users == Some(true)
 }
 
 /// The folder with the unpacked images.

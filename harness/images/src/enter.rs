@@ -9,23 +9,27 @@ use std::fs;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
 
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use nix::unistd::{chroot, getegid, geteuid, gethostname};
+use nix::sys::stat::{Mode, fchmod, fstat};
+use nix::sys::statvfs::{FsFlags, statvfs};
+use nix::unistd::{chroot, getegid, geteuid};
 use platform::{LAUNCHER_ARGUMENT, output};
 
+use crate::extras::Extras;
 use crate::image::{LAYER, ROOT};
 use crate::layers::create_folders;
-use crate::{AddedFile, Bind, Container, failed, refuse};
+use crate::{AddedFile, Bind, Container, agent, failed, refuse, users};
 
 /// The exit code of a program that cannot be started, as in a shell.
 const CANNOT_START: i32 = 127;
 pub(crate) const OF_THE_KERNEL: [&str; 3] = ["/dev", "/proc", "/sys"];
+const KERNEL_SETTINGS: [&str; 3] = ["/proc/sys", "/proc/sysrq-trigger", "/sys"];
 const HOSTS: &str = "/etc/hosts";
 const RESOLVER: &str = "/etc/resolv.conf";
 /// Flags of move_mount(2).
@@ -54,6 +58,10 @@ fn start(words: &[OsString]) -> io::Result<()> {
     let name_files = [(HOSTS, hosts), (RESOLVER, read(RESOLVER))];
     let files = container.files.iter().map(AddedFile::load).collect::<io::Result<Vec<_>>>()?;
 
+    let extras =
+        (container.has_all_users && container.is_new).then(|| Extras::read(&container.image));
+    let listener = container.agent.as_deref().map(listen).transpose()?;
+
     enter_namespaces(&container).map_err(|error| {
         io::Error::other(format!(
             "{error}\nhint: images need user namespaces; see the command `doctor`"
@@ -78,6 +86,12 @@ fn start(words: &[OsString]) -> io::Result<()> {
     for (bind, tree) in binds.iter().zip(trees) {
         attach(&tree, &bind.inside).map_err(failed(format!("mount {}", bind.inside.display())))?;
     }
+    for path in &container.read_only {
+        make_read_only(path).map_err(failed(format!("protect {}", path.display())))?;
+    }
+    if container.has_all_users {
+        prepare_for_all_users(&container, extras.as_ref())?;
+    }
     for file in files {
         file.install()?;
     }
@@ -86,23 +100,65 @@ fn start(words: &[OsString]) -> io::Result<()> {
         .and_then(|()| std::env::set_current_dir(folder))
         .map_err(failed(format!("enter {}", folder.display())))?;
 
-    let [program, arguments @ ..] = argv else { return Ok(()) };
-    let mut command = Command::new(program);
-    command.args(arguments).env_clear().env("HOSTNAME", gethostname()?).envs(container.environment);
-    Err(failed(format!("execute {}", program.display()))(command.exec()))
+    let Some(program) = argv.first() else { return Ok(()) };
+    if let Some(listener) = listener {
+        agent::leave_behind(listener, &container).map_err(failed("start its agent"))?;
+    }
+    Err(failed(format!("execute {}", program.display()))(container.program(argv, None)?.exec()))
 }
 
-/// A process without privileges may map only its own ids, so the container has one user and one group.
+fn listen(socket: &Path) -> io::Result<UnixListener> {
+    socket.parent().map_or(Ok(()), fs::create_dir_all)?;
+    // It is left from the last start.
+    let _ = fs::remove_file(socket);
+    UnixListener::bind(socket).map_err(failed(format!("listen on {}", socket.display())))
+}
+
+/// Must be called within the container, after its mounts.
+fn prepare_for_all_users(container: &Container, extras: Option<&Extras>) -> io::Result<()> {
+    let shared = container.binds.iter().filter(|bind| bind.inside == bind.outside);
+    let foreign = shared.map(|bind| bind.inside.as_path()).chain(OF_THE_KERNEL.map(Path::new));
+    let foreign = Vec::from_iter(foreign.chain(container.foreign.iter().map(AsRef::as_ref)));
+    if let Some(extras) = extras {
+        users::restore_owners(extras, |path| foreign.iter().any(|bind| path.starts_with(bind)));
+    }
+    // Otherwise root could change the settings of the machine.
+    for settings in KERNEL_SETTINGS.map(Path::new).into_iter().filter(|settings| settings.exists())
+    {
+        mount(Some(settings), settings, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)?;
+        make_read_only(settings).map_err(failed(format!("protect {}", settings.display())))?;
+    }
+    // Every user may open /dev/stdout, unless that is a file.
+    if fstat(io::stdout())?.st_mode & libc::S_IFMT == libc::S_IFIFO {
+        fchmod(io::stdout(), Mode::from_bits_truncate(0o666))?;
+    }
+    users::limit_capabilities().map_err(failed("limit its capabilities"))
+}
+
+fn make_read_only(mount_point: &Path) -> io::Result<()> {
+    // A user namespace must keep these flags.
+    let locked = FsFlags::ST_NOSUID | FsFlags::ST_NODEV | FsFlags::ST_NOEXEC;
+    let kept = MsFlags::from_bits_truncate((statvfs(mount_point)?.flags() & locked).bits());
+    let flags = kept | MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
+    Ok(mount(NONE, mount_point, NONE, flags, NONE)?)
+}
+
 fn enter_namespaces(container: &Container) -> io::Result<()> {
-    let maps = [
-        ("setgroups", "deny".to_owned()),
-        ("uid_map", format!("{} {} 1", container.user.uid, geteuid())),
-        ("gid_map", format!("{} {} 1", container.user.gid, getegid())),
-    ];
-    unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS)
-        .map_err(failed("create namespaces"))?;
-    for (file, text) in maps {
-        fs::write(format!("/proc/self/{file}"), text).map_err(failed(format!("write {file}")))?;
+    if container.has_all_users {
+        unshare(CloneFlags::CLONE_NEWNS).map_err(failed("create namespaces"))?;
+    } else {
+        // A process without privileges may map only its own ids.
+        let maps = [
+            ("setgroups", "deny".to_owned()),
+            ("uid_map", format!("{} {} 1", container.user.uid, geteuid())),
+            ("gid_map", format!("{} {} 1", container.user.gid, getegid())),
+        ];
+        unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS)
+            .map_err(failed("create namespaces"))?;
+        for (file, text) in maps {
+            fs::write(format!("/proc/self/{file}"), text)
+                .map_err(failed(format!("write {file}")))?;
+        }
     }
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)
         .map_err(failed("make mounts private"))
@@ -126,12 +182,20 @@ fn change_root(container: &Container) -> io::Result<()> {
         "lowerdir={ROOT},upperdir={LAYER}/upper,workdir={LAYER}/work,xino=on,index=off,userxattr"
     );
     mount(Some("overlay"), ROOT, Some("overlay"), MsFlags::empty(), Some(options.as_str()))?;
+    let mut parts = Vec::new();
+    if let Some(root) = &container.disk_root {
+        for path in &root.mounted {
+            parts.push((Path::new("/").join(path), copy_tree(&Path::new(ROOT).join(path))?));
+        }
+        mount(Some(&root.folder), ROOT, NONE, MsFlags::MS_BIND, NONE)?;
+    }
     std::env::set_current_dir(ROOT)?;
     if container.allows_namespaces {
         mount(Some("."), "/", NONE, MsFlags::MS_MOVE, NONE)?;
     }
     chroot(".")?;
-    std::env::set_current_dir("/")
+    std::env::set_current_dir("/")?;
+    parts.iter().try_for_each(|(path, tree)| attach(tree, path))
 }
 
 /// A detached copy of a folder with the mounts below it.
@@ -147,9 +211,16 @@ fn copy_tree(folder: &Path) -> io::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(tree as i32) })
 }
 
-fn attach(tree: &OwnedFd, folder: &Path) -> io::Result<()> {
-    create_folders(folder)?;
-    let path = CString::new(folder.as_os_str().as_bytes())?;
+fn attach(tree: &OwnedFd, place: &Path) -> io::Result<()> {
+    if !place.exists() {
+        if fstat(tree)?.st_mode & libc::S_IFMT == libc::S_IFDIR {
+            create_folders(place)?;
+        } else {
+            place.parent().map_or(Ok(()), create_folders)?;
+            fs::File::create(place)?;
+        }
+    }
+    let path = CString::new(place.as_os_str().as_bytes())?;
     let flags = FROM_DESCRIPTOR | FOLLOW_LINKS_OF_TARGET;
     // SAFETY: both paths end with a zero, and live until the call returns.
     let result = unsafe {

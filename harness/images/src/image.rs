@@ -4,12 +4,14 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use oci_spec::image::Config;
 
+use crate::extras::Extras;
 use crate::limits::JSON_BYTES_MAX;
 use crate::user::User;
-use crate::{ImageError, Source, paths};
+use crate::{HealthCheck, ImageError, Source, paths};
 
 /// The names in the folder of an image.
 pub(crate) const ROOT: &str = "root";
@@ -25,12 +27,19 @@ pub struct Image {
     digest: String,
     folder: PathBuf,
     config: Config,
+    extras: OnceLock<Extras>,
 }
 
 impl Image {
     pub(crate) fn open(source: &Source, digest: &str, folder: PathBuf) -> io::Result<Image> {
         let config = serde_json::from_slice(&fs::read(folder.join(CONFIG))?)?;
-        Ok(Image { source: source.clone(), digest: digest.to_owned(), folder, config })
+        Ok(Image {
+            source: source.clone(),
+            digest: digest.to_owned(),
+            folder,
+            config,
+            extras: OnceLock::new(),
+        })
     }
 
     /// The place from which it came.
@@ -87,6 +96,27 @@ impl Image {
     /// The folders that it declares for data.
     pub fn volumes(&self) -> &[String] {
         self.config.volumes().as_deref().unwrap_or_default()
+    }
+
+    /// The name or the number of the signal that asks its program to end.
+    pub fn stop_signal(&self) -> Option<&str> {
+        self.config.stop_signal().as_deref().filter(|signal| !signal.is_empty())
+    }
+
+    /// The command that tells whether its program works.
+    pub fn health_check(&self) -> Option<&HealthCheck> {
+        self.extras().health_check.as_ref()
+    }
+
+    /// The owner that its layers give the first of these folders that root does not own, as `USER:GROUP`.
+    pub fn owner_of<'a>(&self, folders: impl IntoIterator<Item = &'a str>) -> Option<String> {
+        let owner = |folder: &str| self.extras().owners.get(Path::new(folder.trim_matches('/')));
+        let owner = folders.into_iter().filter_map(owner).find(|owner| owner.uid != 0)?;
+        Some(format!("{}:{}", owner.uid, owner.gid))
+    }
+
+    pub(crate) fn extras(&self) -> &Extras {
+        self.extras.get_or_init(|| Extras::read(&self.folder))
     }
 
     pub(crate) fn working_folder(&self) -> &str {

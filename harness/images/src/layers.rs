@@ -4,7 +4,7 @@
 //! and the set-user-ID bit are left out.
 
 use std::cell::Cell;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read};
@@ -15,6 +15,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use tar::{Entry, EntryType};
 
+use crate::extras::Owner;
 use crate::limits::Quota;
 use crate::streams::{TarStream, allow, decompressed};
 use crate::{failed, paths, refuse};
@@ -24,12 +25,13 @@ const WHITEOUT: &[u8] = b".wh.";
 /// The rest of a name that empties its folder in the lower layers.
 const OPAQUE: &[u8] = b".wh..opq";
 
-/// Applies a layer to `root`, and returns the digest of its content. Calls `progress` with the bytes
-/// of the image so far.
+/// Applies a layer to `root`, and returns the digest of its content. Notes the owners that its files
+/// have in the archive. Calls `progress` with the bytes of the image so far.
 pub(crate) fn apply(
     layer: impl Read,
     root: &Path,
     quota: &mut Quota,
+    owners: &mut BTreeMap<PathBuf, Owner>,
     mut progress: impl FnMut(u64),
 ) -> io::Result<String> {
     let allowance = Cell::new(0);
@@ -41,6 +43,13 @@ pub(crate) fn apply(
         allow(&allowance, entry.size());
         let path = paths::relative(&entry.path().map_err(damaged)?)?;
         changes.add(&path, &mut entry).map_err(failed(format!("unpack {path:?}")))?;
+        let id = |id: io::Result<u64>| id.ok().and_then(|id| id.try_into().ok()).unwrap_or(0);
+        let owner = Owner { uid: id(entry.header().uid()), gid: id(entry.header().gid()) };
+        if owner == Owner::default() || path.to_str().is_none() {
+            owners.remove(&path);
+        } else {
+            owners.insert(path, owner);
+        }
         progress(quota.bytes);
     }
     archive.into_inner().finish().map_err(damaged)

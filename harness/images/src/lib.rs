@@ -5,17 +5,21 @@
 //!         └─ an archive or a layout ──────────────────┴─> bundle ──> manifest ──> layers ──> cache
 //!
 //! Image ──> Container ──> the command `harness enter-image ...` ──> enter: mounts, chroot, exec
+//!                                                                  └─> agent: further commands
 //! ```
 //!
 //! An image is unpacked once for each digest. A process keeps the first digest that it finds for a
 //! source, and passes it on to its children (`context`), so all runs of a command have one image.
 
+mod agent;
 mod bundle;
 mod cache;
 mod container;
 mod context;
+mod disk_root;
 mod enter;
 mod export;
+mod extras;
 mod files;
 mod image;
 mod layers;
@@ -26,17 +30,21 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod user;
+mod users;
 mod written;
 
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub use agent::{Ended, LiveCommand};
 pub use container::{Bind, Container};
 pub use context::{
-    cache_folder, environment, environment_within, layers_folder, load, loaded, pin,
+    cache_folder, environment, environment_within, has_all_users, layers_folder, load, loaded, pin,
 };
+pub use disk_root::DiskRoot;
 pub use enter::enter_if_asked;
+pub use extras::HealthCheck;
 pub use files::AddedFile;
 pub use image::Image;
 pub use written::written_folders;
@@ -86,6 +94,12 @@ pub struct ImageError {
 impl ImageError {
     fn new(image: &Source, reason: impl fmt::Display) -> ImageError {
         ImageError { image: image.to_string(), reason: reason.to_string() }
+    }
+
+    /// The same error with this hint in place of its own.
+    pub fn with_hint(self, hint: &str) -> ImageError {
+        let reason = self.reason.split("\nhint: ").next().unwrap_or_default();
+        ImageError { reason: format!("{reason}\nhint: {hint}"), ..self }
     }
 }
 

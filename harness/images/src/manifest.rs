@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 
 use crate::bundle::Bundle;
 use crate::streams::digest_of;
-use crate::{failed, refuse};
+use crate::{HealthCheck, failed, refuse};
 
 const MANIFEST: &str = "manifest.json";
 const INDEX: &str = "index.json";
@@ -26,6 +26,7 @@ pub(crate) struct Manifest {
     /// The digest of the configuration. It covers the content of all layers, however they are packed.
     pub(crate) digest: String,
     pub(crate) configuration: ImageConfiguration,
+    pub(crate) health_check: Option<HealthCheck>,
     /// The file of each layer in the bundle, from the lowest, with the digest of its content.
     pub(crate) layers: Vec<(String, String)>,
 }
@@ -124,6 +125,7 @@ impl Manifest {
             );
         }
         let layers = layers.into_iter().zip(digests).collect();
-        Ok(Manifest { digest: digest_of(&bytes), configuration, layers })
+        let health_check = HealthCheck::of_configuration(&bytes);
+        Ok(Manifest { digest: digest_of(&bytes), configuration, health_check, layers })
     }
 }

@@ -10,6 +10,7 @@ use platform::disk::Disk;
 use platform::{NodeId, Platform, PlatformError, ProcessState};
 use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator, OwnFault};
 
+use super::aim::Aim;
 use super::fault::ActiveFault;
 use super::footprint::Footprint;
 use super::holds::Holds;
@@ -29,6 +30,21 @@ const NO_ADMIN: &str = "the system has no commands for operators";
 pub trait NodeControl: Send + Sync {
     /// The current leader, if there is one.
     fn leader(&self) -> Option<NodeId>;
+
+    /// The leader among these nodes of one service, if one is known.
+    fn leader_among(&self, _nodes: &[NodeId]) -> Option<NodeId> {
+        self.leader()
+    }
+
+    /// Whether a node has ended because its work is done.
+    fn has_finished(&self, _node: NodeId) -> bool {
+        false
+    }
+
+    /// The time that a node may take to end, if its description says so.
+    fn stop_timeout(&self, _node: NodeId) -> Option<Duration> {
+        None
+    }
 
     /// Reads a running node's wall clock. None if the node does not report it.
     fn wall_clock(&self, _node: NodeId) -> Option<ClockReading> {
@@ -213,7 +229,10 @@ pub struct FaultContext<'a> {
     /// The network, shared with the other faults.
     pub(super) network: &'a Arc<Network>,
     pub(super) control: &'a Arc<dyn NodeControl>,
+    /// The nodes among which it acts.
     pub(super) nodes: &'a [NodeId],
+    /// Its place among several services; none if the system has only one.
+    pub(super) aim: Option<&'a Aim>,
     pub(super) holds: &'a Holds,
     /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
     pub(super) behind: &'a Mutex<BTreeSet<NodeId>>,
@@ -226,6 +245,16 @@ pub struct FaultContext<'a> {
 }
 
 impl FaultContext<'_> {
+    /// The leader among its nodes. Any of them stands in for that of a service whose leader is not known.
+    pub(super) fn leader(&self) -> Option<NodeId> {
+        if self.aim.is_none() {
+            return self.control.leader();
+        }
+        let drawn =
+            || self.nodes.get(self.plan.get(self.index)?.seed as usize % self.nodes.len()).copied();
+        self.control.leader_among(self.nodes).or_else(drawn)
+    }
+
     /// The nodes that other faults hold now.
     pub(super) fn held(&self) -> BTreeSet<NodeId> {
         self.holds.by_others(self.index)
@@ -298,7 +327,8 @@ impl FaultContext<'_> {
 
     /// Number of nodes that no fault holds if a fault takes `taken` more nodes.
     pub(super) fn nodes_left(&self, taken: usize) -> usize {
-        self.nodes.len().saturating_sub(self.held().len() + taken)
+        let held = self.held().iter().filter(|node| self.nodes.contains(node)).count();
+        self.nodes.len().saturating_sub(held + taken)
     }
 
     /// Whether a majority of the nodes is left if a fault takes `taken` more nodes.

@@ -1,7 +1,7 @@
 //! Injects and heals planned faults, and records the evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -9,7 +9,9 @@ use platform::{NodeId, Platform};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
+use systems::service::Service;
 
+use super::aim::{Aim, Availability};
 use super::context::{FaultContext, Installed, NodeControl, Observation, Skipped};
 use super::fault::ActiveFault;
 use super::holds::Holds;
@@ -41,6 +43,10 @@ pub struct Injector {
     pub(super) sequence: Arc<Sequence>,
     /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
     behind: Mutex<BTreeSet<NodeId>>,
+    /// Empty if all nodes are alike.
+    services: Vec<Service>,
+    /// The nodes of each fault of the plan among those services, once it is due.
+    aims: Vec<OnceLock<Aim>>,
     /// The faults in force, by their index in the plan. One that is being healed is not among them.
     active: Mutex<BTreeMap<usize, Active>>,
 }
@@ -70,6 +76,8 @@ impl Injector {
             network,
             control,
             nodes,
+            services: Vec::new(),
+            aims: plan.iter().map(|_| OnceLock::new()).collect(),
             plan,
             began,
             holds: Holds::default(),
@@ -84,6 +92,28 @@ impl Injector {
     pub fn in_sequence(mut self, sequence: Arc<Sequence>) -> Injector {
         self.sequence = sequence;
         self
+    }
+
+    /// Lets each fault act among the nodes of these services that it is for.
+    #[must_use]
+    pub fn among(mut self, services: Vec<Service>) -> Injector {
+        self.services = services;
+        self
+    }
+
+    /// Chooses the nodes of a fault, if the system has services.
+    fn aim(&self, index: usize) -> Result<Option<&Aim>, String> {
+        if self.services.is_empty() {
+            return Ok(None);
+        }
+        let held = self.holds.by_others(index);
+        let availability = |node| match held.contains(&node) {
+            true => Availability::Held,
+            false if self.control.has_finished(node) => Availability::Finished,
+            false => Availability::Free,
+        };
+        let aim = Aim::draw(&self.plan[index], &self.services, availability)?;
+        Ok(Some(self.aims[index].get_or_init(|| aim)))
     }
 
     /// Performs one action to its end. Returns the records of the faults that it installed or
@@ -131,9 +161,18 @@ impl Injector {
         let planned = &self.plan[index];
         let mut record = self.new_record(index);
         let mut rng = ChaCha8Rng::seed_from_u64(planned.seed);
-        match planned.fault.install(&self.context(index), &mut rng, &mut record) {
+        let aim = match self.aim(index) {
+            Ok(aim) => aim,
+            Err(reason) => return skipped(record, reason),
+        };
+        let installed = planned.fault.install(&self.context(index), &mut rng, &mut record);
+        if let Some(group) = aim.and_then(|aim| aim.group.as_ref()) {
+            record.description += &format!(" ({group})");
+        }
+        match installed {
             Ok(Installed { fault, observation, quorum_left }) => {
-                record.parameters["quorum_left"] = json!(quorum_left);
+                // A system of several services may need any one of their nodes.
+                record.parameters["quorum_left"] = json!(quorum_left && aim.is_none());
                 note(&mut record, "install", observation);
                 tracing::info!(fault = %record.description, outcome = ?record.outcome, "fault on");
                 self.keep(index, Active { fault, record: record.clone(), is_deferred: false });
@@ -188,11 +227,13 @@ impl Injector {
     }
 
     pub(super) fn context(&self, index: usize) -> FaultContext<'_> {
+        let aim = self.aims.get(index).and_then(OnceLock::get);
         FaultContext {
+            aim,
             platform: &self.platform,
             network: &self.network,
             control: &self.control,
-            nodes: &self.nodes,
+            nodes: aim.map_or(&self.nodes, |aim| &aim.nodes),
             holds: &self.holds,
             behind: &self.behind,
             plan: &self.plan,

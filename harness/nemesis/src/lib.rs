@@ -9,6 +9,7 @@
 //! its record has the evidence: packets that stopped and flowed again, process ids that went away.
 //! Dropping the [`Injector`] heals everything.
 
+pub mod aim;
 mod context;
 #[cfg(test)]
 mod fake;

@@ -58,7 +58,7 @@ pub use conditions::{
 };
 pub use doctor::{doctor, missing_in_container};
 pub use process::image::find_program;
-pub use record::{NodeId, output};
+pub use record::{NodeId, hosts, output};
 
 /// The first argument with which the harness only enters an image, and then replaces itself with a
 /// program there.
@@ -213,6 +213,9 @@ pub trait ProcessControl: Send + Sync {
 
     /// Sends SIGTERM, and SIGKILL after `patience`. Returns once the node is gone.
     fn terminate(&self, node: NodeId, patience: Duration) -> Result<ProcessState, PlatformError>;
+
+    /// Makes [`ProcessControl::terminate`] send this signal, and only to the node's main process.
+    fn set_stop_signal(&self, _node: NodeId, _signal: i32) {}
 
     /// The current state of the node. The log of one that is gone is complete.
     fn state(&self, node: NodeId) -> ProcessState;

@@ -54,11 +54,12 @@ struct Output {
     /// None once it has ended.
     pipe: Option<File>,
     kept: Vec<u8>,
+    bytes_max: usize,
 }
 
 impl Output {
-    fn new(pipe: Option<impl Into<OwnedFd>>) -> Output {
-        Output { pipe: pipe.map(|pipe| File::from(pipe.into())), kept: Vec::new() }
+    fn new(pipe: Option<impl Into<OwnedFd>>, bytes_max: usize) -> Output {
+        Output { pipe: pipe.map(|pipe| File::from(pipe.into())), kept: Vec::new(), bytes_max }
     }
 
     /// Reads once, if the pipe has something within this time. Returns whether it had.
@@ -71,7 +72,7 @@ impl Output {
         match pipe.read(&mut buffer) {
             Ok(0) | Err(_) => self.pipe = None,
             Ok(length) => {
-                let room = OUTPUT_BYTES_MAX - self.kept.len();
+                let room = self.bytes_max - self.kept.len();
                 self.kept.extend(&buffer[..length.min(room)]);
             }
         }
@@ -95,6 +96,11 @@ impl Output {
 
 /// Runs a program with its arguments. After `timeout` it is killed.
 pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
+    run_keeping(argv, timeout, OUTPUT_BYTES_MAX)
+}
+
+/// The same for a program of whose stdout so many bytes are needed.
+pub fn run_keeping(argv: &[String], timeout: Duration, bytes_max: usize) -> io::Result<Finished> {
     let [program, arguments @ ..] = argv else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the command is empty"));
     };
@@ -104,8 +110,8 @@ pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
-    let mut stdout = Output::new(child.stdout.take());
-    let mut stderr = Output::new(child.stderr.take());
+    let mut stdout = Output::new(child.stdout.take(), bytes_max);
+    let mut stderr = Output::new(child.stderr.take(), OUTPUT_BYTES_MAX);
     let deadline = Instant::now() + timeout;
     loop {
         if let Some(status) = child.try_wait()? {

@@ -4,6 +4,7 @@
 //! runs therefore needs none of the crates that make them.
 
 mod fault;
+pub mod hosts;
 mod node_id;
 pub mod output;
 pub mod program;

@@ -73,6 +73,10 @@ const STORE_OPTIONS: &[&str] = &["storage", "shards", "snapshot_entries", "setup
 /// The entry of [`RunInfo::options`] with the `name` and the `version` of the system, and the options
 /// that it `ignores`.
 pub const DESCRIPTION: &str = "description";
+/// The keys there of its services, and of the sentences about what a run could not do as described.
+pub const SERVICES: &str = "services";
+/// See [`SERVICES`].
+pub const REMARKS: &str = "remarks";
 
 /// Whether an option has no effect on this system, in a run that was recorded without [`DESCRIPTION`].
 #[doc(hidden)]
@@ -103,6 +107,11 @@ impl RunInfo {
             Some(ignored) => ignored.iter().any(|name| name == option),
             None => ignores_option(&self.system, option),
         }
+    }
+
+    /// The nodes of each service, such as `db: n1, n2; proxy: n3`; none if all nodes are alike.
+    pub fn services(&self) -> Option<&str> {
+        self.options[DESCRIPTION][SERVICES].as_str()
     }
 
     /// The name of the system, with its version if that is known.

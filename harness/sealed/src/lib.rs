@@ -57,7 +57,7 @@ mod tracer;
 pub use api::error::WorldError;
 pub use api::fixed_places::FixedPlaces;
 pub use api::node_data::NodeData;
-pub use api::options::{Branch, OwnTmp, PrepareTmp, Setup, WorldOptions};
+pub use api::options::{Branch, NodeGroup, OwnTmp, PrepareTmp, Setup, WorldOptions};
 pub use api::outcome::{Ended, Outcome, Refused, Spin};
 pub use api::places::{CALLS, IMAGES, NODES, OUTPUT, ROOT, RUN, TEMPORARY, address, is_of_host};
 pub use api::{events, functions, halt, orders, requests, triggers};

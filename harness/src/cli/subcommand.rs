@@ -8,7 +8,7 @@ use crate::explain::replay::ReplaySpec;
 use crate::explain::shrink::ShrinkSpec;
 use crate::explain::why::WhySpec;
 use crate::run::RunSpec;
-use crate::search::HuntSpec;
+
 use crate::subcommands::{
     accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, findings, hunt,
     init, list, manual, merge, partial, prune, replay, report, run, sealed_check, serve, shrink,
@@ -76,7 +76,7 @@ pub(super) enum Subcommand {
     /// Reproduce known anomalies of other databases, each with a control run; see docs/systems.md
     Findings(findings::FindingsSpec),
     /// Search for violations with random workloads, faults and settings
-    Hunt(Box<HuntSpec>),
+    Hunt(Box<hunt::HuntArgs>),
     /// Compare systems under partial partitions, which leave a quorum that Raft may not find
     Partial(partial::PartialSpec),
     /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/sealed.md
@@ -144,7 +144,7 @@ impl Subcommand {
     pub(super) fn perform(self) -> anyhow::Result<i32> {
         let tally = match self {
             Subcommand::Run(spec) => run::run(*spec),
-            Subcommand::Hunt(spec) => hunt::run(&spec),
+            Subcommand::Hunt(spec) => hunt::run(&spec.into_spec()),
             Subcommand::Suite(spec) => suite::run(&spec),
             Subcommand::Findings(spec) => findings::run(&spec),
             Subcommand::Partial(spec) => partial::run(&spec),

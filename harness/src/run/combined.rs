@@ -47,7 +47,9 @@ pub(super) fn refusal(description: &Adapter, workloads: &[&Workload]) -> Option<
 }
 
 fn reason_to_run_alone(description: &Adapter, workload: &Workload) -> Option<&'static str> {
-    if description.uses_option("workload") {
+    if description.has_own_load() {
+        Some("one run uses one test template")
+    } else if description.uses_option("workload") {
         Some("the description starts its programs for one workload, by `options.workload`")
     } else if workload.name == REVISIONS.name {
         Some("it compacts the history of all keys, and reads the revision of the whole store")

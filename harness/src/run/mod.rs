@@ -42,7 +42,7 @@ use platform::{NodeId, Platform, output};
 use record::program;
 use report::exit_code::{Exit, Tally};
 use report::files::{self, WriteError};
-use report::results::{DESCRIPTION, FORMAT, Results, RunInfo};
+use report::results::{DESCRIPTION, FORMAT, REMARKS, Results, RunInfo, SERVICES};
 use report::{analysis, recorded_run, terminal};
 use systems::seed::stream;
 use systems::setup::processes;
@@ -100,6 +100,8 @@ pub enum RunError {
     Prepare(#[from] std::io::Error),
 }
 
+/// The description that stands for the compose file of a run, in its folder.
+pub(crate) const TRANSLATION: &str = "compose.toml";
 /// Time for removing the data of a run from a cluster that the harness does not run.
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
 
@@ -145,6 +147,9 @@ pub(crate) fn begin(
         info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
     }
     files::write_run(&run_folder.path(), &info)?;
+    if let Some(translation) = options.description().translation() {
+        files::write_atomically(&run_folder.file(TRANSLATION), translation.as_bytes())?;
+    }
     combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
     let kept = scenario::of_run(&info.options, options.seed);
     let about = match spec.world {
@@ -197,6 +202,7 @@ pub(crate) fn assemble(
     };
     disks.set_model(spec.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
+    let cluster = cluster.with_services(options.description().services(spec.nodes));
     let cluster =
         cluster.with_positions_of(system.clone()).of_earlier_release(spec.earlier_release);
     let programs =
@@ -405,6 +411,14 @@ fn run_info(
         "version": description.version().unwrap_or_default(),
         "ignores": warnings::ignored(&description),
     });
+    let remarks = description.remarks();
+    platform_notes.extend(remarks.clone());
+    if let Some(legend) = description.legend() {
+        recorded[DESCRIPTION][SERVICES] = legend.into();
+    }
+    if !remarks.is_empty() {
+        recorded[DESCRIPTION][REMARKS] = remarks.into();
+    }
     recorded_images::record(&mut recorded[DESCRIPTION], &mut platform_notes);
     combined::record(&mut recorded, &options.parts);
     RunInfo {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nemesis::aim::{in_service, split_service};
 use nemesis::fault::{ClusterShape, Fault, FaultKind, UnknownFault, fault_kind};
 use nemesis::faults::{at_moment, named_command, names_same, on_same_node, strike};
 use nemesis::plan::PlannedFault;
@@ -123,6 +124,12 @@ fn variant(
             known: "none".to_owned(),
         });
     };
+    if let (plain, Some(service)) = split_service(wanted)
+        && !kind.needs_adapter()
+    {
+        let plain = Step { variant: Some(plain.to_owned()), ..step.clone() };
+        return Ok(in_service(variant(number, kind, &plain, cluster, drawn)?, service));
+    }
     let found = variants.iter().find(|variant| variant.variant() == *wanted);
     let of_steps = || {
         let fault = at_moment(kind, wanted, cluster.nodes).or(on_same_node(kind, wanted, cluster));

@@ -30,7 +30,8 @@ impl Controls {
         folder: &Path,
         plan: &Plan,
     ) -> anyhow::Result<Option<Controls>> {
-        if runs.is_stopped() || plan.space.description.external.is_some() {
+        let description = &plan.space.description;
+        if runs.is_stopped() || description.external.is_some() || description.has_own_load() {
             return Ok(None);
         }
         let spec = |workload: &&Workload| {

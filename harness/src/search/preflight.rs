@@ -199,6 +199,10 @@ fn attempt(
         }
     };
     let mut attempt = Attempt::new(command, &run, started);
+    // Services without assertions can still crash.
+    attempt.works |= plan.space.description.has_own_load()
+        && run.results.is_some()
+        && !attempt.outcome.is_not_made();
     if let Some(folder) = run.folder.as_ref().and_then(|folder| relative(root, folder))
         && let Some(results) = &run.results
     {

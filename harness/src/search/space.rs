@@ -80,7 +80,9 @@ impl Space {
             accepted: Options::new(),
             slow_start: None,
         };
-        if space.description.external.is_none() && !space.names("nodes") {
+        if let Some(nodes) = space.description.hosts().map(|hosts| hosts.nodes.len()) {
+            space.options.insert("nodes".to_owned(), vec![nodes.to_string()]);
+        } else if space.description.external.is_none() && !space.names("nodes") {
             space.choose_nodes(if subject.adapter.is_some() { FEW_NODES } else { RUN_NODES });
         }
         space.accepted = space.accepted_options()?;
@@ -211,10 +213,9 @@ impl Space {
         checked.map_err(|error| BadUsage(error.to_string()))
     }
 
-    /// The number of nodes of a run. A cluster that runs already has its own.
+    /// The number of nodes of a run. The description may fix it.
     pub(super) fn nodes(&self, spec: &RunSpec) -> u16 {
-        let external = self.description.external.as_ref();
-        external.and_then(|external| external.addresses.len().try_into().ok()).unwrap_or(spec.nodes)
+        self.description.fixed_nodes().unwrap_or(spec.nodes)
     }
 
     /// The long names of the drawn options that change the code which a node runs.

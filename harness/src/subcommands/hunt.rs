@@ -1,9 +1,29 @@
 //! The subcommand `hunt`.
 
+use std::path::PathBuf;
+
 use platform::output;
 use report::exit_code::Tally;
 
 use crate::search::{self, HuntSpec};
+
+/// Options of `hunt`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct HuntArgs {
+    /// A compose file, or a description of your system; the same as --adapter
+    #[arg(conflicts_with = "adapter")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    spec: HuntSpec,
+}
+
+impl HuntArgs {
+    pub(crate) fn into_spec(self) -> HuntSpec {
+        let HuntArgs { file, mut spec } = self;
+        spec.adapter = spec.adapter.or(file);
+        spec
+    }
+}
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &HuntSpec) -> anyhow::Result<Tally> {

@@ -27,6 +27,7 @@ mod omnipaxos;
 mod ordinary_user;
 mod other_server;
 mod outcome;
+pub mod own_load;
 #[cfg(feature = "postgres")]
 mod postgres;
 pub mod protocol;
@@ -37,6 +38,7 @@ mod replica;
 #[cfg(test)]
 mod replies;
 pub mod seed;
+pub mod service;
 mod settings;
 pub mod setup;
 #[cfg(feature = "store")]
@@ -61,6 +63,7 @@ pub use self::background_clients::{BackgroundClients, Findings};
 pub use self::command::ClientFailure;
 pub use self::description::{
     Adapter, AdapterError, ExternalNodes, FaultCommand, HuntRanges, LogRules, OwnFault,
+    RECORDED_TRANSLATION, translate_compose_file,
 };
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
@@ -365,6 +368,34 @@ pub trait Nodes: Send + Sync {
         Box::pin(async { true })
     }
 
+    /// Makes one health check of a node whose [`service::Service`] has one. The error is one sentence.
+    fn check_health(
+        &self,
+        _node: NodeId,
+        _address: SocketAddr,
+    ) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Whether a node that clients do not talk to leads its service, if its description can tell.
+    fn says_it_leads(&self, _node: NodeId, _address: SocketAddr) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
+    }
+
+    /// The work that follows each start of this node, if there is any. The error is one sentence.
+    fn post_start(
+        &self,
+        _node: NodeId,
+        _address: SocketAddr,
+    ) -> Option<BoxFuture<'static, Result<(), String>>> {
+        None
+    }
+
+    /// A possible cause if this node ends at its start.
+    fn start_hint(&self, _node: NodeId) -> Option<String> {
+        None
+    }
+
     /// Time for a cluster to start serving.
     fn start_limit(&self) -> Duration {
         START_LIMIT
@@ -463,6 +494,19 @@ pub trait Nodes: Send + Sync {
 
 /// A system under test.
 pub trait System: Nodes {
+    /// Does what must precede the first operation and the first fault, once the cluster serves.
+    fn before_load(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    /// Says that no further operation of the main phase begins, so that those without a time limit end.
+    fn end_load(&self) {}
+
+    /// Makes one attempt at the command that the description has for the time after a heal.
+    fn after_heal(&self, _timeout: Duration) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Starts further clients besides those of the workload, if the setup of the run has any.
     fn background_clients(&self, _nodes: &BTreeMap<NodeId, SocketAddr>) -> BackgroundClients {
         BackgroundClients::default()

@@ -51,6 +51,11 @@ pub trait Generator: Send {
     /// The next operation for `worker`, in `0..concurrency`.
     fn next(&mut self, worker: usize) -> Invocation;
 
+    /// Whether it has an operation for `worker` now. Only `next` and `observe` may change that.
+    fn is_ready(&self, _worker: usize) -> bool {
+        true
+    }
+
     /// Reports the completion of an operation of `worker`, so that later operations can build on
     /// it.
     fn observe(&mut self, worker: usize, completion: &Event);

@@ -8,7 +8,7 @@ use platform::{Link, NodeId, ProbeResult};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::grudge::{Direction, Grudge, GrudgeError, PartitionShape, grudge};
+use super::grudge::{Direction, Grudge, GrudgeError, PartitionShape, grudge_beside};
 use crate::context::{FaultContext, Installed, Observation, PROBE_PATIENCE, Skipped};
 use crate::fault::ActiveFault;
 use crate::network::NetworkClaim;
@@ -46,11 +46,12 @@ pub(super) fn choose_grudge(
 ) -> Result<Grudge, GrudgeError> {
     record.description = format!("{what}: {shape}");
     let named = match shape {
-        PartitionShape::Leader => context.control.leader(),
+        PartitionShape::Leader => context.leader(),
         PartitionShape::Same => context.same_node().ok(),
         _ => None,
     };
-    let grudge = grudge(shape, direction, context.nodes, named, rng)?;
+    let others = context.aim.map_or(&[][..], |aim| &aim.others);
+    let grudge = grudge_beside(shape, direction, [context.nodes, others], named, rng)?;
     record.description = format!("{what}: {}", grudge.description);
     record.targets.clone_from(&grudge.targets);
     Ok(grudge)

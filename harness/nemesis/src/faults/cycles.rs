@@ -234,7 +234,9 @@ impl Worker {
         }
         let ended = match self.cycles.end {
             End::Kill => process.kill(node),
-            End::Terminate => process.terminate(node, END_PATIENCE),
+            End::Terminate => {
+                process.terminate(node, self.control.stop_timeout(node).unwrap_or(END_PATIENCE))
+            }
         };
         match ended {
             Ok(ProcessState::Gone { status }) => {

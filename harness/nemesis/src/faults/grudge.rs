@@ -191,6 +191,36 @@ pub(super) fn grudge(
     })
 }
 
+/// The same for the nodes of one service, whose smaller side also loses the nodes of the other services.
+/// If they are too few for the shape, one of them is cut off.
+pub(super) fn grudge_beside(
+    shape: PartitionShape,
+    direction: Direction,
+    [nodes, others]: [&[NodeId]; 2],
+    named: Option<NodeId>,
+    rng: &mut impl Rng,
+) -> Result<Grudge, GrudgeError> {
+    let mut grudge = match nodes.first() {
+        Some(_) if !others.is_empty() && nodes.len() < shape.nodes_min(direction) => {
+            let one = Vec::from_iter(nodes.choose(rng).copied());
+            let rest = Vec::from_iter(
+                nodes.iter().chain(others).copied().filter(|node| !one.contains(node)),
+            );
+            return Ok(sides(PartitionShape::One, direction, &one, None, &rest));
+        }
+        _ => grudge(shape, direction, nodes, named, rng)?,
+    };
+    let has_two_sides = !matches!(
+        shape,
+        PartitionShape::MajoritiesRing | PartitionShape::Shattered | PartitionShape::Bridge
+    );
+    if has_two_sides && !others.is_empty() {
+        grudge.links.extend(sides(shape, direction, &grudge.targets, None, others).links);
+        grudge.description += &format!(" {}", list(others));
+    }
+    Ok(grudge)
+}
+
 /// Draws `count` random nodes, in random order.
 fn draw(nodes: &[NodeId], count: usize, rng: &mut impl Rng) -> Vec<NodeId> {
     let mut nodes = nodes.to_vec();

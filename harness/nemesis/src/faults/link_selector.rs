@@ -57,7 +57,7 @@ impl LinkSelector {
     /// Draws links. Needs at least two nodes.
     pub(super) fn select(self, context: &FaultContext<'_>, rng: &mut ChaCha8Rng) -> Selection {
         let leader = match self {
-            LinkSelector::Leader | LinkSelector::ToLeader => context.control.leader(),
+            LinkSelector::Leader | LinkSelector::ToLeader => context.leader(),
             _ => None,
         };
         self.among(context.nodes, leader, rng)

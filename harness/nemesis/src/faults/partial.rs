@@ -155,7 +155,7 @@ impl Fault for Partial {
     ) -> Result<Installed, Skipped> {
         let shape = self.0;
         record.description = format!("partial: {shape}");
-        let Some(leader) = context.control.leader() else {
+        let Some(leader) = context.leader() else {
             return Err(Skipped::new("no leader among the nodes is known"));
         };
         let drawn = draw(shape, leader, context.nodes, rng);

@@ -115,7 +115,7 @@ impl Selector {
 
     /// Asks for the leader, if this selector needs it.
     pub(super) fn leader(self, context: &FaultContext<'_>) -> Option<NodeId> {
-        if self == Selector::Leader { context.control.leader() } else { None }
+        if self == Selector::Leader { context.leader() } else { None }
     }
 
     fn draw(

@@ -82,8 +82,8 @@ impl Filesystem for FileSystem {
         _: &Request,
         number: INodeNo,
         mode: Option<u32>,
-        _: Option<u32>,
-        _: Option<u32>,
+        user: Option<u32>,
+        group: Option<u32>,
         size: Option<u64>,
         _: Option<TimeOrNow>,
         _: Option<TimeOrNow>,
@@ -95,24 +95,26 @@ impl Filesystem for FileSystem {
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        attr(self.set_attributes(number.0, mode, size), reply);
+        let owned = self.set_owner(number.0, user, group);
+        attr(owned.and_then(|()| self.set_attributes(number.0, mode, size)), reply);
     }
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
         _: u32,
         reply: ReplyEntry,
     ) {
-        entry(self.add_name(|tree| tree.make_directory(parent.0, name, mode)), reply);
+        let made = self.add_name(|tree| tree.make_directory(parent.0, name, mode));
+        entry(made.map(|made| self.give_to_caller(made, request)), reply);
     }
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -120,11 +122,20 @@ impl Filesystem for FileSystem {
         _: u32,
         reply: ReplyEntry,
     ) {
-        entry(self.add_name(|tree| tree.make_node(parent.0, name, mode)), reply);
+        let made = self.add_name(|tree| tree.make_node(parent.0, name, mode));
+        entry(made.map(|made| self.give_to_caller(made, request)), reply);
     }
 
-    fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, to: &Path, reply: ReplyEntry) {
-        entry(self.add_name(|tree| tree.make_symlink(parent.0, name, to)), reply);
+    fn symlink(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        to: &Path,
+        reply: ReplyEntry,
+    ) {
+        let made = self.add_name(|tree| tree.make_symlink(parent.0, name, to));
+        entry(made.map(|made| self.give_to_caller(made, request)), reply);
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
@@ -173,7 +184,7 @@ impl Filesystem for FileSystem {
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -183,6 +194,7 @@ impl Filesystem for FileSystem {
     ) {
         match self.create_file(parent.0, name, mode) {
             Ok((attributes, handle)) => {
+                let attributes = self.give_to_caller(attributes, request);
                 reply.created(&TTL, &attributes, Generation(0), FileHandle(handle), OPENED);
             }
             Err(error) => reply.error(error.into()),

@@ -109,7 +109,7 @@ fn mount_device(target: &Path) -> Result<OwnedFd, PlatformError> {
         .open(DEVICE)
         .map_err(|error| PlatformError::os(format!("open {DEVICE}"), error))?;
     let options = format!(
-        "fd={},rootmode=40000,user_id={},group_id={},default_permissions",
+        "fd={},rootmode=40000,user_id={},group_id={},default_permissions,allow_other",
         device.as_raw_fd(),
         geteuid(),
         getegid()

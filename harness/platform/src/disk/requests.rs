@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use disk::{Inode, SECTOR, Tree};
-use fuser::{FileAttr, FileType, INodeNo, OpenAccMode, OpenFlags};
+use fuser::{FileAttr, FileType, INodeNo, OpenAccMode, OpenFlags, Request};
+use nix::fcntl::AtFlags;
+use nix::unistd::fchownat;
 
 use super::file_system::FileSystem;
 use super::state::OpenFile;
@@ -61,6 +63,33 @@ impl FileSystem {
             std::fs::set_permissions(inode.path(), std::fs::Permissions::from_mode(mode))?;
         }
         attributes(number, &inode.metadata()?)
+    }
+
+    pub(super) fn set_owner(
+        &self,
+        number: u64,
+        user: Option<u32>,
+        group: Option<u32>,
+    ) -> io::Result<()> {
+        if user.is_none() && group.is_none() {
+            return Ok(());
+        }
+        let inode = self.0.lock().tree.inode(number)?;
+        Ok(fchownat(
+            &*inode,
+            "",
+            user.map(Into::into),
+            group.map(Into::into),
+            AtFlags::AT_EMPTY_PATH,
+        )?)
+    }
+
+    /// Gives a new file to the user who has made it. Only containers of root have other users than the
+    /// harness.
+    pub(super) fn give_to_caller(&self, made: FileAttr, request: &Request) -> FileAttr {
+        let [uid, gid] = [request.uid(), request.gid()];
+        let is_given = uid != made.uid && self.set_owner(made.ino.0, Some(uid), Some(gid)).is_ok();
+        if is_given { FileAttr { uid, gid, ..made } } else { made }
     }
 
     pub(super) fn add_name(

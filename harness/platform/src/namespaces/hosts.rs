@@ -2,17 +2,18 @@
 
 use std::fs;
 use std::io;
-use std::net::Ipv4Addr;
 
 use nix::mount::{MsFlags, mount};
+
+use crate::hosts::Hosts;
 
 const HOSTS: &str = "/etc/hosts";
 const OWN_HOSTS: &str = "/run/hosts";
 
 /// Covers the machine's /etc/hosts, if it has one, with a copy that begins with these names.
-pub(super) fn add(names: impl Iterator<Item = (Ipv4Addr, String)>) -> io::Result<()> {
+pub(super) fn add(hosts: &Hosts) -> io::Result<()> {
     let Ok(of_machine) = fs::read(HOSTS) else { return Ok(()) };
-    let lines: String = names.map(|(address, name)| format!("{address} {name}\n")).collect();
-    fs::write(OWN_HOSTS, [lines.into_bytes(), of_machine].concat())?;
+
+    fs::write(OWN_HOSTS, [hosts.lines().into_bytes(), of_machine].concat())?;
     Ok(mount(Some(OWN_HOSTS), HOSTS, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
 }

@@ -9,6 +9,7 @@ use super::iptables::Iptables;
 use super::nftables::Nftables;
 use super::topology::Topology;
 use crate::NodeId;
+use crate::hosts::Hosts;
 use crate::process::{Containment, NodeProcesses};
 use crate::{
     Clocks, Endpoint, Fabric, FabricChoice, Link, Platform, PlatformError, ProcessControl,
@@ -33,8 +34,13 @@ impl Namespaces {
     /// Builds the network of `nodes` nodes and checks that it carries packets. Call it after
     /// [`super::enter()`] and only once: it changes the network of this process for good.
     pub fn new(nodes: u16, fabric: FabricChoice) -> Result<Namespaces, PlatformError> {
-        let topology = Arc::new(Topology::new(nodes)?);
-        hosts::add(topology.names())
+        Namespaces::with_hosts(&Hosts::usual(nodes), fabric)
+    }
+
+    /// The same for nodes with these addresses and names.
+    pub fn with_hosts(machines: &Hosts, fabric: FabricChoice) -> Result<Namespaces, PlatformError> {
+        let topology = Arc::new(Topology::new(machines)?);
+        hosts::add(machines)
             .map_err(|error| PlatformError::os("add the nodes to /etc/hosts", error))?;
         let fabric: Box<dyn Fabric> = match fabric {
             FabricChoice::Nftables => Box::new(Nftables::new(Arc::clone(&topology))?),
@@ -46,6 +52,9 @@ impl Namespaces {
             .map(|(&node, network)| Ok((node, network.clone_namespace()?)))
             .collect::<Result<_, PlatformError>>()?;
         let processes = NodeProcesses::new(Containment::Namespaces(networks))?;
+        for (number, machine) in (1..).zip(&machines.nodes) {
+            processes.set_host_name(NodeId(number), &machine.name)?;
+        }
         let place = Namespaces { processes, fabric, topology };
         place.await_network()?;
         Ok(place)

@@ -20,13 +20,14 @@ use nix::sched::{CloneFlags, setns, unshare};
 use super::netlink::{Neighbour, Route, VethPair, interface_index};
 use crate::NodeId;
 use crate::PlatformError;
+use crate::hosts::Hosts;
 
-/// Largest number of nodes. The last byte of an address is the node's number, or 254 for the
+/// Largest number of nodes. The last byte of a MAC address is the node's number, or 254 for the
 /// harness.
 pub(crate) const NODES_MAX: u16 = 64;
 const BRIDGE: &str = "br0";
 const HUB: u8 = 254;
-const PREFIX: u8 = 24;
+
 /// Chosen here, so that it need not be queried. Small numbers may belong to tunnels of the kernel.
 const NODE_INTERFACE: u32 = 77;
 /// The node's end of its cable.
@@ -57,8 +58,9 @@ pub(crate) struct Topology {
 
 impl Topology {
     /// Builds the network around this process, which must be in its own network namespace.
-    pub(crate) fn new(count: u16) -> Result<Topology, PlatformError> {
-        if count == 0 || count > NODES_MAX {
+    pub(crate) fn new(hosts: &Hosts) -> Result<Topology, PlatformError> {
+        let count = hosts.nodes.len();
+        if count == 0 || count > usize::from(NODES_MAX) {
             return Err(PlatformError::Unsupported(format!(
                 "between 1 and {NODES_MAX} nodes can be joined, not {count}"
             )));
@@ -67,22 +69,23 @@ impl Topology {
         hub.add_bridge(BRIDGE, mac(HUB))?;
         hub.link_up(BRIDGE)?;
         let bridge = interface_index(BRIDGE)?;
-        hub.add_address(bridge, address(HUB), PREFIX)?;
+        let prefix = hosts.subnet.prefix();
+        hub.add_address(bridge, hosts.harness.address, prefix)?;
 
-        let hosts: Vec<u8> = (1..=count).map(|id| u8::try_from(id).expect("below 64")).collect();
+        let numbered = (1..).zip(&hosts.nodes).chain([(HUB, &hosts.harness)]);
+        let all: Vec<Station> =
+            numbered.map(|(host, machine)| Station { host, address: machine.address }).collect();
         let mut nodes = BTreeMap::new();
-        for &host in &hosts {
-            nodes.insert(NodeId(u16::from(host)), join(&mut hub, bridge, host, &hosts)?);
+        for &station in &all[..count] {
+            nodes.insert(
+                NodeId(station.host.into()),
+                join(&mut hub, bridge, station, &all, prefix)?,
+            );
         }
-        let neighbours: Vec<_> = hosts.iter().map(|&host| neighbour(bridge, host)).collect();
+        let neighbours: Vec<_> =
+            all[..count].iter().map(|station| station.seen_from(bridge)).collect();
         hub.add_neighbours(&neighbours)?;
         Ok(Topology { nodes })
-    }
-
-    /// The address and the host name of each node, and of the harness.
-    pub(super) fn names(&self) -> impl Iterator<Item = (Ipv4Addr, String)> {
-        let of_nodes = self.nodes.iter().map(|(node, network)| (network.address, node.to_string()));
-        of_nodes.chain([(address(HUB), "harness".to_owned())])
     }
 
     /// The network of one node.
@@ -93,8 +96,28 @@ impl Topology {
     }
 }
 
+/// An end of a cable.
+#[derive(Clone, Copy)]
+struct Station {
+    /// The number of its node, or [`HUB`].
+    host: u8,
+    address: Ipv4Addr,
+}
+
+impl Station {
+    fn seen_from(self, interface: u32) -> Neighbour {
+        Neighbour { interface, address: self.address, mac: mac(self.host) }
+    }
+}
+
 /// Creates the namespace of one node and connects it to the bridge.
-fn join(hub: &mut Route, bridge: u32, host: u8, all: &[u8]) -> Result<NodeNetwork, PlatformError> {
+fn join(
+    hub: &mut Route,
+    bridge: u32,
+    Station { host, address }: Station,
+    all: &[Station],
+    prefix: u8,
+) -> Result<NodeNetwork, PlatformError> {
     let fresh = in_thread(fresh_namespace)?;
     let (namespace, mut route, probe_socket) = fresh;
     let cable = format!("v{host}");
@@ -107,15 +130,15 @@ fn join(hub: &mut Route, bridge: u32, host: u8, all: &[u8]) -> Result<NodeNetwor
         peer_index: NODE_INTERFACE,
         peer_mac: mac(host),
     })?;
-    route.add_address(NODE_INTERFACE, address(host), PREFIX)?;
+    route.add_address(NODE_INTERFACE, address, prefix)?;
     route.link_up(NODE_INTERFACE_NAME)?;
     hub.link_up(&cable)?;
     // Last, because a bridge forwards at once only to a port that has a carrier.
     hub.set_master(&cable, bridge)?;
-    let others = all.iter().filter(|&&other| other != host).chain([&HUB]);
-    let neighbours: Vec<_> = others.map(|&other| neighbour(NODE_INTERFACE, other)).collect();
+    let others = all.iter().filter(|other| other.host != host);
+    let neighbours: Vec<_> = others.map(|other| other.seen_from(NODE_INTERFACE)).collect();
     route.add_neighbours(&neighbours)?;
-    Ok(NodeNetwork { namespace, address: address(host), probe_socket, cable, cable_index })
+    Ok(NodeNetwork { namespace, address, probe_socket, cable, cable_index })
 }
 
 /// Creates a network namespace for this thread, and sockets that stay in it.
@@ -128,6 +151,8 @@ fn fresh_namespace() -> Result<(OwnedFd, Route, UdpSocket), PlatformError> {
     // Interfaces created later inherit this; the loopback keeps ::1. The file is absent in kernels
     // without IPv6.
     let _ = std::fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
+    // As in a container of Docker, every user may listen on every port.
+    let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     let mut route = Route::open()?;
     route.link_up("lo")?;
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))
@@ -148,16 +173,8 @@ pub(crate) fn enter_network(namespace: std::os::fd::BorrowedFd<'_>) -> std::io::
     setns(namespace, CloneFlags::CLONE_NEWNET).map_err(Into::into)
 }
 
-fn address(host: u8) -> Ipv4Addr {
-    Ipv4Addr::new(10, 77, 0, host)
-}
-
 fn mac(host: u8) -> [u8; 6] {
     [2, 0, 10, 77, 0, host]
-}
-
-fn neighbour(interface: u32, host: u8) -> Neighbour {
-    Neighbour { interface, address: address(host), mac: mac(host) }
 }
 
 /// Access to each node's namespace.

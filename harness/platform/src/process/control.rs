@@ -59,6 +59,10 @@ pub(crate) struct NodeProcesses {
 struct Slot {
     running: Option<Running>,
     status: Option<i32>,
+    /// By default the name of the node.
+    host_name: Option<String>,
+    /// The signal that its main process gets in place of SIGTERM for all.
+    stop_signal: Option<Signal>,
 }
 
 #[derive(Debug)]
@@ -103,6 +107,11 @@ impl NodeProcesses {
     pub(crate) fn enable_clocks(&mut self) -> Result<(), PlatformError> {
         self.clocks = Some(NodeClocks::new(self.slots.keys().copied())?);
         Ok(())
+    }
+
+    /// Gives a node this name from its next start on.
+    pub(crate) fn set_host_name(&self, node: NodeId, name: &str) -> Result<(), PlatformError> {
+        self.slot(node).map(|mut slot| slot.host_name = Some(name.to_owned()))
     }
 
     /// The clocks of the nodes, if they were enabled.
@@ -214,8 +223,8 @@ impl ProcessControl for NodeProcesses {
             .map_err(|error| PlatformError::os(format!("open {}", command.log.display()), error))?;
         self.logs.lock().insert(node, Arc::clone(&log));
         let isolation = self.isolation(node)?;
-        let (plan, ends) =
-            StubPlan::new(isolation, node.to_string(), machine, command, output, clock)?;
+        let host_name = slot.host_name.clone().unwrap_or_else(|| node.to_string());
+        let (plan, ends) = StubPlan::new(isolation, host_name, machine, command, output, clock)?;
         // No scan may see a process of the node before its stub is known.
         let mut children = self.watcher.children();
         let forked = self.spawner.fork(plan)?;
@@ -269,7 +278,14 @@ impl ProcessControl for NodeProcesses {
         let mut slot = self.slot(node)?;
         slot.reap()?;
         if let Some(running) = &slot.running {
-            self.signal(running, Signal::SIGTERM)?;
+            match slot.stop_signal {
+                // It may have ended meanwhile.
+                Some(signal) => {
+                    nix::sys::signal::kill(nix::unistd::Pid::from_raw(running.main), signal)
+                        .unwrap_or(())
+                }
+                None => self.signal(running, Signal::SIGTERM)?,
+            }
             // A paused process would not receive the signal.
             self.signal(running, Signal::SIGCONT)?;
             if running.ended_within(patience)? {
@@ -277,6 +293,12 @@ impl ProcessControl for NodeProcesses {
             }
         }
         self.kill_locked(node, &mut slot)
+    }
+
+    fn set_stop_signal(&self, node: NodeId, signal: i32) {
+        if let Ok(mut slot) = self.slot(node) {
+            slot.stop_signal = Signal::try_from(signal).ok();
+        }
     }
 
     fn attach_disk(&self, node: NodeId, disk: &Arc<Disk>) {

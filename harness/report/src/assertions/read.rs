@@ -191,6 +191,9 @@ fn program(file: &str) -> String {
     let name = file.split(['/', '.']).next().unwrap_or(file);
     match name.split_once('-') {
         Some(("client", number)) => format!("client {number}"),
+        Some((node, rest)) if let Some(number) = rest.strip_prefix("command-") => {
+            format!("{node} (test command {number})")
+        }
         Some((node, start)) => format!("{node} (start {start})"),
         None => name.to_owned(),
     }

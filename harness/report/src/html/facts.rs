@@ -33,6 +33,9 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                     (fact("Setup", html! { code { (setup) } }))
                 }
                 (fact("Duration", html! { (duration) }))
+                @if let Some(services) = run.services() {
+                    div.broad { dt { "Services" } dd { (services) } }
+                }
                 (fact("Seed", html! { code { (run.seed) } }))
                 (fact("World", html! { (about_world.first().copied().unwrap_or(&run.world)) }))
                 (fact("Started", html! { (run.started.replace('T', " ").replace('Z', " UTC")) }))

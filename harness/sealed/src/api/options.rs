@@ -1,5 +1,6 @@
 //! The options of a world.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,6 +9,7 @@ use std::time::Duration;
 use crate::FixedPlaces;
 use crate::events::Observe;
 use crate::halt::Halt;
+use crate::triggers::Effect;
 use crate::triggers::Strike;
 
 /// The options of a world.
@@ -78,6 +80,19 @@ pub struct Setup {
     /// Makes the world the same in another checkout, and for another user. It shows these files at
     /// fixed paths, has a fixed umask, and its log leaves out addresses, owners and permissions.
     pub fixed_places: Option<FixedPlaces>,
+    /// The addresses and names of the nodes, if they are not the usual ones.
+    pub hosts: Option<::record::hosts::Hosts>,
+    /// The groups within which faults at events count a majority. Without any, all nodes are one group
+    /// that has every effect.
+    pub groups: Vec<NodeGroup>,
+}
+
+/// Nodes with the same task.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct NodeGroup {
+    /// Each node with the effects that it may get.
+    pub nodes: BTreeMap<u16, Vec<Effect>>,
 }
 
 /// Prepares the /tmp for one start of a node, given its command and its log; none lets the node share

@@ -2,6 +2,9 @@
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use ::record::hosts::Hosts;
 
 /// The folder that belongs to the world. A program that changes its root folder must keep it.
 pub const ROOT: &str = "/mnt";
@@ -28,14 +31,32 @@ pub const CALLS: &str = "calls.log";
 /// Name of the file with the output of the first program, in the folder of the run.
 pub const OUTPUT: &str = "output.txt";
 
-/// Addresses of nodes begin with these bytes; the first program has the last one.
-pub(crate) const PREFIX: [u8; 3] = [10, 77, 0];
+/// The last byte of the first program's usual address, and the end of its IPv6 address.
 pub(crate) const FIRST_PROGRAM: u8 = 254;
 
-/// The address of a node.
+/// Each world has a tracer process of its own, which sets them before anything asks.
+static HOSTS: OnceLock<Hosts> = OnceLock::new();
+
+/// Gives the nodes of this tracer's world other addresses and names than the usual ones.
+pub(crate) fn set_hosts(hosts: &Hosts) {
+    HOSTS.get_or_init(|| hosts.clone());
+}
+
+/// The machines of this tracer's world, if they are not the usual ones.
+pub(crate) fn own_hosts() -> Option<&'static Hosts> {
+    HOSTS.get()
+}
+
+/// The machines of this tracer's world.
+pub(crate) fn hosts() -> &'static Hosts {
+    static USUAL: OnceLock<Hosts> = OnceLock::new();
+    own_hosts().unwrap_or_else(|| USUAL.get_or_init(|| Hosts::usual(u16::from(FIRST_PROGRAM) - 1)))
+}
+
+/// The address of a node. Outside of the tracer it is the usual one, whatever
+/// [`Setup::hosts`](crate::Setup::hosts) says.
 pub fn address(node: u16) -> Ipv4Addr {
-    let last = u8::try_from(node).ok().filter(|&node| node > 0).unwrap_or(FIRST_PROGRAM);
-    Ipv4Addr::new(PREFIX[0], PREFIX[1], PREFIX[2], last)
+    hosts().get(node).unwrap_or(&hosts().harness).address
 }
 
 /// The path of [`removed_files`] below the folder of its node.
@@ -48,7 +69,7 @@ pub(crate) fn removed_files(node: u16) -> PathBuf {
 
 /// The name of a node, which resolves to its address.
 pub(crate) fn host_name(node: u16) -> String {
-    if node == 0 { "harness".to_owned() } else { format!("n{node}") }
+    hosts().get(node).map_or_else(|| format!("n{node}"), |host| host.name.clone())
 }
 
 /// Whether a file of the machine at this absolute path shows in a world.

@@ -65,6 +65,14 @@ pub enum Request {
         /// The reason, if it is not that its event has not come.
         reason: Option<String>,
     },
+    /// Asks a node to end, by a signal to its main process only. Answered by
+    /// [`NodeState`](crate::orders::NodeState).
+    Stop {
+        /// The node.
+        node: u16,
+        /// The number of the signal.
+        signal: i32,
+    },
 }
 
 /// A process of a node, other than its main one, that a signal other than SIGKILL has ended.

@@ -9,7 +9,7 @@ use std::path::Path;
 use nix::mount::{MsFlags, mount};
 
 use super::{bind, memory, remount_read_only};
-use crate::api::places::{FIRST_PROGRAM, NAME_FILES, ROOT, address, host_name};
+use crate::api::places::{FIRST_PROGRAM, NAME_FILES, ROOT, address, host_name, own_hosts};
 
 /// The devices of the machine that a world has too. The tracer answers reads of the random ones.
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
@@ -81,6 +81,9 @@ pub(super) fn make_names() -> io::Result<()> {
 
 fn hosts() -> String {
     let mut text = "127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n".to_owned();
+    if let Some(hosts) = own_hosts() {
+        return text + &hosts.lines();
+    }
     for node in 0..u16::from(FIRST_PROGRAM) {
         let _ = writeln!(text, "{} {}", address(node), host_name(node));
     }

@@ -19,7 +19,6 @@ use nix::sys::stat::Mode;
 
 use super::{Enclosure, bind};
 use crate::OwnTmp;
-use crate::api::places::host_name;
 
 pub(crate) const TMP: &str = "/tmp";
 const SHM: &str = "/dev/shm";
@@ -35,7 +34,7 @@ pub(crate) struct NodeMachine {
 impl NodeMachine {
     /// The tracer has no IPC objects, so it stays in the new namespace.
     pub(crate) fn new(enclosure: &Enclosure, node: u16) -> io::Result<NodeMachine> {
-        let shm = Path::new(SHM).join(host_name(node));
+        let shm = Path::new(SHM).join(format!("n{node}"));
         fs::create_dir_all(&shm)?;
         fs::set_permissions(&shm, Permissions::from_mode(0o1777))?;
         unshare(CloneFlags::CLONE_NEWIPC)?;

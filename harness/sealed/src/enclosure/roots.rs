@@ -9,11 +9,11 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::MetadataExt;
+
 use std::path::{Path, PathBuf};
 
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
-use nix::sys::stat::Mode;
+use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
+use nix::sys::stat::{Mode, fstatat};
 
 use crate::api::fixed_places::joined;
 use crate::enclosure::{Enclosure, unescape};
@@ -105,11 +105,15 @@ impl Root {
         }))
     }
 
-    /// The device of its files, unless the tracer has mounted that too.
+    /// The device of the files of its image, unless the tracer has mounted that too.
     pub(crate) fn own_device(&self) -> Option<u64> {
-        let is_own =
-            self.mounts.iter().any(|(point, place)| point.parent().is_none() && place.is_none());
-        self.folder.metadata().ok().filter(|_| is_own).map(|metadata| metadata.dev())
+        let own = self.mounts.iter().filter(|(_, place)| place.is_none());
+        // The root may be on a disk, with parts of the image mounted below it.
+        let mut points = own.filter_map(|(point, _)| point.strip_prefix("/").ok());
+        points.find_map(|point| {
+            let status = fstatat(&self.folder, point, AtFlags::AT_EMPTY_PATH).ok()?;
+            (status.st_mode & libc::S_IFMT == libc::S_IFDIR).then_some(status.st_dev)
+        })
     }
 
     /// The path that the process has for the target of one of its links in /proc.

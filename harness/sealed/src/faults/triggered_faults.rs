@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use disk::Unsynced;
 
+use crate::NodeGroup;
 use crate::WorldError;
 use crate::events::Kind;
 use crate::orders::{CrashPoint, Link};
@@ -74,6 +75,7 @@ pub(crate) struct TriggeredFaults {
     pub(crate) down: BTreeMap<u16, (usize, i32)>,
     paused: BTreeMap<usize, Vec<u16>>,
     stalled: BTreeMap<usize, Id>,
+    groups: Vec<NodeGroup>,
 }
 
 impl TriggeredFaults {
@@ -91,6 +93,22 @@ impl TriggeredFaults {
             pending: faults.iter().map(pending).collect(),
             ..TriggeredFaults::default()
         }
+    }
+
+    pub(crate) fn among(self, groups: &[NodeGroup]) -> TriggeredFaults {
+        TriggeredFaults { groups: groups.to_vec(), ..self }
+    }
+
+    /// Whether a node may get this effect.
+    fn is_exposed(&self, node: u16, effect: Effect) -> bool {
+        let mut own = self.groups.iter().filter_map(|group| group.nodes.get(&node));
+        own.next().is_none_or(|effects| effects.contains(&effect))
+    }
+
+    fn are_of_one_group(&self, one: u16, other: u16) -> bool {
+        self.groups
+            .iter()
+            .all(|group| group.nodes.contains_key(&one) == group.nodes.contains_key(&other))
     }
 
     pub(crate) fn begin(&mut self, now: u64) {
@@ -163,6 +181,7 @@ impl TriggeredFaults {
             pending.is_waiting(now)
                 && trigger.kind == event.kind
                 && pending.counts_events_of(event.node, &self.leaders)
+                && self.is_exposed(event.node, pending.fault.effect)
                 && trigger.fits(&event.name)
         })?;
         let pending = &mut self.pending[index];
@@ -243,18 +262,23 @@ impl World {
         }
         let fault = pending.fault.clone();
         let seen = pending.seen;
-        let all: Vec<u16> = self.nodes.keys().copied().filter(|node| *node > 0).collect();
-        let first = all.iter().position(|node| *node == event.node).unwrap_or(0);
-        let from_first = all.iter().copied().cycle().skip(first).take(all.len());
+        let is_exposed =
+            |node: &u16| *node > 0 && self.triggered_faults.is_exposed(*node, fault.effect);
+        let all: Vec<u16> = self.nodes.keys().copied().filter(is_exposed).collect();
+        let mut group = all.clone();
+        group.retain(|node| self.triggered_faults.are_of_one_group(*node, event.node));
+        let first = group.iter().position(|node| *node == event.node).unwrap_or(0);
+        let from_first = group.iter().copied().cycle().skip(first).take(group.len());
         let mut nodes: Vec<u16> = match fault.trigger.scope {
             Scope::Thread | Scope::One => vec![event.node],
-            Scope::Majority => from_first.take(all.len() / 2 + 1).collect(),
-            Scope::All => from_first.collect(),
+            Scope::Majority => from_first.take(group.len() / 2 + 1).collect(),
+            Scope::All => all.clone(),
             Scope::Peer => {
                 self.network.last_senders.get(&event.node).copied().into_iter().collect()
             }
             Scope::Others => from_first.skip(1).collect(),
         };
+        nodes.retain(|node| self.triggered_faults.is_exposed(*node, fault.effect));
         nodes.sort_unstable();
         let mut lost = 0;
         match (fault.effect, event.thread) {

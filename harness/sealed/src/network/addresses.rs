@@ -6,18 +6,20 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use libc::{AF_INET, AF_INET6};
 
-use crate::api::places::{FIRST_PROGRAM, PREFIX, address};
+use crate::api::places::{FIRST_PROGRAM, address, hosts};
 
-/// IPv6 addresses of nodes begin with these numbers, and end like their IPv4 addresses.
+/// IPv6 addresses of nodes begin with these numbers, and end with the number of the node.
 const PREFIX_V6: [u16; 7] = [0xfd77, 0, 0, 0, 0, 0, 0];
 /// Sizes of `sockaddr_in` and `sockaddr_in6`; the scope of the second may be missing.
 const SIZE_V4: usize = 16;
 const SIZE_V6: usize = 28;
 
-pub(super) const BROADCAST: Ipv4Addr = Ipv4Addr::new(PREFIX[0], PREFIX[1], PREFIX[2], 255);
+pub(super) fn broadcast() -> Ipv4Addr {
+    hosts().subnet.broadcast()
+}
 
 pub(super) fn address_v6(node: u16) -> Ipv6Addr {
-    let mut segments = [u16::from(address(node).octets()[3]); 8];
+    let mut segments = [if node == 0 { FIRST_PROGRAM.into() } else { node }; 8];
     segments[..7].copy_from_slice(&PREFIX_V6);
     segments.into()
 }
@@ -26,9 +28,9 @@ pub(super) fn address_v6(node: u16) -> Ipv6Addr {
 pub(crate) fn node_at(from: u16, ip: IpAddr) -> Option<u16> {
     let last = match ip {
         _ if ip.is_loopback() || ip.is_unspecified() => return Some(from),
-        IpAddr::V4(ip) if ip.octets()[..3] == PREFIX => u16::from(ip.octets()[3]),
+        IpAddr::V4(ip) => return hosts().node_at(ip),
         IpAddr::V6(ip) if ip.segments()[..7] == PREFIX_V6 => ip.segments()[7],
-        _ => return None,
+        IpAddr::V6(_) => return None,
     };
     match u8::try_from(last).ok()? {
         FIRST_PROGRAM => Some(0),
@@ -38,7 +40,7 @@ pub(crate) fn node_at(from: u16, ip: IpAddr) -> Option<u16> {
 }
 
 pub(super) fn is_broadcast(ip: IpAddr) -> bool {
-    ip == BROADCAST || ip == Ipv4Addr::BROADCAST
+    ip == broadcast() || ip == Ipv4Addr::BROADCAST
 }
 
 /// The destination that a program means: the wildcard stands for the loopback address.

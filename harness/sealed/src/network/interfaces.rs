@@ -46,7 +46,7 @@ fn interfaces(node: u16) -> [Interface; 2] {
             flags: running | IFF_BROADCAST,
             hardware: (ARPHRD_ETHER, [2, 0, a, b, c, d]),
             mtu: 1_500,
-            v4: (address(node), 24),
+            v4: (address(node), crate::api::places::hosts().subnet.prefix()),
             v6: (addresses::address_v6(node), 64),
             scope: RT_SCOPE_UNIVERSE,
         },
@@ -114,7 +114,7 @@ impl Interface {
                 attribute(&mut body, IFA_ADDRESS, &ip.octets());
                 attribute(&mut body, IFA_LOCAL, &ip.octets());
                 if !ip.is_loopback() {
-                    attribute(&mut body, IFA_BROADCAST, &addresses::BROADCAST.octets());
+                    attribute(&mut body, IFA_BROADCAST, &addresses::broadcast().octets());
                 }
                 attribute(&mut body, IFA_LABEL, format!("{}\0", self.name).as_bytes());
             }
@@ -146,7 +146,7 @@ pub(crate) fn control(
         SIOCGIFADDR | SIOCGIFDSTADDR => sockaddr(ip),
         SIOCGIFNETMASK => sockaddr(Ipv4Addr::from_bits(u32::MAX << (32 - prefix))),
         SIOCGIFBRDADDR if ip.is_loopback() => sockaddr(Ipv4Addr::UNSPECIFIED),
-        SIOCGIFBRDADDR => sockaddr(addresses::BROADCAST),
+        SIOCGIFBRDADDR => sockaddr(addresses::broadcast()),
         SIOCGIFMTU => interface.mtu.to_ne_bytes().to_vec(),
         SIOCGIFMETRIC | SIOCGIFTXQLEN => Vec::new(),
         SIOCGIFHWADDR => [&interface.hardware.0.to_ne_bytes()[..], &interface.hardware.1].concat(),

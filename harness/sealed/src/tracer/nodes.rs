@@ -153,6 +153,13 @@ impl World {
                 self.power_off(node)?;
                 serde_json::to_value(self.state(node))
             }
+            Request::Stop { node, signal } => {
+                self.triggered_faults.down.remove(&node);
+                if let Some(main) = self.nodes.get(&node).and_then(|node| node.main) {
+                    self.send_signal(main, signal);
+                }
+                serde_json::to_value(self.state(node))
+            }
             Request::ShapePackets(conditions) => {
                 self.network.shape(now, conditions);
                 Ok(Value::Null)

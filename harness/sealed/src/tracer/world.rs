@@ -155,6 +155,7 @@ pub(crate) struct World {
 impl World {
     /// Enters the enclosure, and starts the first program.
     pub(crate) fn new(options: WorldOptions, setup: &Setup) -> Result<World, WorldError> {
+        setup.hosts.iter().for_each(places::set_hosts);
         let log = Log::create(&options.folder.join(places::CALLS)).map_err(WorldError::Log)?;
         let schedule = Schedule::new(options.seed, setup.processors);
         let cache = Cache::open();
@@ -190,7 +191,8 @@ impl World {
             disks: Disks::default(),
             file_calls: FileCalls::default(),
             awaited: None,
-            triggered_faults: TriggeredFaults::new(&setup.strikes, setup.holds_strikes),
+            triggered_faults: TriggeredFaults::new(&setup.strikes, setup.holds_strikes)
+                .among(&setup.groups),
             observing: Observing::new(setup.observe.clone()),
             breakpoints: Breakpoints::default(),
             halting: setup.halt.clone().map(Halting::new),

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
+use nemesis::aim::{split_service, with_service};
 use nemesis::fault::{ClusterShape, FAULTS};
 use report::recorded_run;
 use sealed::events::Kind;
@@ -324,7 +325,14 @@ impl Variations {
                 }
                 None => {
                     let mut words = step.variant.iter().flat_map(|variant| variant.split(", "));
-                    variant_for(kind, words.find(|word| TARGETS.contains(word)).unwrap_or("one"))
+                    let plain = variant_for(
+                        kind,
+                        words.find(|word| TARGETS.contains(word)).unwrap_or("one"),
+                    );
+                    with_service(
+                        &plain,
+                        step.variant.as_deref().and_then(|own| split_service(own).1),
+                    )
                 }
             };
             Step { length, fault: (*kind).to_owned(), variant: Some(variant), ..step.clone() }

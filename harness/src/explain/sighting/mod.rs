@@ -17,6 +17,7 @@ use workloads::history::EventKind;
 
 use crate::campaign::outcome::{CRASH, Cause, Faults, Outcome, RECOVERY, Violation};
 use crate::run::logs::node_logs;
+use crate::run::phases::test_commands;
 use crate::run::sealed_world::spin;
 use crate::scenario::Symptom;
 
@@ -90,12 +91,10 @@ fn of_checks(folder: &Path, results: &Results) -> Vec<Sighting> {
     };
     let mut invalid: Vec<&Check> =
         results.checks.iter().filter(|check| check.verdict == Verdict::Invalid).collect();
-    invalid.sort_by_key(|check| {
-        (check.name == assertions::NAME, Reverse(!check.anomalies.is_empty()))
-    });
+    invalid.sort_by_key(|check| (names_each(check), Reverse(!check.anomalies.is_empty())));
     let mut all = Vec::new();
     for check in invalid {
-        if check.name == assertions::NAME {
+        if names_each(check) {
             all.extend(check.anomalies.iter().map(|anomaly| of_assertion(check, anomaly)));
         } else if is_watch(check) && !check.anomalies.is_empty() {
             all.extend(of_watches(check));
@@ -127,8 +126,13 @@ fn of_check(folder: &Path, check: &Check, results: &Results) -> Sighting {
     sighting
 }
 
+/// Whether each anomaly of the check is named by the system: an assertion, or a test command.
+fn names_each(check: &Check) -> bool {
+    [assertions::NAME, test_commands::NAME].contains(&check.name.as_str())
+}
+
 fn of_assertion(check: &Check, anomaly: &Anomaly) -> Sighting {
-    let kind = format!("{}: {}", assertions::NAME, anomaly.kind);
+    let kind = format!("{}: {}", check.name, anomaly.kind);
     let symptom = Symptom { kind, quoted: true, ..Symptom::default() };
     Sighting::new(symptom, with_only(check, &anomaly.kind), &anomaly.kind)
 }
@@ -228,7 +232,7 @@ impl Sighting {
 
     /// Whether it is a finding of its own, whatever else its run has.
     pub(crate) fn stands_alone(&self) -> bool {
-        self.check.name == assertions::NAME
+        names_each(&self.check)
     }
 
     /// Whether a node spun. Such a run does not end by itself, so it is not made again.

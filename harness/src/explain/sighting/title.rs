@@ -6,6 +6,7 @@ use report::{assertions, words};
 use super::Sighting;
 use crate::campaign::outcome::{CRASH, RECOVERY};
 use crate::run::phases::replicas;
+use crate::run::phases::test_commands;
 use crate::scenario::{Damage, FaultClass};
 
 /// Most characters of the system's own words.
@@ -22,6 +23,7 @@ pub(super) fn of(sighting: &Sighting, faults: &[FaultRecord]) -> String {
         (RECOVERY, ..) => format!("No recovery{}", node("of")),
         (replicas::NAME, ..) => "Replicas differ".to_owned(),
         (assertions::NAME, ..) => "Failed assertion".to_owned(),
+        (test_commands::NAME, ..) => "Failed test command".to_owned(),
         _ if sighting.is_spin() => format!("Endless loop{}", node("on")),
         (_, Some(Damage::Lost), _) => "Lost write".to_owned(),
         (_, Some(Damage::Stale), _) => format!("Stale read{}", node("on")),
@@ -61,7 +63,7 @@ fn quote(sighting: &Sighting) -> Option<String> {
     let cause = sighting.summary.split_once(": ")?.1;
     let text = match sighting.check.name.as_str() {
         CRASH => cause.split_once(": ")?.1,
-        assertions::NAME => cause,
+        assertions::NAME | test_commands::NAME => cause,
         _ => return None,
     };
     Some(format!(": {}", words::shorten(text, QUOTE_MAX)))

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use report::live::{LiveLine, LiveMode, LiveNumbers};
-use report::results::RunInfo;
+use report::results::{DESCRIPTION, REMARKS, RunInfo};
 use workloads::history::{Event, EventKind, Process};
 
 use super::runner::Progress;
@@ -46,6 +46,13 @@ impl ProgressPrinter {
         ));
         if let Some(setup) = &info.setup {
             output::note(&format!("setup {setup}"));
+        }
+        if let Some(services) = info.services() {
+            output::note(&format!("services {services}"));
+        }
+        let remarks = info.options[DESCRIPTION][REMARKS].as_array().into_iter().flatten();
+        for remark in remarks.filter_map(|remark| remark.as_str()) {
+            output::note(&format!("note: {}", output::one_line(remark)));
         }
         output::note(&info.platform);
     }

@@ -288,6 +288,11 @@ impl Scheduler {
         }
     }
 
+    /// Whether the main phase starts no further operation and no further fault.
+    pub(crate) fn is_over(&self, now: Duration) -> bool {
+        now >= self.options.time_limit && self.actions.is_empty()
+    }
+
     /// Number of scheduled operations that were dropped because a worker was too far behind.
     pub fn shed(&self) -> u64 {
         self.shed
@@ -302,13 +307,18 @@ impl Scheduler {
         }
         let next_action = self.actions.front().map(|(time, _)| *time);
         let over = now >= self.options.time_limit;
-        let earliest = self
-            .workers
-            .iter()
-            .enumerate()
-            .filter(|(_, worker)| !worker.busy && !over)
-            .map(|(index, worker)| (worker.start, index))
-            .min();
+        let mut earliest: Option<(Duration, usize)> = None;
+        for (index, worker) in
+            self.workers.iter_mut().enumerate().filter(|(_, worker)| !worker.busy && !over)
+        {
+            let source = &self.sources[worker.source];
+            if source.generator.is_ready(index - source.workers.start) {
+                earliest = earliest.into_iter().chain([(worker.start, index)]).min();
+            } else {
+                // It is not behind for having nothing to do.
+                worker.start = worker.start.max(now);
+            }
+        }
         match earliest {
             Some((start, worker)) if start <= now => self.invoke(worker, start, now),
             Some((start, _)) => {

@@ -36,9 +36,14 @@ pub(in crate::run) fn scheduler(
         if run.parts.len() > 1 {
             generator = own_keys::separate(generator, position);
         }
-        let only_reads = |node: &NodeId| node.0 + spec.read_only_nodes > spec.nodes;
+        let last = nodes_of_workers.iter().max().filter(|_| description.has_services());
+        let only_reads =
+            |node: &NodeId| node.0 + spec.read_only_nodes > last.map_or(spec.nodes, |last| last.0);
         let only_read = nodes_of_workers[workers.clone()].iter().map(only_reads).collect();
-        sources.push(Source::new(read_only::limit(generator, only_read), workers));
+        if spec.read_only_nodes > 0 {
+            generator = read_only::limit(generator, only_read);
+        }
+        sources.push(Source::new(generator, workers));
     }
     let options = SchedulerOptions {
         concurrency: run.concurrency,

@@ -2,6 +2,7 @@
 
 mod control;
 mod crashed_children;
+mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -16,6 +17,7 @@ use platform::disk::{Disk, Disks, Usage};
 use platform::machine::{own_tmp, short_path};
 use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
 use sealed::requests::{self, Request};
+use systems::service::Service;
 use systems::{
     Admin, AdminError, ClockReading, LogRules, NodeContext, NodeStatus, Nodes, STATUS_PATIENCE,
     System,
@@ -25,7 +27,7 @@ use tokio::runtime::Handle;
 pub use self::control::ClusterControl;
 use super::first_change::demote_and_promote;
 use crate::run::logs::expected_errors::ExpectedErrors;
-use crate::run::logs::node_logs::{cause_of_end, findings_in_log, tail};
+use crate::run::logs::node_logs::{cause_of_end, findings_in_log};
 use crate::run::watchers::log_watch::QuietParts;
 
 /// Time for a node to exit by itself at the end of a run.
@@ -114,6 +116,10 @@ pub struct Cluster {
     /// The same system, if it can be asked for the positions of its replicas.
     positions: Option<Arc<dyn System>>,
     nodes: Vec<NodeId>,
+    /// At least one; together they have all nodes.
+    services: Arc<[Service]>,
+    /// The nodes that clients talk to.
+    served: Vec<NodeId>,
     root: PathBuf,
     /// Nodes that the harness ended and has not started again. Their end is not a finding.
     killed: Mutex<BTreeSet<NodeId>>,
@@ -150,12 +156,14 @@ impl Cluster {
         root: PathBuf,
         runtime: Handle,
     ) -> Cluster {
-        let nodes = (1..=nodes).map(NodeId).collect();
+        let service = Service::single(nodes);
         Cluster {
             platform,
             system,
             positions: None,
-            nodes,
+            nodes: service.nodes.clone(),
+            served: service.nodes.clone(),
+            services: Arc::new([service]),
             root,
             killed: Mutex::default(),
             joining: Mutex::default(),
@@ -243,20 +251,22 @@ impl Cluster {
 
     /// The address at which a client reaches a node.
     pub fn address(&self, node: NodeId) -> SocketAddr {
-        self.now_at(self.platform.address(Endpoint::Client, node))
+        self.now_at(node, self.platform.address(Endpoint::Client, node))
     }
 
-    /// The current address. Before they move, nodes listen on the next port.
-    fn now_at(&self, mut address: SocketAddr) -> SocketAddr {
+    /// The current address of a node, with the port of its service. Before they move, nodes listen on the
+    /// next port.
+    fn now_at(&self, node: NodeId, mut address: SocketAddr) -> SocketAddr {
+        address.set_port(self.service_of(node).port.unwrap_or(address.port()));
         if self.is_elsewhere.load(Ordering::Relaxed) {
             address.set_port(address.port() + 1);
         }
         address
     }
 
-    /// The client addresses of all nodes.
+    /// The addresses of all nodes that clients talk to.
     pub fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
-        self.nodes.iter().map(|&node| (node, self.address(node))).collect()
+        self.served.iter().map(|&node| (node, self.address(node))).collect()
     }
 
     fn admin(&self, what: &str) -> Result<&dyn Admin, AdminError> {
@@ -304,25 +314,13 @@ impl Cluster {
     }
 
     async fn start_here(&self) -> Result<(), ClusterError> {
-        for &node in &self.nodes {
-            self.start_node(node)?;
-        }
+        self.start_services().await?;
         let began = Instant::now();
         let limit = self.system.start_limit();
         let mut formed = false;
         let mut initialized = Err(String::new());
         loop {
-            for &node in &self.nodes {
-                if let ProcessState::Gone { status } = self.platform.process().state(node) {
-                    let log = self.log(node);
-                    return Err(ClusterError::NodeDied {
-                        node,
-                        status: status.unwrap_or(-1),
-                        tail: tail(&log, 10),
-                        log: log.display().to_string(),
-                    });
-                }
-            }
+            self.handle_early_ends()?;
             if initialized.is_err() {
                 initialized = self.system.initialize(&self.addresses()).await;
             }
@@ -337,7 +335,7 @@ impl Cluster {
             let statuses = self.statuses().await;
             let answering = statuses.len();
             let has_leader = statuses.values().any(|status| status.leads);
-            let all_answer = answering == self.nodes.len();
+            let all_answer = answering == self.served.len();
             if all_answer && !formed {
                 self.form(limit.saturating_sub(began.elapsed())).await?;
                 formed = true;
@@ -347,7 +345,7 @@ impl Cluster {
             if began.elapsed() > limit {
                 let mut detail = format!(
                     "{answering} of {} answer, {}",
-                    workloads::plural::counted(self.nodes.len() as u64, "node"),
+                    workloads::plural::counted(self.served.len() as u64, "node"),
                     if has_leader { "one leads" } else { "none leads" }
                 );
                 if let Some(reason) = self.system.status_failure() {
@@ -373,17 +371,17 @@ impl Cluster {
     }
 
     async fn are_ready(&self) -> bool {
-        let asked = self.nodes.iter().map(|&node| {
-            let ready = self.system.is_ready(self.address(node), self.nodes.len());
+        let asked = self.served.iter().map(|&node| {
+            let ready = self.system.is_ready(self.address(node), self.served.len());
             async move { tokio::time::timeout(STATUS_PATIENCE, ready).await.unwrap_or(false) }
         });
         join_all(asked).await.into_iter().all(|ready| ready)
     }
 
-    /// Reads the status of all nodes at once; leaves out nodes that do not answer.
+    /// Reads the status of all nodes that clients talk to, at once; leaves out nodes that do not answer.
     pub async fn statuses(&self) -> BTreeMap<NodeId, NodeStatus> {
         let timeout = self.system.status_patience();
-        let asked = self.nodes.iter().map(|&node| async move {
+        let asked = self.served.iter().map(|&node| async move {
             (node, self.system.status(self.address(node), timeout).await)
         });
         let answers = join_all(asked).await.into_iter();
@@ -399,7 +397,10 @@ impl Cluster {
 
     /// Reads the wall clock of a node.
     pub async fn wall_clock(&self, node: NodeId) -> Option<ClockReading> {
-        self.system.wall_clock(self.address(node)).await
+        match self.service_of(node).is_served {
+            true => self.system.wall_clock(self.address(node)).await,
+            false => None,
+        }
     }
 
     /// Describes each disk that failed by itself, without a fault of the run.
@@ -410,7 +411,8 @@ impl Cluster {
     /// Starts a node again if it gave up on its disk after the fault had been healed, or ended with a
     /// status that its system expects.
     pub(in crate::run) fn restart_if_given_up(&self, node: NodeId) {
-        if !self.killed().contains(&node) && self.has_expected_end(node) {
+        if !self.killed().contains(&node) && self.has_expected_end(node) && !self.has_finished(node)
+        {
             tracing::info!("{node} ended in an expected way, and is started again");
             if let Err(error) = self.restart(node) {
                 tracing::warn!("start {node}: {error}");
@@ -424,7 +426,11 @@ impl Cluster {
             return false;
         };
         let may_give_up = self.with_expected_errors(node, |expected| expected.may_give_up());
-        self.system.may_end_with(status) || (may_give_up && self.system.gives_up_with(status))
+        let service = self.service_of(node);
+        self.system.may_end_with(status)
+            || service.is_finished_by(status)
+            || service.restarts_after(status)
+            || (may_give_up && self.system.gives_up_with(status))
     }
 
     fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
@@ -507,15 +513,15 @@ impl Cluster {
         let from = Endpoint::Node(node);
         let context = NodeContext {
             node,
-            listen: self.now_at(self.platform.listen_address(node)),
+            listen: self.now_at(node, self.platform.listen_address(node)),
             peers: self
                 .nodes
                 .iter()
                 .map(|&peer| {
                     if peer == node {
-                        (peer, self.now_at(self.platform.listen_address(node)))
+                        (peer, self.now_at(peer, self.platform.listen_address(node)))
                     } else {
-                        (peer, self.now_at(self.platform.address(from, peer)))
+                        (peer, self.now_at(peer, self.platform.address(from, peer)))
                     }
                 })
                 .collect(),

@@ -31,7 +31,7 @@ pub(in crate::run) async fn read(
     dispatcher: &mut Dispatcher,
 ) -> Result<Option<Check>, RunnerError> {
     let mut rounds = Vec::new();
-    for &node in cluster.nodes() {
+    for &node in cluster.served() {
         let led = make_leader(system, cluster, node).await;
         let before = dispatcher.events().len();
         if led.is_ok() {

@@ -18,7 +18,8 @@ use workloads::checker::{Check, Verdict};
 use workloads::history::Event;
 
 use super::{
-    client_programs, each_leader, final_reads, recovery, replicas, untested_faults, unused_disks,
+    client_programs, each_leader, final_reads, recovery, replicas, test_commands, untested_faults,
+    unused_disks,
 };
 use crate::run::World;
 use crate::run::load::following::Following;
@@ -83,7 +84,7 @@ pub(in crate::run) async fn record(
     }
     let description = options.description();
     let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
-        .map(|worker| cluster.nodes()[worker % cluster.nodes().len()])
+        .map(|worker| cluster.served()[worker % cluster.served().len()])
         .collect();
     let scheduler = sources::scheduler(options, &nodes_of_workers, &plan);
     let workloads = sources::workloads_of_workers(options);
@@ -110,7 +111,7 @@ pub(in crate::run) async fn record(
     let mut workers = Workers::start(&clients, &factory, options.limits());
     tokio::select! {
         biased;
-        () = workers.opened() => {}
+        () = async { system.before_load().await; workers.opened().await } => {}
         () = stop.wait() => {}
     }
     let addresses = cluster.addresses();
@@ -138,7 +139,10 @@ pub(in crate::run) async fn record(
         plan.clone(),
         began,
     );
-    let mut nemesis = NemesisThread::serving(injector.in_sequence(sequence.clone()))?;
+    let services =
+        if description.has_services() { description.services(spec.nodes) } else { Vec::new() };
+    let mut nemesis =
+        NemesisThread::serving(injector.among(services).in_sequence(sequence.clone()))?;
     let mut episodes = spec.episodes.then(|| EpisodeWatch::new(options, sequence, began));
     let began_at = jiff::Timestamp::now().as_nanosecond();
     let roles =
@@ -168,6 +172,7 @@ pub(in crate::run) async fn record(
         stop,
     );
     dispatcher.follow(following);
+    dispatcher.tell_end_of_load(system.clone());
     if !spec.earlier_release {
         dispatcher.read_first_after_outages(cluster.clone());
     }
@@ -233,6 +238,12 @@ pub(in crate::run) async fn record(
     let mut node_checks = Vec::new();
     if facts.harness_failures.is_empty() {
         let read = match facts.recovery {
+            // Test commands are not repeated, and may wait for minutes.
+            recovery if description.has_own_load() => match recovery.filter(|_| !facts.interrupted)
+            {
+                Some(_) => dispatcher.run_final().await.map(|()| Vec::new()),
+                None => Ok(Vec::new()),
+            },
             Some(_) => final_reads::read(&mut dispatcher, &options.parts, addresses.len()).await,
             None => dispatcher.run_final().await.map(|()| Vec::new()),
         };
@@ -270,6 +281,9 @@ pub(in crate::run) async fn record(
     // Ctrl-C ends the client programs too.
     if !facts.interrupted {
         node_checks.extend(client_programs::check(&events, &dispatched.faults, facts.end));
+    }
+    if description.has_own_load() {
+        node_checks.insert(0, test_commands::check(&events, &dispatched.faults));
     }
     let mut replicas = replicas::check(system.as_ref(), &addresses).await;
     if let Some(compared) = compared {

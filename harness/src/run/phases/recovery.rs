@@ -25,6 +25,8 @@ use crate::run::prepare::resolved::ResolvedRun;
 
 /// Pause between recovery probes of one node.
 const POLL: Duration = Duration::from_millis(50);
+/// The same for probes that start a program.
+const COMMAND_INTERVAL: Duration = Duration::from_millis(500);
 /// Least time for a probe, so that no node fails it only because earlier steps have used up the limit.
 const PROBE_MIN: Duration = Duration::from_secs(1);
 /// Time in which a node that follows its leader reaches the position that the leader had.
@@ -59,14 +61,15 @@ pub(in crate::run) async fn measure(
     if !options.spec.earlier_release {
         system.abandon_probes();
     }
-    probe(system, cluster, options, options.spec.recovery_limit.saturating_sub(waited), facts)
-        .await;
+    let limit = options.spec.recovery_limit.saturating_sub(waited);
+    facts.unrecovered.extend(after_heal(system, options, limit).await);
+    probe(system, cluster, options, limit, facts).await;
     let serves = facts.unrecovered.is_empty() && facts.harness_failures.is_empty();
     if serves {
         cluster.note_serving();
     }
-    if serves && options.ending().is_some() {
-        final_reads::read_first(dispatcher, &options.parts, cluster.nodes().len()).await?;
+    if serves && options.ending().is_some() && !options.description().has_own_load() {
+        final_reads::read_first(dispatcher, &options.parts, cluster.served().len()).await?;
     }
     let mut time = waited + began.elapsed();
     if serves {
@@ -95,6 +98,7 @@ pub(in crate::run) async fn measure_under_load(
     let limit = options.spec.recovery_limit;
     let mut facts = RunFacts { recovery_limit: limit.as_nanos() as u64, ..RunFacts::default() };
     system.abandon_probes();
+    facts.unrecovered.extend(after_heal(system, options, limit).await);
     probe(system, cluster, options, limit, &mut facts).await;
     let mut time = began.elapsed();
     if facts.unrecovered.is_empty() {
@@ -131,7 +135,23 @@ async fn conclude(
     facts.recovery = facts.unrecovered.is_empty().then_some(time.as_nanos() as u64);
 }
 
-/// Waits until every node answers the probe of its system.
+/// Repeats the description's command for an operator until it succeeds. Returns its error otherwise.
+async fn after_heal(system: &dyn System, options: &ResolvedRun, limit: Duration) -> Option<String> {
+    if !options.description().has_after_heal() {
+        return None;
+    }
+    let deadline = Instant::now() + limit;
+    loop {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let error = system.after_heal(left.max(PROBE_MIN)).await.err()?;
+        if Instant::now() + COMMAND_INTERVAL >= deadline {
+            return Some(error);
+        }
+        tokio::time::sleep(COMMAND_INTERVAL).await;
+    }
+}
+
+/// Waits until every node answers the probe of its system, and passes the health check of its service.
 async fn probe(
     system: &dyn System,
     cluster: &Cluster,
@@ -142,13 +162,24 @@ async fn probe(
     let limit = limit.max(PROBE_MIN);
     let more = options.refusal_time();
     let outcomes = join_all(cluster.nodes().iter().map(|&node| {
+        let is_served = cluster.service_of(node).is_served;
         let serving = move || async move {
-            while !system.serves(node, cluster.address(node)).await {
+            while cluster.check_health(node).await.is_err() {
+                cluster.restart_if_given_up(node);
+                tokio::time::sleep(COMMAND_INTERVAL).await;
+            }
+            while is_served && !system.serves(node, cluster.address(node)).await {
                 cluster.restart_if_given_up(node);
                 tokio::time::sleep(POLL).await;
             }
         };
-        wait(serving, move || system.refusal(node, cluster.address(node)), limit, more)
+        let refusal = move || async move {
+            match cluster.check_health(node).await {
+                Ok(()) if is_served => system.refusal(node, cluster.address(node)).await,
+                health => health.err(),
+            }
+        };
+        wait(serving, refusal, limit, more)
     }));
     for (node, outcome) in cluster.nodes().iter().zip(outcomes.await) {
         match outcome {
@@ -171,7 +202,7 @@ fn proof_of_service(options: &ResolvedRun, cluster: &Cluster, events: &[Event]) 
     if options.adapter.as_ref().is_none_or(|adapter| adapter.protocol().is_some()) {
         return proof;
     }
-    let with_clients = cluster.nodes().iter().take(options.concurrency);
+    let with_clients = cluster.served().iter().take(options.concurrency);
     let nodes: BTreeSet<String> = with_clients.map(NodeId::to_string).collect();
     let end = healthy_time(options);
     let healthy = events.partition_point(|event| Duration::from_nanos(event.time) < end);
@@ -191,7 +222,7 @@ async fn catch_up(system: &dyn System, cluster: &Cluster, deadline: Instant) -> 
     let mut positions = read().await;
     let goals = most_advanced(&positions);
     loop {
-        let behind = behind(cluster.nodes(), &positions, &goals);
+        let behind = behind(cluster.served(), &positions, &goals);
         if behind.is_empty() || Instant::now() >= deadline {
             return behind;
         }

@@ -1,6 +1,6 @@
 //! Decides which faults and runs a described system can have.
 
-use nemesis::fault::{FaultKind, is_all};
+use nemesis::fault::{FaultKind, Requirement, is_all};
 use nemesis::faults::{MEMBERSHIP, SNAPSHOT, TRANSFER, WIPE};
 use systems::{Adapter, Operator};
 
@@ -45,6 +45,12 @@ pub(crate) fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&
     }
     if kind.needs_adapter() && description.own_faults().is_empty() {
         return Some("it needs a [[fault]]");
+    }
+    if description.has_own_load() && kind.requirements.contains(&Requirement::Clients) {
+        return Some("it needs a client");
+    }
+    if description.has_services() && !nemesis::aim::can_have(kind, &description.services(0)) {
+        return Some("too few nodes are not spared from it");
     }
     let fault = OPERATOR_FAULTS.iter().find(|fault| fault.kind == kind)?;
     (!description.has_operator(fault.operator)).then_some(fault.reason)

@@ -4,6 +4,7 @@ pub(crate) mod fit;
 pub(crate) mod moved;
 pub(crate) mod plans;
 pub(crate) mod resolved;
+mod services;
 pub(crate) mod store_program;
 pub(crate) mod subject;
 pub(crate) mod upgrade;

@@ -10,10 +10,11 @@ use nemesis::plan::{PlannedFault, left_out};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
 use record::program;
-use systems::{Adapter, Operator, ReadMode, Settings, StorageMode, SystemEntry};
+use systems::{Adapter, Operator, ReadMode, Settings, StorageMode, SystemEntry, own_load};
 use workloads::workload::Workload;
 
 use super::plans::{check_first_step, drawn_plan, plan_options, written_plan};
+use super::services::{self, fit_to_own_load};
 use super::subject::Subject;
 use crate::run::World;
 use crate::run::combined;
@@ -78,6 +79,7 @@ impl ResolvedRun {
         }
         run.check_exposures().map_err(BadUsage)?;
         run.check_commands().map_err(BadUsage)?;
+        services::check_steps(&run).map_err(BadUsage)?;
         near::check(&run)?;
         Ok(run)
     }
@@ -116,6 +118,9 @@ impl ResolvedRun {
         if spec.adapter.as_deref().is_some_and(Path::exists) {
             spec.adapter.clone_from(&subject.adapter);
         }
+        if description.has_own_load() && spec.workload == RunSpec::default().workload {
+            spec.workload = description.offered_workloads()[0].name.to_owned();
+        }
         let workloads = workloads(&spec, &subject)?;
         let faults = parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
         let all_faults = is_all(&faults);
@@ -124,8 +129,9 @@ impl ResolvedRun {
         if let [only] = promises[..] {
             spec.property = only.property.map(str::to_owned);
         }
-        if let Some(external) = &description.external {
-            spec.nodes = u16::try_from(external.addresses.len()).unwrap_or(u16::MAX);
+        spec.nodes = description.fixed_nodes().unwrap_or(spec.nodes);
+        if description.has_own_load() {
+            fit_to_own_load(&mut spec, description)?;
         }
         check_faults(&faults, &spec, description)?;
         if spec.world == World::Sealed {
@@ -269,12 +275,28 @@ impl ResolvedRun {
 
     /// Time limits of operations. The wall-clock limit is longer if clients may be paused.
     pub(crate) fn limits(&self) -> Limits {
-        let running = self.spec.operation_timeout;
+        let running = match self.description().has_own_load() {
+            // Its client ends a command.
+            true => self.spec.time_limit + 2 * own_load::COMMAND_TIMEOUT,
+            false => self.spec.operation_timeout,
+        };
         if self.needs(Requirement::Clients) {
             Limits { running, total: running + self.spec.time_limit }
         } else {
             Limits { running, total: running }
         }
+    }
+
+    /// The time that its services may need to start, and that its test commands need beside the load.
+    pub(crate) fn time_of_services(&self) -> Duration {
+        let description = self.description();
+        let services = description
+            .services(self.spec.nodes)
+            .into_iter()
+            .filter(|_| description.has_services());
+        let commands =
+            if description.has_own_load() { 2 * own_load::COMMAND_TIMEOUT } else { Duration::ZERO };
+        services.map(|service| service.start_timeout).sum::<Duration>() + commands
     }
 
     /// The faults whose effect must be proved: the requested kinds, or `all`, which stands for as
@@ -379,7 +401,9 @@ fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>
     let mut workloads = Vec::new();
     for name in combined::parts(&spec.workload) {
         let workload = subject.workload(name)?;
-        promise::check_models(workload).map_err(BadUsage)?;
+        if !subject.description.has_own_load() {
+            promise::check_models(workload).map_err(BadUsage)?;
+        }
         workloads.push(workload);
     }
     match combined::refusal(&subject.description, &workloads) {

@@ -67,7 +67,7 @@ pub(in crate::run) fn resolve(spec: &mut RunSpec, description: &Adapter) -> Resu
 /// The absolute path of a folder that has the program of an upgrade. For nodes from an image, the
 /// source of another one.
 fn folder_of(description: &Adapter, folder: &Path) -> Result<PathBuf, BadUsage> {
-    if description.has_node_image() {
+    if description.has_node_image() && !description.has_services() {
         let source =
             Source::new(&folder.to_string_lossy(), &std::env::current_dir().unwrap_or_default());
         images::load(&source).map_err(|error| BadUsage(format!("--upgrade-to: {error}")))?;

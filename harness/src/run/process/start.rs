@@ -6,6 +6,7 @@ use std::sync::Arc;
 use nemesis::fault::Requirement;
 use platform::capability::Capability;
 use platform::external::External;
+use platform::hosts::Hosts;
 use platform::loopback::Loopback;
 use platform::namespaces::{EnterOptions, Namespaces, UserNamespace, enter};
 use platform::{Capabilities, Chosen, output};
@@ -52,7 +53,10 @@ pub(crate) fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlat
     Ok(match chosen {
         Chosen::Namespaces { fabric, why } => {
             let entered = enter(&EnterOptions { user_namespace: UserNamespace::WhenNeeded })?;
-            let mut platform = Namespaces::new(options.spec.nodes, fabric)?;
+            let mut platform = Namespaces::with_hosts(
+                description.hosts().unwrap_or(&Hosts::usual(options.spec.nodes)),
+                fabric,
+            )?;
             if sets_clocks {
                 platform.enable_clocks()?;
             }

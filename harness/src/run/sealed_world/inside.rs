@@ -22,7 +22,7 @@ pub(crate) fn is_inside() -> bool {
 pub(crate) async fn run(options: ResolvedRun) -> Result<Tally, RunError> {
     let stop = Stop::listen()?.with_branches()?;
     let chosen = ChosenPlatform {
-        platform: Arc::new(Sealed::default()),
+        platform: Arc::new(Sealed::new(options.description().hosts().cloned())),
         why: String::new(),
         namespaces: None,
     };

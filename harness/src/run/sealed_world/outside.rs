@@ -1,5 +1,6 @@
 //! The part of a run that happens outside of its sealed world.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,15 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use nemesis::faults::strike;
+use nemesis::aim::exposures;
+use nemesis::faults::{kind_of, strike};
 use platform::machine::OwnFolders;
 use platform::{NodeCommand, output, own_process};
 use report::exit_code::{self, Exit};
 use report::files;
 use report::results::{ABOUT_WORLD, RunInfo};
+use sealed::triggers::Effect;
 use sealed::{
-    Branch, Ended, FixedPlaces, NodeData, OwnTmp, PrepareTmp, Setup, WorldError, WorldOptions,
+    Branch, Ended, FixedPlaces, NodeData, NodeGroup, OwnTmp, PrepareTmp, Setup, WorldError,
+    WorldOptions,
 };
+use systems::Adapter;
+use systems::service::Service;
 
 use super::platform::NOTES;
 use super::repetition::WorldFile;
@@ -177,11 +183,15 @@ fn world_options(
         folder: folder.to_owned(),
         program: own_process::own_binary(),
         arguments: arguments(options, places)?,
-        environment: environment(&places::folders_inside(places, search_path)),
+        environment: environment(
+            &places::folders_inside(places, search_path),
+            &options.description(),
+        ),
         seed: options.seed,
         limit: options.spec.time_limit
             + options.recovery_limit()
             + options.spec.settle.or(options.description().settle()).unwrap_or_default()
+            + options.time_of_services()
             + MORE_TIME,
         full_log: options.spec.full_log,
         has_disks: options.has_disks(),
@@ -202,10 +212,36 @@ fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<S
     setup.observe = options.spec.observe.as_ref().map(Observation::read).transpose()?;
     setup.reports_spins = true;
     setup.fixed_places = places;
+    let description = options.description();
+    setup.hosts = description.hosts().cloned();
+    if description.has_services() {
+        setup.groups = groups(&description.services(options.spec.nodes));
+    }
     if !options.spec.earlier_release {
         setup.own_machines = Some(prepare_tmp);
     }
     Ok(setup)
+}
+
+/// The nodes of these services as faults at events see them.
+fn groups(services: &[Service]) -> Vec<NodeGroup> {
+    let mut groups: BTreeMap<&str, NodeGroup> = BTreeMap::new();
+    for service in services {
+        let is_exposed = |effect: &Effect| {
+            exposures(kind_of(*effect)).iter().all(|class| service.exposures.contains(class))
+        };
+        let effects = Vec::from_iter(
+            [Effect::Kill, Effect::PowerLoss, Effect::Pause, Effect::Cut]
+                .into_iter()
+                .filter(is_exposed),
+        );
+        groups
+            .entry(&service.group)
+            .or_default()
+            .nodes
+            .extend(service.nodes.iter().map(|node| (node.0, effects.clone())));
+    }
+    groups.into_values().collect()
 }
 
 /// Gives the nodes of a world the same /tmp as real ones.
@@ -258,7 +294,7 @@ fn arguments(options: &ResolvedRun, places: &FixedPlaces) -> anyhow::Result<Vec<
 
 /// The environment of all programs. Nothing is taken from this process, so that a run can be
 /// repeated from any shell.
-fn environment(folders: &str) -> Vec<(OsString, OsString)> {
+fn environment(folders: &str, description: &Adapter) -> Vec<(OsString, OsString)> {
     let mut variables = vec![
         ("PATH".into(), search_path::with_usual(folders).into()),
         ("HOME".into(), sealed::TEMPORARY.into()),
@@ -266,6 +302,12 @@ fn environment(folders: &str) -> Vec<(OsString, OsString)> {
         ("LANG".into(), "C.UTF-8".into()),
     ];
     variables.extend(command_line::embedding().map(|(name, value)| (name.into(), value.into())));
+    if description.translation().is_some() {
+        variables.push((
+            systems::RECORDED_TRANSLATION.into(),
+            format!("{}/{}", sealed::RUN, run::TRANSLATION).into(),
+        ));
+    }
     let of_images = images::environment_within(sealed::IMAGES.as_ref(), sealed::ROOT.as_ref());
     variables.extend(of_images.map(|(name, value)| (name.into(), value.into())));
     variables

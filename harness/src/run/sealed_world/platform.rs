@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use platform::disk::Disks;
+use platform::hosts::Hosts;
 use platform::{
     ClockSetting, Clocks, Connections, Endpoint, Fabric, Link, LinkConditions, LinkCounters,
     LinkMeasurement, NodeCommand, NodeId, PacketTrain, Platform, PlatformError, ProbeResult,
@@ -47,6 +48,15 @@ pub(super) const NOTES: [&str; 7] = [
 #[derive(Debug, Default)]
 pub(super) struct Sealed {
     clocks: Mutex<BTreeMap<NodeId, SetClock>>,
+    /// None for the usual ones.
+    hosts: Option<Hosts>,
+    stop_signals: Mutex<BTreeMap<NodeId, i32>>,
+}
+
+impl Sealed {
+    pub(super) fn new(hosts: Option<Hosts>) -> Sealed {
+        Sealed { hosts, ..Sealed::default() }
+    }
 }
 
 fn give<T: DeserializeOwned>(order: &Order) -> Result<T, PlatformError> {
@@ -75,7 +85,8 @@ impl Platform for Sealed {
     }
 
     fn listen_address(&self, node: NodeId) -> SocketAddr {
-        (sealed::address(node.0), NODE_PORT).into()
+        let own = self.hosts.as_ref().and_then(|hosts| hosts.get(node.0));
+        (own.map_or_else(|| sealed::address(node.0), |host| host.address), NODE_PORT).into()
     }
 
     fn address(&self, _: Endpoint, to: NodeId) -> SocketAddr {
@@ -151,7 +162,11 @@ impl ProcessControl for Sealed {
     }
 
     fn terminate(&self, node: NodeId, timeout: Duration) -> Result<ProcessState, PlatformError> {
-        let mut now = give(&Order::Terminate(node.0)).map(state)?;
+        let signal = self.stop_signals.lock().get(&node).copied();
+        let mut now = state(match signal {
+            Some(signal) => send(&Request::Stop { node: node.0, signal })?,
+            None => give(&Order::Terminate(node.0))?,
+        });
         let mut waited = Duration::ZERO;
         while waited < timeout && matches!(now, ProcessState::Running { .. }) {
             std::thread::sleep(LOOK_AGAIN);
@@ -162,6 +177,10 @@ impl ProcessControl for Sealed {
             ProcessState::Gone { .. } => Ok(now),
             _ => self.kill(node),
         }
+    }
+
+    fn set_stop_signal(&self, node: NodeId, signal: i32) {
+        self.stop_signals.lock().insert(node, signal);
     }
 
     fn take_signalled_children(&self, node: NodeId) -> Vec<SignalledChild> {

@@ -176,7 +176,8 @@ fn settings(info: &RunInfo) -> String {
             .filter(|value| !value.is_null() && !info.ignores(&stored))?;
         Some(format!("{name} {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
     };
-    let nodes = words::counted(u64::from(info.nodes), "node");
+    let services = info.services().map(|services| format!(" ({services})"));
+    let nodes = words::counted(u64::from(info.nodes), "node") + &services.unwrap_or_default();
     let all =
         [nodes].into_iter().chain(SETTINGS.iter().filter_map(option)).chain(info.setup.clone());
     all.collect::<Vec<_>>().join("; ")

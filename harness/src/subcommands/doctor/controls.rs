@@ -180,7 +180,7 @@ fn judge_loss(
     limit: Duration,
 ) -> Result<Reads, String> {
     let not_recovered = |reason: String| format!("not recovered: {reason}");
-    for &node in trial.cluster.nodes() {
+    for &node in trial.cluster.served() {
         trial.await_service_within(node, limit).map_err(not_recovered)?;
     }
     let mut reads = Reads::None;

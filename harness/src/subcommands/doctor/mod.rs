@@ -219,6 +219,10 @@ fn try_clusters(
     // After a failure, the logs would only repeat it.
     if tried.is_ok() && description.external.is_none() {
         let _ = checklist.check("logs", || check_logs(&findings, &errors));
+        if description.has_own_load() {
+            checklist.untried("controls", "need a client");
+            working.clear();
+        }
         for options in working.into_iter().take_while(|_| !stop.requested()) {
             let control = controls::make(options, &chosen, &folder.join(CONTROLS), &stop)?;
             // No other part depends on a control.

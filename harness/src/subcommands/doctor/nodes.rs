@@ -93,7 +93,7 @@ pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
 
 /// Kills the leader, and starts it again.
 pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
-    let node = trial.control.leader().unwrap_or(NodeId(1));
+    let node = trial.leader();
     trial.platform.process().kill(node).map_err(Failure::new)?;
     start_again(trial, node)?;
     Ok(format!("{node} serves again after SIGKILL"))
@@ -101,7 +101,7 @@ pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
 
 /// Ends a node by SIGTERM, and starts it again.
 pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
-    let node = trial.cluster.nodes().last().copied().unwrap_or(NodeId(1));
+    let node = trial.cluster.served().last().copied().unwrap_or(NodeId(1));
     trial.control.excuse_end(node);
     let ended = trial.platform.process().terminate(node, SHUTDOWN_TIMEOUT).map_err(Failure::new)?;
     let status = match ended {
@@ -143,14 +143,17 @@ pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Resu
     for fault in faults {
         checklist.check(&format!("fault {}", fault.name), || {
             let Some(fault) = &fault.commands else {
-                return trial.control.run_command(&fault.name, NodeId(1)).map_err(|reason| {
-                    Failure::new(reason).hint("it must succeed for every node of a healthy cluster")
-                });
+                return trial.control.run_command(&fault.name, trial.cluster.served()[0]).map_err(
+                    |reason| {
+                        Failure::new(reason)
+                            .hint("it must succeed for every node of a healthy cluster")
+                    },
+                );
             };
             let installed = run_command("install", &fault.install);
             // A command that failed may have broken something all the same.
             installed.and(run_command("heal", &fault.heal))?;
-            for &node in trial.cluster.nodes() {
+            for &node in trial.cluster.served() {
                 trial.await_service(node).map_err(|failure| {
                     trial.with_log(failure, node).hint("`heal` must undo all that `install` did")
                 })?;

@@ -1,8 +1,6 @@
 //! Tries the operations of a workload, one after the other and without faults. The checkers then
 //! judge the history, which shows results of the wrong shape.
 
-use nemesis::NodeControl;
-use platform::NodeId;
 use report::terminal::{self, Colour};
 use workloads::checker::Check;
 
@@ -15,10 +13,13 @@ const SHAPE_HINT: &str = "docs/histories.md has the value of each operation. `ok
 
 /// Succeeds if every required function of the workload succeeds, and the history is valid.
 pub(super) fn check(trial: &Trial) -> Result<String, Failure> {
+    if trial.description.has_own_load() {
+        return Ok("found; only a run starts its commands".to_owned());
+    }
     let mut session = Session::new(trial);
     let missing = session.operate();
     if !missing.is_empty() {
-        let node = trial.control.leader().unwrap_or(NodeId(1));
+        let node = trial.leader();
         return Err(trial.with_log(Failure::new(missing.join("\n")), node).hint(format!(
             "the errors are those that the client gave. If the system has answered: {SHAPE_HINT}"
         )));

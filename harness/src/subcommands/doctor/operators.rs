@@ -16,7 +16,7 @@ const GROUP: u32 = 0;
 
 pub(super) fn check(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
     let has = |operator| trial.system.admin().is_some_and(|admin| admin.has_operator(operator));
-    let is_cluster = trial.cluster.nodes().len() >= 3;
+    let is_cluster = trial.cluster.served().len() >= 3;
     if !has(Operator::Snapshot) {
         checklist.absent("operators.snapshot", "would allow the fault snapshot");
     } else {
@@ -50,7 +50,7 @@ fn leader(trial: &Trial) -> Result<NodeId, Failure> {
 
 fn follower(trial: &Trial) -> Result<NodeId, Failure> {
     let leader = leader(trial)?;
-    let follower = trial.cluster.nodes().iter().rfind(|&&node| node != leader);
+    let follower = trial.cluster.served().iter().rfind(|&&node| node != leader);
     follower.copied().ok_or_else(|| Failure::new("there is no follower"))
 }
 
@@ -85,7 +85,7 @@ fn transfer(trial: &Trial) -> Result<String, Failure> {
 }
 
 fn list_members(trial: &Trial) -> Result<String, Failure> {
-    let nodes = trial.cluster.nodes();
+    let nodes = trial.cluster.served();
     let listed = trial.retry(EFFECT_TIMEOUT, || {
         let members = members(trial)?;
         match nodes.iter().find(|node| !members.get(node).is_some_and(|role| role.votes())) {

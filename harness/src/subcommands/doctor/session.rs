@@ -120,7 +120,7 @@ impl<'a> Session<'a> {
     /// All nodes, the leader first.
     fn nodes(&self) -> Vec<NodeId> {
         let leader = self.trial.control.leader();
-        let others = self.trial.cluster.nodes().iter().copied();
+        let others = self.trial.cluster.served().iter().copied();
         leader.into_iter().chain(others.filter(|&node| Some(node) != leader)).collect()
     }
 

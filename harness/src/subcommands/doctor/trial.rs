@@ -102,6 +102,11 @@ impl Trial {
         Handle::current().block_on(future)
     }
 
+    /// The leader, or else the first node that clients talk to.
+    pub(super) fn leader(&self) -> NodeId {
+        self.control.leader().unwrap_or(self.cluster.served()[0])
+    }
+
     pub(super) fn is_external(&self) -> bool {
         self.description.external.is_some()
     }
@@ -150,10 +155,16 @@ impl Trial {
         match stage {
             Stage::Start => {
                 let nodes = words::counted(self.cluster.nodes().len() as u64, "node");
-                let seen = format!("{nodes} on the platform {}", self.platform.name());
+                let services = self.description.legend().map(|legend| format!(" ({legend})"));
+                let seen = format!(
+                    "{nodes} on the platform {}{}",
+                    self.platform.name(),
+                    services.unwrap_or_default()
+                );
                 (!self.is_external()).then_some(seen)
             }
             Stage::Init => self.description.has_init().then(|| "ended with status 0".to_owned()),
+            _ if self.description.has_own_load() => None,
             Stage::Open => Some("for every node".to_owned()),
             Stage::Status => Some("every node answers".to_owned()),
             Stage::Leader => {
@@ -164,7 +175,7 @@ impl Trial {
     }
 
     fn open_clients(&self) -> Result<(), (Stage, Failure)> {
-        self.cluster.nodes().iter().try_for_each(|&node| {
+        self.cluster.served().iter().try_for_each(|&node| {
             let opened = self.block_on(session::open(self.client(node).as_mut()));
             opened.map_err(|reason| {
                 let silence = self.silence(node);
@@ -208,12 +219,21 @@ impl Trial {
                     0 => FOREGROUND_HINT,
                     _ => "the log may say why; check the program's arguments and files",
                 };
-                (Stage::Start, self.with_log(failure, *node).hint(hint))
+                (
+                    Stage::Start,
+                    self.with_log(failure, *node)
+                        .hint(self.system.start_hint(*node).as_deref().unwrap_or(hint)),
+                )
             }
             ClusterError::NotFormed { .. } => {
                 let hint = "the nodes answer, but `client.protocol` cannot set them up";
                 (Stage::Leader, self.with_log(Failure::from_error(error), first).hint(hint))
             }
+            ClusterError::NotReady { detail, .. } if detail.starts_with("the service ") => (
+                Stage::Start,
+                Failure::new(detail)
+                    .hint("a slow start needs a longer `start-timeout` of the service"),
+            ),
             ClusterError::NotReady { limit, detail, .. } => {
                 if let Err(reason) =
                     self.block_on(self.system.initialize(&self.cluster.addresses()))
@@ -238,7 +258,7 @@ impl Trial {
     }
 
     fn ask_statuses(&self) -> Result<(), (Stage, Failure)> {
-        let Some(&node) = self.cluster.nodes().iter().find(|&&node| !self.control.serves(node))
+        let Some(&node) = self.cluster.served().iter().find(|&&node| !self.control.serves(node))
         else {
             return Ok(());
         };

@@ -3,13 +3,17 @@
 //! The SDKs truncate their file at the start, so each start of a process gets a new one.
 
 use std::fmt::Display;
+use std::fs::Permissions;
 use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::{Adapter, SystemOptions};
 
 /// The folder with these files, in the folder of a run.
 pub const FOLDER: &str = "assertions";
+/// The variable that names the file of an SDK.
+pub(crate) const FILE_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// The Python SDK prints a line with this beginning and an empty one to stdout when it is imported.
 pub(crate) const PYTHON_BANNER: &str = "Assertion output will be sent to: ";
 
@@ -30,7 +34,14 @@ pub(crate) fn environment(
     std::fs::create_dir_all(&shared)?;
     let file = folder.join(format!("{program}-{start}.jsonl"));
     Ok(vec![
-        ("ANTITHESIS_SDK_LOCAL_OUTPUT".to_owned(), file.display().to_string()),
+        (FILE_VARIABLE.to_owned(), file.display().to_string()),
         ("ANTITHESIS_OUTPUT_DIR".to_owned(), shared.display().to_string()),
     ])
+}
+
+/// Lets every user of a container create the files of this node or client.
+pub(crate) fn open_to_all_users(folder: &Path, program: &str) -> io::Result<()> {
+    [folder, &folder.join(program)]
+        .into_iter()
+        .try_for_each(|folder| std::fs::set_permissions(folder, Permissions::from_mode(0o777)))
 }

@@ -5,10 +5,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use images::LiveCommand;
 use parking_lot::Mutex;
 use platform::NodeId;
 
 use super::temporary::Owners;
+use super::{assertions, live};
 use crate::command::shortened;
 use crate::description::scope::{Scope, peer};
 use crate::description::sections::Argument;
@@ -41,6 +43,16 @@ impl Commands {
         command: &[Argument],
         timeout: Duration,
     ) -> Result<String, String> {
+        if let Some((container, words)) = Argument::in_container(command) {
+            let container = scope.text(field, container).map_err(|mistake| mistake.to_string())?;
+            let first =
+                self.adapter.service_named(&container).and_then(|service| service.nodes().next());
+            let node = first.or_else(|| NodeId::try_from(container.clone()).ok());
+            let node =
+                node.ok_or_else(|| format!("{field}: {container:?} is no service and no node"))?;
+            let argv = scope.command(field, words).map_err(|mistake| mistake.to_string())?;
+            return self.run_in(node, field, argv, timeout).await;
+        }
         let argv = scope.command(field, command).map_err(|mistake| mistake.to_string())?;
         let nodes = Vec::from_iter(self.nodes.lock().keys().copied());
         let owners = Owners::new(self.options.folder.as_deref(), nodes.into_iter(), scope.node());
@@ -54,6 +66,21 @@ impl Commands {
         match running.await.unwrap_or_else(|error| Err(error.into())) {
             Ok(finished) => finished.success().map_err(|reason| format!("{field} {reason}")),
             Err(error) => Err(format!("{field}: run {program}: {error}")),
+        }
+    }
+
+    /// Runs a command in the live container of a node, and returns its stdout.
+    pub(super) async fn run_in(
+        &self,
+        node: NodeId,
+        field: &str,
+        argv: Vec<String>,
+        timeout: Duration,
+    ) -> Result<String, String> {
+        match tokio::time::timeout(timeout, live::run(node, &without_assertions(argv))).await {
+            Ok(Ok(ended)) => live::success(ended).map_err(|reason| format!("{field} {reason}")),
+            Ok(Err(reason)) => Err(format!("{field}: {reason}")),
+            Err(_) => Err(format!("{field} did not end within {timeout:.1?}")),
         }
     }
 
@@ -97,4 +124,11 @@ impl Commands {
         let (&node, _) = found.ok_or_else(|| format!("{field}: {address} is no node"))?;
         self.run(self.scope(&nodes).at(node, address), field, command, timeout).await
     }
+}
+
+/// An SDK in the command would truncate the file of its node.
+pub(super) fn without_assertions(argv: Vec<String>) -> LiveCommand {
+    let mut command = LiveCommand::new(argv);
+    command.environment.push((assertions::FILE_VARIABLE.to_owned(), "/dev/null".to_owned()));
+    command
 }

@@ -6,16 +6,17 @@ use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
-use images::{AddedFile, Container, Source};
+use images::{AddedFile, Container, DiskRoot, Image, Source};
 use parking_lot::Mutex;
 use platform::NodeId;
 use platform::machine::{TMP, own_tmp};
 
 use super::volumes::{self, Volumes};
-use super::{assertions, temporary};
+use super::{assertions, live, temporary};
 use crate::description::containers::Stage;
 use crate::description::mistake::Mistake;
 use crate::description::scope::{Scope, by_name};
+use crate::description::services::Declared;
 use crate::description::{Syntax, find_program};
 use crate::ordinary_user::as_ordinary_user;
 use crate::setup::Starts;
@@ -37,6 +38,8 @@ pub(super) struct Launcher {
     upgrades: Mutex<BTreeMap<NodeId, PathBuf>>,
     /// For each node from an image, the start at which it last had no data.
     fresh_starts: Mutex<BTreeMap<NodeId, u64>>,
+    /// The division of each image whose containers have their root on a disk, by its digest.
+    roots: Mutex<BTreeMap<String, DiskRoot>>,
 }
 
 /// One start of a node.
@@ -73,8 +76,10 @@ impl Launcher {
         protocol: serde_json::Value,
     ) -> io::Result<Launch> {
         let starts = self.starts.count(context.node);
-        let is_first = starts == 0 || (context.joins && volumes::is_empty(adapter, &context.data));
-        let own = volumes::own_context(adapter, context);
+        let service = adapter.service_of(context.node)?;
+        let node = &service.section;
+        let is_first = starts == 0 || (context.joins && volumes::is_empty(service, &context.data));
+        let own = volumes::own_context(service, context);
         let setup = options.setup.as_ref().map(|setup| {
             let member = usize::from(context.node.0) - 1;
             let parameters = adapter.parameters().iter();
@@ -85,24 +90,26 @@ impl Launcher {
             .with_programs(upgrade.as_deref().filter(|_| !adapter.has_node_image()))
             .of_run(options)
             .of_start(&own, is_first)
+            .in_service(service, context.node)
             .with("setup", setup)
             .with("version", adapter.version_of_start(upgrade.as_deref()))
             .with("protocol", protocol);
 
-        let node = &adapter.node;
         let (field, command) = if !is_first && !node.restart.is_empty() {
-            ("node.restart", &node.restart)
+            ("restart", &node.restart)
         } else if context.joins && !node.join.is_empty() {
-            ("node.join", &node.join)
+            ("join", &node.join)
         } else {
-            ("node.start", &node.start)
+            ("start", &node.start)
         };
+        let field = &format!("{}.{field}", service.field);
         let argv = scope.command(field, command)?;
-        let mut environment = scope.environment("node.env", &node.env)?;
-        let files = files(adapter, &scope, &own.data)?;
-        if let Some(folder) = assertions::folder(adapter, options) {
+        let mut environment = scope.environment(&format!("{}.env", service.field), &node.env)?;
+        let files = files(adapter, service, &scope, &own.data)?;
+        let assertions = assertions::folder(adapter, options);
+        if let Some(folder) = &assertions {
             environment.extend(assertions::environment(
-                &folder,
+                folder,
                 &context.node.to_string(),
                 starts + 1,
             )?);
@@ -121,7 +128,9 @@ impl Launcher {
         };
 
         let newer = upgrade.map(|source| Source::new(&source.to_string_lossy(), Path::new("/")));
-        let Some(mut stage) = adapter.node_stage(newer.as_ref(), options.folder.as_deref())? else {
+        let Some(mut stage) =
+            adapter.node_stage(service, newer.as_ref(), options.folder.as_deref())?
+        else {
             if !adapter.is_built_in() && !is_found_later(&argv) {
                 find_program(field, argv.first().map_or("", String::as_str))?;
             }
@@ -132,9 +141,17 @@ impl Launcher {
             let argv = if node.ordinary_user { as_ordinary_user(argv) } else { argv };
             return Ok(Launch { files, volumes: None, argv });
         };
-        let volumes = self.furnish(&mut stage, adapter, context, starts)?;
+        let volumes = self.furnish(&mut stage, adapter, context, starts, &options.cluster)?;
+        if let Some(folder) = assertions.filter(|_| stage.container.has_all_users) {
+            assertions::open_to_all_users(&folder, &context.node.to_string())?;
+        }
+        if stage.container.is_new && own.data.is_dir() {
+            stage.container.give_to_user(&own.data)?;
+        }
         let argv = stage.with_entrypoint(argv);
-        if !is_found_later(&argv) {
+        // A mount, another working folder or a job may bring the program.
+        let is_of_image = node.mounts.is_empty() && node.working_folder.is_none();
+        if !is_found_later(&argv) && is_of_image {
             stage.check_program(field, &argv)?;
         }
         stage.container.environment.extend(environment);
@@ -161,16 +178,23 @@ impl Launcher {
         adapter: &Adapter,
         context: &NodeContext,
         starts: u64,
+        run: &str,
     ) -> io::Result<Volumes> {
+        let service = adapter.service_of(context.node)?;
+        let is_new = volumes::is_empty(service, &context.data);
         let mut fresh_starts = self.fresh_starts.lock();
         let fresh_start = fresh_starts.entry(context.node).or_default();
-        if volumes::is_empty(adapter, &context.data) {
+        if is_new {
             *fresh_start = starts;
         }
         let Stage { image, container, .. } = stage;
         let digest = image.digest().replace(':', "-");
+        // `doctor` makes several runs in one process.
+        let run: String = run.chars().filter(char::is_ascii_alphanumeric).collect();
         let layer =
-            images::layers_folder().join(format!("{}-{fresh_start}-{digest}", context.node));
+            images::layers_folder().join(format!("{}-{fresh_start}-{digest}-{run}", context.node));
+        container.is_new = container.has_all_users && (is_new || !layer.exists());
+        container.agent = adapter.has_agent(service).then(|| live::socket(context.node));
         let tmp = own_tmp(&context.log);
         if tmp.is_dir() && !layer.exists() {
             std::fs::remove_dir_all(&tmp).and_then(|()| std::fs::create_dir(&tmp))?;
@@ -179,22 +203,44 @@ impl Launcher {
         for folder in context.log.parent().into_iter().chain([context.data.as_path()]) {
             container.share(image, folder);
         }
+        let shared = images::layers_folder().join(format!("shared-{run}"));
+        let volumes = Volumes::new(adapter, service, image, context, &shared)?;
+        if !service.is_of_node_section() {
+            let volumes = volumes.with_root(image, self.disk_root(image, &context.data)?);
+            volumes.mount_in(container);
+            return Ok(volumes);
+        }
         container
             .hosts
             .extend(context.peers.iter().map(|(node, address)| format!("{} {node}", address.ip())));
-        let volumes = Volumes::new(image.clone(), &adapter.node.volumes, &context.data)?;
-        container.binds.extend(volumes.binds.iter().cloned());
+        volumes.mount_in(container);
         if tmp.is_dir() {
             container.mount_tmp(image, tmp);
         }
         Ok(volumes)
     }
+
+    fn disk_root(&self, image: &Image, data: &Path) -> io::Result<DiskRoot> {
+        let mut roots = self.roots.lock();
+        let folder = data.join(volumes::ROOT);
+        if let Some(known) = roots.get(image.digest()) {
+            return Ok(known.at(folder));
+        }
+        let root = DiskRoot::new(image, folder)?;
+        roots.insert(image.digest().to_owned(), root.clone());
+        Ok(root)
+    }
 }
 
-fn files(adapter: &Adapter, scope: &Scope<'_>, data: &Path) -> Result<Vec<NodeFile>, Mistake> {
+fn files(
+    adapter: &Adapter,
+    service: &Declared,
+    scope: &Scope<'_>,
+    data: &Path,
+) -> Result<Vec<NodeFile>, Mistake> {
     let mut files = Vec::new();
-    for (index, file) in adapter.node.files.iter().enumerate() {
-        let field = format!("node.files[{index}]");
+    for (index, file) in service.section.files.iter().enumerate() {
+        let field = format!("{}.files[{index}]", service.field);
         if !scope.holds(&field, file.condition.as_deref())? {
             continue;
         }
@@ -279,8 +325,7 @@ impl NodeFile {
     /// with the machine, that is a file in the folder `texts`, which the container copies when it starts.
     fn placed(self, stage: &mut Stage, volumes: &Volumes, texts: &Path) -> io::Result<NodeFile> {
         let inside = normalized(&self.path)?;
-        let is_in_volume = volumes.binds.iter().any(|bind| inside.starts_with(&bind.inside));
-        if stage.container.shares(&inside) && !is_in_volume {
+        if stage.container.shares(&inside) && !volumes.contain(&inside) {
             return Ok(self);
         }
         if Container::is_of_kernel(&inside) {

@@ -6,6 +6,8 @@
 //! volumes.rs     the data of a node from an image
 //! temporary.rs   paths in the own /tmp of a node
 //! commands.rs    commands for a running cluster
+//! live.rs        those in a live container
+//! probes.rs      those of a service for each of its nodes
 //! operators.rs   members, leadership and snapshots by such commands
 //! assertions.rs  the files of the Antithesis SDKs
 //! ```
@@ -13,7 +15,9 @@
 pub mod assertions;
 pub(crate) mod commands;
 mod launch;
+pub(crate) mod live;
 mod operators;
+mod probes;
 pub(crate) mod temporary;
 mod volumes;
 
@@ -35,6 +39,7 @@ use self::launch::{Launch, Launcher};
 use self::operators::CommandOperators;
 use crate::command::shortened;
 use crate::command::{self, ClientPrograms};
+use crate::own_load::TestCommands;
 use crate::{
     Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, CommandCall, FaultCommand,
     LogRules, NodeContext, NodeStatus, Nodes, OwnFault, ReplicaState, System, SystemOptions,
@@ -50,6 +55,9 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(9);
 pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
     let wire: Arc<dyn System> = match adapter.wire() {
         Some(protocol) => Arc::from((protocol.build)(options.clone())),
+        None if let Some(load) = adapter.own_load() => {
+            Arc::new(TestCommands::new(load.clone(), &adapter, &options))
+        }
         None => Arc::new(ClientPrograms::new(&adapter, &options)),
     };
     let has_commands = adapter.operators.commands().iter().any(|(_, command)| !command.is_empty());
@@ -81,7 +89,8 @@ struct Described {
 
 impl Described {
     fn launch(&self, context: &NodeContext) -> io::Result<Launch> {
-        let protocol = self.wire.variables(&volumes::own_context(&self.adapter, context));
+        let service = self.adapter.service_of(context.node)?;
+        let protocol = self.wire.variables(&volumes::own_context(service, context));
         self.launcher.next(&self.adapter, &self.commands.options, context, protocol)
     }
 
@@ -105,7 +114,7 @@ impl Nodes for Described {
     }
 
     fn prepare(&self, context: &NodeContext) -> io::Result<()> {
-        let own = volumes::own_context(&self.adapter, context);
+        let own = volumes::own_context(self.adapter.service_of(context.node)?, context);
         std::fs::create_dir_all(&own.data)?;
         self.wire.prepare(&own)?;
         let launch = self.launch(context)?;
@@ -140,6 +149,31 @@ impl Nodes for Described {
             }
             Ok(())
         })
+    }
+
+    fn check_health(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.commands.check_health(node, address))
+    }
+
+    fn says_it_leads(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        Box::pin(self.commands.leads(node, address))
+    }
+
+    fn post_start(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+    ) -> Option<BoxFuture<'static, Result<(), String>>> {
+        self.adapter
+            .service_of(node)
+            .ok()
+            .filter(|service| !service.section.post_start.is_empty())?;
+        let commands = self.commands.clone();
+        Some(Box::pin(async move { commands.post_start(node, address).await }))
+    }
+
+    fn start_hint(&self, node: NodeId) -> Option<String> {
+        self.adapter.user_hint(self.adapter.service_of(node).ok()?)
     }
 
     fn is_ready(&self, address: SocketAddr, nodes: usize) -> BoxFuture<'_, bool> {
@@ -208,6 +242,25 @@ impl Nodes for Described {
 }
 
 impl System for Described {
+    fn before_load(&self) -> BoxFuture<'_, ()> {
+        self.wire.before_load()
+    }
+
+    fn end_load(&self) {
+        self.wire.end_load();
+    }
+
+    fn after_heal(&self, timeout: Duration) -> BoxFuture<'_, Result<(), String>> {
+        let nodes = self.commands.nodes.lock().clone();
+        let command = &self.adapter.cluster.after_heal;
+        Box::pin(async move {
+            self.commands
+                .run(self.commands.scope(&nodes), "cluster.after-heal", command, timeout)
+                .await
+                .map(drop)
+        })
+    }
+
     fn background_clients(&self, nodes: &Addresses) -> BackgroundClients {
         self.wire.background_clients(nodes)
     }

@@ -28,17 +28,22 @@ const HUNT_OPTIONS: [&str; 18] = [
     "first-start",
 ];
 
-fn require(holds: bool, field: &str, reason: &str) -> Result<(), Mistake> {
+pub(super) fn require(holds: bool, field: &str, reason: &str) -> Result<(), Mistake> {
     if holds { Ok(()) } else { Err(Mistake::new(field, reason)) }
 }
 
-fn unknown<'a>(field: String, name: &str, known: impl IntoIterator<Item = &'a str>) -> Mistake {
+pub(super) fn unknown<'a>(
+    field: String,
+    name: &str,
+    known: impl IntoIterator<Item = &'a str>,
+) -> Mistake {
     let known: Vec<&str> = known.into_iter().collect();
     Mistake::new(field, format!("unknown name {name:?}; there are {}", known.join(", ")))
 }
 
 pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
     nodes(adapter)?;
+    super::service_check::check(adapter)?;
     client(adapter)?;
     images(adapter)?;
     settings(adapter)?;
@@ -55,7 +60,8 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
 }
 
 fn nodes(adapter: &Adapter) -> Result<(), Mistake> {
-    let has_start = !adapter.node.start.is_empty() || adapter.node.image.is_some();
+    let has_start =
+        !adapter.node.start.is_empty() || adapter.node.image.is_some() || adapter.has_services();
     match &adapter.external {
         None => require(has_start, "node", "`start` of [node] is missing: the program of a node")?,
         Some(external) => {
@@ -63,16 +69,15 @@ fn nodes(adapter: &Adapter) -> Result<(), Mistake> {
             require(!has_start, "external", "a file has either [node] or [external], not both")?;
         }
     }
-    for (index, file) in adapter.node.files.iter().enumerate() {
-        let is_mode = file.mode.is_none_or(|mode| mode <= 0o777 && mode & 0o400 != 0);
-        let field = format!("node.files[{index}].mode");
-        require(is_mode, &field, "expected permissions in octal, such as 0o600")?;
-    }
+
     Ok(())
 }
 
 fn client(adapter: &Adapter) -> Result<(), Mistake> {
     let client = &adapter.client;
+    if adapter.has_own_load() {
+        return Ok(());
+    }
     let Some(name) = &client.protocol else {
         let reason = "`run` of [client] is missing: the client program; or name a `protocol`";
         require(!client.run.is_empty() || client.image.is_some(), "client", reason)?;
@@ -99,21 +104,8 @@ fn client(adapter: &Adapter) -> Result<(), Mistake> {
 
 fn images(adapter: &Adapter) -> Result<(), Mistake> {
     let Adapter { node, client, .. } = adapter;
-    let of_images = [
-        ("node.entrypoint", node.entrypoint.is_some(), &node.image),
-        ("node.user", node.user.is_some(), &node.image),
-        ("node.volumes", !node.volumes.is_empty(), &node.image),
-        ("client.entrypoint", client.entrypoint.is_some(), &client.image),
-    ];
-    for (field, is_given, image) in of_images {
-        require(!is_given || image.is_some(), field, "it needs `image` in the same section")?;
-    }
-    let is_folder = |path: &String| path.starts_with('/') && !path.trim_matches('/').is_empty();
-    require(
-        node.volumes.iter().all(is_folder),
-        "node.volumes",
-        "expected absolute paths of folders",
-    )?;
+    let reason = "it needs `image` in the same section";
+    require(client.entrypoint.is_none() || client.image.is_some(), "client.entrypoint", reason)?;
     let reason = "the client of a protocol is a part of the harness";
     require(client.image.is_none() || client.protocol.is_none(), "client.image", reason)?;
     let lacks_program = adapter.upgrade.as_ref().is_some_and(|upgrade| upgrade.program.is_empty());

@@ -9,6 +9,7 @@
 //! A description that was read has no unknown name in any template. Names and settings are
 //! `'static` like those of the built-in tables, so reading one leaks a few hundred bytes.
 
+pub(crate) mod compose;
 pub(crate) mod containers;
 mod field_check;
 pub(crate) mod mistake;
@@ -18,6 +19,8 @@ mod placeholders;
 mod program_names;
 pub(crate) mod scope;
 pub(crate) mod sections;
+mod service_check;
+pub(crate) mod services;
 mod template_check;
 #[cfg(test)]
 mod tests;
@@ -26,9 +29,10 @@ mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use platform::hosts::Hosts;
 use serde::Deserialize;
 use toml::Spanned;
 use workloads::generator::{Generator, GeneratorOptions};
@@ -36,11 +40,14 @@ use workloads::history::decode_text;
 use workloads::registry;
 use workloads::workload::Workload;
 
+pub use self::compose::{RECORDED_TRANSLATION, translate_compose_file};
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;
 use self::own_workload::{OwnWorkload, WorkloadSection};
 pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
+use self::services::Declared;
 use crate::access::{Login, Tls};
+use crate::own_load::OwnLoad;
 use crate::protocol::{self, Protocol};
 use crate::setup::Parameter;
 use crate::{Operator, Setting, SystemEntry};
@@ -66,6 +73,13 @@ pub struct Adapter {
     refusals: Vec<sections::Refusal>,
     promises: BTreeMap<String, String>,
     pub(crate) node: sections::Node,
+    /// Replace `node`. Their fields are read once they are joined with those of `compose`.
+    #[serde(rename = "service")]
+    service_tables: BTreeMap<String, Spanned<toml::Table>>,
+    /// A compose file whose services it has.
+    compose: Option<String>,
+    network: sections::Network,
+    pub(crate) tests: sections::Tests,
     /// Replaces `node`: a cluster that is already running.
     pub external: Option<ExternalNodes>,
     pub(crate) cluster: sections::Cluster,
@@ -127,6 +141,13 @@ struct Facts {
     own_faults: Vec<OwnFault>,
     fault_commands: Vec<FaultCommand>,
     tls: Option<Tls>,
+    services: Vec<Declared>,
+    hosts: Option<Hosts>,
+    /// The description that stands for the compose file.
+    translation: Option<String>,
+    own_load: Option<Arc<OwnLoad>>,
+    /// Whether a command names a live container with `in`.
+    has_live_commands: bool,
 }
 
 /// A fault that is injected by commands.
@@ -162,7 +183,7 @@ pub enum AdapterError {
     },
 }
 
-fn leak(text: &str) -> &'static str {
+pub(crate) fn leak(text: &str) -> &'static str {
     text.to_owned().leak()
 }
 
@@ -174,7 +195,7 @@ pub(crate) fn find_program(field: &str, program: &str) -> Result<(), Mistake> {
 }
 
 impl Adapter {
-    /// Reads a description from a file.
+    /// Reads a description from a file, which may be a compose file.
     pub fn read(path: &Path) -> Result<Adapter, AdapterError> {
         let origin = path.display().to_string();
         let failed = |source| AdapterError::Read { path: origin.clone(), source };
@@ -187,6 +208,11 @@ impl Adapter {
         }
         let text = decode_text(&bytes).map_err(|error| failed(std::io::Error::other(error)))?;
         let whole = std::path::absolute(path).map_err(failed)?;
+        let text = if compose::is_compose_file(path, &text) {
+            compose::naming(path)
+        } else {
+            text.to_string()
+        };
         Adapter::parse(&text, &origin, whole.parent().unwrap_or(&whole))
     }
 
@@ -197,7 +223,10 @@ impl Adapter {
         let mut adapter: Adapter =
             toml::from_str(text).map_err(|error| malformed(error.to_string().trim_end().into()))?;
         adapter.here = here.to_owned();
-        adapter.complete(origin).map_err(|mistake| malformed(mistake.located(text)))?;
+        let is_translated = compose::naming(origin.as_ref()) == text;
+        adapter
+            .complete(origin)
+            .map_err(|mistake| malformed(mistake.located(if is_translated { "" } else { text })))?;
         Ok(adapter)
     }
 
@@ -218,7 +247,13 @@ impl Adapter {
 
     /// Checks the sections, and derives the facts from them.
     fn complete(&mut self, origin: &str) -> Result<(), Mistake> {
+        let inherited = self.inherit_compose_file()?;
+        self.facts.services = self.read_services(inherited)?;
         field_check::check(self)?;
+        self.facts.hosts = self.assign_hosts()?;
+        if self.has_own_load() {
+            self.facts.own_load = Some(Arc::new(OwnLoad::discover(self)?));
+        }
         let stem = Path::new(origin).file_stem().unwrap_or_default().to_string_lossy();
         self.facts.name = leak(self.name.as_deref().unwrap_or(&stem));
         let install = self.version.install.as_deref();
@@ -230,7 +265,10 @@ impl Adapter {
         field_check::workloads(self)?;
         self.inherit();
         self.facts.settings = self.settings_in_order().leak();
-        (self.facts.variables, self.facts.command_words) = template_check::check(self)?;
+        let named = template_check::check(self)?;
+        self.facts.variables = named.variables;
+        self.facts.command_words = named.command_words;
+        self.facts.has_live_commands = named.has_live_commands;
         if self.client.image.is_none() {
             self.check_client_program(&self.sample_options())?;
         }
@@ -321,6 +359,9 @@ impl Adapter {
 
     /// The workloads that the system offers, with those that the description defines.
     pub fn offered_workloads(&self) -> Vec<&'static Workload> {
+        if let Some(load) = &self.facts.own_load {
+            return load.workloads().collect();
+        }
         let is_offered = |workload: &&Workload| {
             self.ignores_list()
                 || self.workloads.iter().any(|name| name == workload.name)
@@ -331,10 +372,35 @@ impl Adapter {
 
     /// The generator of a workload, which may be one that the description defines.
     pub fn generator(&self, workload: &Workload, options: &GeneratorOptions) -> Box<dyn Generator> {
+        if let Some(load) = &self.facts.own_load {
+            return Box::new(load.generator(workload.name, options));
+        }
         match self.facts.workloads.iter().find(|own| own.workload.name == workload.name) {
             Some(own) => Box::new(own.generator(options)),
             None => (workload.generator)(options),
         }
+    }
+
+    /// Whether it has no client, so that its own test commands or services make the load.
+    pub fn has_own_load(&self) -> bool {
+        let sections::Client { run, image, protocol, .. } = &self.client;
+        self.has_services() && run.is_empty() && image.is_none() && protocol.is_none()
+    }
+
+    pub(crate) fn own_load(&self) -> Option<&Arc<OwnLoad>> {
+        self.facts.own_load.as_ref()
+    }
+
+    /// Most test commands that begin in a second.
+    pub fn command_rate(&self) -> f64 {
+        self.tests.rate.unwrap_or(crate::own_load::RATE)
+    }
+
+    /// Sentences about the ways in which a run differs from what the description asks for.
+    pub fn remarks(&self) -> Vec<String> {
+        let of_users =
+            self.declared_services().iter().filter_map(|service| self.user_remark(service));
+        of_users.chain(self.facts.own_load.iter().flat_map(|load| load.remarks.clone())).collect()
     }
 
     /// Whether this is a workload of the description whose operations have no key.
@@ -399,7 +465,8 @@ impl Adapter {
 
     /// Whether nodes may listen on more ports than the one they are given.
     pub fn has_own_ports(&self) -> bool {
-        self.external.is_none() && (self.has_node_image() || self.node.own_ports.unwrap_or(true))
+        self.external.is_none()
+            && (self.has_services() || self.has_node_image() || self.node.own_ports.unwrap_or(true))
     }
 
     /// Whether the system has the commands for this task of an operator.
@@ -420,6 +487,11 @@ impl Adapter {
     /// Whether the description has a command that sets the cluster up.
     pub fn has_init(&self) -> bool {
         !self.cluster.init.is_empty()
+    }
+
+    /// Whether the description has a command that follows the heal of all faults.
+    pub fn has_after_heal(&self) -> bool {
+        !self.cluster.after_heal.is_empty()
     }
 
     /// Whether the description has a command that prints the digest of a replica.

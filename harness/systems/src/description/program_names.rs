@@ -15,7 +15,11 @@ impl Adapter {
     /// The words in its commands, and in the scripts that they run. Most of them name no program.
     pub fn program_names(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
-        if self.has_node_image() && (self.client.image.is_some() || self.protocol().is_some()) {
+        let has_images =
+            self.declared_services().iter().all(|service| service.section.image.is_some());
+        if has_images
+            && (self.client.image.is_some() || self.protocol().is_some() || self.has_own_load())
+        {
             return names;
         }
         for word in self.facts.command_words.iter().flat_map(|text| words(&without_code(text))) {

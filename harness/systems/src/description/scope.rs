@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::mistake::Mistake;
 use super::sections::{Argument, Group, Scalar};
+use super::services::Declared;
 use super::{Adapter, Syntax, placeholders, typed_settings};
 use crate::{NodeContext, Settings, SystemOptions, installed};
 
@@ -91,6 +92,10 @@ pub(crate) fn peer(node: NodeId, address: SocketAddr) -> serde_json::Value {
     })
 }
 
+fn peers(nodes: &BTreeMap<NodeId, SocketAddr>) -> Vec<serde_json::Value> {
+    nodes.iter().map(|(&node, &address)| peer(node, address)).collect()
+}
+
 fn text_of(path: impl AsRef<Path>) -> String {
     path.as_ref().display().to_string()
 }
@@ -109,10 +114,35 @@ impl<'a> Scope<'a> {
     /// The variables that do not depend on a run.
     pub(crate) fn new(adapter: &'a Adapter) -> Scope<'a> {
         Scope { adapter, variables: BTreeMap::new(), typed: BTreeSet::new() }
+            .with_services()
             .with("here", text_of(&adapter.here))
             .with("harness", text_of(platform::own_process::own_binary()))
             .with("search_path", installed::search_path().to_string_lossy())
             .with_programs(None)
+    }
+
+    fn with_services(self) -> Scope<'a> {
+        let adapter = self.adapter;
+        if !adapter.has_services() {
+            return self;
+        }
+        let nodes =
+            |service: &'a Declared| (service.name.as_str(), peers(&adapter.addresses_of(service)));
+        self.with("services", by_name(adapter.declared_services().iter().map(nodes)))
+    }
+
+    /// Adds the place of a node in its service, whose nodes are its peers.
+    pub(crate) fn in_service(self, service: &Declared, node: NodeId) -> Scope<'a> {
+        if service.is_of_node_section() {
+            return self;
+        }
+        let all = self.adapter.addresses_of(service);
+        let mut others = all.clone();
+        others.remove(&node);
+        self.with_peers(&all)
+            .with("others", peers(&others))
+            .with("service", &service.name)
+            .with("index", node.0 + 1 - service.numbers.start())
     }
 
     pub(crate) fn with(mut self, name: &str, value: impl Serialize) -> Scope<'a> {
@@ -183,8 +213,7 @@ impl<'a> Scope<'a> {
     }
 
     pub(crate) fn with_peers(self, nodes: &BTreeMap<NodeId, SocketAddr>) -> Scope<'a> {
-        let peers: Vec<_> = nodes.iter().map(|(&node, &address)| peer(node, address)).collect();
-        self.with("peers", peers)
+        self.with("peers", peers(nodes))
     }
 
     /// Adds the name and the address of a node.
@@ -288,7 +317,8 @@ impl<'a> Scope<'a> {
         variables: &BTreeMap<String, Scalar>,
     ) -> Result<Vec<(String, String)>, Mistake> {
         let render = |(name, value): (&String, &Scalar)| {
-            Ok((name.clone(), self.text(&format!("{field}.{name}"), &value.text)?))
+            let rendered = || self.text(&format!("{field}.{name}"), &value.text);
+            Ok((name.clone(), if value.is_literal { value.text.clone() } else { rendered()? }))
         };
         variables.iter().map(render).collect()
     }
@@ -309,6 +339,7 @@ impl<'a> Scope<'a> {
                     Some(path) => text_of(path),
                     None => self.text(&field, text)?,
                 }),
+                Argument::Literal(text) => argv.push(text.clone()),
                 Argument::Group(group) => self.add_group(&field, group, argv)?,
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use regex::Regex;
@@ -10,6 +10,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::{Deserialize, Deserializer, de};
 
 use crate::access::TlsFiles;
+use crate::service::{Condition, RestartPolicy};
 
 /// Limits of durations.
 const DURATION_MIN: Duration = Duration::from_secs(1);
@@ -23,7 +24,26 @@ pub(crate) type Command = Vec<Argument>;
 pub(crate) enum Argument {
     /// A template, which gives exactly one argument.
     One(String),
+    /// An argument of a service with `literal`.
+    Literal(String),
     Group(Group),
+}
+
+impl Argument {
+    /// The container and the words of a command that has the form `[{ in = ..., args = [...] }]`.
+    pub(crate) fn in_container(command: &[Argument]) -> Option<(&str, &[Argument])> {
+        match command {
+            [
+                Argument::Group(Group {
+                    container: Some(container),
+                    condition: None,
+                    each: None,
+                    args,
+                }),
+            ] => Some((container, args)),
+            _ => None,
+        }
+    }
 }
 
 /// Arguments under a condition, or for each element of a list.
@@ -34,6 +54,9 @@ pub(crate) struct Group {
     pub(crate) condition: Option<String>,
     #[serde(rename = "for")]
     pub(crate) each: Option<Each>,
+    /// The service or the node in whose live container they run, as a whole command.
+    #[serde(rename = "in")]
+    pub(crate) container: Option<String>,
     pub(crate) args: Command,
 }
 
@@ -64,6 +87,71 @@ pub(crate) struct Node {
     pub(crate) sealed: Option<String>,
     pub(crate) assertions: Option<bool>,
     pub(crate) keeps_data: Option<bool>,
+    pub(crate) working_folder: Option<String>,
+    pub(crate) mounts: Vec<Mount>,
+    /// Empty for none, even if the image has a health check.
+    pub(crate) ready: Option<Command>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) ready_timeout: Option<Duration>,
+    pub(crate) post_start: Vec<Hook>,
+    pub(crate) stop_signal: Option<String>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) stop_timeout: Option<Duration>,
+    pub(crate) restarts: RestartPolicy,
+    pub(crate) literal: bool,
+    /// The command that gets its image.
+    pub(crate) install: Option<String>,
+    // Only a service has the rest.
+    pub(crate) nodes: Option<u16>,
+    pub(crate) group: Option<String>,
+    pub(crate) host_name: Option<String>,
+    pub(crate) names: Vec<String>,
+    pub(crate) addresses: Vec<Ipv4Addr>,
+    pub(crate) port: Option<u16>,
+    pub(crate) job: bool,
+    pub(crate) may_finish: bool,
+    pub(crate) after: BTreeMap<String, Condition>,
+    pub(crate) spare: Vec<String>,
+    pub(crate) leads: Command,
+}
+
+/// A folder or a file of a container that is not one of its image.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Mount {
+    pub(crate) path: String,
+    pub(crate) volume: Option<String>,
+    pub(crate) copy: Option<String>,
+    pub(crate) memory: bool,
+    pub(crate) read_only: bool,
+    /// Whether a volume begins without the files of the image.
+    pub(crate) empty: bool,
+}
+
+/// A command that follows each start of a container.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Hook {
+    pub(crate) run: Command,
+    pub(crate) user: Option<String>,
+    pub(crate) working_folder: Option<String>,
+    pub(crate) env: BTreeMap<String, Scalar>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Network {
+    pub(crate) subnet: Option<String>,
+}
+
+/// The load of a system without a client.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Tests {
+    pub(crate) reports_setup: Option<bool>,
+    #[serde(deserialize_with = "duration")]
+    pub(crate) setup_timeout: Option<Duration>,
+    pub(crate) rate: Option<f64>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -98,6 +186,7 @@ pub(crate) struct Client {
     #[serde(deserialize_with = "duration")]
     pub(crate) settle: Option<Duration>,
     pub(crate) follow_leader: bool,
+    pub(crate) services: Vec<String>,
     pub(crate) protocol: Option<String>,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<String>,
@@ -138,9 +227,10 @@ pub(crate) struct Refusal {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Cluster {
     pub(crate) init: Command,
+    pub(crate) after_heal: Command,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -280,6 +370,8 @@ pub(crate) struct Pattern(pub(crate) Regex);
 pub(crate) struct Scalar {
     pub(crate) text: String,
     pub(crate) is_string: bool,
+    /// Whether it is no template.
+    pub(crate) is_literal: bool,
 }
 
 impl TryFrom<String> for Pattern {
@@ -295,9 +387,9 @@ impl TryFrom<toml::Value> for Scalar {
 
     fn try_from(value: toml::Value) -> Result<Scalar, String> {
         match value {
-            toml::Value::String(text) => Ok(Scalar { text, is_string: true }),
+            toml::Value::String(text) => Ok(Scalar { text, is_string: true, is_literal: false }),
             toml::Value::Integer(_) | toml::Value::Float(_) | toml::Value::Boolean(_) => {
-                Ok(Scalar { text: value.to_string(), is_string: false })
+                Ok(Scalar { text: value.to_string(), is_string: false, is_literal: false })
             }
             other => Err(format!("expected a string or a number, found {}", other.type_str())),
         }

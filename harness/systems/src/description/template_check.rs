@@ -8,17 +8,27 @@ use platform::NodeId;
 use super::mistake::Mistake;
 use super::scope::{Scope, by_name, peer};
 use super::sections::{Argument, Scalar};
+use super::services::Declared;
 use super::{Adapter, Syntax, placeholders};
 use crate::{FsyncMode, NodeContext, ReadMode, Settings, StorageMode, SystemOptions};
 
 /// Variables whose values only a run has. A template that names one is not rendered here.
 const OF_RUNS: [&str; 5] = ["protocol", "setup", "find", "in_programs", "options.bug"];
+/// Variables that a description with services has.
+const OF_SERVICES: [&str; 3] = ["services", "service", "index"];
 /// Variables that single sections add to those of a run and a node.
 const OF_SECTIONS: [&str; 6] = ["protocol", "setup", "leader", "target", "nodes", "version"];
 
-/// Checks the templates. Returns the variables that commands and files name, such as
-/// `options.fsync`, and the words of all commands.
-pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<String>), Mistake> {
+/// The things that the templates of a description name.
+pub(super) struct Named {
+    /// The variables of commands and files, such as `options.fsync`.
+    pub(super) variables: BTreeSet<String>,
+    pub(super) command_words: BTreeSet<String>,
+    pub(super) has_live_commands: bool,
+}
+
+/// Checks the templates.
+pub(super) fn check(adapter: &Adapter) -> Result<Named, Mistake> {
     let nodes = sample_nodes();
     let context = NodeContext {
         node: NodeId(1),
@@ -52,12 +62,20 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
         named: BTreeSet::new(),
         words: BTreeSet::new(),
         bare_address: None,
+        containers: adapter
+            .declared_services()
+            .iter()
+            .filter(|service| service.section.image.is_some())
+            .map(|service| service.name.clone())
+            .collect(),
+        has_live_commands: false,
     };
     let without_variables = Adapter::default();
     let taken = Scope::new(&without_variables).of_run(&options).of_start(&context, true);
     for (name, expression) in adapter.own_variables() {
         let field = format!("variables.{name}");
-        if taken.get(name).is_some() || OF_SECTIONS.contains(&name) {
+        let is_of_services = adapter.has_services() && OF_SERVICES.contains(&name);
+        if taken.get(name).is_some() || is_of_services || OF_SECTIONS.contains(&name) {
             return Err(Mistake::new(field, "the harness defines a variable of this name"));
         }
         checker.expression(&machine, &field, Some(expression))?;
@@ -66,27 +84,23 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
             return Err(Mistake::new(field, "it may use only the variables above it"));
         }
     }
-    let node = &adapter.node;
-    checker.command(&start, "node.start", &node.start)?;
-    checker.command(&start, "node.restart", &node.restart)?;
-    checker.command(&start, "node.join", &node.join)?;
-    checker.environment(&start, "node.env", &node.env)?;
-    for (index, file) in node.files.iter().enumerate() {
-        let field = format!("node.files[{index}]");
-        checker.expression(&start, &format!("{field}.if"), file.condition.as_deref())?;
-        checker.word(&start, &format!("{field}.path"), &file.path)?;
-        checker.text(&start, &format!("{field}.text"), &file.text)?;
+    for service in adapter.declared_services() {
+        let node = NodeId(*service.numbers.start());
+        let [start, running] =
+            [&start, &running].map(|scope| scope.clone().in_service(service, node));
+        checker.service(&start, &running, service)?;
     }
     checker.command(&cluster, "client.run", &adapter.client.run)?;
     checker.environment(&cluster, "client.env", &adapter.client.env)?;
     checker.command(&machine, "version.needs", &adapter.version.needs)?;
     checker.command(&machine, "version.command", &adapter.version.command)?;
-    checker.command(&running, "version.running", &adapter.version.running)?;
-    checker.command(&running, "replica.digest", &adapter.replica.digest)?;
-    checker.command(&cluster, "cluster.init", &adapter.cluster.init)?;
+    checker.live_command(&running, "version.running", &adapter.version.running)?;
+    checker.live_command(&running, "replica.digest", &adapter.replica.digest)?;
+    checker.live_command(&cluster, "cluster.init", &adapter.cluster.init)?;
+    checker.live_command(&cluster, "cluster.after-heal", &adapter.cluster.after_heal)?;
     for (name, command) in adapter.operators.commands() {
         let scope = if name == "members" { &leader } else { &operator };
-        checker.command(scope, &format!("operators.{name}"), command)?;
+        checker.live_command(scope, &format!("operators.{name}"), command)?;
     }
     if let Some(upgrade) = &adapter.upgrade {
         checker.command(&start, "upgrade.migrate", &upgrade.migrate)?;
@@ -94,7 +108,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
     for (index, fault) in adapter.faults.iter().enumerate() {
         checker.command(&machine, &format!("fault[{index}].install"), &fault.install)?;
         checker.command(&machine, &format!("fault[{index}].heal"), &fault.heal)?;
-        checker.command(&operator, &format!("fault[{index}].run"), &fault.run)?;
+        checker.live_command(&operator, &format!("fault[{index}].run"), &fault.run)?;
     }
     let named = checker.named.clone();
     for (index, refused) in adapter.refusals.iter().enumerate() {
@@ -105,7 +119,11 @@ pub(super) fn check(adapter: &Adapter) -> Result<(BTreeSet<String>, BTreeSet<Str
     if let Some(field) = checker.bare_address.filter(|_| !checker.named.contains("address")) {
         return Err(Mistake::new(field, "in format 2, {address} is written {{ address }}"));
     }
-    Ok((named, checker.words))
+    Ok(Named {
+        variables: named,
+        command_words: checker.words,
+        has_live_commands: checker.has_live_commands,
+    })
 }
 
 fn sample_address(number: u8) -> SocketAddr {
@@ -146,9 +164,62 @@ struct Checker {
     words: BTreeSet<String>,
     /// The first field with `{address}`.
     bare_address: Option<String>,
+    /// The services that have an image.
+    containers: Vec<String>,
+    has_live_commands: bool,
 }
 
 impl Checker {
+    fn service(&mut self, start: &Scope<'_>, running: &Scope<'_>, service: &Declared) -> Checked {
+        let Declared { field, section, .. } = service;
+        for (name, command) in
+            [("start", &section.start), ("restart", &section.restart), ("join", &section.join)]
+        {
+            self.command(start, &format!("{field}.{name}"), command)?;
+        }
+        self.environment(start, &format!("{field}.env"), &section.env)?;
+        for (index, file) in section.files.iter().enumerate() {
+            let field = format!("{field}.files[{index}]");
+            self.expression(start, &format!("{field}.if"), file.condition.as_deref())?;
+            self.word(start, &format!("{field}.path"), &file.path)?;
+            self.text(start, &format!("{field}.text"), &file.text)?;
+        }
+        for (index, hook) in section.post_start.iter().enumerate() {
+            self.command(running, &format!("{field}.post-start[{index}].run"), &hook.run)?;
+            self.environment(running, &format!("{field}.post-start[{index}].env"), &hook.env)?;
+        }
+        self.command(
+            running,
+            &format!("{field}.ready"),
+            section.ready.as_deref().unwrap_or_default(),
+        )?;
+        self.command(running, &format!("{field}.leads"), &section.leads)
+    }
+
+    /// A command that may run in a live container.
+    fn live_command(&mut self, scope: &Scope<'_>, field: &str, words: &[Argument]) -> Checked {
+        let Some((container, words)) = Argument::in_container(words) else {
+            return self.command(scope, field, words);
+        };
+        self.has_live_commands = true;
+        let of_container = format!("{field}[0].in");
+        self.text(scope, &of_container, container)?;
+        if self.containers.is_empty()
+            || !container.contains('{') && self.containers.iter().all(|name| name != container)
+        {
+            let known = if self.containers.is_empty() {
+                "none".to_owned()
+            } else {
+                self.containers.join(", ")
+            };
+            return Err(Mistake::new(
+                of_container,
+                format!("expected a service with an image; there are {known}"),
+            ));
+        }
+        self.command(scope, &format!("{field}[0].args"), words)
+    }
+
     /// Checks the names in all branches, and renders the command as a first start would.
     fn command(&mut self, scope: &Scope<'_>, field: &str, words: &[Argument]) -> Checked {
         if self.arguments(scope, field, words)? {
@@ -162,7 +233,15 @@ impl Checker {
         for (index, word) in words.iter().enumerate() {
             let field = format!("{field}[{index}]");
             let group = match word {
+                Argument::Group(group) if group.container.is_some() => {
+                    let reason = "only a whole command for a running cluster has `in`, without `if` and `for`";
+                    return Err(Mistake::new(field, reason));
+                }
                 Argument::Group(group) => group,
+                Argument::Literal(text) => {
+                    self.words.insert(text.clone());
+                    continue;
+                }
                 Argument::One(text) => {
                     self.words.insert(text.clone());
                     can_render &= self.word(scope, &field, text)?;
@@ -192,7 +271,9 @@ impl Checker {
             if name.is_empty() || name.starts_with('-') || name.contains(['=', '\0']) {
                 return Err(Mistake::new(field, "this is no name of an environment variable"));
             }
-            self.word(scope, &field, &value.text)?;
+            if !value.is_literal {
+                self.word(scope, &field, &value.text)?;
+            }
         }
         Ok(true)
     }

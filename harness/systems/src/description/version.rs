@@ -65,7 +65,11 @@ impl Adapter {
         let scope = Scope::new(self).with_programs(programs);
         let argv = scope.command("version.command", &self.version.command)?;
         let newer = Source::new(&upgrade.to_string_lossy(), Path::new("/"));
-        self.version_from(&match self.node_stage(Some(&newer), None)? {
+        self.version_from(&match self.node_stage(
+            self.service_of(platform::NodeId(1))?,
+            Some(&newer),
+            None,
+        )? {
             Some(stage) => stage.container.command(argv),
             None => argv,
         })

@@ -9,6 +9,7 @@ use nemesis::Action;
 use nemesis::faults::{KILL, POWER_LOSS};
 use nemesis::record::{FaultRecord, replace_or_push};
 use systems::Completion;
+use systems::System;
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Process};
 
@@ -93,6 +94,8 @@ pub struct Dispatcher {
     cluster: Option<Arc<Cluster>>,
     /// The proof of service between episodes.
     proof_under_load: Option<Arc<ProofUnderLoad>>,
+    /// The system, until it was told that the load has ended.
+    system: Option<Arc<dyn System>>,
 }
 
 /// Time for which operations still start once the fault that ends the load is in force.
@@ -124,6 +127,7 @@ impl Dispatcher {
             ending: None,
             cluster: None,
             proof_under_load: None,
+            system: None,
         }
     }
 
@@ -142,6 +146,11 @@ impl Dispatcher {
         self.proof_under_load = Some(proof);
     }
 
+    /// Tells this system when the load ends.
+    pub(crate) fn tell_end_of_load(&mut self, system: Arc<dyn System>) {
+        self.system = Some(system);
+    }
+
     /// Lets no operation start after this fault, so that reads come first when it has healed.
     pub(crate) fn end_load_with(&mut self, fault: Option<usize>) {
         self.ending = fault;
@@ -157,6 +166,7 @@ impl Dispatcher {
         out: &mut Dispatched,
     ) -> Result<(), RunnerError> {
         let mut result = self.drive(Some(nemesis), out).await;
+        self.system.take().iter().for_each(|system| system.end_load());
         nemesis.perform(Action::HealAll);
         while nemesis.outstanding() > 0 {
             let records = nemesis.done().await.ok_or(RunnerError::Nemesis)?;
@@ -172,6 +182,9 @@ impl Dispatcher {
         proof: ProofOfService,
         limit: Duration,
     ) -> Result<Proved, RunnerError> {
+        if proof.is_complete() {
+            return Ok(Proved { gaps: Vec::new(), took: Duration::ZERO });
+        }
         let start = self.options.began.elapsed();
         self.proof = Some((proof, None));
         self.scheduler.resume(start, start + limit);
@@ -261,6 +274,9 @@ impl Dispatcher {
             if let Some(demand) = under_load.as_ref().and_then(|proof| proof.demand()) {
                 let writes_from = demand.writes_from.saturating_duration_since(self.options.began);
                 self.scheduler.hurry(now, writes_from, &demand.workers);
+            }
+            if let Some(system) = self.system.take_if(|_| self.scheduler.is_over(now)) {
+                system.end_load();
             }
             let wake = match self.scheduler.next(now) {
                 Decision::Invoke { worker, process, invocation, scheduled } => {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
@@ -28,6 +29,26 @@ pub struct ClusterControl {
 impl NodeControl for ClusterControl {
     fn leader(&self) -> Option<NodeId> {
         leaders(&self.cluster.runtime.block_on(self.cluster.statuses())).pop()
+    }
+
+    fn leader_among(&self, nodes: &[NodeId]) -> Option<NodeId> {
+        let cluster = &self.cluster;
+        let by_command = cluster.runtime.block_on(cluster.leaders_by_command(nodes)).pop();
+        by_command.or_else(|| {
+            let mut statuses = cluster.runtime.block_on(cluster.statuses());
+            statuses.retain(|node, _| nodes.contains(node));
+            let leading = leaders(&statuses);
+            // If all lead, as proxies do, none is special.
+            leading.last().copied().filter(|_| leading.len() < nodes.len())
+        })
+    }
+
+    fn has_finished(&self, node: NodeId) -> bool {
+        self.cluster.has_finished(node)
+    }
+
+    fn stop_timeout(&self, node: NodeId) -> Option<Duration> {
+        self.cluster.service_of(node).stop_timeout
     }
 
     fn wall_clock(&self, node: NodeId) -> Option<ClockReading> {
@@ -81,9 +102,13 @@ impl NodeControl for ClusterControl {
     }
 
     fn serves(&self, node: NodeId) -> bool {
+        let is_healthy = || self.cluster.runtime.block_on(self.cluster.check_health(node)).is_ok();
+        if !self.cluster.service_of(node).is_served {
+            return is_healthy();
+        }
         let system = &self.cluster.system;
         let status = system.status(self.cluster.address(node), system.status_patience());
-        self.cluster.runtime.block_on(status).is_some()
+        self.cluster.runtime.block_on(status).is_some() && is_healthy()
     }
 
     fn has_caught_up(&self, node: NodeId) -> bool {

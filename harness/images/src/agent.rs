@@ -1,0 +1,180 @@
+//! Commands in a live container.
+//!
+//! ```text
+//! harness ── Unix socket: a LiveCommand ──> agent ──> the command
+//!         <── its Ended ──                    (ends the command if the socket is closed)
+//! ```
+//!
+//! The launcher leaves the agent behind as a process of the node. So a command has the files, the
+//! network and the faults of its node, in both worlds, and ends with it.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Stdio};
+
+use nix::poll::{PollFd, PollFlags, poll};
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::{ForkResult, Pid, fork, setsid};
+use serde::{Deserialize, Serialize};
+
+use crate::user::User;
+use crate::{Container, Image, ImageError};
+
+/// Longest request, and the bytes at the end of each output that are kept.
+const REQUEST_BYTES_MAX: u64 = 4 << 20;
+const OUTPUT_BYTES_MAX: usize = 32 << 10;
+/// Longest wait for output before the process is checked again, in milliseconds. A process that it has
+/// left behind may keep its pipes open.
+const POLL_MS: u16 = 250;
+/// Enough reads to empty a full pipe.
+const LAST_READS_MAX: usize = 16;
+/// The status of a program that cannot be started, as in a shell.
+const CANNOT_START: i32 = 127;
+
+/// A command for the agent of a container, which takes it as one line of JSON.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct LiveCommand {
+    argv: Vec<String>,
+    user: Option<User>,
+    /// Variables beside those of the container.
+    pub environment: Vec<(String, String)>,
+    /// By default that of the container.
+    pub working_folder: Option<String>,
+}
+
+/// The answer of the agent.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Ended {
+    /// The exit code, or 128 + signal.
+    pub status: i32,
+    /// The end of its stdout.
+    pub stdout: String,
+    /// The end of its stderr.
+    pub stderr: String,
+}
+
+impl LiveCommand {
+    /// A command with the user of the container.
+    pub fn new(argv: Vec<String>) -> LiveCommand {
+        LiveCommand { argv, ..LiveCommand::default() }
+    }
+
+    /// The same for another user of the image. A container with only one user ignores that.
+    pub fn as_user(self, image: &Image, user: &str) -> Result<LiveCommand, ImageError> {
+        Ok(LiveCommand { user: Some(image.user(Some(user))?), ..self })
+    }
+
+    fn spawn(&self, container: &Container) -> io::Result<Child> {
+        let mut command = container.program(&self.argv, self.user.as_ref())?;
+        command.envs(self.environment.iter().cloned()).process_group(0);
+        if let Some(folder) = &self.working_folder {
+            command.current_dir(folder);
+        }
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
+    }
+}
+
+/// Starts the agent as a process that is no child of this one. Must be called while the process has one
+/// thread.
+pub(crate) fn leave_behind(listener: UnixListener, container: &Container) -> io::Result<()> {
+    // SAFETY: this process has one thread.
+    if let ForkResult::Parent { child } = unsafe { fork() }? {
+        return Ok(nix::sys::wait::waitpid(child, None).map(drop)?);
+    }
+    // SAFETY: so has its child.
+    if let Ok(ForkResult::Child) = unsafe { fork() } {
+        let _ = setsid();
+        std::thread::scope(|scope| {
+            for stream in listener.incoming().map_while(Result::ok) {
+                // The harness takes a missing answer for the end of the node.
+                scope.spawn(move || serve(&stream, container));
+            }
+        });
+    }
+    // SAFETY: ends this process without running anything of its parent.
+    unsafe { libc::_exit(0) }
+}
+
+fn serve(mut stream: &UnixStream, container: &Container) -> io::Result<()> {
+    let mut line = String::new();
+    BufReader::new(stream.take(REQUEST_BYTES_MAX)).read_line(&mut line)?;
+    let command: LiveCommand = serde_json::from_str(&line)?;
+    let ended = match command.spawn(container) {
+        Ok(child) => follow(child, stream)?,
+        Err(error) => {
+            let stderr =
+                format!("execute {}: {error}", command.argv.first().map_or("", String::as_str));
+            Ended { status: CANNOT_START, stdout: String::new(), stderr }
+        }
+    };
+    stream.write_all(&serde_json::to_vec(&ended)?)
+}
+
+/// One output of a command.
+struct Output {
+    /// None once it has ended.
+    pipe: Option<io::PipeReader>,
+    kept: Vec<u8>,
+}
+
+impl Output {
+    fn new(pipe: Option<impl Into<std::os::fd::OwnedFd>>) -> Output {
+        Output { pipe: pipe.map(|pipe| pipe.into().into()), kept: Vec::new() }
+    }
+
+    /// Reads once, if the pipe has something. Returns whether it had.
+    fn read(&mut self) -> bool {
+        let Some(pipe) = &mut self.pipe else { return false };
+        if poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)], 0_u8) != Ok(1) {
+            return false;
+        }
+        let mut buffer = [0; 16 << 10];
+        match pipe.read(&mut buffer) {
+            Ok(0) | Err(_) => self.pipe = None,
+            Ok(length) => self.kept.extend(&buffer[..length]),
+        }
+        self.kept.drain(..self.kept.len().saturating_sub(OUTPUT_BYTES_MAX));
+        true
+    }
+
+    /// Reads the rest without waiting. A thread drops the output of a process that is left behind, which
+    /// SIGPIPE would end.
+    fn finish(mut self) -> String {
+        (0..LAST_READS_MAX).take_while(|_| self.read()).count();
+        if let Some(mut pipe) = self.pipe {
+            let _ = std::thread::Builder::new().spawn(move || io::copy(&mut pipe, &mut io::sink()));
+        }
+        String::from_utf8_lossy(&self.kept).trim().to_owned()
+    }
+}
+
+/// Waits for the end of a command, and kills it if the harness closes the socket.
+fn follow(mut child: Child, stream: &UnixStream) -> io::Result<Ended> {
+    let mut outputs = [Output::new(child.stdout.take()), Output::new(child.stderr.take())];
+    let mut pause = 1;
+    let status = loop {
+        if let Some(status) = child.try_wait()? {
+            break status;
+        }
+        let pipes = outputs.iter().filter_map(|output| Some(output.pipe.as_ref()?.as_fd()));
+        let awaited = [stream.as_fd()].into_iter().chain(pipes);
+        let mut awaited = Vec::from_iter(awaited.map(|file| PollFd::new(file, PollFlags::POLLIN)));
+        // Its pipes end a moment before it does.
+        let timeout = if awaited.len() == 1 { pause } else { POLL_MS };
+        pause = (timeout * 2).min(if awaited.len() == 1 { POLL_MS } else { 1 });
+        let _ = poll(&mut awaited, timeout);
+        if awaited[0].any() == Some(true) {
+            killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL)?;
+            break child.wait()?;
+        }
+        for output in &mut outputs {
+            output.read();
+        }
+    };
+    let [stdout, stderr] = outputs.map(Output::finish);
+    let status = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(-1);
+    Ok(Ended { status, stdout, stderr })
+}

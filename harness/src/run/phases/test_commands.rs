@@ -1,0 +1,154 @@
+//! The check `commands` of a system that brings its own load. Pure.
+
+use std::collections::BTreeMap;
+
+use nemesis::record::FaultRecord;
+use report::operations::{TimedOperation, pair};
+use report::words;
+use systems::own_load::{ASSERT, FIRST, is_failure};
+use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict, commonest_error};
+use workloads::history::{Event, EventKind};
+
+pub(crate) const NAME: &str = "commands";
+const NO_EVIDENCE: &str =
+    "the system needs test commands, assertions or a client; see docs/compose.md";
+
+/// Invalid if a command has failed. Valid needs a command that succeeded after the last heal, or an
+/// assertion that was evaluated then. The check `exercised-under-fault` covers the time before.
+pub(super) fn check(events: &[Event], faults: &[FaultRecord]) -> Check {
+    let operations = pair(events);
+    let mut failures = BTreeMap::new();
+    for operation in operations.iter().filter(|operation| error(operation).is_some_and(is_failure))
+    {
+        failures.entry(name(operation)).or_insert(operation);
+    }
+    if !failures.is_empty() {
+        let summary = format!("{} failed", words::list(&Vec::from_iter(failures.keys().copied())));
+        return Check {
+            anomalies: failures.into_values().map(anomaly).collect(),
+            ..Check::new(NAME, Verdict::Invalid, summary)
+        };
+    }
+    let is_ok = |operation: &&TimedOperation<'_>| {
+        operation.outcome() == EventKind::Ok && operation.invocation.f != FIRST
+    };
+    let (assertions, commands): (Vec<&TimedOperation<'_>>, Vec<_>) =
+        operations.iter().filter(is_ok).partition(|operation| operation.invocation.f == ASSERT);
+    let last_heal = faults.iter().filter_map(|fault| fault.healed_time).max();
+    let is_late = |time: u64| last_heal.is_none_or(|heal| time >= heal);
+    let has_evidence = commands.iter().any(|command| is_late(command.invocation.time))
+        || assertions.iter().filter_map(|seen| seen.end()).any(is_late);
+    let unfinished = operations.last().filter(|last| {
+        last.outcome() != EventKind::Ok
+            && matches!(&*last.invocation.f, FIRST | "eventually" | "finally")
+    });
+    let summary = format!(
+        "{} succeeded, and new evaluations of assertions came {}",
+        words::counted(commands.len() as u64, "test command"),
+        words::counted(assertions.len() as u64, "time")
+    );
+    let reason = match unfinished {
+        Some(last) => format!("{} has no result: {}", name(last), error(last).unwrap_or_default()),
+        None if has_evidence => return Check::new(NAME, Verdict::Valid, summary),
+        None => {
+            let when = if last_heal.is_some() { " after the last heal" } else { "" };
+            let has_commands = operations.iter().any(|operation| operation.invocation.f != ASSERT);
+            let commonest =
+                commonest_error(operations.iter().filter_map(error)).filter(|_| has_commands);
+            let cause = commonest.map_or(NO_EVIDENCE.to_owned(), |(error, count)| {
+                format!("{count} ended by: {error}")
+            });
+            format!("no command succeeded and no assertion was evaluated{when}; {cause}")
+        }
+    };
+    Check { reason: Some(reason), ..Check::new(NAME, Verdict::Unknown, summary) }
+}
+
+fn error<'a>(operation: &TimedOperation<'a>) -> Option<&'a str> {
+    operation.completion?.error.as_deref()
+}
+
+/// Only its result names the command `first_`.
+fn name<'a>(operation: &TimedOperation<'a>) -> &'a str {
+    operation
+        .completion
+        .unwrap_or(operation.invocation)
+        .value
+        .as_str()
+        .unwrap_or(&operation.invocation.f)
+}
+
+fn anomaly(operation: &TimedOperation<'_>) -> Anomaly {
+    let TimedOperation { process, invocation, .. } = *operation;
+    let shown = CounterexampleOperation {
+        label: "A".to_owned(),
+        process,
+        node: invocation.node.as_deref().map(str::to_owned),
+        f: invocation.f.to_string(),
+        text: name(operation).to_owned(),
+        outcome: operation.outcome(),
+        invoke_index: invocation.index,
+        invoke_time: invocation.time,
+        complete_time: operation.end(),
+    };
+    Anomaly {
+        kind: name(operation).to_owned(),
+        key: None,
+        operations: vec![shown],
+        edges: Vec::new(),
+        wrong: vec![0],
+        explanation: vec![format!("A {}", error(operation).unwrap_or_default())],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nemesis::record::FaultOutcome;
+    use report::fixtures::{self, MS, Op};
+
+    use super::*;
+
+    /// The verdict for operations of 100 ms at these times, with a heal at 5 s.
+    fn verdict(operations: &[(&'static str, u64, Option<&str>)]) -> Verdict {
+        let outcome =
+            |error: &Option<&str>| if error.is_some() { EventKind::Fail } else { EventKind::Ok };
+        let all = operations.iter().map(|(f, start, error)| Op {
+            process: 0,
+            f,
+            start: *start,
+            latency: 100,
+            outcome: outcome(error),
+        });
+        let mut events = fixtures::history(&Vec::from_iter(all));
+        for (pair, (.., error)) in events.chunks_mut(2).zip(operations) {
+            pair[1].error = error.map(Into::into);
+        }
+        let fault = FaultRecord {
+            healed_time: Some(5_000 * MS),
+            ..fixtures::fault("kill", FaultOutcome::Installed)
+        };
+        check(&events, &[fault]).verdict
+    }
+
+    #[test]
+    fn valid_needs_evidence_after_the_heal_and_a_last_command_that_ran() {
+        let early = ("anytime", 1_000, None);
+        let late = ("anytime", 6_000, None);
+        assert_eq!(verdict(&[]), Verdict::Unknown);
+        assert_eq!(verdict(&[early]), Verdict::Unknown);
+        assert_eq!(verdict(&[early, late]), Verdict::Valid);
+        assert_eq!(verdict(&[(ASSERT, 4_950, None)]), Verdict::Valid);
+        assert_eq!(
+            verdict(&[late, ("finally", 7_000, Some("its container is not running"))]),
+            Verdict::Unknown
+        );
+        assert_eq!(
+            verdict(&[("anytime", 1_000, Some("its container is not running")), late]),
+            Verdict::Valid
+        );
+        assert_eq!(
+            verdict(&[("anytime", 1_000, Some("ended with status 1")), late]),
+            Verdict::Invalid
+        );
+    }
+}

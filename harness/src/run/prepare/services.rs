@@ -1,0 +1,62 @@
+//! Fits a run to a system of several services, and to one that brings its own load.
+
+use nemesis::aim::split_service;
+use systems::Adapter;
+
+use super::resolved::ResolvedRun;
+use crate::run::RunSpec;
+use crate::run::spec::FinalReads;
+use crate::usage::BadUsage;
+
+/// Workers for each node with test commands: enough for the most drivers at once, and an `anytime_`.
+const WORKERS_OF_A_NODE: usize = 6;
+
+/// Replaces the options of a load that test commands do not have.
+pub(super) fn fit_to_own_load(spec: &mut RunSpec, description: &Adapter) -> Result<(), BadUsage> {
+    if spec.read_only_nodes > 0 || spec.fail_fast || spec.final_reads == FinalReads::EachLeader {
+        return Err(BadUsage(
+            "--read-only-nodes, --fail-fast and --final-reads need a client in the description"
+                .to_owned(),
+        ));
+    }
+    let services = description.services(spec.nodes);
+    let nodes: usize = services
+        .iter()
+        .filter(|service| service.is_served)
+        .map(|service| service.nodes.len())
+        .sum();
+    spec.concurrency = (WORKERS_OF_A_NODE * nodes)
+        .try_into()
+        .map_err(|_| BadUsage("too many nodes have test commands".to_owned()))?;
+    spec.keys = 1;
+    spec.rate = if spec.rate == 0.0 {
+        description.command_rate()
+    } else {
+        spec.rate.min(description.command_rate())
+    };
+    spec.bursts = false;
+    spec.vary_load = false;
+    Ok(())
+}
+
+/// Refuses steps for a service that the description lacks, and options that count all nodes as one service.
+pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
+    let description = run.description();
+    let services =
+        if description.has_services() { description.services(run.spec.nodes) } else { Vec::new() };
+    if services.len() > 1 && run.spec.keep_quorum {
+        return Err("--keep-quorum is for a system with one service\nhint: `spare` keeps faults from a service".to_owned());
+    }
+    for planned in &run.plan {
+        let variant = planned.fault.variant();
+        let Some(name) = split_service(&variant).1 else { continue };
+        if services.iter().all(|service| service.name != name && service.group != name) {
+            let known = description.legend().unwrap_or_else(|| "none".to_owned());
+            return Err(format!(
+                "the step `{} {variant}` names no service\nhint: there are {known}",
+                planned.kind.name
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! The harness's side of commands in a live container.
+
+use std::fmt;
+use std::io;
+use std::path::PathBuf;
+
+use images::{Ended, LiveCommand};
+use platform::NodeId;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+
+/// Longest answer of an agent.
+const ANSWER_BYTES_MAX: u64 = 1 << 20;
+/// Characters at the end of the output that are shown in an error.
+const SHOWN_MAX: usize = 600;
+
+/// A command without an exit status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NoStatus {
+    NotRunning,
+    /// It may have done a part of its work.
+    NodeEnded,
+}
+
+impl fmt::Display for NoStatus {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            NoStatus::NotRunning => "its container is not running",
+            NoStatus::NodeEnded => "its container has ended",
+        })
+    }
+}
+
+/// The socket of the agent of a node.
+pub(super) fn socket(node: NodeId) -> PathBuf {
+    images::layers_folder().join(format!("{node}.agent"))
+}
+
+/// Runs a command to its end. It is killed if the future is dropped.
+pub(crate) async fn run(node: NodeId, command: &LiveCommand) -> Result<Ended, NoStatus> {
+    let mut stream = UnixStream::connect(socket(node)).await.map_err(|_| NoStatus::NotRunning)?;
+    let exchange = async {
+        let mut line = serde_json::to_vec(command)?;
+        line.push(b'\n');
+        stream.write_all(&line).await?;
+        let mut answer = Vec::new();
+        (&mut stream).take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await?;
+        io::Result::Ok(serde_json::from_slice(&answer)?)
+    };
+    exchange.await.map_err(|_| NoStatus::NodeEnded)
+}
+
+/// The stdout of a command that succeeded. The error has its status and its last output.
+pub(crate) fn success(ended: Ended) -> Result<String, String> {
+    if ended.status == 0 {
+        return Ok(ended.stdout);
+    }
+    let output = if ended.stderr.is_empty() { &ended.stdout } else { &ended.stderr };
+    let end: String =
+        output.chars().skip(output.chars().count().saturating_sub(SHOWN_MAX)).collect();
+    let colon = if end.is_empty() { "" } else { ": " };
+    Err(format!("{FAILED} {}{colon}{}", ended.status, end.replace('\n', " | ")))
+}
+
+/// The beginning of the error of a command that has ended by itself.
+pub(crate) const FAILED: &str = "ended with status";

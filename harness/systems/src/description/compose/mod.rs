@@ -1,0 +1,127 @@
+//! Compose files. `docs/compose.md` is the manual.
+//!
+//! ```text
+//! compose.yaml ── docker compose config ──> JSON ── translate ──> the text of a description
+//! ```
+
+mod service;
+#[cfg(test)]
+mod tests;
+mod translate;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use platform::{find_program, short_command};
+use serde::Deserialize;
+use workloads::history::decode_text;
+
+use super::mistake::Mistake;
+use super::{Adapter, FILE_BYTES_MAX, sections};
+
+/// The variable that names a file with the translation, for a process that cannot run `docker compose`.
+pub const RECORDED_TRANSLATION: &str = "BREAKWATER_COMPOSE";
+/// The programs that read the YAML of a compose file.
+const READERS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The translations so far, because a search reads its description for every run.
+static TRANSLATED: Mutex<BTreeMap<PathBuf, String>> = Mutex::new(BTreeMap::new());
+
+/// The parts of a translation that a description inherits.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Inherited {
+    name: Option<String>,
+    service: toml::Table,
+    network: sections::Network,
+    tests: sections::Tests,
+}
+
+/// Whether a file with this text is no description, but a compose file.
+pub(super) fn is_compose_file(path: &Path, text: &str) -> bool {
+    let has_ending = ["yaml", "yml", "json"]
+        .iter()
+        .any(|ending| path.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending)));
+    has_ending && !text.parse::<toml::Table>().is_ok_and(|table| !table.is_empty())
+}
+
+/// The description beside a compose file that has nothing but its services.
+pub(super) fn naming(path: &Path) -> String {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    format!("format = 2\ncompose = {}\n", toml::Value::from(&*name))
+}
+
+/// The text of the description that stands for a compose file, with paths relative to `here`.
+pub fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String> {
+    let mut translated = TRANSLATED.lock();
+    let key = here.join(":").join(path.strip_prefix("/").unwrap_or(path));
+    if let Some(known) = translated.get(&key) {
+        return Ok(known.clone());
+    }
+    let text = translate::translate(&model(path)?, here)?;
+    Ok(translated.entry(key).or_insert(text).clone())
+}
+
+fn read(path: &Path) -> Result<String, String> {
+    let failed = |error: &dyn std::fmt::Display| format!("read {}: {error}", path.display());
+    let length = path.metadata().map_err(|error| failed(&error))?.len();
+    if length > FILE_BYTES_MAX || !path.is_file() {
+        return Err(failed(&"it is too large, or no file"));
+    }
+    let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
+    decode_text(&bytes).map(|text| text.to_string()).map_err(|error| failed(&error))
+}
+
+/// The model of a compose file, with its anchors, variables, profiles and `env_file`s settled.
+fn model(path: &Path) -> Result<serde_json::Value, String> {
+    let text = read(path)?;
+    let is_json = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"));
+    let json = if is_json { text } else { config(path)? };
+    serde_json::from_str(&json).map_err(|error| {
+        format!("it is not the JSON of `docker compose config --format json`: {error}")
+    })
+}
+
+fn config(path: &Path) -> Result<String, String> {
+    let run = |reader: &[&str], arguments: &[&str]| {
+        let argv = Vec::from_iter(reader.iter().chain(arguments).map(|word| (*word).to_owned()));
+        let finished = short_command::run_keeping(&argv, TIMEOUT, FILE_BYTES_MAX as usize);
+        finished.map_err(|error| error.to_string())?.success()
+    };
+    let is_installed = |reader: &&[&str]| {
+        find_program(reader[0].as_ref()).is_ok() && run(reader, &["version"]).is_ok()
+    };
+    let reader = READERS.into_iter().find(is_installed).ok_or(
+        "`docker compose` reads this file, and is not installed\n\
+         hint: it needs no daemon. Or give the output of `docker compose config --format json` as a file FILE.json",
+    )?;
+    let output = run(reader, &[&format!("--file={}", path.display()), "config", "--format=json"]);
+    output.map_err(|reason| format!("`{} config` {reason}", reader.join(" ")))
+}
+
+impl Adapter {
+    /// Takes what the description lacks from its compose file. Returns the sections of its services.
+    pub(super) fn inherit_compose_file(&mut self) -> Result<toml::Table, Mistake> {
+        let Some(file) = &self.compose else { return Ok(toml::Table::new()) };
+        let text = match std::env::var_os(RECORDED_TRANSLATION) {
+            Some(recorded) => read(recorded.as_ref()),
+            None => translate_compose_file(&self.here.join(file), &self.here),
+        };
+        let text = text.map_err(|reason| Mistake::new("compose", reason))?;
+        let inherited: Inherited =
+            toml::from_str(&text).map_err(|error| Mistake::new("compose", error))?;
+        self.name = self.name.take().or(inherited.name);
+        self.network.subnet = self.network.subnet.take().or(inherited.network.subnet);
+        self.tests.reports_setup = self.tests.reports_setup.or(inherited.tests.reports_setup);
+        self.facts.translation = Some(text);
+        Ok(inherited.service)
+    }
+
+    /// The description that stands for its compose file, if it has one.
+    pub fn translation(&self) -> Option<&str> {
+        self.facts.translation.as_deref()
+    }
+}

@@ -1,0 +1,241 @@
+//! Finds the test commands in the containers of a description.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use images::Image;
+use platform::NodeId;
+use workloads::generator::GeneratorOptions;
+use workloads::workload::Workload;
+
+use super::composer::Composer;
+use crate::Adapter;
+use crate::description::leak;
+use crate::description::mistake::Mistake;
+use crate::description::services::Declared;
+
+/// The folder of the templates in a container.
+pub(super) const FOLDER: &str = "/opt/antithesis/test/v1";
+/// The beginning of the files there that are no commands.
+const HELPER: &str = "helper_";
+/// The workload of a system without templates.
+const SERVICES: &str = "services";
+
+/// The rules by which a command runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    First,
+    Parallel,
+    Serial,
+    Singleton,
+    Anytime,
+    Eventually,
+    Finally,
+}
+
+impl Kind {
+    const ALL: [Kind; 7] = [
+        Kind::First,
+        Kind::Parallel,
+        Kind::Serial,
+        Kind::Singleton,
+        Kind::Anytime,
+        Kind::Eventually,
+        Kind::Finally,
+    ];
+
+    /// The beginning of its commands' names before `_`, and the function of their operations.
+    pub(super) fn prefix(self) -> &'static str {
+        match self {
+            Kind::First => super::FIRST,
+            Kind::Parallel => "parallel_driver",
+            Kind::Serial => "serial_driver",
+            Kind::Singleton => "singleton_driver",
+            Kind::Anytime => "anytime",
+            Kind::Eventually => "eventually",
+            Kind::Finally => "finally",
+        }
+    }
+
+    pub(super) fn is_driver(self) -> bool {
+        matches!(self, Kind::Parallel | Kind::Serial | Kind::Singleton)
+    }
+
+    fn of(name: &str) -> Option<Kind> {
+        Kind::ALL
+            .into_iter()
+            .find(|kind| name.strip_prefix(kind.prefix()).is_some_and(|rest| rest.starts_with('_')))
+    }
+}
+
+/// A command in one container.
+#[derive(Debug, Clone)]
+pub(super) struct TestCommand {
+    pub(super) kind: Kind,
+    /// `TEMPLATE/FILE`.
+    pub(super) name: String,
+    pub(super) node: NodeId,
+}
+
+struct Template {
+    workload: &'static Workload,
+    commands: Vec<TestCommand>,
+}
+
+/// The templates of a description; one without commands if it has none.
+pub(crate) struct OwnLoad {
+    templates: Vec<Template>,
+    /// A sentence for each file that is left out.
+    pub(crate) remarks: Vec<String>,
+}
+
+impl std::fmt::Debug for OwnLoad {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_list().entries(self.workloads().map(|workload| workload.name)).finish()
+    }
+}
+
+/// The files of a container before its start.
+struct Files<'a> {
+    image: &'a Image,
+    /// The source of each mount that is a copy, by its path.
+    copies: BTreeMap<PathBuf, PathBuf>,
+}
+
+impl Files<'_> {
+    fn find(&self, path: &Path) -> Option<PathBuf> {
+        let mounted = self.copies.iter().rev().find_map(|(point, source)| {
+            Some(source.iter().chain(path.strip_prefix(point).ok()?).collect())
+        });
+        mounted.or_else(|| self.image.find(path))
+    }
+
+    fn names(&self, folder: &Path) -> BTreeSet<String> {
+        let own = self.find(folder).and_then(|place| place.read_dir().ok());
+        let own = own.into_iter().flatten().flatten().map(|entry| entry.file_name());
+        let mounted = self
+            .copies
+            .keys()
+            .filter_map(|point| Some(point.strip_prefix(folder).ok()?.iter().next()?.to_owned()));
+        own.chain(mounted).map(|name| name.to_string_lossy().into_owned()).collect()
+    }
+}
+
+impl OwnLoad {
+    pub(crate) fn discover(adapter: &Adapter) -> Result<OwnLoad, Mistake> {
+        let mut found: BTreeMap<String, Vec<TestCommand>> = BTreeMap::new();
+        let mut remarks = BTreeSet::new();
+        for service in adapter.declared_services().iter().filter(|service| !service.section.job) {
+            let failed = |reason: String| Mistake::new(&service.field, reason);
+            let Some(image) =
+                adapter.image_of(service).map_err(|error| failed(error.to_string()))?
+            else {
+                continue;
+            };
+            let copies = service.section.mounts.iter().filter_map(|mount| {
+                Some((PathBuf::from(&mount.path), adapter.folder()?.join(mount.copy.as_ref()?)))
+            });
+            let files = Files { image: &image, copies: copies.collect() };
+            for template in files.names(FOLDER.as_ref()) {
+                let commands =
+                    commands(&files, &template, service, &mut remarks).map_err(failed)?;
+                if !commands.is_empty() {
+                    found.entry(template).or_default().extend(commands);
+                }
+            }
+        }
+        let mut templates = found
+            .into_iter()
+            .map(|(name, commands)| Template::new(&name, commands))
+            .collect::<Result<Vec<_>, _>>()?;
+        if templates.is_empty() {
+            let about = "The services make their own load, and check it with assertions.";
+            templates.push(Template { workload: workload(SERVICES, about), commands: Vec::new() });
+        }
+        Ok(OwnLoad { templates, remarks: remarks.into_iter().collect() })
+    }
+
+    pub(crate) fn workloads(&self) -> impl Iterator<Item = &'static Workload> {
+        self.templates.iter().map(|template| template.workload)
+    }
+
+    fn all_commands(&self) -> impl Iterator<Item = &TestCommand> {
+        self.templates.iter().flat_map(|template| &template.commands)
+    }
+
+    pub(crate) fn has_commands(&self) -> bool {
+        self.all_commands().next().is_some()
+    }
+
+    pub(crate) fn has_commands_on(&self, node: NodeId) -> bool {
+        self.all_commands().any(|command| command.node == node)
+    }
+
+    pub(super) fn commands(&self, workload: &str) -> &[TestCommand] {
+        let template = self.templates.iter().find(|template| template.workload.name == workload);
+        template.map_or(&[], |template| &template.commands)
+    }
+
+    /// The generator for workers that take turns on the nodes with commands.
+    pub(crate) fn generator(&self, workload: &str, options: &GeneratorOptions) -> Composer {
+        let nodes: BTreeSet<NodeId> = self.all_commands().map(|command| command.node).collect();
+        Composer::new(self.commands(workload), nodes.into_iter().collect(), options.seed)
+    }
+}
+
+fn workload(name: &str, about: &'static str) -> &'static Workload {
+    Box::leak(Box::new(Workload::described(leak(name), about, &[], &[])))
+}
+
+/// The commands of a template in the containers of a service.
+fn commands(
+    files: &Files<'_>,
+    template: &str,
+    service: &Declared,
+    remarks: &mut BTreeSet<String>,
+) -> Result<Vec<TestCommand>, String> {
+    let folder = Path::new(FOLDER).join(template);
+    let mut all = Vec::new();
+    for file in files.names(&folder).into_iter().filter(|file| !file.starts_with(HELPER)) {
+        let metadata = files.find(&folder.join(&file)).and_then(|place| place.metadata().ok());
+        let name = format!("{template}/{file}");
+        match Kind::of(&file) {
+            _ if metadata.as_ref().is_some_and(std::fs::Metadata::is_dir) => {}
+            None => drop(remarks.insert(format!(
+                "the test file {name:?} is left out: its name has no known prefix"
+            ))),
+            Some(_)
+                if metadata.is_none_or(|metadata| metadata.permissions().mode() & 0o111 == 0) =>
+            {
+                return Err(format!("the test command {name:?} is not executable"));
+            }
+            Some(kind) => all.extend(service.nodes().map(|node| TestCommand {
+                kind,
+                name: name.clone(),
+                node,
+            })),
+        }
+    }
+    Ok(all)
+}
+
+impl Template {
+    fn new(name: &str, commands: Vec<TestCommand>) -> Result<Template, Mistake> {
+        if !commands.iter().any(|command| command.kind.is_driver() || command.kind == Kind::Anytime)
+        {
+            return Err(Mistake::new(
+                "service",
+                format!("the test template {name:?} has no driver and no `anytime_` command"),
+            ));
+        }
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
+        let plain: String =
+            name.chars().map(|letter| if is_plain(letter) { letter } else { '_' }).collect();
+        // A recorded run with the name of a built-in workload would be judged as that.
+        let is_taken = workloads::registry::workload(&plain).is_some()
+            || !plain.starts_with(char::is_alphanumeric);
+        let name = if is_taken { format!("template-{plain}") } else { plain };
+        Ok(Template { workload: workload(&name, "The commands of this test template."), commands })
+    }
+}

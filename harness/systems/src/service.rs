@@ -1,0 +1,142 @@
+//! The services of a system, as a run needs to know them. A description with `[node]` has one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use platform::NodeId;
+use serde::Deserialize;
+
+/// Nodes with one program.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Service {
+    /// Its name in the description.
+    pub name: String,
+    /// The name that it shares with the services among whose nodes a leader and a majority count.
+    pub group: String,
+    /// Its nodes, in ascending order.
+    pub nodes: Vec<NodeId>,
+    /// The port of its addresses, if it is not that of the platform.
+    pub port: Option<u16>,
+    /// Whether clients talk to it.
+    pub is_served: bool,
+    /// Whether it must end with status 0 before the load begins.
+    pub is_job: bool,
+    /// Whether it may end with status 0 at any time, and then stays down.
+    pub may_finish: bool,
+    /// The services that its first start waits for.
+    pub after: BTreeMap<String, Condition>,
+    /// Whether [`Nodes::check_health`](crate::Nodes::check_health) says anything about its nodes.
+    pub has_health_check: bool,
+    /// Time in which its nodes must be healthy, or its job done.
+    pub start_timeout: Duration,
+    /// The faults that it gets.
+    pub exposures: BTreeSet<Exposure>,
+    /// The ends after which a node is started again.
+    pub restarts: RestartPolicy,
+    /// The signal that asks the main process of a node to end; none for SIGTERM to all its processes.
+    pub stop_signal: Option<i32>,
+    /// Time that it may take for that, if the description says so.
+    pub stop_timeout: Option<Duration>,
+}
+
+/// The state of a service that another one waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Condition {
+    /// Its nodes were started.
+    Started,
+    /// They have passed their health check.
+    Ready,
+    /// They have ended with status 0.
+    Done,
+}
+
+/// The treatment of a node that ends by itself.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum RestartPolicy {
+    /// That is a crash.
+    #[default]
+    Never,
+    /// It is started again, unless its status is 0.
+    OnFailure,
+    /// It is started again.
+    Always,
+}
+
+/// A class of faults from which a service can be spared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Exposure {
+    /// Cut and shaped links.
+    Network,
+    /// SIGKILL and power losses.
+    Kill,
+    /// Pauses, and a slow processor.
+    Pause,
+    /// Requests to end.
+    Stop,
+    /// Disks that fail, and power losses.
+    Disk,
+    /// Wrong clocks.
+    Clock,
+}
+
+impl Exposure {
+    /// All classes, each with its word in `spare`.
+    pub(crate) const ALL: [(&str, Exposure); 6] = [
+        ("network", Exposure::Network),
+        ("kill", Exposure::Kill),
+        ("pause", Exposure::Pause),
+        ("stop", Exposure::Stop),
+        ("disk", Exposure::Disk),
+        ("clock", Exposure::Clock),
+    ];
+}
+
+/// The least status that stands for a signal.
+const SIGNALLED: i32 = 128;
+/// Time in which the nodes of a service must be healthy, unless it has its own.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Service {
+    /// The only service of a cluster with so many equal nodes.
+    pub fn single(nodes: u16) -> Service {
+        Service {
+            name: "node".to_owned(),
+            group: "node".to_owned(),
+            nodes: (1..=nodes).map(NodeId).collect(),
+            port: None,
+            is_served: true,
+            is_job: false,
+            may_finish: false,
+            after: BTreeMap::new(),
+            has_health_check: false,
+            start_timeout: START_TIMEOUT,
+            exposures: Exposure::ALL.map(|(_, exposure)| exposure).into(),
+            restarts: RestartPolicy::Never,
+            stop_signal: None,
+            stop_timeout: None,
+        }
+    }
+
+    /// Whether a node that has ended with this status has done its work.
+    pub fn is_finished_by(&self, status: i32) -> bool {
+        status == 0
+            && (self.is_job
+                || self.may_finish
+                || self.restarts == RestartPolicy::OnFailure && !self.is_served)
+    }
+
+    /// Whether a node that has ended with this status is started again. No policy covers a signal.
+    pub fn restarts_after(&self, status: i32) -> bool {
+        match self.restarts {
+            RestartPolicy::Never => false,
+            RestartPolicy::OnFailure => (1..SIGNALLED).contains(&status),
+            RestartPolicy::Always => (0..SIGNALLED).contains(&status),
+        }
+    }
+}
