@@ -63,7 +63,7 @@ exec "$@"
 "#;
 
 /// Makes up unique ids, without its node.
-const CLIENT: &str = r#"
+pub(crate) const CLIENT: &str = r#"
 read -r _ </only-in-the-image || exit 1
 n=0
 while read -r request; do
@@ -119,7 +119,7 @@ pub(crate) fn programs(paths: &[&str]) -> Layer {
     copies(BTreeSet::from_iter(libraries.chain(paths.iter().copied()).map(PathBuf::from)))
 }
 
-fn archive(files: Layer) -> Vec<u8> {
+pub(crate) fn archive(files: Layer) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for (path, content) in files {
         let mut header = tar::Header::new_gnu();
@@ -140,7 +140,11 @@ fn archive(files: Layer) -> Vec<u8> {
 
 /// Writes an image as `docker save` does.
 pub(crate) fn write_image(path: &Path, layers: Vec<Layer>, config: Value) {
-    let layers = Vec::from_iter(layers.into_iter().map(archive));
+    write_archives(path, layers.into_iter().map(archive).collect(), config);
+}
+
+/// The same for layers that are archives already.
+pub(crate) fn write_archives(path: &Path, layers: Vec<Vec<u8>>, config: Value) {
     let digest = |layer: &Vec<u8>| {
         format!("{:?}", ring::digest::digest(&ring::digest::SHA256, layer)).to_lowercase()
     };
@@ -192,13 +196,13 @@ fn run_with_cache(dir: &TestFolder, line: &str, variables: &[(&str, &str)]) -> E
 }
 
 #[track_caller]
-fn expect(dir: &TestFolder, code: i32, line: &str, variables: &[(&str, &str)]) -> Ended {
+pub(crate) fn expect(dir: &TestFolder, code: i32, line: &str, variables: &[(&str, &str)]) -> Ended {
     let ended = run_with_cache(dir, line, variables);
     ended.assert_code(code);
     ended
 }
 
-fn latest(dir: &TestFolder) -> RunFolder {
+pub(crate) fn latest(dir: &TestFolder) -> RunFolder {
     RunFolder(dir.path().join("results/latest").canonicalize().expect("a run was made"))
 }
 

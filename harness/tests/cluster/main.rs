@@ -19,6 +19,7 @@ mod bench;
 mod binary;
 mod bugs;
 mod combined;
+mod compose;
 mod controls;
 mod damaged_states;
 mod debugging;
@@ -50,6 +51,7 @@ mod saver;
 mod scripts;
 mod sealed;
 mod sealed_host;
+mod services;
 mod shards;
 mod upgrades;
 mod valid_runs;
@@ -107,6 +109,8 @@ fn tests() -> Vec<test_runner::Test> {
         events::tests(),
         own_faults::tests(),
         images::tests(),
+        services::tests(),
+        compose::tests(),
         machine::tests(),
         shards::tests(),
         exit_codes::tests(),

@@ -30,6 +30,8 @@ pub(crate) struct Root {
     prefix: PathBuf,
     /// Its mount points, each with the tracer's path of the same folder, if there is one.
     mounts: Vec<(PathBuf, Option<PathBuf>)>,
+    /// It cannot be found any more once the process has ended.
+    own_device: Option<u64>,
 }
 
 /// A line of mountinfo in proc(5).
@@ -94,26 +96,24 @@ impl Root {
         if prefix.parent().is_none() {
             return Ok(None);
         }
-        let folder =
+        let folder: File =
             openat(&enclosure.proc, format!("{thread}/root").as_str(), FOLDER, Mode::empty())?
                 .into();
         let own_table = enclosure.about(std::process::id().cast_signed(), "mountinfo")?;
-        Ok(Some(Root {
-            folder,
-            prefix,
-            mounts: matched(&enclosure.about(thread, "mountinfo")?, &own_table),
-        }))
+        let mounts = matched(&enclosure.about(thread, "mountinfo")?, &own_table);
+        // The root may be on a disk, with parts of the image mounted below it.
+        let own = mounts.iter().filter(|(_, place)| place.is_none());
+        let own_device =
+            own.filter_map(|(point, _)| point.strip_prefix("/").ok()).find_map(|point| {
+                let status = fstatat(&folder, point, AtFlags::AT_EMPTY_PATH).ok()?;
+                (status.st_mode & libc::S_IFMT == libc::S_IFDIR).then_some(status.st_dev)
+            });
+        Ok(Some(Root { folder, prefix, mounts, own_device }))
     }
 
     /// The device of the files of its image, unless the tracer has mounted that too.
     pub(crate) fn own_device(&self) -> Option<u64> {
-        let own = self.mounts.iter().filter(|(_, place)| place.is_none());
-        // The root may be on a disk, with parts of the image mounted below it.
-        let mut points = own.filter_map(|(point, _)| point.strip_prefix("/").ok());
-        points.find_map(|point| {
-            let status = fstatat(&self.folder, point, AtFlags::AT_EMPTY_PATH).ok()?;
-            (status.st_mode & libc::S_IFMT == libc::S_IFDIR).then_some(status.st_dev)
-        })
+        self.own_device
     }
 
     /// The path that the process has for the target of one of its links in /proc.

@@ -277,7 +277,8 @@ pub(in crate::run) async fn record(
         Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
     }
     let (events, shed) = dispatcher.finish();
-    facts.shed_starts = shed;
+    // Test commands have no schedule that they could miss.
+    facts.shed_starts = if description.has_own_load() { 0 } else { shed };
     // Ctrl-C ends the client programs too.
     if !facts.interrupted {
         node_checks.extend(client_programs::check(&events, &dispatched.faults, facts.end));

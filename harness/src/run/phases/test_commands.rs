@@ -42,11 +42,14 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord]) -> Check {
         last.outcome() != EventKind::Ok
             && matches!(&*last.invocation.f, FIRST | "eventually" | "finally")
     });
-    let summary = format!(
-        "{} succeeded, and new evaluations of assertions came {}",
-        words::counted(commands.len() as u64, "test command"),
-        words::counted(assertions.len() as u64, "time")
-    );
+    let mut summary =
+        format!("{} succeeded", words::counted(commands.len() as u64, "test command"));
+    if operations.iter().any(|operation| operation.invocation.f == ASSERT) {
+        summary += &format!(
+            "; assertions were evaluated at {}",
+            words::counted(assertions.len() as u64, "moment")
+        );
+    }
     let reason = match unfinished {
         Some(last) => format!("{} has no result: {}", name(last), error(last).unwrap_or_default()),
         None if has_evidence => return Check::new(NAME, Verdict::Valid, summary),

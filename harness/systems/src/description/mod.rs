@@ -269,7 +269,7 @@ impl Adapter {
         self.facts.variables = named.variables;
         self.facts.command_words = named.command_words;
         self.facts.has_live_commands = named.has_live_commands;
-        if self.client.image.is_none() {
+        if self.client.image.is_none() && !self.has_own_load() {
             self.check_client_program(&self.sample_options())?;
         }
         let tls = self.client.tls.as_ref().map(|files| files.read(&self.here)).transpose();

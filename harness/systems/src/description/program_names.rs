@@ -14,7 +14,9 @@ const SCRIPT_BYTES_MAX: u64 = 64 << 10;
 impl Adapter {
     /// The words in its commands, and in the scripts that they run. Most of them name no program.
     pub fn program_names(&self) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
+        // A run that is made again reads the compose file again.
+        let readers = super::compose::READERS.iter().filter(|_| self.compose.is_some());
+        let mut names: BTreeSet<String> = readers.map(|reader| reader[0].to_owned()).collect();
         let has_images =
             self.declared_services().iter().all(|service| service.section.image.is_some());
         if has_images

@@ -119,7 +119,10 @@ impl Shared {
             ) {
                 Ok(environment) => command.environment = environment,
                 Err(error) => {
-                    return Completion::fail(invocation, format!("prepare its assertions: {error}"));
+                    return Completion::fail(
+                        invocation,
+                        format!("prepare its assertions: {error}"),
+                    );
                 }
             }
         }

@@ -24,7 +24,7 @@ use super::{Adapter, FILE_BYTES_MAX, sections};
 /// The variable that names a file with the translation, for a process that cannot run `docker compose`.
 pub const RECORDED_TRANSLATION: &str = "BREAKWATER_COMPOSE";
 /// The programs that read the YAML of a compose file.
-const READERS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
+pub(super) const READERS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The translations so far, because a search reads its description for every run.
