@@ -2,7 +2,7 @@
 services:
   redis:
     image: redis:7
-    command: redis-server --appendonly yes --appendfsync always
+    command: redis-server --protected-mode no --appendonly yes --appendfsync always
     healthcheck:
       test: redis-cli ping | grep PONG
       interval: 1s

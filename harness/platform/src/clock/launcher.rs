@@ -8,7 +8,7 @@ use crate::LAUNCHER_ARGUMENT;
 
 const LAUNCHERS: &[&str] = &[
     "sh", "dash", "bash", "zsh", "busybox", "env", "nice", "ionice", "nohup", "stdbuf", "taskset",
-    "prlimit", "setpriv", "erlexec",
+    "prlimit", "setpriv", "gosu", "su-exec", "erlexec",
 ];
 
 /// Whether this process runs a launcher.

@@ -80,6 +80,8 @@ pub struct Setup {
     /// Makes the world the same in another checkout, and for another user. It shows these files at
     /// fixed paths, has a fixed umask, and its log leaves out addresses, owners and permissions.
     pub fixed_places: Option<FixedPlaces>,
+    /// Whether the time between two reads of a clock varies, as on a real machine.
+    pub has_clock_jitter: bool,
     /// The addresses and names of the nodes, if they are not the usual ones.
     pub hosts: Option<::record::hosts::Hosts>,
     /// The groups within which faults at events count a majority. Without any, all nodes are one group

@@ -47,7 +47,7 @@ impl World {
     pub(super) fn read_clock(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (tracee, [first, second, ..]) = self.call_of(id)?;
         let node = self.node_of(id);
-        self.clock.pass(crate::clock::READ_COST);
+        self.clock.pass_read(crate::clock::READ_COST);
         let wall = self.clock.read(node, CLOCK_REALTIME as u64);
         let now = self.clock.now;
         let (address, words, result): (u64, Vec<u64>, i64) = match number {

@@ -7,6 +7,7 @@
 #   16  u64  time at which a thread that only reads the clock gives way to others
 #   24  u64  the wall clock at the start of the world (nanoseconds since 1970)
 #   32  u64  the monotonic clock at the start of the world (nanoseconds)
+#   40  u64  mask for the jitter of a read (nanoseconds)
 
     .pushsection .rodata.breakwater_sealed_clock, "a", @progbits
     .balign 16
@@ -19,10 +20,18 @@
 breakwater_sealed_clock:
 .Lsealed_start:
 
-    # Adds the cost to the clock, and returns the time in rax. Keeps rdi and rsi.
+    # Adds the cost and the jitter to the clock, and returns the time in rax. Keeps rdi and rsi.
 .Lsealed_read:
     lea rcx, [rip + .Lsealed_start - 4096]
+    # The jitter is a hash of the time.
+    movabs r11, 0x9e3779b97f4a7c15
     mov rax, [rcx]
+    imul rax, r11
+    bswap rax
+    imul rax, r11
+    shr rax, 56
+    and rax, [rcx + 40]
+    add rax, [rcx]
     add rax, [rcx + 8]
     mov [rcx], rax
     cmp rax, [rcx + 16]

@@ -21,6 +21,7 @@ use std::ptr::NonNull;
 pub(crate) use vdso::replace;
 
 use crate::direct::Shared;
+use crate::record::log::hash;
 
 /// Nanoseconds of a second.
 pub(crate) const SECOND: u64 = 1_000_000_000;
@@ -30,6 +31,9 @@ pub(crate) const WALL_START: u64 = 1_767_225_600 * SECOND;
 const MONOTONIC_START: u64 = 1_000 * SECOND;
 /// Duration of reading the clock. A thread that waits for the clock to move therefore ends.
 pub(crate) const READ_COST: u64 = 100;
+/// Most nanoseconds that a read takes longer, as a mask. Some libraries gather entropy from the
+/// differences between reads, and abort if those are all equal.
+const JITTER_MASK: u64 = 31;
 
 const PAGE: usize = 4096;
 /// Address of the page in every process. The code is behind it.
@@ -47,6 +51,7 @@ pub(crate) fn is_own_code(address: u64) -> bool {
 pub(crate) struct Clock {
     /// Nanoseconds since the start of the world.
     pub(crate) now: u64,
+    jitter_mask: u64,
     folder: PathBuf,
     nodes: BTreeMap<u16, NodeClock>,
 }
@@ -64,8 +69,9 @@ struct NodeClock {
 
 impl Clock {
     /// The files of the clocks are created in `folder`.
-    pub(crate) fn new(folder: &Path) -> Clock {
-        Clock { now: 0, folder: folder.to_owned(), nodes: BTreeMap::new() }
+    pub(crate) fn new(folder: &Path, has_jitter: bool) -> Clock {
+        let jitter_mask = if has_jitter { JITTER_MASK } else { 0 };
+        Clock { now: 0, jitter_mask, folder: folder.to_owned(), nodes: BTreeMap::new() }
     }
 
     /// The file that the processes of a node map.
@@ -119,8 +125,9 @@ impl Clock {
     pub(crate) fn show(&self, node: u16, limit: u64) {
         let Some(clock) = self.nodes.get(&node) else { return };
         let wall = WALL_START.wrapping_add_signed(clock.ahead(self.now));
-        for (index, value) in
-            [self.now, READ_COST, limit, wall, MONOTONIC_START].into_iter().enumerate()
+        for (index, value) in [self.now, READ_COST, limit, wall, MONOTONIC_START, self.jitter_mask]
+            .into_iter()
+            .enumerate()
         {
             // SAFETY: the page has 512 words, and lives as long as the world.
             unsafe { clock.page.add(index).write_volatile(value) };
@@ -145,6 +152,11 @@ impl Clock {
     /// Lets time pass.
     pub(crate) fn pass(&mut self, duration: u64) {
         self.now += duration;
+    }
+
+    /// Lets the time of a read pass that the tracer has answered.
+    pub(crate) fn pass_read(&mut self, cost: u64) {
+        self.now += cost + (hash(0, &self.now.to_le_bytes()) >> 32 & self.jitter_mask);
     }
 
     /// The time that a node reads from a clock of the kernel.

@@ -105,6 +105,16 @@ impl Tracee {
         }
     }
 
+    /// XMM0 to XMM15.
+    pub(crate) fn vector_registers(self) -> io::Result<[u32; 64]> {
+        let mut registers = MaybeUninit::<libc::user_fpregs_struct>::uninit();
+        // SAFETY: the kernel fills the structure, which has the size that it expects.
+        unsafe {
+            check(libc::ptrace(libc::PTRACE_GETFPREGS, self.0, 0, registers.as_mut_ptr()))?;
+            Ok(registers.assume_init().xmm_space)
+        }
+    }
+
     pub(crate) fn set_registers(self, registers: &Registers) -> io::Result<()> {
         // SAFETY: the kernel reads the structure, which has the size that it expects.
         check(unsafe { libc::ptrace(libc::PTRACE_SETREGS, self.0, 0, &raw const *registers) })

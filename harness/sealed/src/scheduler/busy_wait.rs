@@ -35,14 +35,22 @@ const COMPUTED_FLAGS: u64 = 0xcd5;
 /// The state of a thread before one instruction.
 struct Step {
     registers: State,
+    uses_vectors: bool,
     /// The bytes that the instruction may overwrite, each with its address.
     overwritten: Vec<(u64, u8)>,
     /// Whether the instruction is atomic, and so may take or release a lock.
     is_atomic: bool,
 }
 
-/// The instruction pointer, the flags, and the general registers in the order of their numbers.
-type State = (u64, u64, [u64; 16]);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct State {
+    instruction: u64,
+    flags: u64,
+    /// In the order of their numbers.
+    general: [u64; 16],
+    /// XMM0 to XMM15, with which compilers copy and clear small structures.
+    vectors: [u32; 64],
+}
 
 impl World {
     /// Waits until a thread that was resumed stops, sleeps or is found in a busy wait.
@@ -153,9 +161,13 @@ fn interrupt(waiter: &mut Waiter, thread: Tracee) -> Result<Option<Stop>, NoStop
 fn find_loop(waiter: &mut Waiter, thread: Tracee, choice: u64) -> Result<Option<Stop>, NoStop> {
     let mut steps: Vec<Step> = Vec::new();
     let mut place = None;
+    let mut vectors = thread.vector_registers()?;
     while steps.len() < STEPS_MAX || place.is_some() && steps.len() < 2 * STEPS_MAX {
         let registers = thread.registers()?;
-        let now = state(&registers);
+        if steps.last().is_some_and(|step| step.uses_vectors) {
+            vectors = thread.vector_registers()?;
+        }
+        let now = state(&registers, vectors);
         if place.is_none()
             && let Some(earlier) = steps.iter().rposition(|step| step.registers == now)
             && memory_is_as_before(thread, &steps[earlier..])
@@ -165,7 +177,7 @@ fn find_loop(waiter: &mut Waiter, thread: Tracee, choice: u64) -> Result<Option<
         if place == Some(now) {
             return Ok(Some(Stop::BusyWait));
         }
-        let Some(step) = next_step(thread, &registers) else { return Ok(None) };
+        let Some(step) = next_step(thread, &registers, now) else { return Ok(None) };
         steps.push(step);
         thread.resume(Until::Instruction, 0)?;
         match waiter.wait(thread)? {
@@ -185,12 +197,12 @@ fn place_to_wait(steps: &[Step], choice: u64) -> Option<State> {
     places.iter().nth((choice % places.len() as u64) as usize).copied()
 }
 
-fn state(of: &Registers) -> State {
+fn state(of: &Registers, vectors: [u32; 64]) -> State {
     let general = [
         of.rax, of.rcx, of.rdx, of.rbx, of.rsp, of.rbp, of.rsi, of.rdi, of.r8, of.r9, of.r10,
         of.r11, of.r12, of.r13, of.r14, of.r15,
     ];
-    (of.rip, of.eflags & COMPUTED_FLAGS, general)
+    State { instruction: of.rip, flags: of.eflags & COMPUTED_FLAGS, general, vectors }
 }
 
 fn memory_is_as_before(thread: Tracee, steps: &[Step]) -> bool {
@@ -202,25 +214,28 @@ fn memory_is_as_before(thread: Tracee, steps: &[Step]) -> bool {
 
 /// The step of the next instruction. None if the instruction has effects that a
 /// [`Step`] does not record, or would show the program that it is being stepped.
-fn next_step(thread: Tracee, registers: &Registers) -> Option<Step> {
+fn next_step(thread: Tracee, registers: &Registers, state: State) -> Option<Step> {
     let code: [u8; INSTRUCTION_MAX] = thread.read_code(registers.rip);
     let instruction = Decoder::with_ip(64, &code, registers.rip, DecoderOptions::NONE).decode();
     let mut factory = InstructionInfoFactory::new();
     let info = factory.info(&instruction);
-    let is_general = |register: Register| register.is_gpr() || register.is_segment_register();
+    let is_in_state = |register: Register| {
+        register.is_gpr()
+            || register.is_segment_register()
+            || (Register::XMM0..=Register::XMM15).contains(&register)
+    };
     let is_special = matches!(
         instruction.mnemonic(),
         Mnemonic::INVALID | Mnemonic::Syscall | Mnemonic::Int | Mnemonic::Int3 | Mnemonic::Pushfq
     );
-    if is_special || !info.used_registers().iter().all(|used| is_general(used.register())) {
+    if is_special || !info.used_registers().iter().all(|used| is_in_state(used.register())) {
         return None;
     }
-    let (_, _, general) = state(registers);
     let value = |register: Register, _, _| match register {
         Register::FS => Some(registers.fs_base),
         Register::GS => Some(registers.gs_base),
         _ if register.is_segment_register() => Some(0),
-        _ => register.is_gpr64().then(|| general[register.number()]),
+        _ => register.is_gpr64().then(|| state.general[register.number()]),
     };
     let mut bytes = Vec::new();
     for used in info.used_memory() {
@@ -233,7 +248,8 @@ fn next_step(thread: Tracee, registers: &Registers) -> Option<Step> {
         }
     }
     let is_atomic = instruction.has_lock_prefix() || instruction.mnemonic() == Mnemonic::Xchg;
-    Some(Step { registers: state(registers), overwritten: bytes, is_atomic })
+    let uses_vectors = info.used_registers().iter().any(|used| used.register().is_xmm());
+    Some(Step { registers: state, uses_vectors, overwritten: bytes, is_atomic })
 }
 
 fn read_byte(thread: Tracee, address: u64) -> io::Result<u8> {

@@ -167,7 +167,7 @@ impl World {
             match emulated.map_err(WorldError::Trace)? {
                 Emulated::No => {}
                 Emulated::Clock => {
-                    self.clock.pass(crate::scheduler::turns::CALL_COST);
+                    self.clock.pass_read(crate::scheduler::turns::CALL_COST);
                     return Ok(());
                 }
                 Emulated::Throw => {

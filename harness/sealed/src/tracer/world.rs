@@ -185,7 +185,7 @@ impl World {
         };
         let mut world = World {
             enclosure,
-            clock: Clock::new(places::ROOT.as_ref()),
+            clock: Clock::new(places::ROOT.as_ref(), setup.has_clock_jitter),
             network: network.map_err(WorldError::Trace)?,
             timers: Timers::default(),
             disks: Disks::default(),

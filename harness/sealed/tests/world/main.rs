@@ -91,7 +91,9 @@ fn world(
     program: &[&str],
     shows_output: bool,
 ) -> Result<Ended, WorldError> {
-    sealed::run(options(seed, folder, program, shows_output))
+    let mut setup = sealed::Setup::default();
+    setup.has_clock_jitter = true;
+    Ok(sealed::run_world(options(seed, folder, program, shows_output), setup)?.ended)
 }
 
 fn options(seed: u64, folder: &Path, program: &[&str], shows_output: bool) -> WorldOptions {

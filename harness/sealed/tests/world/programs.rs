@@ -27,6 +27,7 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("waiting-for-the-clock", waiting_for_the_clock),
     ("busy-wait", busy_wait),
     ("busy-wait-with-a-lock", busy_wait_with_a_lock),
+    ("busy-wait-with-vectors", busy_wait_with_vectors),
     ("waiting-with-exceptions", waiting_with_exceptions),
     ("long-computation", long_computation),
     ("sockets", sockets),
@@ -76,6 +77,9 @@ fn clock() {
     let (first, second) = (Instant::now(), Instant::now());
     println!("reading the clock takes {:?}", second - first);
     assert!(second > first, "each read moves the clock");
+    let reads = Vec::from_iter((0..100).map(|_| Instant::now()));
+    let steps = BTreeSet::from_iter(reads.windows(2).map(|pair| pair[1] - pair[0]));
+    assert!(steps.len() > 20, "the jitter gives entropy: {steps:?}");
 }
 
 fn sleep() {
@@ -177,6 +181,44 @@ fn busy_wait_with_a_lock() {
             "je 2b",
             lock = in(reg) LOCK.as_ptr(),
             is_done = in(reg) IS_DONE.as_ptr(),
+        );
+    }
+    other.join().unwrap();
+    println!("done after {:?}", began.elapsed());
+}
+
+/// The first loop counts in a vector register, and so does not wait. The second one waits.
+fn busy_wait_with_vectors() {
+    static IS_DONE: AtomicU32 = AtomicU32::new(0);
+    let began = Instant::now();
+    // SAFETY: it only changes registers.
+    unsafe {
+        std::arch::asm!(
+            "movd xmm0, eax",
+            "pcmpeqd xmm1, xmm1",
+            "2: paddd xmm0, xmm1",
+            "movd eax, xmm0",
+            "test eax, eax",
+            "mov eax, 0",
+            "jg 2b",
+            inout("eax") 400_000_000 => _,
+            out("xmm0") _,
+            out("xmm1") _,
+        );
+    }
+    assert!(began.elapsed() < Duration::from_millis(1));
+    let other = thread::spawn(|| {
+        thread::sleep(Duration::from_millis(5));
+        IS_DONE.store(1, Ordering::Release);
+    });
+    // SAFETY: the address is that of an atomic number.
+    unsafe {
+        std::arch::asm!(
+            "2: pxor xmm0, xmm0",
+            "cmp dword ptr [{is_done}], 0",
+            "je 2b",
+            is_done = in(reg) IS_DONE.as_ptr(),
+            out("xmm0") _,
         );
     }
     other.join().unwrap();

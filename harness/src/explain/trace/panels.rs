@@ -191,6 +191,7 @@ fn panel(
     events: &[Row],
     messages: &[Row],
     landmarks: &[Row],
+    services: Option<&str>,
 ) -> Panel {
     let of_kind = |kind| events.iter().filter(move |row| row.kind == kind);
     let parts = [
@@ -206,7 +207,8 @@ fn panel(
         ))
     });
     let spans: Vec<String> = spans.collect();
-    let note = format!("The diagram has {}.", words::list(&spans));
+    let legend = services.map(|services| format!(" The services are {services}."));
+    let note = format!("The diagram has {}.{}", words::list(&spans), legend.unwrap_or_default());
     let mut rows: Vec<_> = parts.into_iter().flat_map(|(_, rows)| rows).collect();
     rows.extend(nearest(landmarks.iter(), time, LOGS));
     rows.sort_by_key(|row| row.time);
@@ -283,7 +285,7 @@ pub(super) fn trace(
         losses: losses(run, observed, violation.map(|violation| violation.time)),
         panels: moments
             .into_iter()
-            .map(|moment| panel(moment, &events, &messages, &landmarks))
+            .map(|moment| panel(moment, &events, &messages, &landmarks, run.info.services()))
             .collect(),
         contrast: None,
         calls: calls(observed),

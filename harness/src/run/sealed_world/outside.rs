@@ -219,6 +219,7 @@ fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<S
     }
     if !options.spec.earlier_release {
         setup.own_machines = Some(prepare_tmp);
+        setup.has_clock_jitter = true;
     }
     Ok(setup)
 }

@@ -46,8 +46,8 @@ const LINES_MAX: usize = 2;
 /// and a single one is mostly a detail of a library.
 const BURST_MAX: usize = 25;
 
-/// The folder in which Python keeps compiled modules. They are no data of a node.
-const COMPILED: &str = "__pycache__";
+/// Folders without data of a node: that of Python's compiled modules, and that of the assertions.
+const NO_DATA: [&str; 2] = ["__pycache__", "/mnt/run/assertions/"];
 
 /// A run whose events are learned.
 pub(in crate::search) struct Source<'a> {
@@ -103,7 +103,8 @@ impl Source<'_> {
     fn events(&self) -> Occurrences {
         let mut occurrences = Occurrences::new();
         let is_site = |event: &&Event| {
-            event.kind != Kind::Call && !event.kind.is_of_socket() && !event.name.contains(COMPILED)
+            let is_no_data = NO_DATA.iter().any(|folder| event.name.contains(folder));
+            event.kind != Kind::Call && !event.kind.is_of_socket() && !is_no_data
         };
         let mut recent_lines: BTreeMap<u16, Vec<i64>> = BTreeMap::new();
         for event in self.observed.events.iter().filter(is_site) {

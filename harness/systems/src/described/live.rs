@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use images::{Ended, LiveCommand};
 use platform::NodeId;
@@ -13,6 +14,9 @@ use tokio::net::UnixStream;
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
 /// Characters at the end of the output that are shown in an error.
 const SHOWN_MAX: usize = 600;
+/// Time for a container to take commands after its start, and the pause between two attempts.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(30);
+const AGENT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A command without an exit status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +40,17 @@ pub(super) fn socket(node: NodeId) -> PathBuf {
     images::layers_folder().join(format!("{node}.agent"))
 }
 
+/// Waits until a container that has just been started takes commands, or else for a timeout.
+pub(crate) async fn await_agent(node: NodeId) {
+    let listens = async {
+        while UnixStream::connect(socket(node)).await.is_err() {
+            tokio::time::sleep(AGENT_INTERVAL).await;
+        }
+    };
+    // The command that follows reports the failure.
+    let _ = tokio::time::timeout(AGENT_TIMEOUT, listens).await;
+}
+
 /// Runs a command to its end. It is killed if the future is dropped.
 pub(crate) async fn run(node: NodeId, command: &LiveCommand) -> Result<Ended, NoStatus> {
     let mut stream = UnixStream::connect(socket(node)).await.map_err(|_| NoStatus::NotRunning)?;
@@ -56,9 +71,13 @@ pub(crate) fn success(ended: Ended) -> Result<String, String> {
         return Ok(ended.stdout);
     }
     let output = if ended.stderr.is_empty() { &ended.stdout } else { &ended.stderr };
-    let end: String =
-        output.chars().skip(output.chars().count().saturating_sub(SHOWN_MAX)).collect();
-    let colon = if end.is_empty() { "" } else { ": " };
+    let left_out = output.chars().count().saturating_sub(SHOWN_MAX);
+    let end: String = output.chars().skip(left_out).collect();
+    let colon = match left_out {
+        _ if end.is_empty() => "",
+        0 => ": ",
+        _ => ": ...",
+    };
     Err(format!("{FAILED} {}{colon}{}", ended.status, end.replace('\n', " | ")))
 }
 

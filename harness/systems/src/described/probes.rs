@@ -8,7 +8,7 @@ use platform::NodeId;
 use tokio::net::TcpStream;
 
 use super::commands::Commands;
-use super::live::{self, NoStatus};
+use super::live;
 use crate::description::scope::Scope;
 use crate::description::sections::{Argument, Hook};
 use crate::description::services::Declared;
@@ -16,9 +16,6 @@ use crate::description::services::Declared;
 /// Time limit of a health check, as in Docker, and that of a connection or of `leads`.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time for a container to take commands after its start, and the pause between two attempts.
-const AGENT_TIMEOUT: Duration = Duration::from_secs(30);
-const AGENT_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Commands {
     fn scope_of(&self, service: &Declared, node: NodeId, address: SocketAddr) -> Scope<'_> {
@@ -78,19 +75,13 @@ impl Commands {
     /// Runs the commands that follow a start, until one fails or the node ends.
     pub(super) async fn post_start(&self, node: NodeId, address: SocketAddr) -> Result<(), String> {
         let service = self.adapter.service_of(node).map_err(|error| error.to_string())?;
-        let deadline = tokio::time::Instant::now() + AGENT_TIMEOUT;
         for (index, hook) in service.section.post_start.iter().enumerate() {
             let field = format!("{}.post-start[{index}]", service.field);
             let command = self.hook(service, self.scope_of(service, node, address), &field, hook);
             let command = command.map_err(|error| error.to_string())?;
-            let ended = loop {
-                match live::run(node, &command).await {
-                    Err(NoStatus::NotRunning) if tokio::time::Instant::now() < deadline => {
-                        tokio::time::sleep(AGENT_INTERVAL).await
-                    }
-                    ended => break ended.map_err(|reason| format!("{field}: {reason}"))?,
-                }
-            };
+            live::await_agent(node).await;
+            let ended = live::run(node, &command).await;
+            let ended = ended.map_err(|reason| format!("{field}: {reason}"))?;
             live::success(ended).map_err(|reason| format!("{field} {reason}"))?;
         }
         Ok(())

@@ -136,6 +136,7 @@ impl Shared {
 
     /// Runs a command that no fault and no other command accompanies.
     async fn run_alone(&self, node: NodeId, invocation: &Invocation) -> Completion {
+        live::await_agent(node).await;
         let ended = timeout(COMMAND_TIMEOUT, self.run(node, invocation)).await;
         ended.unwrap_or_else(|_| {
             Completion::info(invocation, format!("it did not end within {COMMAND_TIMEOUT:?}"))
