@@ -39,6 +39,8 @@ pub(super) struct Steering {
     choices: BTreeMap<String, Losses>,
     /// With the experiments on the lost runs.
     all: Losses,
+    /// Without those, and without the entries.
+    of_runs: Losses,
 }
 
 impl Steering {
@@ -60,6 +62,7 @@ impl Steering {
 
     pub(super) fn add_run(&mut self, trial: &Trial) {
         self.all.runs += 1.0;
+        self.of_runs.runs += 1.0;
         for choice in choices(trial, None).into_iter().chain(all_with_settings(trial)) {
             self.choices.entry(choice).or_default().runs += 1.0;
         }
@@ -67,6 +70,7 @@ impl Steering {
 
     /// Counts a run as lost to a finding with these needs, and the experiments that showed that.
     pub(super) fn add_loss(&mut self, trial: &Trial, needs: Option<&Needs>, experiments: usize) {
+        self.of_runs.lost += 1.0;
         self.all.runs += experiments as f64;
         self.all.lost += 1.0 + experiments as f64;
         for choice in choices(trial, needs).into_iter().chain(all_with_settings(trial)) {
@@ -79,6 +83,11 @@ impl Steering {
         let is_costly = self.all.lost > TOLERATED * self.all.runs;
         let has_losses = self.choices.values().any(|losses| losses.lost > 0.0);
         has_losses.then_some(if is_costly { AVOIDING_IF_COSTLY } else { AVOIDING })
+    }
+
+    /// Whether known findings take most runs, whichever are chosen.
+    pub(super) fn loses_most_runs(&self) -> bool {
+        self.of_runs.risk() > 0.5
     }
 
     /// A measure for the chance that this trial is lost. A choice with many losses outweighs several

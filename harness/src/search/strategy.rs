@@ -10,9 +10,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use systems::setup::SetupSpec;
 
-use super::chain::Chain;
+use super::chain::{Chain, with_one_fault};
 use super::corpus::Corpus;
-
 use super::draw::Draw;
 use super::finding::Finding;
 use super::findings::{Findings, Repetition};
@@ -33,6 +32,8 @@ const WATCHED_EVERY: u64 = 8;
 const WATCHED_FROM_START: u32 = 32;
 /// Number of runs that are drawn to avoid known findings. The one with the least risk is made.
 const STEERED_CANDIDATES: usize = 8;
+/// Share of those with a single fault, while known findings take most runs all the same.
+const ONE_FAULT_SHARE: f64 = 0.7;
 /// If both worlds are used by one run at a time, one of so many runs is real.
 const REAL_EVERY: u64 = 10;
 /// Share of the sealed runs that take the choices of a real finding that does not repeat.
@@ -162,8 +163,15 @@ impl Search {
             Draw { plan: &self.plan, corpus, world, parent: parent.as_ref(), expects_violation };
         let candidates = if steers { STEERED_CANDIDATES } else { 1 };
         let risk = |started: &Started| self.steering.risk(&started.trial);
+        let has_one_fault =
+            steers && self.steering.loses_most_runs() && rng.random_bool(ONE_FAULT_SHARE);
+        let candidate = |_| {
+            let started = draw.run(rng);
+            let shorter = has_one_fault.then(|| with_one_fault(&started.trial, space, rng));
+            shorter.flatten().map_or(started, |trial| Started { trial, ..Started::default() })
+        };
         (0..candidates)
-            .map(|_| draw.run(rng))
+            .map(candidate)
             .min_by(|one, other| risk(one).total_cmp(&risk(other)))
             .expect("there are candidates")
     }

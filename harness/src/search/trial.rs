@@ -356,10 +356,11 @@ impl Trial {
             let workload = offered.iter().find(|workload| workload.name == part);
             workload.is_some_and(|workload| read_only::refusal(description, workload).is_none())
         };
-        if nodes == 1 || !combined::parts(&self.spec.workload).all(has_readers) {
+        let serves_one = description.served_nodes(nodes) == 1;
+        if serves_one || !combined::parts(&self.spec.workload).all(has_readers) {
             self.spec.read_only_nodes = 0;
         }
-        if nodes == 1 {
+        if serves_one {
             self.spec.final_reads = FinalReads::Once;
         }
     }

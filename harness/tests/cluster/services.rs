@@ -169,4 +169,7 @@ fn mistakes_are_named() {
         let ended = expect(&described(|text| text.replace(right, wrong)), 254, SHORT, &[]);
         assert!(ended.stderr.contains(message), "{}", ended.stderr);
     }
+    let ended =
+        expect(&described(str::to_owned), 254, &format!("{SHORT} --read-only-nodes 1"), &[]);
+    assert!(ended.stderr.contains("leaves no node for writes"), "{}", ended.stderr);
 }

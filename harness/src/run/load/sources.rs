@@ -21,6 +21,10 @@ pub(in crate::run) fn scheduler(
     let spec = &run.spec;
     let description = run.description();
     let mut sources = Vec::new();
+    let served = description.services(spec.nodes).into_iter().filter(|service| service.is_served);
+    let last_first = served.flat_map(|service| service.nodes).rev();
+    let readers = Vec::from_iter(last_first.take(spec.read_only_nodes.into()));
+    let only_reads = |node: &NodeId| readers.contains(node);
     for (position, part) in run.parts.iter().enumerate() {
         let workers = part.clients.workers();
         let options = GeneratorOptions {
@@ -36,9 +40,6 @@ pub(in crate::run) fn scheduler(
         if run.parts.len() > 1 {
             generator = own_keys::separate(generator, position);
         }
-        let last = nodes_of_workers.iter().max().filter(|_| description.has_services());
-        let only_reads =
-            |node: &NodeId| node.0 + spec.read_only_nodes > last.map_or(spec.nodes, |last| last.0);
         let only_read = nodes_of_workers[workers.clone()].iter().map(only_reads).collect();
         if spec.read_only_nodes > 0 {
             generator = read_only::limit(generator, only_read);

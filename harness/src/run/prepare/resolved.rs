@@ -210,7 +210,7 @@ impl ResolvedRun {
         }
         match self.spec.read_only_nodes {
             0 => Ok(()),
-            count if count >= self.spec.nodes => {
+            count if usize::from(count) >= description.served_nodes(self.spec.nodes) => {
                 Err("--read-only-nodes leaves no node for writes".to_owned())
             }
             _ => self

@@ -19,13 +19,7 @@ pub(super) fn fit_to_own_load(spec: &mut RunSpec, description: &Adapter) -> Resu
                 .to_owned(),
         ));
     }
-    let services = description.services(spec.nodes);
-    let nodes: usize = services
-        .iter()
-        .filter(|service| service.is_served)
-        .map(|service| service.nodes.len())
-        .sum();
-    spec.concurrency = (WORKERS_OF_A_NODE * nodes)
+    spec.concurrency = (WORKERS_OF_A_NODE * description.served_nodes(spec.nodes))
         .try_into()
         .map_err(|_| BadUsage("too many nodes have test commands".to_owned()))?;
     spec.keys = 1;

@@ -21,6 +21,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
+use rand::seq::IteratorRandom;
 use rand_chacha::ChaCha8Rng;
 
 use self::episode::{Cluster, Episode, millis};
@@ -237,13 +238,30 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
         chain.survey = Some(Survey { is_complete: left == 0, episodes: done + unsurveyed - left });
     }
     if given_end.is_none() {
-        // The fault of `--ending` is an episode of its own.
-        let end =
-            end + if trial.spec.ending != Ending::None { PAUSE + ENDING_LEAD } else { OWN_END };
-        trial.spec.time_limit = Duration::from_millis(end.as_millis().next_multiple_of(100) as u64);
+        end_after(trial, end);
     }
     trial.set_episodes(steps);
     chain
+}
+
+/// The trial of a chain with only one of its timed faults; none if it has no such fault.
+pub(super) fn with_one_fault(trial: &Trial, space: &Space, rng: &mut ChaCha8Rng) -> Option<Trial> {
+    let timed = trial.spec.steps.iter().filter(|step| !step.is_dependent() && !step.is_at_event());
+    let mut step = timed.choose(rng)?.clone();
+    let mut trial = trial.clone();
+    if !space.names("time-limit") {
+        step.at = START;
+        end_after(&mut trial, step.end());
+    }
+    trial.set_episodes(vec![step]);
+    Some(trial)
+}
+
+/// Sets the time limit of a chain whose last episode ends at this time.
+fn end_after(trial: &mut Trial, end: Duration) {
+    // The fault of `--ending` is an episode of its own.
+    let end = end + if trial.spec.ending != Ending::None { PAUSE + ENDING_LEAD } else { OWN_END };
+    trial.spec.time_limit = Duration::from_millis(end.as_millis().next_multiple_of(100) as u64);
 }
 
 fn length(trial: &Trial) -> Duration {

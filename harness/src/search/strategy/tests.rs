@@ -408,3 +408,23 @@ fn the_knowledge_of_an_earlier_release_is_read() {
     let job = search(None, 1).next(&mut corpus, &NONE);
     assert!(job.name.starts_with("0010-") && corpus.behaviours.contains("log a"));
 }
+
+#[test]
+fn runs_get_a_single_fault_while_known_findings_take_most() {
+    let with_one_fault = |is_lost: bool| {
+        let mut search = search(Some(World::Sealed), 1);
+        let mut corpus = Corpus::default();
+        let mut count = 0;
+        for _ in 0..30 {
+            let job = search.next(&mut corpus, &NONE);
+            count += usize::from(job.spec.steps.len() == 1);
+            let trial = search.ended(&job.name).unwrap().trial;
+            search.steering.add_run(&trial);
+            if is_lost {
+                search.steering.add_loss(&trial, None, 1);
+            }
+        }
+        count
+    };
+    assert!(with_one_fault(true) > 12 && with_one_fault(false) < 6);
+}

@@ -202,6 +202,12 @@ impl Adapter {
         found.ok_or_else(|| std::io::Error::other(format!("the description has no node {node}")))
     }
 
+    /// The number of nodes that clients talk to, in a run with so many.
+    pub fn served_nodes(&self, nodes: u16) -> usize {
+        let served = self.services(nodes).into_iter().filter(|service| service.is_served);
+        served.map(|service| service.nodes.len()).sum()
+    }
+
     /// Whether it has sections `[service.NAME]` in place of `[node]`.
     pub fn has_services(&self) -> bool {
         self.declared_services().iter().any(|service| !service.is_of_node_section())
