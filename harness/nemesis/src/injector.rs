@@ -167,7 +167,7 @@ impl Injector {
         };
         let installed = planned.fault.install(&self.context(index), &mut rng, &mut record);
         if let Some(group) = aim.and_then(|aim| aim.group.as_ref()) {
-            record.description += &format!(" ({group})");
+            record.description += &format!(" (in {group})");
         }
         match installed {
             Ok(Installed { fault, observation, quorum_left }) => {

@@ -19,6 +19,7 @@ use crate::campaign::run_record::relative;
 use crate::explain::accepted::Label;
 use crate::explain::sighting::{Sighting, repeating, sightings};
 use crate::run::World;
+use crate::run::phases::test_commands;
 use crate::run::sealed_world::repetition;
 use crate::scenario::{Needs, Rate, Symptom};
 
@@ -30,6 +31,8 @@ const RECOVERS: &str = "After the last fault, every node serves clients again an
 const OWN_MODEL: &str = "The model of the workload explains every result.";
 /// The promise of an assertion.
 const ASSERTED: &str = "The assertions inside the nodes and the client programs hold.";
+/// The promise of a test template.
+const COMMANDS_SUCCEED: &str = "Every test command that ends by itself exits with 0.";
 
 /// A run is repeated until it has had its violation so often again, or until the most repetitions.
 /// For a sealed run, once is enough.
@@ -468,6 +471,7 @@ fn promise(folder: &Path, sighting: &Sighting) -> &'static str {
     match expected.iter().find(|expected| expected.property == sighting.check.name) {
         Some(expected) => checker(expected.model, Some(expected.property))
             .map_or(OWN_MODEL, |checker| checker.about),
+        None if sighting.check.name == test_commands::NAME => COMMANDS_SUCCEED,
         None if sighting.stands_alone() => ASSERTED,
         None if sighting.check.name == RECOVERY => RECOVERS,
         None => HEALTHY_NODES,

@@ -27,6 +27,7 @@ pub(crate) fn tests() -> Vec<Test> {
             every_service_must_start_and_recover,
         ),
         Test::new("services::mistakes_are_named", &[Namespaces], mistakes_are_named),
+        Test::new("services::doctor_makes_its_controls", &[Namespaces], doctor_makes_its_controls),
     ]
 }
 
@@ -117,7 +118,7 @@ fn faults_stay_within_a_service() {
         dir.expect_run(code, &arguments)
     };
     for (step, description) in [
-        ("kill leader, in db", "kill the leader: n2 (db)"),
+        ("kill leader, in db", "kill the leader: n2 (in db)"),
         ("pause all", "pause all nodes: n1, n2, n3"),
     ] {
         with_step(&format!("1s for 1s: {step}"), 0);
@@ -172,4 +173,13 @@ fn mistakes_are_named() {
     let ended =
         expect(&described(str::to_owned), 254, &format!("{SHORT} --read-only-nodes 1"), &[]);
     assert!(ended.stderr.contains("leaves no node for writes"), "{}", ended.stderr);
+}
+
+/// The client answers by itself, which each of several clusters in a row must show.
+fn doctor_makes_its_controls() {
+    let dir = described(|text| text.replace("sleep 0.3", "sleep 0.7"));
+    let ended = expect(&dir, 1, "doctor --adapter adapter.toml", &[]);
+    for expected in ["n5 serves again after SIGKILL", "while all nodes were killed"] {
+        assert!(ended.stdout.contains(expected), "{}", ended.stdout);
+    }
 }

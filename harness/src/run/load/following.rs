@@ -32,7 +32,7 @@ impl Following {
         system: Arc<dyn System>,
         workloads: Vec<&'static Workload>,
     ) -> Following {
-        let leader = cluster.known_leaders().last().copied().unwrap_or(NodeId(1));
+        let leader = cluster.known_leaders().last().copied().unwrap_or(cluster.served()[0]);
         Following { cluster, system, nodes: Mutex::new(vec![leader; workloads.len()]), workloads }
     }
 

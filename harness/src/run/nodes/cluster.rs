@@ -121,6 +121,8 @@ pub struct Cluster {
     /// The nodes that clients talk to.
     served: Vec<NodeId>,
     root: PathBuf,
+    /// Nodes that have had their first start. The platform may know the others from an earlier cluster.
+    started: Mutex<BTreeSet<NodeId>>,
     /// Nodes that the harness ended and has not started again. Their end is not a finding.
     killed: Mutex<BTreeSet<NodeId>>,
     /// Nodes that lost their data, and must join the cluster as new members.
@@ -165,6 +167,7 @@ impl Cluster {
             served: service.nodes.clone(),
             services: Arc::new([service]),
             root,
+            started: Mutex::default(),
             killed: Mutex::default(),
             joining: Mutex::default(),
             disks: Disks::none("this cluster has no disks that can fail"),

@@ -23,7 +23,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
     let addresses = trial.cluster.addresses();
-    let tells_state = || trial.block_on(trial.system.replica(addresses[&NodeId(1)])).is_some();
+    let tells_state =
+        || trial.block_on(trial.system.replica(addresses[&trial.first_served()])).is_some();
     if !trial.description.has_digest() && !tells_state() {
         return checklist.absent("replica.digest", "would let every run compare the replicas");
     }
@@ -80,10 +81,11 @@ pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
     if trial.description.upgrade_program().is_none() && !trial.description.has_node_image() {
         return checklist.absent("upgrade", "would allow --upgrade-to");
     }
-    match trial.block_on(trial.system.running_version(trial.cluster.address(NodeId(1)))) {
-        Some(version) => checklist.pass("version.running", &format!("n1 runs {version}")),
+    let node = trial.first_served();
+    match trial.block_on(trial.system.running_version(trial.cluster.address(node))) {
+        Some(version) => checklist.pass("version.running", &format!("{node} runs {version}")),
         None if trial.description.has_running_version() => {
-            let failure = Failure::new("the command gives no version for n1")
+            let failure = Failure::new(format!("the command gives no version for {node}"))
                 .hint("it must exit with 0, and print text that `version.pattern` matches");
             checklist.fail("version.running", failure);
         }
@@ -143,7 +145,7 @@ pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Resu
     for fault in faults {
         checklist.check(&format!("fault {}", fault.name), || {
             let Some(fault) = &fault.commands else {
-                return trial.control.run_command(&fault.name, trial.cluster.served()[0]).map_err(
+                return trial.control.run_command(&fault.name, trial.first_served()).map_err(
                     |reason| {
                         Failure::new(reason)
                             .hint("it must succeed for every node of a healthy cluster")

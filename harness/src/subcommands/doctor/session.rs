@@ -93,7 +93,7 @@ impl<'a> Session<'a> {
         Session {
             trial,
             generator,
-            node: NodeId(1),
+            node: trial.first_served(),
             clients: BTreeMap::new(),
             processes: 0,
             writer: None,

@@ -104,7 +104,11 @@ impl Trial {
 
     /// The leader, or else the first node that clients talk to.
     pub(super) fn leader(&self) -> NodeId {
-        self.control.leader().unwrap_or(self.cluster.served()[0])
+        self.control.leader().unwrap_or(self.first_served())
+    }
+
+    pub(super) fn first_served(&self) -> NodeId {
+        self.cluster.served()[0]
     }
 
     pub(super) fn is_external(&self) -> bool {
@@ -210,7 +214,7 @@ impl Trial {
 
     /// Finds the first stage that does not work, while the nodes still run.
     fn diagnose(&self, error: &ClusterError) -> (Stage, Failure) {
-        let first = NodeId(1);
+        let first = self.first_served();
         match error {
             ClusterError::Platform(error) => (Stage::Start, Failure::from_error(error)),
             ClusterError::NodeDied { node, status, .. } => {

@@ -123,6 +123,7 @@ impl Cluster {
         }
         for &node in &service.nodes {
             self.start_node(node)?;
+            self.started.lock().insert(node);
         }
         let hooks = Vec::from_iter(
             service
@@ -174,10 +175,10 @@ impl Cluster {
 
     /// Fails if a node has ended during the start of the cluster, unless its service allows that.
     pub(super) fn handle_early_ends(&self) -> Result<(), ClusterError> {
-        for &node in &self.nodes {
+        let started = self.started.lock().clone();
+        for node in started {
             let service = self.service_of(node);
             let status = match self.platform.process().state(node) {
-                ProcessState::Gone { status: None } if !service.after.is_empty() => continue,
                 ProcessState::Gone { status } => status.unwrap_or(-1),
                 _ => continue,
             };
