@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use record::FaultRecord;
-use workloads::checker::CounterexampleOperation;
+use workloads::checker::{Counterexample, CounterexampleOperation};
 use workloads::history::{Event, EventKind, Value};
 
 use super::Sighting;
@@ -48,15 +48,33 @@ pub(super) fn of(sighting: &Sighting, events: &[Event], faults: &[FaultRecord]) 
         let wrong = anomaly.wrong.last().and_then(|position| anomaly.operations.get(*position));
         (&anomaly.operations, wrong.or(anomaly.operations.last()))
     });
-    let of_examples = sighting.check.counterexamples.iter().map(|example| {
-        let stuck = example.stuck.last().and_then(|stuck| example.operations.get(stuck.operation));
-        (&example.operations, stuck)
-    });
     let done = succeeded(events);
-    let each = of_anomalies.chain(of_examples);
-    let each = each
+    let of_anomalies = of_anomalies
         .filter_map(|(operations, wrong)| of_operation(wrong?, operations, &done, events, faults));
-    each.max().or(is_old.then_some(Damage::Stale))
+    let examples = sighting.check.counterexamples.iter();
+    let of_examples = examples.filter_map(|example| of_example(example, &done, events, faults));
+    of_anomalies.chain(of_examples).max().or(is_old.then_some(Damage::Stale))
+}
+
+/// Puts a counterexample with a loss first. Another one may show a milder defect.
+pub(super) fn show_worst(sighting: &mut Sighting, events: &[Event], faults: &[FaultRecord]) {
+    let done = succeeded(events);
+    let examples = &mut sighting.check.counterexamples;
+    let is_lost = |example| of_example(example, &done, events, faults) == Some(Damage::Lost);
+    if let Some(position @ 1..) = examples.iter().position(is_lost) {
+        examples.swap(0, position);
+        sighting.locate();
+    }
+}
+
+fn of_example(
+    example: &Counterexample,
+    done: &[Done<'_>],
+    events: &[Event],
+    faults: &[FaultRecord],
+) -> Option<Damage> {
+    let stuck = example.operations.get(example.stuck.last()?.operation)?;
+    of_operation(stuck, &example.operations, done, events, faults)
 }
 
 fn succeeded(events: &[Event]) -> Vec<Done<'_>> {
@@ -142,4 +160,40 @@ fn is_in_force(fault: &FaultRecord, from: u64, to: u64) -> bool {
     FaultClass::of(&fault.kind).and_milder().any(|class| class == FaultClass::Outage)
         && fault.installed_time.is_some_and(|time| time <= to)
         && fault.healed_time.is_none_or(|time| time >= from)
+}
+
+#[cfg(test)]
+mod tests {
+    use record::FaultOutcome;
+    use report::fixtures::{self, MS, Op};
+
+    use super::*;
+    use crate::scenario::Symptom;
+
+    #[test]
+    fn a_loss_after_a_kill_is_shown_in_place_of_an_earlier_stale_read() {
+        let starts = [("write", 1_000), ("read", 2_000), ("write", 3_000), ("read", 7_000)];
+        let operation =
+            |(f, start)| Op { process: 0, f, start, latency: 10, outcome: EventKind::Ok };
+        let mut events = fixtures::history(&starts.map(operation));
+        for read in events.iter_mut().filter(|event| event.f == "read") {
+            read.value = Value::Null;
+        }
+        let mut check = fixtures::invalid_check();
+        let example = |first: usize| {
+            let mut example = check.counterexamples[0].clone();
+            for (shown, position) in example.operations.iter_mut().zip([first, first, first + 2]) {
+                shown.invoke_index = events[position].index;
+                shown.invoke_time = events[position].time;
+                shown.complete_time = Some(events[position + 1].time);
+            }
+            example
+        };
+        check.counterexamples = vec![example(0), example(4)];
+        let mut sighting = Sighting::new(Symptom::default(), check, "");
+        let faults = [fixtures::fault("kill", FaultOutcome::Installed)];
+        show_worst(&mut sighting, &events, &faults);
+        assert_eq!(sighting.span, Some(3_000 * MS..7_010 * MS));
+        assert_eq!(of(&sighting, &events, &faults), Some(Damage::Lost));
+    }
 }

@@ -60,6 +60,7 @@ pub(crate) fn sightings(folder: &Path, results: &Results) -> Vec<Sighting> {
         let part = parts.iter().flatten().find(|part| part.label() == sighting.workload.as_deref());
         let events = run.as_ref().map_or(&[][..], |run| &run.events);
         let events = part.map_or(events.into(), |part| part.clients.events(events));
+        damage::show_worst(sighting, &events, faults);
         sighting.symptom.damage = damage::of(sighting, &events, faults);
     }
     // A check of orders notices the same damage, but cannot always name it.
@@ -200,11 +201,14 @@ impl Sighting {
             node: None,
             span: None,
         };
-        sighting.span =
-            CounterexampleOperation::span(sighting.operations()).map(|(from, to)| from..to);
-        sighting.node =
-            sighting.wrong_operation().and_then(|wrong| first_node(wrong.node.as_deref()?));
+        sighting.locate();
         sighting
+    }
+
+    /// Takes its times and its node from its operations.
+    fn locate(&mut self) {
+        self.span = CounterexampleOperation::span(self.operations()).map(|(from, to)| from..to);
+        self.node = self.wrong_operation().and_then(|wrong| first_node(wrong.node.as_deref()?));
     }
 
     /// The operations that show it.
