@@ -108,6 +108,7 @@ impl Hunt {
     ) -> Hunt {
         state.corpus.function_coverage.read_names();
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
+        state.test_commands.expect(&plan.space);
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
         state.acceptance.update(&accepted, &mut state.findings);
         let mut search = Search::new(plan);
@@ -441,6 +442,7 @@ impl Hunt {
         let space = &search.plan.space;
         let further =
             state.corpus.learn_faults(started, &read, observed.as_ref(), space, !found.is_empty());
+        state.test_commands.add(&read.events);
         seen.extend(state.goals.add(&assertions).iter().map(|name| format!("{REACHED}{name}")));
         state.corpus.coverage.add(
             &started.trial.spec.workload,

@@ -23,7 +23,10 @@ pub(super) fn render(state: &State) -> Result<String, SerializeError> {
         let reasons: Vec<String> =
             state.unjudged.reasons().into_iter().map(|reason| reason.sentence).collect();
         let refusals = state.findings.0.iter().filter_map(refusal).collect();
-        status.set_description([state.controls.failures(), reasons, refusals].concat().join("\n"));
+        let commands = state.test_commands.without_success();
+        status.set_description(
+            [state.controls.failures(), commands, reasons, refusals].concat().join("\n"),
+        );
     }
     let mut search = TestCase::new("the search has judged runs", status);
     search.set_time(Duration::try_from_secs_f64(state.seconds).unwrap_or_default());

@@ -54,6 +54,7 @@ mod strategy;
 mod summary;
 mod sweep;
 mod terminal;
+mod test_commands;
 mod triage;
 mod trial;
 

@@ -47,6 +47,13 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
                 ul { @for failure in &failed_controls { li { (words::sentence(failure)) } } }
             }
         }
+        @let commands = state.test_commands.without_success();
+        @if !commands.is_empty() {
+            section #commands {
+                h2 { "Test commands without a success" }
+                ul { @for command in &commands { li { (command) } } }
+            }
+        }
         @if let Some(lack) = state.lack_of_verdicts() {
             section #unjudged {
                 h2 { "Runs without a verdict" }

@@ -16,6 +16,7 @@ use super::coverage::Gap;
 use super::finding::Finding;
 use super::findings::Findings;
 use super::goals::Goals;
+use super::test_commands::TestCommands;
 use super::unjudged::Unjudged;
 use crate::campaign::shards::Merged;
 use crate::usage::BadUsage;
@@ -84,6 +85,8 @@ pub(super) struct State {
     pub(super) corpus: Corpus,
     #[serde(default)]
     pub(super) goals: Goals,
+    #[serde(default)]
+    pub(super) test_commands: TestCommands,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) origin: Option<Origin>,
     /// The kinds of fault and the workloads from which it draws.
@@ -183,6 +186,7 @@ impl State {
         self.findings.mark_suspects(&self.harmless_refusals);
         self.corpus.join(other.corpus);
         self.goals.join(other.goals);
+        self.test_commands.join(other.test_commands);
     }
 
     fn tally_of_runs(&self) -> Tally {
@@ -200,6 +204,7 @@ impl State {
         tally.add_gaps(self.controls.failures().len());
         tally.add_gaps(self.findings.0.iter().filter(|finding| finding.is_suspected).count());
         tally.add_gaps(self.has_only_accepted_runs().into());
+        tally.add_gaps(self.test_commands.has_gaps().into());
         if self.is_unfinished {
             tally.stop();
         }

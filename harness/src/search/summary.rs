@@ -51,6 +51,11 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
     }
     let failures = state.controls.failures();
     summary.list("Controls that failed", &failures.iter().map(String::as_str).collect::<Vec<_>>());
+    let commands = state.test_commands.without_success();
+    summary.list(
+        "Test commands without a success",
+        &Vec::from_iter(commands.iter().map(String::as_str)),
+    );
     if let Some(lack) = state.lack_of_verdicts() {
         summary.paragraph(&format!("{lack}."));
         let reasons = state.unjudged.reasons();

@@ -62,6 +62,9 @@ pub(super) fn finding_lines(state: &State, folder: &Path) -> String {
         let standings = state.acceptance.standings(&state.findings);
         text.extend(standings.iter().map(|standing| format!("  {standing}\n")));
     }
+    for (position, command) in state.test_commands.without_success().iter().enumerate() {
+        text += &format!("{:12}{command}\n", if position == 0 { "commands" } else { "" });
+    }
     if state.has_only_accepted_runs() {
         text += "unknown     no run was valid, so the search has tested nothing else\n";
     }

@@ -234,6 +234,12 @@ fn test_commands_give_verdicts_and_findings() {
         assert!(ended.stdout.contains(text), "{}", ended.stdout);
     }
 
+    write_program(&dir, "tests/eventually_check", "true");
+    write_program(&dir, "tests/anytime_hang", "exec sleep 1000");
+    let search = "hunt compose.json --world sealed --budget 5m --cpu-budget 6s --seed 1 --jobs 1 --out hangs";
+    let ended = expect(&dir, 2, search, &[]);
+    assert!(ended.stdout.contains("main/anytime_hang never exited with 0"), "{}", ended.stdout);
+
     fs::set_permissions(
         dir.path().join("tests/eventually_check"),
         fs::Permissions::from_mode(0o644),

@@ -391,6 +391,12 @@ impl Adapter {
         self.facts.own_load.as_ref()
     }
 
+    /// The names of the test commands of a workload, such as `bank/first_open`.
+    pub fn test_commands<'a>(&'a self, workload: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+        let commands = self.own_load().map_or(&[][..], |load| load.commands(workload));
+        commands.iter().map(|command| command.name.as_str())
+    }
+
     /// Most test commands that begin in a second.
     pub fn command_rate(&self) -> f64 {
         self.tests.rate.unwrap_or(crate::own_load::RATE)

@@ -71,10 +71,10 @@ impl Kind {
 
 /// A command in one container.
 #[derive(Debug, Clone)]
-pub(super) struct TestCommand {
+pub(crate) struct TestCommand {
     pub(super) kind: Kind,
     /// `TEMPLATE/FILE`.
-    pub(super) name: String,
+    pub(crate) name: String,
     pub(super) node: NodeId,
 }
 
@@ -172,7 +172,7 @@ impl OwnLoad {
         self.all_commands().any(|command| command.node == node)
     }
 
-    pub(super) fn commands(&self, workload: &str) -> &[TestCommand] {
+    pub(crate) fn commands(&self, workload: &str) -> &[TestCommand] {
         let template = self.templates.iter().find(|template| template.workload.name == workload);
         template.map_or(&[], |template| &template.commands)
     }
