@@ -245,14 +245,17 @@ fn exit_code(comment: &str) -> i32 {
 enum Place {
     Checkout,
     EmptyFolder,
+    /// On a machine that can pull images, which no test assumes.
+    WithRegistry,
 }
 
 fn readme_steps(place: Place) -> Vec<Step> {
     let place_of = |step: &Step| match step.command.starts_with("breakwater ") {
+        _ if step.command.contains("examples/compose/") => Place::WithRegistry,
         true => Place::EmptyFolder,
         false => Place::Checkout,
     };
-    let all = steps(README, &[".ci/setup", "cargo", "breakwater"]);
+    let all = steps(README, &[".ci/setup", "cargo", "breakwater", "docker"]);
     all.into_iter().filter(|step| place_of(step) == place).collect()
 }
 
