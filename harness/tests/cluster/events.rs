@@ -2,7 +2,7 @@
 //! damage to light.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use test_runner::Requirement::{Etcd, SealedWorld};
@@ -140,12 +140,20 @@ fn a_search_finds_a_short_window_and_names_its_code() {
     let ranges =
         "hunt.options = { nodes = [1], faults = ['power-loss'], rate = [5], keys = [1] }\n";
     write_saver(&dir, ["early-answer", "broken"], ranges);
-    let hunt =
-        "hunt --adapter=saver.toml --world=sealed --seed=1 --jobs=1 --findings=1 --budget=10m";
-    let ended = dir.run(&Vec::from_iter(hunt.split(' ')));
-    ended.assert_code(1);
-    let (_, folder) = ended.stdout.rsplit_once("--continue ").expect("a command");
-    let folder = Path::new(folder.trim());
+    // A fault at a random time may meet the window too, and has no stack.
+    let search = |seed: u32| {
+        let hunt = format!(
+            "hunt --adapter=saver.toml --world=sealed --seed={seed} --out={seed} --jobs=1 --findings=1 --budget=10m"
+        );
+        let ended = dir.run(&Vec::from_iter(hunt.split(' ')));
+        ended.assert_code(1);
+        let (_, folder) = ended.stdout.rsplit_once("--continue ").expect("a command");
+        let folder = PathBuf::from(folder.trim());
+        let scenario =
+            fs::read_to_string(folder.join("findings/1.toml")).expect("the search has it");
+        (scenario.contains(", before ") || scenario.contains(", after ")).then_some(folder)
+    };
+    let folder = (2..=5).find_map(search).expect("a search strikes at the window");
     let read = |name| fs::read_to_string(folder.join(name)).expect("the search has it");
     for part in
         ["### Promise", "lost", "power loss", "The stack at the fault", "saver::Store", "[[step]]"]

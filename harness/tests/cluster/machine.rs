@@ -99,7 +99,7 @@ while read -r request; do
     n=$((n + 1))
     case $request in
     *'"status"'*)
-        if test -e $lock && ! flock -ns $lock sleep 0
+        if test -e $lock && { flock -ns -E 99 $lock sleep 0; test $? = 99; }
         then echo '{"type": "ok", "leads": true}'
         else echo '{"type": "fail"}'
         fi ;;

@@ -10,6 +10,9 @@ use crate::usage::BadUsage;
 
 /// Workers for each node with test commands: enough for the most drivers at once, and an `anytime_`.
 const WORKERS_OF_A_NODE: usize = 6;
+/// Without commands, an operation waits for an assertion. The next one must follow at once, or a short
+/// fault between the two would count as untested.
+const OBSERVER_RATE: f64 = 100.0;
 
 /// Replaces the options of a load that test commands do not have.
 pub(super) fn fit_to_own_load(spec: &mut RunSpec, description: &Adapter) -> Result<(), BadUsage> {
@@ -23,7 +26,9 @@ pub(super) fn fit_to_own_load(spec: &mut RunSpec, description: &Adapter) -> Resu
         .try_into()
         .map_err(|_| BadUsage("too many nodes have test commands".to_owned()))?;
     spec.keys = 1;
-    spec.rate = if spec.rate == 0.0 {
+    spec.rate = if description.test_commands(&spec.workload).next().is_none() {
+        OBSERVER_RATE
+    } else if spec.rate == 0.0 {
         description.command_rate()
     } else {
         spec.rate.min(description.command_rate())
