@@ -12,9 +12,8 @@ use std::os::fd::AsRawFd;
 
 use std::path::{Path, PathBuf};
 
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
-use nix::sys::stat::{Mode, fstat};
-use nix::sys::statfs::{OVERLAYFS_SUPER_MAGIC, fstatfs};
+use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
+use nix::sys::stat::{Mode, fstatat};
 
 use crate::api::fixed_places::joined;
 use crate::enclosure::{Enclosure, unescape};
@@ -104,17 +103,11 @@ impl Root {
         let mounts = matched(&enclosure.about(thread, "mountinfo")?, &own_table);
         // The root may be on a disk, with parts of the image mounted below it.
         let own = mounts.iter().filter(|(_, place)| place.is_none());
-        let own_device = own.map(|(point, _)| point).find_map(|point| {
-            let mount = openat(
-                &folder,
-                &Path::new(".").join(point.strip_prefix("/").ok()?),
-                FOLDER,
-                Mode::empty(),
-            )
-            .ok()?;
-            let is_overlay = fstatfs(&mount).ok()?.filesystem_type() == OVERLAYFS_SUPER_MAGIC;
-            is_overlay.then_some(fstat(&mount).ok()?.st_dev)
-        });
+        let own_device =
+            own.filter_map(|(point, _)| point.strip_prefix("/").ok()).find_map(|point| {
+                let status = fstatat(&folder, point, AtFlags::AT_EMPTY_PATH).ok()?;
+                (status.st_mode & libc::S_IFMT == libc::S_IFDIR).then_some(status.st_dev)
+            });
         Ok(Some(Root { folder, prefix, mounts, own_device }))
     }
 

@@ -115,7 +115,7 @@ impl World {
 
     /// Waits for the end of all threads of a process that is ending, and forgets it.
     fn reap(&mut self, id: Id, mut status: i32) -> Result<(), WorldError> {
-        let Some(process) = self.processes.remove(&id) else { return Ok(()) };
+        let Some(mut process) = self.processes.remove(&id) else { return Ok(()) };
         let mut threads: Vec<(bool, Id, Tracee)> = Vec::new();
         for thread in &process.threads {
             if let Some(removed) = self.threads.remove(*thread) {
@@ -133,6 +133,11 @@ impl World {
         let last_root = process.root.as_ref().filter(|root| Rc::strong_count(root) == 1);
         if let Some(device) = last_root.and_then(|root| root.own_device()) {
             self.files.forget_device(device);
+        }
+        // The other processes of its node may end below, and the last one must see that it is the last.
+        // The runs of earlier releases repeat only without this.
+        if self.fixed_places.is_some() {
+            process.root = None;
         }
         self.timers.remove(id, |_| true);
         self.end_vfork(id);
