@@ -311,6 +311,17 @@ mod tests {
         );
     }
 
+    #[test]
+    fn anomalies_of_two_guarantees_in_one_run_stay_two_findings() {
+        let takes = |other: Finding| {
+            let mut known = finding("watch", &["missed-event"], &[]);
+            known.companions.push(other.symptom.clone());
+            known.is_same(&other)
+        };
+        assert!(!takes(finding("lease", &["expired-early"], &[])));
+        assert!(takes(finding("linearizable", &[], &[])), "it is another view of the same runs");
+    }
+
     /// A violation in a run with this seed in this world.
     fn in_world(world: World, seed: u64) -> Finding {
         let trial = Trial::new(RunSpec::default().workload("set").world(world));

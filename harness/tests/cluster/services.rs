@@ -88,12 +88,7 @@ fn start_in_order_and_know_each_other() {
         let requests = run.text("requests");
         let mut opens = requests.lines().filter(|line| line.contains(r#""open""#)).peekable();
         assert!(opens.peek().is_some());
-        assert!(
-            opens
-                .all(|line| line
-                    .ends_with(r#""address":"10.9.0.50:5000","peers":["10.9.0.50:5000"]}"#)),
-            "{requests}"
-        );
+        assert!(opens.all(|line| line.ends_with(r#""address":"10.9.0.50:5000"}"#)), "{requests}");
         assert!(run.0.join("healed").exists(), "{world}");
     }
     dir.assert_nothing_runs();

@@ -44,8 +44,6 @@ pub(super) enum Request<'a> {
         run: &'a str,
         /// The address of the node.
         address: String,
-        /// The addresses of all nodes that clients talk to, in their order.
-        peers: Vec<String>,
     },
     /// An operation.
     Invoke { f: &'a str, key: Option<&'a Value>, value: &'a Value },
@@ -248,8 +246,7 @@ impl Program {
         if let Some(stderr) = stderr {
             messages.take(name, stderr.into())?;
         }
-        let peers = context.nodes.lock().values().map(ToString::to_string).collect();
-        let open = Request::Open { workload, run, address: address.to_string(), peers };
+        let open = Request::Open { workload, run, address: address.to_string() };
         match program.ask(&open).await? {
             Reply { kind: ReplyKind::Ok, .. } => Ok(program),
             reply => Err(io::Error::other(match reply.error {
