@@ -120,7 +120,7 @@ def invoke(connection: Connection, workload: str, request: Json) -> Json:
     elif request["f"] == "cas":
         update = f"UPDATE model SET value = '{value[1]}' WHERE key = '{key}'"
         if not connection.execute(f"{update} AND value = '{value[0]}'"):
-            return {"type": "fail", "error": "another value"}
+            return {"type": "fail", "error": "another value", "served": True}
     else:
         connection.execute("BEGIN")
         for step in value:

@@ -12,6 +12,8 @@ TIMEOUT_S = 1.5
 KEY_DOES_NOT_EXIST = 20
 # Errors after which a request surely had no effect.
 DEFINITE_ERRORS = (1, 10, 11, 12, 14, 20, 21, 22, 30)
+# Those that are a correct "no": a missing or existing key, a failed precondition, a conflict.
+CORRECT_REFUSALS = (20, 21, 22, 30)
 POLLS_MAX = 1000
 
 
@@ -142,6 +144,7 @@ def main() -> None:
         except ReplyError as error:
             is_in_doubt = may_have_acted and error.code not in DEFINITE_ERRORS
             reply = {"type": "info" if is_in_doubt else "fail", "error": str(error)}
+            reply["served"] = error.code in CORRECT_REFUSALS
         except OSError as error:
             node = None
             reply = {"type": "info" if may_have_acted else "fail", "error": str(error)}

@@ -84,7 +84,7 @@ def write(database: Database[Json], workload: str, concern: str, request: Json) 
     if errors[0]:
         return {"type": "info", "error": errors[0]["errmsg"]}
     if reply["n"] == 0:
-        return {"type": "fail", "error": "another value"}
+        return {"type": "fail", "error": "another value", "served": True}
     return {"type": "ok", "value": value}
 
 

@@ -9,6 +9,8 @@ mod node_id;
 pub mod output;
 pub mod program;
 mod read_mode;
+#[doc(hidden)]
+pub mod refusal;
 
 pub use fault::{EVENT, FaultOutcome, FaultRecord, OPTIONAL, replace_or_push};
 pub use node_id::NodeId;

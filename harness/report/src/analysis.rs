@@ -4,16 +4,18 @@
 use std::path::Path;
 
 use record::{FaultOutcome, FaultRecord};
+use serde::{Serialize, Serializer};
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
 
 use crate::assertions::Assertions;
 use crate::exit_code::{Exit, Tally};
-use crate::numbers::{LatencyScope, RecoveryOutcome};
+use crate::figures::{Figures, LoadRecord, Measurement, Recording, Scope};
+use crate::numbers::{FaultRecovery, LatencyScope, RecoveryOutcome};
 use crate::operations::TimedOperation;
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
 use crate::{
-    background, coverage, disk_losses, foreign_answer, measure, node_log, operations, run_checks,
+    background, combined, coverage, disk_losses, foreign_answer, measure, node_log, operations, recovery_check, run_checks,
     words,
 };
 
@@ -40,8 +42,49 @@ pub fn analyze_with_logs(
     facts: &RunFacts,
     events: &[Event],
     faults: &[FaultRecord],
-    mut checks: Vec<Check>,
+    checks: Vec<Check>,
 ) -> Results {
+    judge(folder, Recording { run, facts, events, faults }, checks).results
+}
+
+/// A judged run: everything that its files and its summary are made of.
+#[derive(Debug)]
+pub struct Judged<'a> {
+    /// The verdicts.
+    pub results: Results,
+    pub(crate) recording: Recording<'a>,
+    pub(crate) measurement: Measurement<'a>,
+}
+
+impl<'a> Judged<'a> {
+    /// Adds the figures to results that were made earlier.
+    pub(crate) fn again(folder: &Path, recording: Recording<'a>, results: &Results) -> Judged<'a> {
+        let measurement = Measurement::new(recording, LoadRecord::read(folder));
+        Judged { results: results.clone(), recording, measurement }
+    }
+}
+
+/// The content of `results.json`.
+impl Serialize for Judged<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct File<'a> {
+            #[serde(flatten)]
+            results: &'a Results,
+            figures: &'a Figures,
+        }
+        File { results: &self.results, figures: &self.measurement.figures }.serialize(serializer)
+    }
+}
+
+/// Like [`analyze_with_logs`], and keeps the figures.
+pub fn judge<'a>(
+    folder: Option<&Path>,
+    recording: Recording<'a>,
+    mut checks: Vec<Check>,
+) -> Judged<'a> {
+    let Recording { run, facts, events, faults } = recording;
+    let measurement = Measurement::new(recording, folder.and_then(LoadRecord::read));
     let operations = operations::pair(events);
     let counts = measure::function_counts(&operations);
     let fault_counts = measure::fault_counts(faults);
@@ -56,6 +99,7 @@ pub fn analyze_with_logs(
     checks.push(run_checks::faults(run, &fault_counts, faults));
     checks.extend(run_checks::exercised_under_fault(run, faults, &windows, &operations));
     checks.extend(run_checks::crash(run, facts, folder.map(node_log::counts)));
+    checks.extend(measurement.limit_checks(run));
 
     // No operation is sent while the system settles, which says nothing about its availability.
     let settles = facts.final_heal.filter(|_| !run.options["settle"].is_null());
@@ -65,7 +109,7 @@ pub fn analyze_with_logs(
     let under_load = &operations[..operations.partition_point(is_before)];
 
     let verdict = checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
-    let recovery = run_checks::recovery(facts, &operations);
+    let recovery = recovery_check::judge(facts, &measurement, &operations);
     let mut results = Results {
         format: FORMAT,
         verdict,
@@ -78,14 +122,14 @@ pub fn analyze_with_logs(
         latency: measure::latency_rows(&operations, &windows),
         availability: measure::availability(under_load, &windows, facts.workload_start),
         coverage: coverage::coverage(&operations, faults, &facts.roles, facts.end),
-        fault_recoveries: measure::fault_recoveries(&operations, &windows),
+        fault_recoveries: measurement.figures.faults.iter().map(FaultRecovery::of).collect(),
         series: measure::series(&operations, facts.workload_start, facts.end),
         fault_windows: windows,
         facts: facts.clone(),
     };
-    results.summary = summary(folder, run, facts, events, faults, &results);
+    results.summary = summary(folder, recording, &results, &measurement.figures);
     results.summary.extend(assertions.unevaluated().map(|sentence| format!(" {sentence}.")));
-    results
+    Judged { results, recording, measurement }
 }
 
 fn code(verdict: Verdict, recovery: RecoveryOutcome, facts: &RunFacts) -> i32 {
@@ -102,11 +146,9 @@ fn code(verdict: Verdict, recovery: RecoveryOutcome, facts: &RunFacts) -> i32 {
 /// Summarises the findings, the conditions and the system's behaviour in a few sentences.
 fn summary(
     folder: Option<&Path>,
-    run: &RunInfo,
-    facts: &RunFacts,
-    events: &[Event],
-    faults: &[FaultRecord],
+    Recording { run, facts, events, faults }: Recording<'_>,
     results: &Results,
+    figures: &Figures,
 ) -> String {
     let mut sentences = Vec::new();
     if let Some(failure) = facts.harness_failures.first() {
@@ -127,7 +169,7 @@ fn summary(
     }
     let model = disk_losses::needed_model(results, faults);
     sentences.extend(model.map(|model| format!("The finding {model}")));
-    sentences.push(setting(run, facts, results));
+    sentences.push(setting(run, facts, results, figures));
     if run.system == "external" {
         sentences.push("The processes and logs of the nodes were not checked".to_owned());
     }
@@ -144,6 +186,12 @@ fn summary(
 fn found(results: &Results) -> String {
     let worst = |verdict| results.checks.iter().find(|check| check.verdict == verdict);
     match results.verdict {
+        Verdict::Valid if results.checks.iter().any(|it| combined::workload_of(it).is_some()) => {
+            let mut names = Vec::from_iter(results.checks.iter().filter_map(combined::workload_of));
+            names.sort_unstable();
+            names.dedup();
+            format!("All checks passed, for the workloads {}", words::list(&names))
+        }
         Verdict::Valid => {
             let first = results.checks.first().map_or("", |check| check.summary.as_str());
             format!("All checks passed: {first}")
@@ -199,9 +247,10 @@ fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Op
     ))
 }
 
-fn setting(run: &RunInfo, facts: &RunFacts, results: &Results) -> String {
-    let invoked: u64 = results.operations.iter().map(|counts| counts.invoked).sum();
-    let ok: u64 = results.operations.iter().map(|counts| counts.ok).sum();
+fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, figures: &Figures) -> String {
+    let served = figures.row(&Scope::default()).map_or("no operation".to_owned(), |row| {
+        format!("{} of {}", words::share(row.served, row.due), words::counted(row.due, "due operation"))
+    });
     let installed = results
         .faults
         .iter()
@@ -222,11 +271,9 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results) -> String {
         settings => format!(" with `{}`", settings.join(" ")),
     };
     format!(
-        "{}{with} ran {} ({} ok) in {} {under}{stopped}",
+        "{}{with} served {served} in {} {under}{stopped}",
         words::counted(u64::from(run.nodes), "node"),
-        words::counted(invoked, "operation"),
-        words::share(ok, invoked),
-        words::duration(facts.end.saturating_sub(facts.workload_start)),
+        words::duration(figures.load_end.saturating_sub(facts.workload_start)),
     )
 }
 
@@ -294,8 +341,8 @@ mod tests {
         assert_eq!((results.verdict, results.exit_code), (Verdict::Valid, exit_code::VALID));
         assert_eq!(
             results.summary,
-            "All checks passed: the register is linearizable. 5 nodes ran 100 operations (96.0 % \
-            ok) in 10 s with 1 partition fault. Recovered 300 ms after the last heal (limit 10 s); \
+            "All checks passed: the register is linearizable. 5 nodes served 96.0 % of 100 due \
+            operations in 10 s with 1 partition fault. Recovered 10 ms after the last heal (limit 10 s); \
             since then 40 read succeeded, on n1."
         );
         let counts =

@@ -9,6 +9,8 @@ use serde::Serialize;
 use thiserror::Error;
 use workloads::history::Event;
 
+use crate::analysis::Judged;
+use crate::figures::{Recording, interval_log};
 use crate::results::{Results, RunFacts, RunInfo};
 use crate::trace::Trace;
 use crate::{html, junit, node_log};
@@ -67,7 +69,7 @@ pub fn write_run(folder: &Path, run: &RunInfo) -> Result<(), WriteError> {
     write_json(&folder.join("run.json"), run)
 }
 
-/// Writes `results.json`, `junit.xml` and `report.html`. Returns the path of the report.
+/// Writes `results.json`, `latency.hlog`, `junit.xml` and `report.html`. Returns the report's path.
 ///
 /// The report links the node logs that are already in the folder, under `nodes/`.
 pub fn write_results(
@@ -78,12 +80,20 @@ pub fn write_results(
     events: &[Event],
     faults: &[FaultRecord],
 ) -> Result<PathBuf, WriteError> {
-    write_json(&folder.join("results.json"), results)?;
+    write_judged(folder, &Judged::again(folder, Recording { run, facts, events, faults }, results))
+}
+
+/// The same for a run whose figures are at hand.
+pub fn write_judged(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
+    let Judged { results, recording: Recording { run, facts, faults, .. }, measurement } = judged;
+    write_json(&folder.join("results.json"), judged)?;
+    let log = interval_log::render(measurement, facts.began_at.unwrap_or_default());
+    write_atomically(&folder.join(interval_log::FILE), log.as_bytes())?;
     let path = folder.join("junit.xml");
     let xml = junit::render(run, facts, results, faults)
         .map_err(|source| WriteError::Xml { path: path.clone(), source })?;
     write_atomically(&path, xml.as_bytes())?;
-    write_report(folder, run, facts, results, events, faults)
+    write_page(folder, judged)
 }
 
 /// Writes `report.html` alone, with the trace in the folder if there is one. Returns its path.
@@ -95,11 +105,16 @@ pub fn write_report(
     events: &[Event],
     faults: &[FaultRecord],
 ) -> Result<PathBuf, WriteError> {
+    write_page(folder, &Judged::again(folder, Recording { run, facts, events, faults }, results))
+}
+
+fn write_page(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
+    let Judged { results, recording: Recording { run, facts, events, faults }, measurement } = judged;
     let logs = node_logs(folder);
     let lines = node_log::of_run(folder, facts);
     let input =
         html::ReportInput { run, facts, results, events, faults, logs: &logs, lines: &lines };
-    let page = html::render_with(&input, Trace::read(folder).as_ref());
+    let page = html::render_with(&input, measurement, Trace::read(folder).as_ref());
     let path = folder.join("report.html");
     write_atomically(&path, page.as_bytes())?;
     Ok(path)
@@ -187,7 +202,7 @@ mod tests {
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();
         names.sort();
-        assert_eq!(names, ["junit.xml", "nodes", "report.html", "results.json", "run.json"]);
+        assert_eq!(names, ["junit.xml", "latency.hlog", "nodes", "report.html", "results.json", "run.json"]);
     }
 
     #[test]

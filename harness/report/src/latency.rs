@@ -1,15 +1,15 @@
 //! Latency histograms (HDR) in nanoseconds: three significant digits, 1 µs to one hour.
 //!
-//! They are encoded in the V2 format of HdrHistogram as base64, which its tools in other languages
-//! read too, so that histograms of several runs can be merged later.
+//! They are encoded in the V2 format of HdrHistogram as base64, so that histograms of several runs
+//! can be merged later. Its libraries for other languages read the compressed form.
 
 use hdrhistogram::Histogram;
-use hdrhistogram::serialization::{Deserializer, Serializer, V2Serializer};
+use hdrhistogram::serialization::{Deserializer, Serializer, V2DeflateSerializer, V2Serializer};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 const LOWEST_NS: u64 = 1_000;
-const HIGHEST_NS: u64 = 3_600_000_000_000;
+pub(crate) const HIGHEST_NS: u64 = 3_600_000_000_000;
 const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// A distribution of latencies.
@@ -68,6 +68,11 @@ impl LatencyHistogram {
         self.inner.saturating_record(latency_ns);
     }
 
+    /// Adds a latency so many times.
+    pub(crate) fn record_many(&mut self, latency_ns: u64, count: u64) {
+        self.inner.saturating_record_n(latency_ns, count);
+    }
+
     /// Adds all latencies of another histogram.
     pub fn merge(&mut self, other: &LatencyHistogram) {
         self.inner.add(&other.inner).expect("all histograms have the same bounds");
@@ -99,14 +104,23 @@ impl LatencyHistogram {
 
     /// Encodes in the V2 format of HdrHistogram, as base64.
     pub fn encode(&self) -> String {
+        self.encode_with(V2Serializer::new())
+    }
+
+    /// Encodes in the compressed V2 format, as base64.
+    pub(crate) fn encode_compressed(&self) -> String {
+        self.encode_with(V2DeflateSerializer::new())
+    }
+
+    fn encode_with(&self, mut serializer: impl Serializer) -> String {
         let mut bytes = Vec::new();
-        V2Serializer::new()
+        serializer
             .serialize(&self.inner, &mut bytes)
             .expect("writing to memory cannot fail, and counts fit 63 bits");
         base64_encode(&bytes)
     }
 
-    /// Decodes the output of [`LatencyHistogram::encode`].
+    /// Decodes the V2 format, compressed or not.
     pub fn decode(text: &str) -> Result<LatencyHistogram, DecodeError> {
         let bytes = base64_decode(text)?;
         let inner =

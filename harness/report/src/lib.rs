@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! history, faults, facts, checks ──> analysis ──> Results ──┬─> terminal   the last lines of a run
-//!                                    (measure,              ├─> junit      junit.xml
+//!                                    (figures,              ├─> junit      junit.xml
 //!                                     run_checks)           ├─> html       report.html
 //!                                                           └─> files      run directory
 //! live: one line while the run goes on
@@ -21,6 +21,8 @@ pub mod combined;
 pub mod coverage;
 pub mod disk_losses;
 pub mod exit_code;
+mod figure_lines;
+pub mod figures;
 pub mod files;
 pub mod fixtures;
 mod foreign_answer;
@@ -34,6 +36,7 @@ pub mod numbers;
 pub mod operations;
 pub mod own_workload;
 pub mod recorded_run;
+mod recovery_check;
 pub mod results;
 mod run_checks;
 pub mod shell;

@@ -104,7 +104,7 @@ impl LiveLine {
     }
 }
 
-/// `12 s of 60 s | 1,204 ops/s | p50 1.2 ms, p99 8.4 ms | fault: partition | valid so far`
+/// `12 s of 60 s | 1,204 ops/s | served: p50 1.2 ms, p99 8.4 ms | fault: partition | valid so far`
 fn line(numbers: &LiveNumbers, colour: Colour) -> String {
     let nanoseconds = |duration: Duration| duration.as_nanos() as u64;
     let time = match numbers.time_limit {
@@ -113,11 +113,13 @@ fn line(numbers: &LiveNumbers, colour: Colour) -> String {
     };
     let latency = match (numbers.p50, numbers.p99) {
         (Some(p50), Some(p99)) => format!(
-            "p50 {}, p99 {}",
+            "served: p50 {}, p99 {}",
             words::duration(nanoseconds(p50)),
             words::duration(nanoseconds(p99))
         ),
-        _ => "no success lately".to_owned(),
+        (Some(p50), None) => format!("served: p50 {}", words::duration(nanoseconds(p50))),
+        _ if numbers.ops_per_second > 0.0 => "little served lately".to_owned(),
+        _ => "nothing served lately".to_owned(),
     };
     let fault = match numbers.faults.as_slice() {
         [] => "no fault".to_owned(),
@@ -161,9 +163,9 @@ mod tests {
             live.update(&mut out, &numbers(second, faults)).unwrap();
         }
         expect![[r#"
-            0 s of 60 s | 1,204 ops/s | p50 1.2 ms, p99 8.4 ms | no fault | not judged yet
-            5 s of 60 s | 1,204 ops/s | p50 1.2 ms, p99 8.4 ms | no fault | not judged yet
-            7 s of 60 s | 1,204 ops/s | p50 1.2 ms, p99 8.4 ms | fault: pause n3 | not judged yet
+            0 s of 60 s | 1,204 ops/s | served: p50 1.2 ms, p99 8.4 ms | no fault | not judged yet
+            5 s of 60 s | 1,204 ops/s | served: p50 1.2 ms, p99 8.4 ms | no fault | not judged yet
+            7 s of 60 s | 1,204 ops/s | served: p50 1.2 ms, p99 8.4 ms | fault: pause n3 | not judged yet
         "#]]
         .assert_eq(&String::from_utf8(out).unwrap());
     }

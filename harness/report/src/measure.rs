@@ -1,10 +1,12 @@
-//! Measurements of the operations of a run: counts, latency, availability, time series. Pure.
+//! Counts and time series of a run, and the older fields `latency` and `availability` of
+//! `results.json`, which programs still read. People are shown those of `figures`. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use record::{FaultOutcome, FaultRecord};
+use record::{FaultOutcome, FaultRecord, refusal};
 use workloads::history::EventKind;
 
+use crate::figures;
 use crate::latency::LatencyHistogram;
 use crate::numbers::{
     Availability, AvailableShare, FaultCounts, FaultRecovery, FaultWindow, FunctionCounts,
@@ -175,12 +177,13 @@ fn window_length(operations: &[TimedOperation<'_>], length: u64) -> u64 {
     if fine { SECOND / 10 } else { SECOND }
 }
 
-/// The times at which operations took effect, in ascending order.
+/// The times at which operations were served, in ascending order.
 fn successes(operations: &[TimedOperation<'_>]) -> Vec<u64> {
     let mut successes: Vec<u64> = operations
         .iter()
-        .filter(|operation| operation.outcome() == EventKind::Ok)
-        .filter_map(TimedOperation::end)
+        .filter_map(|operation| operation.completion)
+        .filter(|end| end.kind == EventKind::Ok || end.error.as_deref().is_some_and(refusal::is_correct))
+        .map(|end| end.time)
         .collect();
     successes.sort_unstable();
     successes
@@ -213,42 +216,13 @@ pub fn availability(
     result
 }
 
-/// The recovery time after each fault: from its heal until each node that operations were sent to
-/// had answered one that was invoked after the heal. None if the next fault or the end of the run
-/// came first. In the order of the windows.
+/// The recovery time after each fault, as far as the operations alone show it.
+#[doc(hidden)]
 pub fn fault_recoveries(
     operations: &[TimedOperation<'_>],
     windows: &[FaultWindow],
 ) -> Vec<FaultRecovery> {
-    let nodes: BTreeSet<&str> =
-        operations.iter().filter_map(|operation| operation.node()).collect();
-    windows
-        .iter()
-        .map(|window| {
-            let next = windows.iter().map(|other| other.start).filter(|&at| at >= window.end).min();
-            let still = windows.iter().any(|other| {
-                other.index != window.index && other.start < window.end && other.end > window.end
-            });
-            let until = next.unwrap_or(u64::MAX);
-            let mut answered: BTreeMap<&str, u64> = BTreeMap::new();
-            let first =
-                operations.partition_point(|operation| operation.invocation.time < window.end);
-            for operation in &operations[first..] {
-                if operation.invocation.time >= until || answered.len() == nodes.len() {
-                    break;
-                }
-                let (Some(node), Some(end)) = (operation.node(), operation.end()) else { continue };
-                if operation.outcome() == EventKind::Ok && end < until {
-                    let first = answered.entry(node).or_insert(end);
-                    *first = end.min(*first);
-                }
-            }
-            let all = !still && !nodes.is_empty() && answered.len() == nodes.len();
-            let last = answered.values().max().copied();
-            let time = last.filter(|_| all).map(|last| last - window.end);
-            FaultRecovery { index: window.index, time }
-        })
-        .collect()
+    figures::of_windows(operations, windows).iter().map(FaultRecovery::of).collect()
 }
 
 pub fn series(operations: &[TimedOperation<'_>], start: u64, end: u64) -> Series {

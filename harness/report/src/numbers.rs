@@ -3,6 +3,7 @@
 use record::FaultOutcome;
 use serde::{Deserialize, Serialize};
 
+use crate::figures::FaultFigures;
 use crate::latency::LatencyPercentiles;
 
 /// Outcomes of the operations of one function.
@@ -58,9 +59,14 @@ pub struct FaultWindow {
 pub struct FaultRecovery {
     /// The fault's position in the schedule.
     pub index: u64,
-    /// Time from its heal until every node had answered an operation that was invoked after it.
-    /// None if another fault or the end of the run came first.
+    /// The time of [`FaultFigures::recovery`], which may be a lower bound.
     pub time: Option<u64>,
+}
+
+impl FaultRecovery {
+    pub(crate) fn of(fault: &FaultFigures) -> FaultRecovery {
+        FaultRecovery { index: fault.index, time: fault.recovery.map(|recovery| recovery.time) }
+    }
 }
 
 /// The longest recovery time, after single faults or at the end, in ns.

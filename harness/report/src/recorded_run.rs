@@ -11,6 +11,7 @@ use workloads::history::jsonl::read_events;
 use workloads::history::{Event, ReadError, TruncatedTail};
 use workloads::workload::Workload;
 
+use crate::figures::Figures;
 use crate::own_workload::{self, RecordedWorkload};
 use crate::results::{Results, RunFacts, RunInfo};
 
@@ -125,6 +126,15 @@ pub fn info(folder: &Path) -> Result<RunInfo, ReadRunError> {
 /// Reads `results.json`.
 pub fn results(folder: &Path) -> Result<Results, ReadRunError> {
     read_json(&folder.join("results.json"))
+}
+
+/// Reads the figures in `results.json`; none if an earlier release wrote the file.
+pub fn figures(folder: &Path) -> Result<Option<Figures>, ReadRunError> {
+    #[derive(serde::Deserialize)]
+    struct File {
+        figures: Option<Figures>,
+    }
+    read_json(&folder.join("results.json")).map(|file: File| file.figures)
 }
 
 /// The file with the checks that were made on the running nodes, and not on the history.

@@ -1,7 +1,7 @@
 //! Checks of the run itself: whether the requested faults and operations happened, so that the
 //! verdict has a meaning.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Check, Verdict};
@@ -9,7 +9,7 @@ use workloads::history::EventKind;
 
 use crate::analysis::COMPLETE;
 use crate::node_log::LogCounts;
-use crate::numbers::{FaultCounts, FaultWindow, Recovery, RecoveryOutcome};
+use crate::numbers::{FaultCounts, FaultWindow};
 use crate::operations::TimedOperation;
 use crate::results::{RunFacts, RunInfo};
 use crate::words;
@@ -273,63 +273,6 @@ pub(crate) fn crash(run: &RunInfo, facts: &RunFacts, logs: Option<LogCounts>) ->
             Some(facts.node_findings.join("; ")),
         ),
     })
-}
-
-/// Recovery after the last heal. It is not a check, because it must not affect the verdict.
-pub(crate) fn recovery(facts: &RunFacts, operations: &[TimedOperation<'_>]) -> Recovery {
-    let limit = words::duration(facts.recovery_limit);
-    let (outcome, summary) = match (facts.final_heal, facts.recovery) {
-        (None, _) => (
-            RecoveryOutcome::NotMeasured,
-            if facts.interrupted {
-                "not measured: the run was stopped before the last heal".to_owned()
-            } else {
-                "not measured: nothing had to be healed".to_owned()
-            },
-        ),
-        (Some(healed), Some(time)) if time <= facts.recovery_limit => (
-            RecoveryOutcome::Recovered,
-            format!(
-                "recovered {} after the last heal (limit {limit}); {}",
-                words::duration(time),
-                served_since(healed, operations)
-            ),
-        ),
-        (Some(_), Some(time)) => (
-            RecoveryOutcome::NotRecovered,
-            format!("recovered only {} after the last heal (limit {limit})", words::duration(time)),
-        ),
-        (Some(_), None) => {
-            let mut summary = format!("not recovered {limit} after the last heal");
-            if !facts.unrecovered.is_empty() {
-                summary += &format!(": {}", facts.unrecovered.join("; "));
-            }
-            (RecoveryOutcome::NotRecovered, summary)
-        }
-    };
-    Recovery { outcome, time: facts.recovery, limit: facts.recovery_limit, summary }
-}
-
-/// Counts the operations that began after this time and succeeded, and names their nodes.
-fn served_since(time: u64, operations: &[TimedOperation<'_>]) -> String {
-    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    let mut nodes = BTreeSet::new();
-    for operation in operations {
-        if operation.invocation.time >= time && operation.outcome() == EventKind::Ok {
-            *counts.entry(&operation.invocation.f).or_default() += 1;
-            nodes.extend(operation.node().map(|node| (node.len(), node)));
-        }
-    }
-    let counts: Vec<String> =
-        counts.iter().map(|(f, count)| format!("{} {f}", words::count(*count))).collect();
-    let nodes: Vec<&str> = nodes.into_iter().map(|(_, node)| node).collect();
-    match (counts.is_empty(), nodes.is_empty()) {
-        (true, _) => "only a probe shows that, and no operation of the workload".to_owned(),
-        (false, true) => format!("since then {} succeeded", words::list(&counts)),
-        (false, false) => {
-            format!("since then {} succeeded, on {}", words::list(&counts), words::list(&nodes))
-        }
-    }
 }
 
 /// Replaces the checks of a workload if there are none.

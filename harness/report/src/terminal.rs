@@ -6,11 +6,13 @@ use record::output::one_line;
 use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation, Verdict};
 
+use crate::analysis::Judged;
 use crate::exit_code::Exit;
+use crate::figures::{Figures, Recording};
 use crate::latency::LatencyPercentiles;
 use crate::numbers::{FunctionCounts, LatencyScope, RecoveryOutcome};
 use crate::results::{Results, RunFacts, RunInfo};
-use crate::{assertions, disk_losses, shown, words};
+use crate::{assertions, disk_losses, figure_lines, shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,6 +71,22 @@ pub fn summary_with_faults(
     report: &str,
     colour: Colour,
 ) -> String {
+    render(Recording { run, facts, events: &[], faults }, results, None, report, colour)
+}
+
+/// The whole summary, with availability and failover. `report` is the path of the report.
+pub fn summary_of(judged: &Judged<'_>, report: &str, colour: Colour) -> String {
+    let recording = Recording { facts: &judged.results.facts, ..judged.recording };
+    render(recording, &judged.results, Some(&judged.measurement.figures), report, colour)
+}
+
+fn render(
+    Recording { run, facts, faults, .. }: Recording<'_>,
+    results: &Results,
+    figures: Option<&Figures>,
+    report: &str,
+    colour: Colour,
+) -> String {
     let mut lines = vec![String::new()];
     for check in &results.checks {
         let check = &shown::check(check);
@@ -98,8 +116,13 @@ pub fn summary_with_faults(
     if let Some(model) = disk_losses::needed_model(results, faults) {
         line("disks", shown::line(&format!("the finding {model}")));
     }
-    line("latency", latency_text(results));
-    line("recovery", shown::line(&results.recovery.summary));
+    match figures {
+        Some(figures) => figure_lines::write(figures, &results.recovery, &mut line),
+        None => {
+            line("latency", latency_text(results));
+            line("recovery", shown::line(&results.recovery.summary));
+        }
+    }
     for (position, sentence) in run.about_world().into_iter().enumerate() {
         line(if position == 0 { "world" } else { "" }, one_line(sentence));
     }
@@ -188,6 +211,7 @@ fn faults_text(results: &Results) -> String {
     )
 }
 
+/// The latency for a caller that has only [`Results`].
 fn latency_text(results: &Results) -> String {
     let text = |name: &str, scope: LatencyScope| {
         results.latency_of(&scope).filter(|latency| latency.count > 0).map(|latency| {
@@ -200,7 +224,7 @@ fn latency_text(results: &Results) -> String {
             .into_iter()
             .flatten()
             .collect();
-    if parts.is_empty() { "no operation succeeded".to_owned() } else { parts.join("; ") }
+    if parts.is_empty() { "no operation succeeded".to_owned() } else { format!("of successful operations: {}", parts.join("; ")) }
 }
 
 fn counterexample_lines(
@@ -262,9 +286,9 @@ mod tests {
     fn check(checks: Vec<Check>, facts: &RunFacts, expect: Expect) {
         let run = fixtures::run(&["partition"]);
         let faults = [fixtures::fault("partition", FaultOutcome::Installed)];
-        let results = analysis::analyze(&run, facts, &fixtures::steady(), &faults, checks);
-        let path = "results/latest/report.html";
-        expect.assert_eq(&summary(&run, facts, &results, path, Colour::Never));
+        let events = fixtures::steady();
+        let judged = analysis::judge(None, Recording::new(&run, facts, &events, &faults), checks);
+        expect.assert_eq(&summary_of(&judged, "results/latest/report.html", Colour::Never));
     }
 
     #[test]

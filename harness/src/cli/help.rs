@@ -106,6 +106,7 @@ const RUN_OPTIONS: &[Group] = &[
         heading: "Judging",
         common: &[],
         further: &[
+            "limits",
             "property",
             "judge_as",
             "recovery_limit",

@@ -41,8 +41,10 @@ use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use record::program;
 use report::exit_code::{Exit, Tally};
+use report::analysis::Judged;
+use report::figures::Recording;
 use report::files::{self, WriteError};
-use report::results::{DESCRIPTION, FORMAT, REMARKS, Results, RunInfo, SERVICES};
+use report::results::{DESCRIPTION, FORMAT, REMARKS, RunInfo, SERVICES};
 use report::{analysis, recorded_run, terminal};
 use systems::seed::stream;
 use systems::setup::processes;
@@ -272,34 +274,22 @@ async fn conclude(
     mut recorded: Recorded,
     run_folder: &RunFolder,
 ) -> Finished {
-    let results = judge(options, info, &mut recorded, &run_folder.path()).await;
-    publish(options, info, recorded, results, run_folder)
+    let judged = judge(options, info, &mut recorded, &run_folder.path()).await;
+    publish(options, judged, run_folder)
 }
 
 /// Writes and prints the results.
-fn publish(
-    options: &ResolvedRun,
-    info: &RunInfo,
-    mut recorded: Recorded,
-    mut results: Results,
-    run_folder: &RunFolder,
-) -> Finished {
-    let written = files::write_results(
-        &run_folder.path(),
-        info,
-        &recorded.facts,
-        &results,
-        &recorded.events,
-        &recorded.faults,
-    );
-    if let Err(error) = written {
+fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder) -> Finished {
+    if let Err(error) = files::write_judged(&run_folder.path(), &judged) {
         let reason = output::chain(&error);
         output::note(&format!("error: {reason}"));
-        recorded.facts.harness_failures.push(reason);
+        let results = &mut judged.results;
+        results.facts.harness_failures.push(reason);
         let tally: Tally = [results.exit(), Exit::HarnessFailure].into_iter().collect();
         results.exit_code = tally.exit_code();
     }
-    print_results(options, info, &recorded, &results, run_folder);
+    print_results(options, &judged, run_folder);
+    let results = judged.results;
     Finished { exit_code: results.exit_code, results, folder: run_folder.path() }
 }
 
@@ -348,12 +338,12 @@ fn announce(
 }
 
 /// Phase 5.
-async fn judge(
+async fn judge<'a>(
     options: &ResolvedRun,
-    info: &RunInfo,
-    recorded: &mut Recorded,
+    info: &'a RunInfo,
+    recorded: &'a mut Recorded,
     folder: &Path,
-) -> Results {
+) -> Judged<'a> {
     let budget =
         CheckBudget::start(options.spec.check_time_budget, options.spec.check_memory_budget);
     let parts = options.parts.clone();
@@ -369,23 +359,21 @@ async fn judge(
     });
     checks.append(&mut recorded.node_checks);
     let Recorded { facts, events, faults, .. } = recorded;
-    analysis::analyze_with_logs(Some(folder), info, facts, events, faults, checks)
+    analysis::judge(Some(folder), Recording::new(info, facts, events, faults), checks)
 }
 
 fn print_results(
     options: &ResolvedRun,
-    info: &RunInfo,
-    Recorded { facts, faults, .. }: &Recorded,
-    results: &Results,
+    judged: &Judged<'_>,
     run_folder: &RunFolder,
 ) {
     if options.spec.json {
-        let text = serde_json::to_string_pretty(results).unwrap_or_default();
+        let text = serde_json::to_string_pretty(judged).unwrap_or_default();
         output::result(&format!("{text}\n"));
     } else if !options.spec.quiet {
         let colour = terminal::Colour::for_stream(&std::io::stdout());
         let path = relative(run_folder.file("report.html"));
-        let summary = terminal::summary_with_faults(info, facts, results, faults, &path, colour);
+        let summary = terminal::summary_of(judged, &path, colour);
         output::result(&format!("{summary}\n"));
     }
 }

@@ -34,7 +34,7 @@ pub(crate) use begun::{BegunStep, variant_for};
 pub use expand::expand;
 pub use file::{Scenario, ScenarioError};
 pub(crate) use identity::{Damage, FaultClass, Identity, Needs, Rate, Symptom};
-pub(crate) use options::{INTERNAL, table_arguments};
+pub(crate) use options::{INTERNAL, LIMIT, table_arguments};
 pub use options::{Options, of_run};
 pub(crate) use order::{possible, sort, with_steps_before};
 pub use plan::{Setting, StepError, planned, steps};

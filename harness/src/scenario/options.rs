@@ -14,6 +14,9 @@ pub(crate) const INTERNAL: [&str; 5] = ["full-log", "leak-clock", "branch", "obs
 /// Options whose faults the scenario of a run has as steps.
 const IN_STEPS: [&str; 3] = ["ending", "near", "step"];
 
+/// The only option whose value in a file may be a list.
+pub(crate) const LIMIT: &str = "limit";
+
 /// Values by long name, without the dashes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -64,7 +67,7 @@ impl Options {
     /// Returns the name of the first option that cannot be written as an argument.
     pub fn arguments(&self) -> Result<Vec<String>, String> {
         let is_refused = |(name, value): &(&String, &toml::Value)| {
-            NOT_KEPT.contains(&name.as_str()) || text(value).is_none()
+            NOT_KEPT.contains(&name.as_str()) || texts(name, value).is_none()
         };
         match self.values.iter().find(is_refused) {
             Some((name, _)) => Err(name.clone()),
@@ -80,6 +83,14 @@ fn text(value: &toml::Value) -> Option<String> {
         toml::Value::Float(number) => Some(number.to_string()),
         toml::Value::Boolean(set) => Some(set.to_string()),
         toml::Value::Datetime(_) | toml::Value::Array(_) | toml::Value::Table(_) => None,
+    }
+}
+
+/// The value of each occurrence of an option on a command line.
+fn texts(name: &str, value: &toml::Value) -> Option<Vec<String>> {
+    match value {
+        toml::Value::Array(values) if name == LIMIT => values.iter().map(text).collect(),
+        value => Some(vec![text(value)?]),
     }
 }
 
@@ -99,6 +110,9 @@ pub fn of_run(options: &serde_json::Value, seed: u64) -> Options {
                 (None, Some(number)) => kept.set(&name, number),
                 (None, None) => {}
             },
+            serde_json::Value::Array(values) if name == LIMIT && !values.is_empty() => {
+                kept.set(&name, Vec::from_iter(values.iter().filter_map(|value| value.as_str())));
+            }
             serde_json::Value::Bool(false)
             | serde_json::Value::Null
             | serde_json::Value::Array(_)
@@ -116,11 +130,11 @@ pub(crate) fn table_arguments(
 ) -> Result<Vec<String>, String> {
     let mut arguments = Vec::new();
     for (name, value) in options {
-        match (value, text(value)) {
+        match (value, texts(name, value)) {
             (toml::Value::Boolean(is_set), _) => {
                 arguments.extend(is_set.then(|| format!("--{name}")))
             }
-            (_, Some(text)) => arguments.push(format!("--{name}={text}")),
+            (_, Some(texts)) => arguments.extend(texts.iter().map(|text| format!("--{name}={text}"))),
             (_, None) => {
                 return Err(format!("option {name}: expected a string, number or truth value"));
             }

@@ -6,6 +6,7 @@ use check::budget::CheckBudget;
 use check::promise;
 use platform::output;
 use report::exit_code::Tally;
+use report::figures::Recording;
 use report::recorded_run::{self, RecordedRun};
 use report::{analysis, files, terminal};
 
@@ -24,22 +25,16 @@ pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tal
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
     let mut checks = judging::checks(&parts, &run.events, &run.faults, &run.facts, &budget);
     checks.extend(recorded_run::node_checks(folder)?);
-    let results = analysis::analyze_with_logs(
-        Some(folder),
-        &run.info,
-        &run.facts,
-        &run.events,
-        &run.faults,
-        checks,
-    );
-    files::write_results(folder, &run.info, &run.facts, &results, &run.events, &run.faults)?;
+    let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
+    let judged = analysis::judge(Some(folder), recording, checks);
+    files::write_judged(folder, &judged)?;
     if let Some(line) = run.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));
     }
     let colour = terminal::Colour::for_stream(&std::io::stdout());
     let path = folder.join("report.html").display().to_string();
     let summary =
-        terminal::summary_with_faults(&run.info, &run.facts, &results, &run.faults, &path, colour);
+        terminal::summary_of(&judged, &path, colour);
     output::result(&format!("{summary}\n"));
-    Ok(results.exit().into())
+    Ok(judged.results.exit().into())
 }

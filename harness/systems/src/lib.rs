@@ -67,7 +67,7 @@ pub use self::description::{
 };
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
-pub use self::outcome::only_reads;
+pub use workloads::generator::only_reads;
 pub use self::registry::{
     COMPARED, MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, description, description_text, system,
 };
@@ -300,6 +300,12 @@ impl Completion {
     pub fn fail(invocation: &Invocation, error: impl ToString) -> Completion {
         let value = invocation.value.clone();
         Completion { kind: EventKind::Fail, value, error: Some(error.to_string()) }
+    }
+
+    /// The same, if that is a correct answer, as for a `cas` that found another value. Such an
+    /// operation counts as served in latency and availability.
+    pub fn answered_no(invocation: &Invocation, reason: impl ToString) -> Completion {
+        Completion::fail(invocation, record::refusal::marked(&reason.to_string()))
     }
 
     /// The operation may have taken effect, or may still.

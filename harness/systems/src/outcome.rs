@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use workloads::generator::Invocation;
+use workloads::generator::{Invocation, only_reads};
 use workloads::history::{EventKind, Value};
 
 use super::Completion;
@@ -43,6 +43,12 @@ impl Failure {
         Failure::Request { doubt: false, reason: reason.to_string() }
     }
 
+    /// The system served the operation with a correct "no", such as the abort of a conflicting
+    /// transaction.
+    pub(crate) fn answered_no(reason: impl ToString) -> Failure {
+        Failure::without_effect(record::refusal::marked(&reason.to_string()))
+    }
+
     /// The operation may have taken effect, or may do so later.
     pub(crate) fn in_doubt(reason: impl ToString) -> Failure {
         Failure::Request { doubt: true, reason: reason.to_string() }
@@ -71,15 +77,6 @@ pub(crate) fn map<const ENTRIES: usize>(entries: [(&str, Value); ENTRIES]) -> Va
 /// Whether the operation only reads.
 pub(crate) fn is_read(invocation: &Invocation) -> bool {
     only_reads(invocation.f, &invocation.value)
-}
-
-/// Whether an operation with this function and value only reads.
-pub fn only_reads(f: &str, value: &Value) -> bool {
-    match f {
-        "read" | "scan" | "poll" | "watch" => true,
-        "txn" => steps(value).all(|step| step[0].as_str() == Some("r")),
-        _ => false,
-    }
 }
 
 /// The steps of a transaction.

@@ -35,6 +35,15 @@ pub struct Invocation {
     pub value: Value,
 }
 
+/// Whether an operation with this function and value only reads.
+pub fn only_reads(f: &str, value: &Value) -> bool {
+    match f {
+        "read" | "scan" | "poll" | "watch" => true,
+        "txn" => value.as_list().unwrap_or_default().iter().all(|step| step[0].as_str() == Some("r")),
+        _ => false,
+    }
+}
+
 /// Options of a generator.
 #[derive(Debug, Clone)]
 pub struct GeneratorOptions {

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use workloads::checker::Verdict;
 
 use crate::exit_code::Exit;
+use crate::figures::{Measurement, Recording};
 use crate::html::document::document;
 use crate::html::{
     ReportInput, all_operations, anomaly, charts, counterexample, disks, evidence, facts, logs,
@@ -20,11 +21,12 @@ const OPERATIONS_SCRIPT: &str = include_str!("all_operations.js");
 
 /// Renders `report.html`.
 pub fn render(input: &ReportInput<'_>) -> String {
-    render_with(input, None)
+    let ReportInput { run, facts, events, faults, .. } = *input;
+    render_with(input, &Measurement::new(Recording { run, facts, events, faults }, None), None)
 }
 
 /// The same with the trace of the run, if it has one.
-pub(crate) fn render_with(input: &ReportInput<'_>, trace: Option<&Trace>) -> String {
+pub(crate) fn render_with(input: &ReportInput<'_>, _measurement: &Measurement<'_>, trace: Option<&Trace>) -> String {
     let run = input.run;
     let verdict = input.results.verdict;
     let invalid = input.results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);

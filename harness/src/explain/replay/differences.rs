@@ -1,6 +1,7 @@
 //! Compares two runs with the same inputs.
 
 use nemesis::record::FaultRecord;
+use report::figures::{Figures, Scope};
 use report::results::Results;
 
 use report::words;
@@ -10,6 +11,8 @@ use workloads::checker::Verdict;
 pub(super) struct RunOutcome<'a> {
     pub(super) results: &'a Results,
     pub(super) faults: &'a [FaultRecord],
+    /// None for a run of an earlier release.
+    pub(super) figures: Option<Figures>,
 }
 
 /// One line for each aspect: `aspect: before -> now`, or that it is the same.
@@ -26,7 +29,7 @@ pub(super) fn differences(before: &RunOutcome<'_>, now: &RunOutcome<'_>) -> Vec<
     line("failed checks", failed(before.results), failed(now.results));
     line("faults", faults(before), faults(now));
     line("operations", operations(before.results), operations(now.results));
-    line("served", served(before.results), served(now.results));
+    line("served", served(before), served(now));
     line("recovery", recovery(before.results), recovery(now.results));
     for fault in now.faults {
         let earlier = before.faults.iter().find(|earlier| earlier.index == fault.index);
@@ -74,9 +77,9 @@ fn operations(results: &Results) -> String {
     )
 }
 
-fn served(results: &Results) -> String {
-    let share = results.availability.overall;
-    words::share(share.available, share.windows)
+fn served(run: &RunOutcome<'_>) -> String {
+    let row = run.figures.as_ref().and_then(|figures| figures.row(&Scope::default()));
+    row.map_or("not recorded".to_owned(), |row| words::share(row.served, row.due))
 }
 
 fn recovery(results: &Results) -> String {
@@ -102,8 +105,8 @@ mod tests {
         let before = results(vec![fixtures::invalid_check()], &before_faults);
         let now = results(vec![fixtures::valid_check()], &now_faults);
         let lines = differences(
-            &RunOutcome { results: &before, faults: &before_faults },
-            &RunOutcome { results: &now, faults: &now_faults },
+            &RunOutcome { results: &before, faults: &before_faults, figures: None },
+            &RunOutcome { results: &now, faults: &now_faults, figures: None },
         );
         for line in [
             "verdict        invalid -> valid",

@@ -47,6 +47,7 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
         .fold(rerun::unchanged(&spec.run)?, |run, subject| subject.applied_to(run));
     let before = recorded_run::results(&spec.run)?;
     let before_faults = recorded_run::faults(&spec.run)?;
+    let before_figures = recorded_run::figures(&spec.run)?;
     let maker = repetition::warn_of_maker(&spec.run);
     output::note(&format!("replaying {}", rerun.info.run));
     if before.facts.interrupted {
@@ -87,8 +88,8 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
             return Err(run.not_made().into());
         };
         let lines = differences(
-            &RunOutcome { results: &before, faults: &before_faults },
-            &RunOutcome { results: now, faults: &recorded_run::faults(folder)? },
+            &RunOutcome { results: &before, faults: &before_faults, figures: before_figures.clone() },
+            &RunOutcome { results: now, faults: &recorded_run::faults(folder)?, figures: recorded_run::figures(folder)? },
         );
         show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
         let outcome = run.outcome(Faults::Required);

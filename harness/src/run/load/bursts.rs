@@ -13,6 +13,7 @@ use std::time::Duration;
 use nemesis::plan::PlannedFault;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use report::figures::Backlog;
 
 /// The part of the rate that remains in a lull.
 const LULL: f64 = 0.15;
@@ -80,6 +81,25 @@ impl Bursts {
         let volley = self.volleys.get(self.volleys.partition_point(|time| *time <= last));
         volley.copied().filter(|time| *time < due && rng.random_bool(CLIENTS_SHARE)).unwrap_or(due)
     }
+
+    /// The operations of a client that were due in the time `missed`, which begins with an operation.
+    /// `gap` is the mean time between two of them under an even load.
+    pub(super) fn backlogs(&self, client: usize, missed: Range<Duration>, gap: Duration) -> Vec<Backlog> {
+        let edges = self.lulls.iter().flat_map(|lull| [lull.start, lull.end]);
+        let mut backlogs = Vec::new();
+        let mut from = missed.start;
+        for to in edges.filter(|edge| missed.contains(edge)).chain([missed.end]) {
+            let share = if self.lulls.iter().any(|lull| lull.contains(&from)) { LULL } else { 1.0 };
+            let expected = to.saturating_sub(from).div_duration_f64(gap) * share;
+            let count = (expected.round() as u64).max(backlogs.is_empty().into());
+            if from < to && count > 0 {
+                let due = from.as_nanos() as u64..to.as_nanos() as u64;
+                backlogs.push(Backlog::new(client, due, count));
+            }
+            from = to;
+        }
+        backlogs
+    }
 }
 
 /// The gaps between these spans, which may overlap.
@@ -127,6 +147,14 @@ mod tests {
             assert!((36..=60).contains(&count(&starts, 14_990..17_000)), "{starts:?}");
             assert!((20..=40).contains(&count(&starts, 4_800..14_500)), "{starts:?}");
         }
+    }
+
+    #[test]
+    fn fewer_operations_are_dropped_in_a_lull() {
+        let second = Duration::from_secs(1);
+        let bursts = Bursts { lulls: Vec::from_iter(Some(2 * second..4 * second)), ..Bursts::default() };
+        let backlogs = bursts.backlogs(0, second..5 * second, second / 100);
+        assert_eq!(Vec::from_iter(backlogs.iter().map(|backlog| backlog.count)), [100, 30, 100]);
     }
 
     #[test]

@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use platform::output;
+use record::refusal;
+use report::figures::Percentile;
 use report::live::{LiveLine, LiveMode, LiveNumbers};
 use report::results::{DESCRIPTION, REMARKS, RunInfo};
 use workloads::history::{Event, EventKind, Process};
@@ -70,17 +72,16 @@ impl ProgressPrinter {
         let since = now.elapsed.saturating_sub(WINDOW).as_nanos() as u64;
         let mut latencies = latencies(now.events, since);
         latencies.sort_unstable();
-        let percentile = |share: f64| {
-            let last = latencies.len().checked_sub(1)?;
-            Some(Duration::from_nanos(latencies[(last as f64 * share) as usize]))
+        let percentile = |percentile: Percentile| {
+            percentile.of(&latencies, latencies.len() as u64)?.time().map(Duration::from_nanos)
         };
         let window = WINDOW.min(now.elapsed).as_secs_f64().max(0.001);
         let numbers = LiveNumbers {
             elapsed: now.elapsed,
             time_limit: Some(self.time_limit),
             ops_per_second: latencies.len() as f64 / window,
-            p50: percentile(0.5),
-            p99: percentile(0.99),
+            p50: percentile(Percentile::P50),
+            p99: percentile(Percentile::P99),
             faults: now.faults.to_vec(),
             verdict: None,
         };
@@ -97,13 +98,14 @@ impl Drop for ProgressPrinter {
     }
 }
 
-/// Latencies (ns) of successful operations since this time, newest first.
+/// Latencies (ns) of served operations since this time, newest first.
 fn latencies(events: &[Event], since: u64) -> Vec<u64> {
     let mut completed: std::collections::BTreeMap<Process, u64> = std::collections::BTreeMap::new();
     let mut latencies = Vec::new();
     for event in events.iter().rev() {
+        let is_served = event.kind == EventKind::Ok || event.error.as_deref().is_some_and(refusal::is_correct);
         match event.kind {
-            EventKind::Ok if event.time >= since => {
+            _ if is_served && event.time >= since => {
                 completed.insert(event.process, event.time);
             }
             EventKind::Invoke => {

@@ -14,6 +14,7 @@ use nemesis::Action;
 use nemesis::plan::PlannedFault;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use report::figures::{Backlog, LoadRecord, Pacing};
 use systems::only_reads;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, EventKind};
@@ -123,7 +124,9 @@ pub struct Scheduler {
     actions: VecDeque<(Duration, Action)>,
     rng: ChaCha8Rng,
     phase: Phase,
-    shed: u64,
+    /// The time from which no operation of the load is due. Those of a recovery come later.
+    load_end: Duration,
+    dropped: Vec<Backlog>,
 }
 
 impl Scheduler {
@@ -166,6 +169,7 @@ impl Scheduler {
             }));
         }
         Scheduler {
+            load_end: options.time_limit,
             options,
             sources,
             bursts,
@@ -173,7 +177,7 @@ impl Scheduler {
             actions: actions.into(),
             rng,
             phase: Phase::Main,
-            shed: 0,
+            dropped: Vec::new(),
         }
     }
 
@@ -203,7 +207,8 @@ impl Scheduler {
         if self.options.rate.is_some() && matches!(self.phase, Phase::Main) {
             let behind = now.saturating_sub(state.start);
             if behind > BACKLOG_MAX {
-                self.shed += (behind.as_nanos() / source.gap.as_nanos().max(1)) as u64;
+                let missed = state.start..now.min(self.load_end);
+                self.dropped.extend(self.bursts.backlogs(worker, missed, source.gap));
                 state.start = now;
             }
         } else {
@@ -236,12 +241,14 @@ impl Scheduler {
     /// Starts no operation after this time. Faults keep their times.
     pub(crate) fn end_load_at(&mut self, time: Duration) {
         self.options.time_limit = self.options.time_limit.min(time);
+        self.load_end = self.load_end.min(time);
     }
 
     /// Starts operations again after the main phase, until `time_limit` or [`Scheduler::stop`]. A low
     /// rate is raised, so that it alone cannot prevent a recovery.
     pub(crate) fn resume(&mut self, now: Duration, time_limit: Duration) {
         self.phase = Phase::Main;
+        self.load_end = self.load_end.min(now);
         self.options.time_limit = time_limit;
         // Most of the time must remain for the writes.
         let timeout = SERVICE_TIMEOUT.min(time_limit.saturating_sub(now) / 4);
@@ -295,7 +302,17 @@ impl Scheduler {
 
     /// Number of scheduled operations that were dropped because a worker was too far behind.
     pub fn shed(&self) -> u64 {
-        self.shed
+        self.dropped.iter().map(|backlog| backlog.count).sum()
+    }
+
+    /// The load so far, as far as the schedule knows it.
+    pub(super) fn load_record(&self) -> LoadRecord {
+        let mut record = LoadRecord::default();
+        record.pacing = self.options.rate.map_or(Pacing::ClosedLoop, |_| Pacing::OpenLoop);
+        record.clients = self.workers.len();
+        record.end = self.load_end.as_nanos() as u64;
+        record.dropped.clone_from(&self.dropped);
+        record
     }
 
     fn next_main(&mut self, now: Duration) -> Decision {
@@ -307,6 +324,9 @@ impl Scheduler {
         }
         let next_action = self.actions.front().map(|(time, _)| *time);
         let over = now >= self.options.time_limit;
+        if over {
+            self.load_end = self.load_end.min(now);
+        }
         let mut earliest: Option<(Duration, usize)> = None;
         for (index, worker) in
             self.workers.iter_mut().enumerate().filter(|(_, worker)| !worker.busy && !over)
@@ -411,6 +431,15 @@ mod tests {
         scheduler.begin_final();
         scheduler.completed(0, &completion(0, EventKind::Ok), Duration::from_secs(60));
         assert_eq!(scheduler.shed(), 0);
+    }
+
+    #[test]
+    fn only_operations_that_were_due_before_the_end_are_dropped() {
+        let mut scheduler = scheduler(1, Some(100.0));
+        assert!(matches!(scheduler.next(Duration::from_millis(10)), Decision::Invoke { .. }));
+        scheduler.completed(0, &completion(0, EventKind::Info), Duration::from_secs(60));
+        assert!((997..=1000).contains(&scheduler.shed()), "{}", scheduler.shed());
+        assert_eq!(scheduler.load_record().dropped[0].due.end, 10_000_000_000);
     }
 
     #[test]

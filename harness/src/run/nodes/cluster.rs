@@ -141,6 +141,8 @@ pub struct Cluster {
     is_of_earlier_release: bool,
     /// Whether a node was restarted while all were down, until the load hears of it.
     had_outage: AtomicBool,
+    /// The times at which the harness did an operator's part of a heal.
+    pub(in crate::run) interventions: Mutex<Vec<std::time::Instant>>,
     expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
     /// Findings about child processes.
     crashed_children: Mutex<Vec<String>>,
@@ -178,6 +180,7 @@ impl Cluster {
             had_triggered_fault: AtomicBool::new(false),
             is_of_earlier_release: false,
             had_outage: AtomicBool::new(false),
+            interventions: Mutex::default(),
             expected_errors: Mutex::default(),
             crashed_children: Mutex::default(),
             known_leaders: Mutex::default(),
@@ -417,6 +420,9 @@ impl Cluster {
         if !self.killed().contains(&node) && self.has_expected_end(node) && !self.has_finished(node)
         {
             tracing::info!("{node} ended in an expected way, and is started again");
+            if !self.is_of_earlier_release {
+                self.interventions.lock().push(std::time::Instant::now());
+            }
             if let Err(error) = self.restart(node) {
                 tracing::warn!("start {node}: {error}");
             }

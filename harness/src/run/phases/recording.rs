@@ -10,6 +10,7 @@ use nemesis::plan::PlannedFault;
 use nemesis::record::{FaultRecord, OPTIONAL};
 use nemesis::sequence::{Sequence, awaits_leader};
 use platform::{NodeId, output};
+use report::figures::{LoadRecord, Pacing};
 use report::results::RunFacts;
 use sealed::requests::Request;
 use systems::setup::processes;
@@ -143,7 +144,7 @@ pub(in crate::run) async fn record(
         if description.has_services() { description.services(spec.nodes) } else { Vec::new() };
     let mut nemesis =
         NemesisThread::serving(injector.among(services).in_sequence(sequence.clone()))?;
-    let mut episodes = spec.episodes.then(|| EpisodeWatch::new(options, sequence, began));
+    let mut episodes = spec.episodes.then(|| EpisodeWatch::new(options, sequence.clone(), began));
     let began_at = jiff::Timestamp::now().as_nanosecond();
     let roles =
         RoleWatch::recording(cluster.clone(), &run_folder.file("roles.jsonl"), began, leaders)?;
@@ -276,9 +277,12 @@ pub(in crate::run) async fn record(
         Ok(quiet) => cluster.allow_errors_outside(&quiet),
         Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
     }
-    let (events, shed) = dispatcher.finish();
-    // Test commands have no schedule that they could miss.
-    facts.shed_starts = if description.has_own_load() { 0 } else { shed };
+    let load = load_record(&dispatcher, options, cluster, &sequence, began);
+    if let Err(error) = load.write(&run_folder.path()) {
+        facts.harness_failures.push(output::chain(&error));
+    }
+    facts.shed_starts = load.dropped.iter().map(|backlog| backlog.count).sum();
+    let (events, _) = dispatcher.finish();
     // Ctrl-C ends the client programs too.
     if !facts.interrupted {
         node_checks.extend(client_programs::check(&events, &dispatched.faults, facts.end));
@@ -300,6 +304,28 @@ pub(in crate::run) async fn record(
         node_checks.push(old.check(system.as_ref(), cluster).await);
     }
     Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
+}
+
+fn load_record(
+    dispatcher: &Dispatcher,
+    options: &ResolvedRun,
+    cluster: &Cluster,
+    sequence: &Sequence,
+    began: Instant,
+) -> LoadRecord {
+    let nanoseconds = |time: Duration| time.as_nanos() as u64;
+    let mut load = dispatcher.load_record();
+    if options.description().has_own_load() {
+        load.pacing = Pacing::Commands;
+        // Test commands have no schedule that they could miss.
+        load.dropped.clear();
+    }
+    load.episodes = sequence.episodes().iter().map(|episode| nanoseconds(episode.start)).collect();
+    let interventions = cluster.interventions.lock();
+    load.interventions = interventions.iter().map(|time| nanoseconds(*time - began)).collect();
+    load.needs_operator = options.description().has_after_heal();
+    load.recovery_limit = nanoseconds(options.recovery_limit());
+    load
 }
 
 /// The faults that the scheduler begins. The tracer of a sealed world begins the others.

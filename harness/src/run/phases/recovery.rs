@@ -1,4 +1,5 @@
-//! Measures the recovery after the last heal of a run or of an episode. Within one time limit:
+//! Waits for the recovery at the end of a run or of an episode; `report::figures` works out its time
+//! from the heal. Within one time limit:
 //!
 //! 1. every node answers the probe of its system;
 //! 2. a write and a read of the workload succeed;
@@ -62,7 +63,7 @@ pub(in crate::run) async fn measure(
         system.abandon_probes();
     }
     let limit = options.spec.recovery_limit.saturating_sub(waited);
-    facts.unrecovered.extend(after_heal(system, options, limit).await);
+    facts.unrecovered.extend(after_heal(system, cluster, options, limit).await);
     probe(system, cluster, options, limit, facts).await;
     let serves = facts.unrecovered.is_empty() && facts.harness_failures.is_empty();
     if serves {
@@ -98,7 +99,7 @@ pub(in crate::run) async fn measure_under_load(
     let limit = options.spec.recovery_limit;
     let mut facts = RunFacts { recovery_limit: limit.as_nanos() as u64, ..RunFacts::default() };
     system.abandon_probes();
-    facts.unrecovered.extend(after_heal(system, options, limit).await);
+    facts.unrecovered.extend(after_heal(system, cluster, options, limit).await);
     probe(system, cluster, options, limit, &mut facts).await;
     let mut time = began.elapsed();
     if facts.unrecovered.is_empty() {
@@ -136,11 +137,13 @@ async fn conclude(
 }
 
 /// Repeats the description's command for an operator until it succeeds. Returns its error otherwise.
-async fn after_heal(system: &dyn System, options: &ResolvedRun, limit: Duration) -> Option<String> {
+async fn after_heal(system: &dyn System, cluster: &Cluster, options: &ResolvedRun, limit: Duration) -> Option<String> {
     if !options.description().has_after_heal() {
         return None;
     }
-    let deadline = Instant::now() + limit;
+    let began = Instant::now();
+    cluster.interventions.lock().push(began);
+    let deadline = began + limit;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         let error = system.after_heal(left.max(PROBE_MIN)).await.err()?;

@@ -34,7 +34,7 @@ use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::{self, Finished, Recorded};
-use crate::scenario::{Scenario, Step};
+use crate::scenario::{LIMIT, Scenario, Step};
 use report::recorded_run::{self, RecordedRun};
 
 /// Facts about the world, in the folder of the run.
@@ -59,10 +59,10 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
         let runtime =
             tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
         let folder = run_folder.path();
-        let results = runtime.block_on(run::judge(&options, &info, &mut recorded, &folder));
-        let has_failed = matches!(results.exit(), Exit::Invalid | Exit::NotRecovered);
         let nearby = near::replacement(&options, &recorded.faults);
-        if let Some(nearby) = nearby.filter(|_| !has_failed && !recorded.facts.interrupted) {
+        let judged = runtime.block_on(run::judge(&options, &info, &mut recorded, &folder));
+        let has_failed = matches!(judged.results.exit(), Exit::Invalid | Exit::NotRecovered);
+        if let Some(nearby) = nearby.filter(|_| !has_failed && !judged.results.facts.interrupted) {
             fs::remove_dir_all(&folder)?;
             replacements.extend(nearby.sentences);
             options = nearby.run;
@@ -71,7 +71,7 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
         if has_failed && let Err(error) = data.keep() {
             output::note(&format!("warning: the data of the nodes is not kept: {error}"));
         }
-        return Ok(Some(run::publish(&options, &info, recorded, results, &run_folder)));
+        return Ok(Some(run::publish(&options, judged, &run_folder)));
     }
 }
 
@@ -108,6 +108,8 @@ fn make(options: &ResolvedRun, remarks: &[String]) -> anyhow::Result<Option<Made
     if !options.spec.episodes && !inside.steps.iter().any(Step::is_dependent) {
         inside.steps.retain(|step| !step.is_at_event());
     }
+    // Limits are judged outside, so the same run can be held against other limits.
+    inside.options.unset(LIMIT);
     places::move_inside(&places, &mut inside.options);
     inside.write(&folder.join(INSIDE))?;
     let outcome = sealed::trace_world(world, setup);

@@ -137,7 +137,7 @@ pub struct RunArgs {
     #[arg(long, default_value = "2s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub operation_timeout: Duration,
-    /// Time within which the system must serve again and its replicas catch up, after the last fault
+    /// Time within which the system must serve again and its replicas catch up, after a fault is healed
     #[arg(long, default_value = "30s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub recovery_limit: Duration,

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use clap::{Args, CommandFactory, Parser, ValueEnum};
 use platform::disk::DiskModel;
+use report::figures::Limit;
 use sealed::halt::Halt;
 
 pub use self::args::{RunArgs, World};
@@ -118,6 +119,12 @@ pub struct RunSpec {
     /// Concentrate the load on the faults: little between them, and volleys as they begin and heal
     #[arg(long)]
     pub bursts: bool,
+    /// A limit on a figure, such as 'failover under 2s'; may be repeated
+    ///
+    /// A missed limit makes the run invalid. Further examples: 'quiet p99 under 50ms', 'write
+    /// availability over 90%', 'recovery after kill under 5s'; see docs/figures.md.
+    #[arg(long = "limit", value_parser = value::limit, value_name = "LIMIT")]
+    pub limits: Vec<Limit>,
     /// Repeat a sealed run of an earlier release: leave out newer work, whose system calls would move
     /// all times
     #[arg(long, hide = true)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use nemesis::plan::Program;
 use platform::disk::DiskModel;
 use platform::{FabricChoice, PlatformChoice};
+use report::figures::Limit;
 use sealed::halt::Halt;
 use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
@@ -101,6 +102,7 @@ options! {
     "property" property: pub fn property(&str) as String;
     "judge-as" judge_as: pub fn judge_as(ReadMode);
     "recovery-limit" recovery_limit: pub fn recovery_limit(Duration);
+    "limit" limits: pub fn limits(Vec<Limit>);
     "settle" settle: pub fn settle(Duration);
     "final-reads" final_reads: pub fn final_reads(FinalReads);
     "compare-every" compare_every: pub fn compare_every(Duration);

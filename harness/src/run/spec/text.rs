@@ -112,6 +112,11 @@ impl RunSpec {
                 _ if name == "step" => {
                     words.extend(value.words().into_iter().skip(base.steps.len()).map(with_value));
                 }
+                // The same goes for limits.
+                _ if name == scenario::LIMIT => {
+                    let added = self.limits.iter().filter(|limit| !base.limits.contains(limit));
+                    words.extend(added.map(|limit| with_value(limit.to_string().into())));
+                }
                 _ => words.extend(value.words().into_iter().map(with_value)),
             }
         }
@@ -188,6 +193,7 @@ mod tests {
 
     fn with_every_option() -> RunSpec {
         let spec = RunSpec::from_words(EVERY_OPTION.split(' ')).unwrap();
+        let spec = spec.limits(vec!["failover under 2s".parse().unwrap()]);
         spec.step("1s for 2s: kill one".parse().unwrap()).halt(sealed::halt::Halt::default())
     }
 

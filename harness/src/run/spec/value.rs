@@ -8,6 +8,7 @@ use clap::ValueEnum;
 use nemesis::plan::Program;
 use platform::disk::DiskModel;
 use platform::{FabricChoice, PlatformChoice};
+use report::figures::Limit;
 use sealed::halt::Halt;
 use serde_json::Value;
 use systems::setup::SetupSpec;
@@ -166,4 +167,23 @@ impl Single for Step {
     fn word(&self) -> OsString {
         self.to_string().into()
     }
+}
+
+impl Single for Limit {
+    fn parse(text: &str) -> Result<Limit, String> {
+        limit(text)
+    }
+
+    fn word(&self) -> OsString {
+        self.to_string().into()
+    }
+}
+
+/// Parses a limit, and checks the kind of fault that it names.
+pub(super) fn limit(text: &str) -> Result<Limit, String> {
+    let limit: Limit = text.parse()?;
+    if let Some(kind) = limit.fault_kind() {
+        nemesis::fault::fault_kind(kind).map_err(|error| error.to_string())?;
+    }
+    Ok(limit)
 }

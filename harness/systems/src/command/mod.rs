@@ -223,6 +223,9 @@ impl AdaptedClient {
             (ReplyKind::Fail | ReplyKind::Info, _) => invocation.value.clone(),
         };
         self.state = ClientState::Runs(program);
+        if reply.kind == ReplyKind::Fail && reply.served == Some(true) {
+            return Ok(Completion::answered_no(invocation, reply.error.unwrap_or_default()));
+        }
         Ok(Completion { kind: reply.kind.into(), value, error: reply.error })
     }
 }

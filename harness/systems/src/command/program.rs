@@ -180,6 +180,9 @@ pub(super) struct Reply {
     #[serde(default, deserialize_with = "present")]
     pub(super) value: Option<Value>,
     pub(super) error: Option<String>,
+    /// In a `fail`: whether it is a correct "no" of the system.
+    #[serde(default, deserialize_with = "if_it_fits")]
+    pub(super) served: Option<bool>,
     /// In a status: whether the node believes that it leads.
     #[serde(default)]
     pub(super) leads: bool,

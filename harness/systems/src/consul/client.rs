@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use serde_json::Value as Json;
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
@@ -86,7 +87,7 @@ impl ConsulClient {
                 let found = self.read(&format!("{path}?consistent")).await?.pop();
                 let (value, index) = found.unwrap_or((Value::Null, 0));
                 if value != pair[0] {
-                    return Err(Failure::Refused("the register holds another value"));
+                    return Err(Failure::Refused(refusal::OTHER_VALUE));
                 }
                 (format!("PUT {path}?cas={index}"), pair[1].to_string())
             }
@@ -94,7 +95,7 @@ impl ConsulClient {
         };
         match self.send(&request, &body, &change).await? {
             Json::Bool(true) => ok(invocation.value.clone()),
-            Json::Bool(false) => Err(Failure::Refused("the key has changed since it was read")),
+            Json::Bool(false) => Err(Failure::Refused(refusal::KEY_CHANGED)),
             other => Err(Failure::in_doubt(format!("unexpected answer {other}"))),
         }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::once;
 use tokio::time::timeout;
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::lock::LEASE_MS;
 use workloads::history::Value;
@@ -56,7 +57,7 @@ async fn create(connection: &mut Connection, key: Bytes) -> Result<Value, Failur
         _ => create_if_free(connection, key, granted.id).await?,
     };
     Ok(map([
-        ("token", Value::from(token.ok_or(Failure::Refused("another client holds the key"))?)),
+        ("token", Value::from(token.ok_or(Failure::Refused(refusal::KEY_HELD))?)),
         ("lease-ms", milliseconds(granted.ttl)),
         ("lease", Value::from(granted.id)),
     ]))
@@ -122,7 +123,7 @@ async fn keep_alive(connection: &Connection, lease: i64) -> Result<i64, Failure>
     let mut kept = kept.map_err(Failure::without_effect)?.into_inner();
     match kept.message().await.map_err(Failure::without_effect)? {
         Some(answer) if answer.ttl > 0 => Ok(answer.ttl),
-        _ => Err(Failure::Refused("the lease has ended")),
+        _ => Err(Failure::Refused(refusal::LEASE_ENDED)),
     }
 }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tonic::transport::Channel;
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -138,7 +139,7 @@ async fn put_while_locked(
     if connection.change(request).await?.is_some() {
         Ok(())
     } else {
-        Err(Failure::Refused("the lock was lost before the write"))
+        Err(Failure::Refused(refusal::LOCK_LOST))
     }
 }
 

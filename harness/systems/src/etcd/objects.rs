@@ -2,6 +2,7 @@
 //! changed them since.
 
 use bytes::Bytes;
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::bank::{ACCOUNTS, FIRST_BALANCE};
 use workloads::history::Value;
@@ -47,7 +48,7 @@ async fn update(
             return Ok(revision);
         }
     }
-    Err(Failure::Refused("other clients changed the keys that it read"))
+    Err(Failure::Refused(refusal::KEYS_CHANGED))
 }
 
 /// Reads values at one revision, in the run's read mode.
@@ -112,7 +113,7 @@ async fn bank(connection: &mut Connection, invocation: &Invocation) -> Result<Va
             let transfer = |was: &[Value]| {
                 let left = balance(&was[0]) - amount;
                 if left < 0 {
-                    return Err(Failure::Refused("there is not enough in the account"));
+                    return Err(Failure::Refused(refusal::NOT_ENOUGH));
                 }
                 Ok(vec![
                     (keys[0].clone(), Value::from(left)),

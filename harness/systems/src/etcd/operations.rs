@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tonic::transport::Channel;
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 use workloads::workload::Interface;
@@ -118,7 +119,7 @@ async fn register(connection: &mut Connection, invocation: &Invocation) -> Resul
                 failure: Vec::new(),
             };
             if connection.change(request).await?.is_none() {
-                return Err(Failure::Refused("the register holds another value"));
+                return Err(Failure::Refused(refusal::OTHER_VALUE));
             }
         }
         _ => return Err(Failure::unknown(invocation)),
@@ -165,7 +166,7 @@ async fn txn(connection: &mut Connection, invocation: &Invocation) -> Result<Val
             return Ok(Value::from(results));
         }
     }
-    Err(Failure::Refused("other clients changed the keys that it read"))
+    Err(Failure::Refused(refusal::KEYS_CHANGED))
 }
 
 impl Connection {

@@ -1,6 +1,7 @@
 //! Writes, scans and compactions for the workloads with watches.
 
 use bytes::Bytes;
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -34,7 +35,7 @@ pub(super) async fn apply(
     let written = match (invocation.f, key, asked[2].as_i64().or(asked.as_i64())) {
         ("put", Some(key), _) => connection.put(key, &asked[1]).await?,
         ("delete", Some(key), _) => {
-            connection.delete(key).await?.ok_or(Failure::Refused("there is no such key"))?
+            connection.delete(key).await?.ok_or(Failure::Refused(refusal::NO_KEY))?
         }
         ("read-put", Some(key), Some(at)) => {
             read_put(connection, key.into(), &asked[1], at).await?

@@ -1,6 +1,7 @@
 //! The operations of each workload interface on SQL tables. Values are stored as JSON. One
 //! statement appends an element to a list, without reading the list first.
 
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::bank::{ACCOUNTS, FIRST_BALANCE};
 use workloads::history::Value;
@@ -19,16 +20,20 @@ pub(super) const INTERFACES: &[Interface] = &[
     Interface::Bank,
 ];
 
-/// Error numbers after which nothing was changed: a row has changed since it was read, access is
-/// denied to a database or a table, the node accepts no statements now, there is no such database or
-/// table, the row exists, a lock timed out, a deadlock, the server is read-only.
-const WITHOUT_EFFECT: &[u16] = &[1020, 1044, 1047, 1049, DUPLICATE, 1142, 1146, 1205, 1213, 1290];
+/// Error numbers of conflicts with other transactions: a row has changed since it was read, the row
+/// exists, a deadlock.
+const CONFLICTS: &[u16] = &[1020, DUPLICATE, 1213];
+/// Other error numbers after which nothing was changed: access is denied to a database or a table,
+/// the node accepts no statements now, there is no such database or table, a lock timed out, the
+/// server is read-only.
+const WITHOUT_EFFECT: &[u16] = &[1044, 1047, 1049, 1142, 1146, 1205, 1290];
 /// The row already exists.
 const DUPLICATE: u16 = 1062;
 
 impl From<SqlError> for Failure {
     fn from(error: SqlError) -> Failure {
         match &error {
+            SqlError::Server { code, .. } if CONFLICTS.contains(code) => Failure::answered_no(error),
             SqlError::Server { code, .. } if WITHOUT_EFFECT.contains(code) => {
                 Failure::without_effect(error)
             }
@@ -132,7 +137,7 @@ async fn register(
                 answer => answer?.changed,
             };
             if changed == 0 {
-                return Err(Failure::Refused("the register holds another value"));
+                return Err(Failure::Refused(refusal::OTHER_VALUE));
             }
         }
         _ => return Err(Failure::unknown(invocation)),
@@ -185,7 +190,7 @@ async fn transfer(connection: &mut Connection, invocation: &Invocation) -> Resul
         *balance = found.as_i64().ok_or(Failure::Refused("there is no such account"))?;
     }
     if balances[0] < amount {
-        return Err(Failure::Refused("the balance is too small"));
+        return Err(Failure::Refused(refusal::BALANCE_TOO_SMALL));
     }
     for (account, balance) in [(from, balances[0] - amount), (to, balances[1] + amount)] {
         let update = format!("UPDATE accounts SET v = {balance} WHERE k = {account}");

@@ -8,14 +8,23 @@ use crate::outcome::Failure;
 /// Nothing takes effect before COMMIT.
 impl From<tokio_postgres::Error> for Failure {
     fn from(error: tokio_postgres::Error) -> Failure {
-        Failure::without_effect(text(&error))
+        rolled_back(&error)
+    }
+}
+
+/// A conflict with another transaction or a violated constraint is a correct answer.
+fn rolled_back(error: &tokio_postgres::Error) -> Failure {
+    if error.code().is_some_and(is_rollback) {
+        Failure::answered_no(text(error))
+    } else {
+        Failure::without_effect(text(error))
     }
 }
 
 /// The transaction was certainly rolled back only if the server gives a reason for it.
 pub(super) fn commit_failure(error: &tokio_postgres::Error) -> Failure {
     if error.code().is_some_and(is_rollback) {
-        Failure::without_effect(text(error))
+        rolled_back(error)
     } else {
         Failure::in_doubt(text(error))
     }

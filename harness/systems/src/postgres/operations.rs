@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::try_join_all;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Row, Transaction};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::bank::{ACCOUNTS, FIRST_BALANCE};
 use workloads::history::Value;
@@ -91,7 +92,7 @@ async fn register(
                 }
             };
             if changed == 0 {
-                return Err(Failure::Refused("the register holds another value"));
+                return Err(Failure::Refused(refusal::OTHER_VALUE));
             }
         }
         _ => return Err(Failure::unknown(invocation)),
@@ -262,7 +263,7 @@ async fn bank(transaction: &Transaction<'_>, invocation: &Invocation) -> Result<
                 let row = transaction.query_typed_one(select, &[(&*number, Type::INT8)]).await?;
                 *balance += row.try_get::<_, i64>(0)?;
                 if *balance < 0 {
-                    return Err(Failure::Refused("there is not enough in the account"));
+                    return Err(Failure::Refused(refusal::NOT_ENOUGH));
                 }
             }
             for (number, balance) in &balances {

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
@@ -142,7 +143,7 @@ impl RedisClient {
                 };
                 match self.ask(connection, &words).await? {
                     Reply::Integer(0) | Reply::String(None) => {
-                        return Err(Failure::Refused("the register holds another value"));
+                        return Err(Failure::Refused(refusal::OTHER_VALUE));
                     }
                     _ => {}
                 }

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
@@ -153,7 +154,7 @@ async fn cas(
     change: &Change,
 ) -> Result<(), Failure> {
     let new = new.to_string();
-    let refused = Failure::Refused("the register holds another value");
+    let refused = Failure::Refused(refusal::OTHER_VALUE);
     let result = match session.get(path).await {
         Ok((data, version)) if value(&data) == *expected => {
             change.requested();

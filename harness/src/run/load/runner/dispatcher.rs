@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use nemesis::Action;
 use nemesis::faults::{KILL, POWER_LOSS};
 use nemesis::record::{FaultRecord, replace_or_push};
+use report::figures::LoadRecord;
 use systems::Completion;
 use systems::System;
 use workloads::generator::Invocation;
@@ -15,6 +16,7 @@ use workloads::history::{Event, EventKind, Process};
 
 use super::fail_fast::FailFast;
 use super::nemesis_thread::NemesisThread;
+use super::stalls::Stalls;
 use super::worker::{WorkerGone, Workers};
 use crate::run::load::following::Following;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
@@ -96,6 +98,7 @@ pub struct Dispatcher {
     proof_under_load: Option<Arc<ProofUnderLoad>>,
     /// The system, until it was told that the load has ended.
     system: Option<Arc<dyn System>>,
+    stalls: Stalls,
 }
 
 /// Time for which operations still start once the fault that ends the load is in force.
@@ -128,6 +131,7 @@ impl Dispatcher {
             cluster: None,
             proof_under_load: None,
             system: None,
+            stalls: Stalls::default(),
         }
     }
 
@@ -230,6 +234,13 @@ impl Dispatcher {
         self.drive(None, &mut Dispatched::default()).await
     }
 
+    /// The facts about the load that its history lacks.
+    pub(crate) fn load_record(&self) -> LoadRecord {
+        let mut record = self.scheduler.load_record();
+        record.stalls.clone_from(&self.stalls.spans);
+        record
+    }
+
     /// The history, and the number of scheduled operations that were dropped.
     pub fn finish(self) -> (Vec<Event>, u64) {
         (self.history.into_events(), self.scheduler.shed())
@@ -259,6 +270,9 @@ impl Dispatcher {
                 }
             }
             let now = self.options.began.elapsed();
+            if nemesis.is_some() {
+                self.stalls.note_turn(now);
+            }
             if now >= progress_due {
                 progress_due = now + PROGRESS_INTERVAL;
                 let faults = nemesis.as_ref().map_or_else(Vec::new, |nemesis| nemesis.in_force());
@@ -293,6 +307,7 @@ impl Dispatcher {
                 Decision::Pending => progress_due,
                 Decision::Done => return Ok(()),
             };
+            self.stalls.note_sleep(wake);
             let may_be_stopped = nemesis.is_some() && !out.interrupted;
             let nemesis_done = async {
                 match nemesis.as_mut() {

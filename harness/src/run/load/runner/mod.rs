@@ -13,6 +13,7 @@
 mod dispatcher;
 mod fail_fast;
 mod nemesis_thread;
+mod stalls;
 mod worker;
 
 pub use dispatcher::{Dispatched, Dispatcher, DispatcherOptions, Progress, RunnerError};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use proto::client::{KeyValue, Keys};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::bank::{ACCOUNTS, FIRST_BALANCE};
 use workloads::history::Value;
@@ -52,7 +53,7 @@ async fn transfer(
         let [from, to] = [found[0].clone(), found[1].clone()];
         let left = balance(from.as_ref()) - amount;
         if left < 0 {
-            return Err(Failure::Refused("there is not enough in the account"));
+            return Err(Failure::Refused(refusal::NOT_ENOUGH));
         }
         let grown = balance(to.as_ref()) + amount;
         let changes = vec![
@@ -63,7 +64,7 @@ async fn transfer(
             return Ok(());
         }
     }
-    Err(Failure::Refused("other clients changed the accounts at the same time"))
+    Err(Failure::Refused(refusal::ACCOUNTS_CHANGED))
 }
 
 fn account(number: i64) -> String {

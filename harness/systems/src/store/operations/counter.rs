@@ -1,6 +1,7 @@
 //! Counters: read, then written on the condition that the key's version has not changed.
 
 use proto::client::{Comparison, Relation, Step, Txn};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -29,7 +30,7 @@ pub(super) async fn apply(
                     return Ok(invocation.value.clone());
                 }
             }
-            Err(Failure::Refused("other clients changed the counter at the same time"))
+            Err(Failure::Refused(refusal::COUNTER_CHANGED))
         }
         _ => Err(Failure::unknown(invocation)),
     }

@@ -1,6 +1,7 @@
 //! Sets and queues: each element is a key, with the name of its set or queue as the prefix.
 
 use proto::client::{Comparison, Keys, ReadMode, Relation, Step, Txn};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -54,5 +55,5 @@ async fn dequeue(connection: &mut Connection<'_>, prefix: String) -> Result<Valu
             }
         }
     }
-    Err(Failure::Refused("other clients took every element that was seen"))
+    Err(Failure::Refused(refusal::ELEMENTS_TAKEN))
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use proto::client::{Comparison, ErrorKind, Relation, Step, Txn};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::lock::LEASE_MS;
 use workloads::history::Value;
@@ -49,7 +50,7 @@ async fn create(connection: &mut Connection<'_>, key: String) -> Result<Value, F
             ("lease", Value::from(lease.id)),
         ]))
     } else {
-        Err(Failure::Refused("another client holds the key"))
+        Err(Failure::Refused(refusal::KEY_HELD))
     }
 }
 
@@ -57,7 +58,7 @@ async fn create(connection: &mut Connection<'_>, key: String) -> Result<Value, F
 /// was not kept.
 fn ended(error: proto::client::ClientError) -> Failure {
     match error.failure().kind {
-        Some(ErrorKind::LeaseNotFound) => Failure::Refused("the lease has ended"),
+        Some(ErrorKind::LeaseNotFound) => Failure::Refused(refusal::LEASE_ENDED),
         _ => Failure::without_effect(error),
     }
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use proto::client::{Comparison, Relation, Step, Txn};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::lock::LEASE_MS;
 use workloads::history::Value;
@@ -40,7 +41,7 @@ pub(super) async fn apply(
             if connection.kv.unlock(name, token).await? {
                 Ok(invocation.value.clone())
             } else {
-                Err(Failure::Refused("the lock is no longer held with this token"))
+                Err(Failure::Refused(refusal::TOKEN_EXPIRED))
             }
         }
         ("use", Some(token)) => {
@@ -50,7 +51,7 @@ pub(super) async fn apply(
             if connection.kv.txn(show).await?.held {
                 Ok(invocation.value.clone())
             } else {
-                Err(Failure::Refused("a newer token was shown before"))
+                Err(Failure::Refused(refusal::FENCED))
             }
         }
         _ => Err(Failure::unknown(invocation)),
@@ -84,7 +85,7 @@ pub(super) async fn acquire(
             return Ok(HeldLock { token: locked.token, lease: lease.id });
         }
     }
-    Err(Failure::Refused("another client holds the lock"))
+    Err(Failure::Refused(refusal::LOCK_HELD))
 }
 
 /// Digits that sort like the numbers.

@@ -4,6 +4,7 @@
 //! outdated one.
 
 use proto::client::{Comparison, Relation, Step, Txn};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -38,13 +39,13 @@ async fn add(connection: &mut Connection<'_>, set: String, element: &Value) -> R
     };
     let read = connection.kv.txn(guarded(Step::get(set.clone()))).await?;
     if !read.held {
-        return Err(Failure::Refused("a newer token was shown before the read"));
+        return Err(Failure::Refused(refusal::READ_FENCED));
     }
     let found = read.results.into_iter().nth(1).flatten();
     let mut grown = found.map_or_else(Vec::new, |found| found.value.to_vec());
     grown.extend_from_slice(format!("{element} ").as_bytes());
     if !connection.kv.txn(guarded(Step::put(set, grown))).await?.held {
-        return Err(Failure::Refused("a newer token was shown before the write"));
+        return Err(Failure::Refused(refusal::WRITE_FENCED));
     }
     // If this fails, the lock ends with its lease; the element is in the set.
     let _ = connection.kv.unlock(lock, given.token).await;

@@ -1,6 +1,7 @@
 //! Growing numbers: each is a key, and one more key has the highest of them.
 
 use proto::client::{Comparison, Keys, Relation, Step, Txn};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -50,5 +51,5 @@ async fn add(
             return Ok(Value::from(vec![Value::from(next), Value::from(done.header.revision)]));
         }
     }
-    Err(Failure::Refused("other clients added numbers at the same time"))
+    Err(Failure::Refused(refusal::NUMBERS_ADDED))
 }

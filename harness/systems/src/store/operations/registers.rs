@@ -2,6 +2,7 @@
 //! by padding.
 
 use bytes::Bytes;
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -45,7 +46,7 @@ pub(super) async fn apply(
             };
             let new = padding.stored(&pair[1]);
             if !connection.kv.compare_and_set(key, expected, new).await?.swapped {
-                return Err(Failure::Refused("the register holds another value"));
+                return Err(Failure::Refused(refusal::OTHER_VALUE));
             }
         }
         _ => return Err(Failure::unknown(invocation)),

@@ -1,6 +1,7 @@
 //! Sets that are stored as one value: the elements, separated by blanks and changed by
 //! compare-and-set.
 
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -42,5 +43,5 @@ async fn add(
             return Ok(element.clone());
         }
     }
-    Err(Failure::Refused("other clients changed the set at the same time"))
+    Err(Failure::Refused(refusal::SET_CHANGED))
 }

@@ -2,6 +2,7 @@
 
 use proto::client::{Change, Changes, Keys, ReadMode, Watch};
 use tokio::time::{Instant, timeout_at};
+use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::revisions::NO_OLD_REVISIONS;
 use workloads::history::Value;
@@ -32,7 +33,7 @@ pub(super) async fn apply(
             let written = connection.kv.delete(stored(key)).await?;
             match written.previous {
                 Some(_) => Ok(map([("revision", Value::from(written.header.revision))])),
-                None => Err(Failure::Refused("there is no such key")),
+                None => Err(Failure::Refused(refusal::NO_KEY)),
             }
         }
         ("watch", _) => {

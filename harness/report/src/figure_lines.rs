@@ -1,0 +1,90 @@
+//! The lines about figures in the summary of a run.
+
+use record::output::one_line;
+
+use crate::figures::{
+    FaultFigures, Figures, Operations, Outage, Percentile, Percentiles, Phase, Row, Scope,
+};
+use crate::numbers::Recovery;
+use crate::{shown, words};
+
+/// Passes the name and the text of each line to `line`.
+pub(crate) fn write(figures: &Figures, recovery: &Recovery, line: &mut impl FnMut(&str, String)) {
+    line("available", availability(figures));
+    let phases = match figures.faults.as_slice() {
+        [] => vec![Phase::All],
+        _ => vec![Phase::All, Phase::Quiet, Phase::UnderFault, Phase::Recovery],
+    };
+    let rows = phases.into_iter().filter_map(|it| figures.row(&Scope::new(it, Operations::All)));
+    for (position, row) in rows.enumerate() {
+        line(if position == 0 { "latency" } else { "" }, latency(row));
+    }
+    if let Some(text) = longest(figures, |fault| fault.failover, leader_change) {
+        line("failover", text);
+    }
+    line("recovery", shown::line(&recovery.summary));
+    if figures.faults.len() > 1
+        && let Some(text) = longest(figures, |fault| fault.recovery, |_| String::new())
+    {
+        line("", text);
+    }
+    figures.notes.iter().for_each(|note| line("note", one_line(note)));
+}
+
+/// `reads 99.1 %, writes 71.0 % of those due; longest time without a successful write 2.1 s`
+fn availability(figures: &Figures) -> String {
+    let share = |operations: Operations| {
+        let row = figures.row(&Scope::new(Phase::All, operations))?;
+        Some(format!("{} {}", row.scope.operations, words::share(row.served, row.due)))
+    };
+    let shares = Vec::from_iter([Operations::Reads, Operations::Writes].into_iter().flat_map(share));
+    if shares.is_empty() {
+        return "no operation was due".to_owned();
+    }
+    let outage = figures.write_outage.map_or_else(String::new, |outage| {
+        format!("; longest time without a successful write: {outage}")
+    });
+    format!("{}{outage}", shares.join(", "))
+}
+
+/// `during faults: p50 3 ms, p90 not served (served operations: p50 2 ms, p90 9 ms)`
+fn latency(row: &Row) -> String {
+    let phase = &row.scope.phase;
+    let Some(due) = percentiles(&row.latency) else {
+        return format!("{phase}: too few operations ({})", row.due);
+    };
+    match percentiles(&row.served_latency).filter(|_| row.served < row.due) {
+        Some(served) => format!("{phase}: {due} (served operations: {served})"),
+        None => format!("{phase}: {due}"),
+    }
+}
+
+fn percentiles(values: &Percentiles) -> Option<String> {
+    let text = |percentile| Some(format!("{percentile} {}", values.get(percentile)?));
+    let shown = [Percentile::P50, Percentile::P90, Percentile::P99];
+    let texts = Vec::from_iter(shown.into_iter().filter_map(text));
+    (!texts.is_empty()).then(|| texts.join(", "))
+}
+
+/// Names the fault with the greatest value of a figure, and ends with a remark about that fault.
+fn longest(
+    figures: &Figures,
+    figure: fn(&FaultFigures) -> Option<Outage>,
+    remark: fn(&FaultFigures) -> String,
+) -> Option<String> {
+    let fault = figures.faults.iter().max_by_key(|fault| figure(fault).map(|it| it.time))?;
+    Some(one_line(&format!(
+        "{}{} after `{}` at {}{}",
+        if figures.faults.len() > 1 { "longest: " } else { "" },
+        figure(fault)?,
+        fault.description,
+        words::moment(fault.start),
+        remark(fault)
+    )))
+}
+
+fn leader_change(fault: &FaultFigures) -> String {
+    fault.leader_change.map_or_else(String::new, |change| {
+        format!("; the leader changed from {} to {}", change.from, change.to)
+    })
+}

@@ -1,0 +1,230 @@
+//! The operations that were due: those of the history, and those that clients dropped.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use record::refusal;
+use serde::{Deserialize, Serialize};
+use workloads::generator::only_reads;
+use workloads::generator::revisions::NO_OLD_REVISIONS;
+use workloads::history::{Event, EventKind};
+
+use super::{LoadRecord, Recording};
+use crate::combined::PARTS;
+use crate::operations::{TimedOperation, pair};
+use crate::results::RunInfo;
+
+/// Most entries for dropped operations. Beyond that, one entry stands for several operations.
+const DROPPED_ENTRIES_MAX: u64 = 200_000;
+/// The usual names of reads in custom workloads.
+const CUSTOM_READS: [&str; 3] = ["get", "peek", "size"];
+
+/// The end of an operation, as its client saw it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Outcome {
+    /// Served: it took effect.
+    Ok,
+    /// Served with a correct "no", such as a `cas` that found another value.
+    Refused,
+    /// Not served and without effect: it was turned away, or it is a read that timed out.
+    Failed,
+    /// Not served, and it may have taken effect.
+    Unknown,
+    /// Not served: its client was too far behind to send it.
+    Dropped,
+}
+
+impl Outcome {
+    /// Whether the system gave a correct answer.
+    pub fn is_served(self) -> bool {
+        matches!(self, Outcome::Ok | Outcome::Refused)
+    }
+}
+
+/// An operation that was due during the load.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct DueOperation<'a> {
+    /// The time at which the schedule wanted it sent.
+    pub due: u64,
+    /// The time of its completion; `due` if it was dropped.
+    pub end: u64,
+    /// Its outcome.
+    pub outcome: Outcome,
+    /// The number of operations that this entry stands for. Only dropped operations share entries.
+    pub count: u64,
+    /// The time from `due` to `end`, without the delays of the harness.
+    pub(crate) waited: u64,
+    /// The time of its invocation; `due` if it was dropped.
+    pub(crate) sent: u64,
+    pub(crate) f: &'a str,
+    /// The name of its workload, in a run with several.
+    pub(crate) workload: Option<&'a str>,
+    pub(crate) is_write: bool,
+    pub(crate) node: Option<&'a str>,
+    pub(crate) error: Option<&'a str>,
+    pub(super) client: usize,
+    /// Whether it counts as refused although its client did not say so.
+    pub(super) is_presumed: bool,
+    /// Its position in `Measurement::situations`.
+    pub(super) situation: usize,
+}
+
+impl DueOperation<'_> {
+    /// Its latency; none if it was not served.
+    pub fn latency(&self) -> Option<u64> {
+        self.outcome.is_served().then_some(self.waited)
+    }
+}
+
+pub(super) struct Due<'a> {
+    /// In the order of their due times.
+    pub(super) operations: Vec<DueOperation<'a>>,
+    /// The number of operations that say nothing about the system, because the harness was stalled.
+    pub(super) left_out: u64,
+}
+
+pub(super) fn operations<'a>(recording: Recording<'a>, load: &LoadRecord) -> Due<'a> {
+    let mut operations = sent(recording, load);
+    operations.extend(dropped(&operations, load));
+    let mut left_out = 0;
+    operations.retain(|operation| {
+        let DueOperation { due, end, count, .. } = *operation;
+        let is_stalled = load.stalled(due..due + 1) > 0 || 2 * load.stalled(due..end) > end - due;
+        left_out += if is_stalled { count } else { 0 };
+        !is_stalled
+    });
+    operations.sort_by_key(|operation| operation.due);
+    // Without the number of clients, the operation that another waited for is not known.
+    if load.clients > 0 {
+        remove_late_starts(&mut operations);
+    }
+    Due { operations, left_out }
+}
+
+fn sent<'a>(recording: Recording<'a>, load: &LoadRecord) -> Vec<DueOperation<'a>> {
+    let workloads = workloads_of_clients(recording.run);
+    let clients = load.clients.max(workloads.len());
+    let presumed = presumed_refusals(recording);
+    let convert = |operation: &TimedOperation<'a>| {
+        let Event { f, value, time: sent, .. } = operation.invocation;
+        let process = operation.process as usize;
+        let client = process.checked_rem(clients).unwrap_or(process);
+        let error = operation.completion.and_then(|completion| completion.error.as_deref());
+        let reason = error.unwrap_or_default();
+        let is_presumed = operation.outcome() == EventKind::Fail && presumed.contains(reason);
+        let due = operation.start().min(*sent);
+        let end = operation.end().unwrap_or(recording.facts.end).max(*sent);
+        DueOperation {
+            due,
+            end,
+            outcome: match operation.outcome() {
+                EventKind::Ok => Outcome::Ok,
+                EventKind::Fail if is_presumed || refusal::is_correct(reason) => Outcome::Refused,
+                EventKind::Fail => Outcome::Failed,
+                EventKind::Info | EventKind::Invoke => Outcome::Unknown,
+            },
+            count: 1,
+            waited: end - due,
+            sent: *sent,
+            f,
+            workload: workloads.get(client).copied(),
+            is_write: !only_reads(f, value) && !CUSTOM_READS.contains(&f.as_str()),
+            node: operation.node(),
+            error,
+            client,
+            is_presumed,
+            situation: 0,
+        }
+    };
+    let all = pair(recording.events);
+    // The workload `revisions` finds out by trying which operations a client has.
+    let is_supported = |end: &Event| end.error.as_deref() != Some(NO_OLD_REVISIONS);
+    all.iter().filter(|it| it.start() < load.end && it.completion.is_none_or(is_supported)).map(convert).collect()
+}
+
+/// The name of each client's workload; empty for a run with one workload.
+fn workloads_of_clients(run: &RunInfo) -> Vec<&str> {
+    let mut names = Vec::new();
+    for part in run.options[PARTS].as_array().into_iter().flatten() {
+        let clients = part["clients"].as_u64().and_then(|count| u16::try_from(count).ok());
+        let name = part["name"].as_str().unwrap_or_default();
+        names.extend(std::iter::repeat_n(name, clients.unwrap_or_default().into()));
+    }
+    names
+}
+
+/// The errors with which a client that marks no refusal probably reports a `cas` that found another
+/// value: those that only ever ended a `cas`, and always with `fail`.
+fn presumed_refusals(recording: Recording<'_>) -> BTreeSet<&str> {
+    let mut of_cas = BTreeSet::new();
+    let mut of_others = BTreeSet::new();
+    for event in recording.events {
+        let error = event.error.as_deref().unwrap_or_default();
+        match event.kind {
+            EventKind::Fail if refusal::is_correct(error) => return BTreeSet::new(),
+            EventKind::Fail if event.f == "cas" => of_cas.insert(error),
+            EventKind::Fail | EventKind::Info => of_others.insert(error),
+            EventKind::Ok | EventKind::Invoke => false,
+        };
+    }
+    let of_others = BTreeSet::from_iter(of_others.into_iter().map(without_numbers));
+    of_cas.retain(|error| !of_others.contains(&without_numbers(error)));
+    of_cas
+}
+
+/// An error without the addresses, times and values in which its occurrences differ.
+pub(super) fn without_numbers(error: &str) -> String {
+    error.replace(|sign: char| sign.is_ascii_digit(), "")
+}
+
+/// A dropped operation was never generated. So the dropped operations of a client repeat the
+/// functions of the operations that it sent, and go to the node that it was waiting for.
+fn dropped<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation<'a>> {
+    #[derive(Default)]
+    struct Client<'s, 'a> {
+        sent: Vec<&'s DueOperation<'a>>,
+        repeated: usize,
+    }
+    let mut clients: BTreeMap<usize, Client<'_, 'a>> = BTreeMap::new();
+    for operation in sent {
+        clients.entry(operation.client).or_default().sent.push(operation);
+    }
+    let total = load.dropped.iter().map(|backlog| backlog.count).fold(0, u64::saturating_add);
+    let step = total.div_ceil(DROPPED_ENTRIES_MAX).max(1);
+    let mut dropped = Vec::new();
+    for backlog in &load.dropped {
+        let Some(Client { sent, repeated }) = clients.get_mut(&backlog.client) else { continue };
+        let before = sent.partition_point(|operation| operation.due <= backlog.due.start);
+        let gap = backlog.due.end.saturating_sub(backlog.due.start) as f64 / backlog.count as f64;
+        for position in (0..backlog.count).step_by(step as usize) {
+            let due = backlog.due.start + (position as f64 * gap) as u64;
+            dropped.push(DueOperation {
+                due,
+                sent: due,
+                end: due,
+                waited: 0,
+                outcome: Outcome::Dropped,
+                count: step.min(backlog.count - position),
+                node: sent[before.saturating_sub(1)].node,
+                error: None,
+                is_presumed: false,
+                ..*sent[*repeated % sent.len()]
+            });
+            *repeated += 1;
+        }
+    }
+    dropped
+}
+
+/// Gives each operation the latency that it has under a punctual harness, which sends it as soon as
+/// it is due and its client is free. The real harness is later, by a tick of its timer at least.
+fn remove_late_starts(operations: &mut [DueOperation<'_>]) {
+    let mut free_from: BTreeMap<usize, u64> = BTreeMap::new();
+    for operation in operations.iter_mut().filter(|it| it.outcome != Outcome::Dropped) {
+        let free = free_from.entry(operation.client).or_default();
+        *free = operation.due.max(*free) + (operation.end - operation.sent);
+        operation.waited = operation.waited.min(*free - operation.due);
+    }
+}

@@ -1,0 +1,234 @@
+//! Limits on figures, such as `failover under 2s`, and their checks.
+
+mod parse;
+
+use std::fmt;
+
+use workloads::checker::{Check, Verdict};
+
+use super::{DueOperation, FaultFigures, Latency, Measurement, Outage, Outcome};
+use super::{Percentile, Phase, Scope};
+use crate::results::RunInfo;
+use crate::words;
+
+/// A limit on one figure of a run. It is parsed from a sentence such as `quiet p99 under 50ms`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Limit {
+    text: String,
+    rule: Rule,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+enum Rule {
+    Latency { scope: Scope, percentile: Percentile, is_of_served: bool, under: u64 },
+    Availability { scope: Scope, percent: f64, may_equal: bool },
+    Failover { kind: Option<String>, under: u64 },
+    Recovery { kind: Option<String>, under: u64 },
+    WriteOutage { under: u64 },
+}
+
+impl fmt::Display for Limit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// A way to count the operations whose figures are in doubt.
+#[derive(Clone, Copy)]
+enum Reading {
+    /// In favour of the system.
+    Best,
+    /// As the figures of the run count them.
+    Reported,
+    /// Against the system.
+    Worst,
+}
+
+/// The operations of a scope in one reading.
+#[derive(Default)]
+struct Counted {
+    due: u64,
+    /// In ascending order.
+    served: Vec<u64>,
+}
+
+struct Judgement {
+    verdict: Verdict,
+    summary: String,
+    reason: Option<String>,
+}
+
+impl Judgement {
+    fn without_samples(reason: impl Into<String>) -> Judgement {
+        let summary = "not measured".to_owned();
+        Judgement { verdict: Verdict::Unknown, summary, reason: Some(reason.into()) }
+    }
+}
+
+impl Limit {
+    /// The kind of fault that the limit names, such as `kill` in `failover after kill under 2s`.
+    pub fn fault_kind(&self) -> Option<&str> {
+        match &self.rule {
+            Rule::Latency { scope, .. } | Rule::Availability { scope, .. } => match &scope.phase {
+                Phase::Fault(kind) => Some(kind),
+                _ => None,
+            },
+            Rule::Failover { kind, .. } | Rule::Recovery { kind, .. } => kind.as_deref(),
+            Rule::WriteOutage { .. } => None,
+        }
+    }
+
+    fn judge(&self, measurement: &Measurement<'_>) -> Judgement {
+        match &self.rule {
+            Rule::Latency { scope, percentile, is_of_served, under } => {
+                let samples = |it: &Counted| if *is_of_served { it.served.len() as u64 } else { it.due };
+                let value = |it: &Counted| percentile.of(&it.served, samples(it));
+                let reported = count(measurement, scope, Reading::Reported);
+                let operations = words::counted(samples(&reported), "operation");
+                let Some(latency) = value(&reported) else {
+                    let needed = words::count(percentile.samples_min());
+                    let reason = format!("it has {operations}, and {percentile} needs {needed}");
+                    return Judgement::without_samples(reason);
+                };
+                let summary = format!("{percentile} of {operations} is {latency}");
+                let is_met = |it: &Counted| Some(value(it)? < Latency::Served(*under));
+                of_operations(measurement, scope, summary, is_met)
+            }
+            Rule::Availability { scope, percent, may_equal } => {
+                let Counted { due, served } = count(measurement, scope, Reading::Reported);
+                if due == 0 {
+                    return Judgement::without_samples("no such operation was due");
+                }
+                let served = served.len() as u64;
+                let summary = format!(
+                    "{} served: {} of {}",
+                    words::share(served, due),
+                    words::count(served),
+                    words::counted(due, "operation")
+                );
+                of_operations(measurement, scope, summary, |counted| {
+                    let share = 100.0 * counted.served.len() as f64 / counted.due as f64;
+                    (counted.due > 0).then_some(share > *percent || *may_equal && share == *percent)
+                })
+            }
+            Rule::Failover { under, .. } => {
+                let outages = self.outages(measurement, |fault| fault.failover);
+                of_outages(&outages, *under, "no such fault met a write")
+            }
+            Rule::Recovery { under, .. } => {
+                let outages = self.outages(measurement, |fault| fault.recovery);
+                of_outages(&outages, *under, "no such fault was the last to be healed")
+            }
+            Rule::WriteOutage { under } => {
+                let outage = measurement.figures.write_outage.map(|outage| PlacedOutage {
+                    outage,
+                    place: format!("from {} on", words::moment(outage.start)),
+                });
+                of_outages(outage.as_slice(), *under, "no write was due")
+            }
+        }
+    }
+
+    fn outages(
+        &self,
+        measurement: &Measurement<'_>,
+        figure: fn(&FaultFigures) -> Option<Outage>,
+    ) -> Vec<PlacedOutage> {
+        let faults = measurement.figures.faults.iter();
+        let named = faults.filter(|fault| self.fault_kind().is_none_or(|kind| kind == fault.kind));
+        let placed = |fault: &FaultFigures| {
+            let place = format!("after `{}` at {}", fault.description, words::moment(fault.start));
+            Some(PlacedOutage { outage: figure(fault)?, place })
+        };
+        named.filter_map(placed).collect()
+    }
+}
+
+impl Measurement<'_> {
+    /// One check for each limit among the options of the run.
+    pub(crate) fn limit_checks(&self, run: &RunInfo) -> Vec<Check> {
+        let mut checks: Vec<Check> = Vec::new();
+        for text in run.options["limit"].as_array().into_iter().flatten() {
+            let text = text.as_str().unwrap_or_default();
+            let name = format!("limit {text}");
+            if checks.iter().all(|check| check.name != name) {
+                let Judgement { verdict, summary, reason } = match text.parse::<Limit>() {
+                    Ok(limit) => limit.judge(self),
+                    Err(error) => Judgement::without_samples(error),
+                };
+                checks.push(Check { reason, ..Check::new(&name, verdict, summary) });
+            }
+        }
+        checks
+    }
+}
+
+fn count(measurement: &Measurement<'_>, scope: &Scope, reading: Reading) -> Counted {
+    let mut counted = Counted::default();
+    for operation in measurement.in_scope(scope) {
+        let DueOperation { due, sent, end, outcome, .. } = *operation;
+        let stalled = measurement.load.stalled(due..end);
+        let latency = match reading {
+            Reading::Best if measurement.lacks_clients && outcome == Outcome::Dropped => continue,
+            Reading::Best if measurement.lacks_clients => operation.latency().map(|_| end - sent),
+            Reading::Best => operation.latency().map(|latency| latency.saturating_sub(stalled)),
+            Reading::Reported => operation.latency(),
+            Reading::Worst => operation.latency().filter(|_| !operation.is_presumed),
+        };
+        counted.due += operation.count;
+        counted.served.extend(latency);
+    }
+    counted.served.sort_unstable();
+    counted
+}
+
+/// `is_met` gives none for too few operations.
+fn of_operations(
+    measurement: &Measurement<'_>,
+    scope: &Scope,
+    summary: String,
+    is_met: impl Fn(&Counted) -> Option<bool>,
+) -> Judgement {
+    let readings = [Reading::Best, Reading::Reported, Reading::Worst];
+    let verdict = match readings.map(|reading| is_met(&count(measurement, scope, reading))) {
+        [Some(false), Some(false), _] => Verdict::Invalid,
+        // Without its record of the load, a run lacks the dropped operations.
+        [_, Some(true), Some(true)] if measurement.load.clients > 0 => Verdict::Valid,
+        _ => Verdict::Unknown,
+    };
+    let reason = (verdict == Verdict::Unknown).then(|| measurement.figures.notes.join("; "));
+    Judgement { verdict, summary, reason }
+}
+
+struct PlacedOutage {
+    outage: Outage,
+    /// Such as "after `kill n2` at 3.000 s".
+    place: String,
+}
+
+/// Judges by the worst outage. `lack` is the reason why there may be none.
+fn of_outages(outages: &[PlacedOutage], under: u64, lack: &str) -> Judgement {
+    let verdict = |outage: &Outage| match outage.at_most {
+        _ if outage.at_least >= under => Verdict::Invalid,
+        Some(at_most) if at_most < under => Verdict::Valid,
+        _ => Verdict::Unknown,
+    };
+    let worst = outages.iter().max_by_key(|it| (verdict(&it.outage), it.outage.time));
+    let Some(PlacedOutage { outage, place }) = worst else {
+        return Judgement::without_samples(lack);
+    };
+    let verdict = verdict(outage);
+    let reason = (verdict == Verdict::Unknown).then(|| match outage.at_most {
+        None => "the next fault or the end of the load cut it short".to_owned(),
+        Some(at_most) => format!(
+            "the operations show only that it lasted between {} and {}",
+            words::duration(outage.at_least),
+            words::duration(at_most)
+        ),
+    });
+    let among = match outages.len() {
+        1 => String::new(),
+        count => format!(", the worst of {count} faults"),
+    };
+    Judgement { verdict, summary: format!("{outage} {place}{among}"), reason }
+}

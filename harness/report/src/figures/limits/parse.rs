@@ -1,0 +1,86 @@
+//! Parses the sentence of a limit.
+
+use std::str::FromStr;
+
+use super::{Limit, Rule};
+use crate::figures::{Operations, Percentile, Phase, Scope};
+
+const EXAMPLES: &str = "write a limit such as 'failover under 2s', 'recovery after kill under 5s', \
+    'write outage under 3s', 'quiet read p99 under 50ms' or 'write availability during partition \
+    over 90%'";
+
+impl FromStr for Limit {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Limit, String> {
+        let words = Vec::from_iter(text.split_whitespace());
+        let rule = rule(&words).map_err(|problem| format!("{problem}; {EXAMPLES}"))?;
+        Ok(Limit { text: words.join(" "), rule })
+    }
+}
+
+fn rule(words: &[&str]) -> Result<Rule, String> {
+    let bound = words.iter().position(|word| ["under", "over", "at"].contains(word));
+    let (figure, bound) = words.split_at(bound.ok_or("`under` or `over` is missing")?);
+    let kind = |rest: &[&str]| match rest {
+        [] => Ok(None),
+        ["after", kind] => Ok(Some((*kind).to_owned())),
+        _ => Err(format!("expected `after` and a kind of fault, not {:?}", rest.join(" "))),
+    };
+    match figure {
+        ["failover", rest @ ..] => Ok(Rule::Failover { kind: kind(rest)?, under: time(bound)? }),
+        ["recovery", rest @ ..] => Ok(Rule::Recovery { kind: kind(rest)?, under: time(bound)? }),
+        ["write", "outage"] => Ok(Rule::WriteOutage { under: time(bound)? }),
+        ["quiet", rest @ ..] => of_operations(rest, Phase::Quiet, bound),
+        [rest @ .., "during", "faults"] => of_operations(rest, Phase::UnderFault, bound),
+        [rest @ .., "during", "recovery"] => of_operations(rest, Phase::Recovery, bound),
+        [rest @ .., "during", kind] => of_operations(rest, Phase::Fault((*kind).to_owned()), bound),
+        _ => of_operations(figure, Phase::All, bound),
+    }
+}
+
+/// `figure` is `[served] [OPERATION] NAME`.
+fn of_operations(figure: &[&str], phase: Phase, bound: &[&str]) -> Result<Rule, String> {
+    let unknown = || format!("there is no figure {:?}", figure.join(" "));
+    let of_served = figure.strip_prefix(&["served"]);
+    let (name, operation) = of_served.unwrap_or(figure).split_last().ok_or_else(unknown)?;
+    let operations = match operation {
+        [] => Operations::All,
+        ["read" | "reads"] => Operations::Reads,
+        ["write" | "writes"] => Operations::Writes,
+        [f] if !["quiet", "served", "latency"].contains(f) => {
+            Operations::Function { workload: None, f: (*f).to_owned() }
+        }
+        _ => return Err(unknown()),
+    };
+    let scope = Scope::new(phase, operations);
+    let is_of_served = of_served.is_some();
+    if *name == "availability" && !is_of_served {
+        return availability(scope, bound);
+    }
+    let percentile = Percentile::ALL.into_iter().find(|it| it.to_string() == *name);
+    let percentile = percentile
+        .ok_or_else(|| format!("{} (latencies are p50, p90, p99, p99.9 and max)", unknown()))?;
+    Ok(Rule::Latency { scope, percentile, is_of_served, under: time(bound)? })
+}
+
+fn availability(scope: Scope, bound: &[&str]) -> Result<Rule, String> {
+    let (["over", value @ ..] | ["at", "least", value @ ..]) = bound else {
+        return Err("availability needs `over` or `at least`".to_owned());
+    };
+    let may_equal = bound[0] == "at";
+    let value = value.join(" ");
+    match value.strip_suffix('%').and_then(|number| number.trim().parse().ok()) {
+        Some(100.0) if !may_equal => Err("nothing is over 100%; use `at least 100%`".to_owned()),
+        Some(percent @ 0.0..=100.0) => Ok(Rule::Availability { scope, percent, may_equal }),
+        _ => Err(format!("{value:?} is not a share from 0% to 100%")),
+    }
+}
+
+fn time(bound: &[&str]) -> Result<u64, String> {
+    let ["under", value @ ..] = bound else { return Err("a time needs `under`".to_owned()) };
+    let value = value.join(" ");
+    let time = humantime::parse_duration(&value).ok().filter(|time| !time.is_zero());
+    time.and_then(|time| u64::try_from(time.as_nanos()).ok())
+        .ok_or_else(|| format!("{value:?} is not a time above zero with a unit"))
+}

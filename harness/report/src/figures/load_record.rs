@@ -1,0 +1,101 @@
+//! `load.json`: the facts about the load that a history lacks.
+
+use std::ops::Range;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::Recording;
+use crate::files::{self, WriteError};
+
+const FILE: &str = "load.json";
+
+/// The rule by which clients start operations.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Pacing {
+    /// On a schedule that does not wait for answers.
+    #[default]
+    OpenLoop,
+    /// As soon as the last answer has arrived.
+    ClosedLoop,
+    /// The operations are test commands, whose durations and failures do not tell whether a node
+    /// serves.
+    Commands,
+}
+
+/// Operations that one client dropped because it was too far behind.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Backlog {
+    /// The number of the client.
+    pub client: usize,
+    /// The operations were due evenly over this time.
+    pub due: Range<u64>,
+    /// Their number.
+    pub count: u64,
+}
+
+impl Backlog {
+    /// A backlog with these fields.
+    pub fn new(client: usize, due: Range<u64>, count: u64) -> Backlog {
+        Backlog { client, due, count }
+    }
+}
+
+/// The content of `load.json`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LoadRecord {
+    /// The rule by which clients started operations.
+    pub pacing: Pacing,
+    /// The number of clients. A process of the history, modulo this number, is its client.
+    pub clients: usize,
+    /// No operation of the load was due from this time on.
+    pub end: u64,
+    /// The operations that were due and never sent.
+    pub dropped: Vec<Backlog>,
+    /// The times in which the harness itself did not run although it had work, in order.
+    pub stalls: Vec<Range<u64>>,
+    /// The planned start of each episode; empty without `--episodes`.
+    pub episodes: Vec<u64>,
+    /// The times at which the harness did an operator's part of a heal, such as starting a node that
+    /// had exited, in order.
+    pub interventions: Vec<u64>,
+    /// Whether every recovery needs such an intervention.
+    pub needs_operator: bool,
+    /// The time that a recovery may take.
+    pub recovery_limit: u64,
+}
+
+impl LoadRecord {
+    /// Writes the record into the folder of a run.
+    pub fn write(&self, folder: &Path) -> Result<(), WriteError> {
+        files::write_json(&folder.join(FILE), self)
+    }
+
+    /// None if the run has no readable record: it is from an earlier release, or was killed.
+    pub(crate) fn read(folder: &Path) -> Option<LoadRecord> {
+        serde_json::from_slice(&std::fs::read(folder.join(FILE)).ok()?).ok()
+    }
+
+    /// The parts of the record that the other files of a run tell.
+    pub(super) fn assumed(Recording { run, facts, .. }: Recording<'_>) -> LoadRecord {
+        let time_limit = run.options["time_limit"].as_str().map(humantime::parse_duration);
+        let time_limit = time_limit.and_then(Result::ok).map(|time| time.as_nanos() as u64);
+        LoadRecord {
+            pacing: if run.options["rate"] == 0.0 { Pacing::ClosedLoop } else { Pacing::OpenLoop },
+            end: time_limit.unwrap_or(u64::MAX).min(facts.end),
+            recovery_limit: facts.recovery_limit,
+            ..LoadRecord::default()
+        }
+    }
+
+    /// The part of `span` in which the harness was stalled.
+    pub(super) fn stalled(&self, span: Range<u64>) -> u64 {
+        let first = self.stalls.partition_point(|stall| stall.end <= span.start);
+        let within = self.stalls[first..].iter().take_while(|stall| stall.start < span.end);
+        within.map(|stall| stall.end.min(span.end).saturating_sub(stall.start.max(span.start))).sum()
+    }
+}

@@ -1,0 +1,159 @@
+//! The one definition of latency, availability, failover and recovery. Pure.
+//!
+//! ```text
+//! history + load record ──> due ──> DueOperation ─┬─> outages   failover and recovery of each fault
+//!                                                 ├─> phases    quiet, under a fault, recovering
+//!                                                 └─> rows      percentiles and availability
+//!                                   Measurement ──> limits, interval_log, and every renderer
+//! ```
+//!
+//! Invariants:
+//!
+//! - Every operation that was due counts. An operation that was not served ranks behind all served
+//!   operations, so delaying or failing an operation never improves the figures of the whole run.
+//! - Delays of the harness are not the system's.
+//! - A verdict rests on evidence. Where the run cannot tell a value exactly, it has two bounds: a
+//!   limit is met if the worse bound meets it, and missed if the better bound misses it.
+//!
+//! `docs/figures.md` has the definitions for users. Times are nanoseconds.
+
+mod due;
+pub(crate) mod interval_log;
+mod limits;
+mod load_record;
+mod notes;
+mod outages;
+mod percentile;
+mod phases;
+mod recovery;
+mod released;
+mod rows;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use record::FaultRecord;
+use serde::{Deserialize, Serialize};
+use workloads::history::Event;
+
+pub use self::due::{DueOperation, Outcome};
+pub use self::limits::Limit;
+pub use self::load_record::{Backlog, LoadRecord, Pacing};
+pub(crate) use self::outages::leader_of;
+pub use self::outages::{FaultFigures, LeaderChange, Outage};
+pub use self::percentile::{Latency, Percentile, Percentiles};
+use self::phases::Situation;
+pub(crate) use self::released::of_windows;
+pub use self::rows::{ClientGroup, ErrorCount, Operations, Phase, Row, Scope};
+use crate::recorded_run::RecordedRun;
+use crate::results::{RunFacts, RunInfo};
+
+/// The figures of a run: the field `figures` of `results.json`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Figures {
+    /// The end of the load. Later operations, such as the final reads, enter no figure.
+    pub load_end: u64,
+    /// Latency and availability of every scope that has operations, sorted by scope.
+    pub rows: Vec<Row>,
+    /// Failover and recovery of each fault, in the order of their starts.
+    pub faults: Vec<FaultFigures>,
+    /// The longest time without a successful write in the whole run.
+    pub write_outage: Option<Outage>,
+    /// The operations that did not end in `ok`, by reason; the commonest reason comes first.
+    pub errors: Vec<ErrorCount>,
+    /// Sentences about what limits these figures, such as a harness that could not keep up.
+    pub notes: Vec<String>,
+}
+
+impl Figures {
+    /// The row of a scope, if operations were due in it.
+    pub fn row(&self, scope: &Scope) -> Option<&Row> {
+        self.rows.iter().find(|row| row.scope == *scope)
+    }
+
+    /// The longest failover of any fault.
+    pub fn longest_failover(&self) -> Option<Outage> {
+        self.faults.iter().filter_map(|fault| fault.failover).max_by_key(|outage| outage.time)
+    }
+
+    /// The longest recovery from any fault.
+    pub fn longest_recovery(&self) -> Option<Outage> {
+        self.faults.iter().filter_map(|fault| fault.recovery).max_by_key(|outage| outage.time)
+    }
+}
+
+/// The figures of a run, with the operations that they are made of.
+#[derive(Debug)]
+pub struct Measurement<'a> {
+    /// The figures.
+    pub figures: Figures,
+    /// The operations that count, in the order of their due times.
+    pub operations: Vec<DueOperation<'a>>,
+    /// Indexed by `DueOperation::situation`.
+    situations: Vec<Situation>,
+    pub(crate) load: LoadRecord,
+    /// Whether the clients were too few for the rate even without a fault.
+    lacks_clients: bool,
+}
+
+/// The recorded data from which figures are made.
+#[derive(Debug, Clone, Copy)]
+pub struct Recording<'a> {
+    pub(crate) run: &'a RunInfo,
+    pub(crate) facts: &'a RunFacts,
+    pub(crate) events: &'a [Event],
+    pub(crate) faults: &'a [FaultRecord],
+}
+
+impl<'a> Recording<'a> {
+    /// The contents of `run.json`, `facts.json`, `history.jsonl` and `schedule.jsonl`.
+    pub fn new(
+        run: &'a RunInfo,
+        facts: &'a RunFacts,
+        events: &'a [Event],
+        faults: &'a [FaultRecord],
+    ) -> Recording<'a> {
+        Recording { run, facts, events, faults }
+    }
+}
+
+impl<'a> Measurement<'a> {
+    /// Measures the run that was read from `folder`.
+    pub fn of_run(folder: &Path, run: &'a RecordedRun) -> Measurement<'a> {
+        let RecordedRun { info, facts, events, faults, .. } = run;
+        Measurement::new(Recording { run: info, facts, events, faults }, LoadRecord::read(folder))
+    }
+
+    /// `load` is none for a run that did not record its load.
+    pub(crate) fn new(recording: Recording<'a>, load: Option<LoadRecord>) -> Measurement<'a> {
+        let is_recorded = load.is_some();
+        let load = load.unwrap_or_else(|| LoadRecord::assumed(recording));
+        let due::Due { mut operations, left_out } = due::operations(recording, &load);
+        let faults = outages::of_faults(recording, &load, &operations);
+        let situations = phases::assign(&mut operations, &faults, recording.faults);
+        let dropped_sometime = if is_recorded { 0 } else { recording.facts.shed_starts };
+        let figures = Figures {
+            load_end: load.end,
+            rows: rows::rows(&operations, &situations, dropped_sometime),
+            write_outage: outages::of_run(&load, &operations),
+            errors: rows::errors(&operations),
+            faults,
+            notes: Vec::new(),
+        };
+        let lacks_clients = notes::lacks_clients(&operations, &situations, &load);
+        let mut measurement = Measurement { figures, operations, situations, load, lacks_clients };
+        measurement.figures.notes = notes::notes(&measurement, left_out, dropped_sometime);
+        measurement
+    }
+
+    /// The operations of a scope, in the order of their due times.
+    pub fn in_scope(&self, scope: &Scope) -> impl Iterator<Item = &DueOperation<'a>> {
+        let fits = Vec::from_iter(self.situations.iter().map(|situation| situation.is_in(scope)));
+        let operations = scope.operations.clone();
+        self.operations
+            .iter()
+            .filter(move |operation| fits[operation.situation] && operations.include(operation))
+    }
+}

@@ -1,0 +1,277 @@
+//! Latency and availability for each scope, and errors by reason.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::due::without_numbers;
+use super::phases::Situation;
+use super::{DueOperation, Outcome, Percentiles};
+use crate::latency::LatencyHistogram;
+use crate::words;
+
+/// Most reasons that are listed; the others are added up for each outcome.
+const REASONS_MAX: usize = 40;
+/// Longest reason, in characters.
+const REASON_LENGTH_MAX: usize = 200;
+
+/// A part of the time of a run. `Quiet`, `UnderFault` and `Recovery` add up to `All`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Phase {
+    /// The whole load.
+    #[default]
+    All,
+    /// No fault is active, and the system has recovered.
+    Quiet,
+    /// Any fault is active.
+    UnderFault,
+    /// A fault of this kind is active.
+    Fault(String),
+    /// From a heal until the system has recovered and the client has worked off its backlog.
+    Recovery,
+}
+
+/// A part of the clients.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum ClientGroup {
+    /// All clients.
+    #[default]
+    All,
+    /// The clients of the nodes that the fault hit.
+    Hit,
+    /// The clients of the other nodes.
+    Others,
+}
+
+/// A part of the operations.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Operations {
+    /// All operations.
+    #[default]
+    All,
+    /// The operations that only read.
+    Reads,
+    /// All other operations.
+    Writes,
+    /// The operations with one function.
+    Function {
+        /// The name of the workload, in a run with several. None stands for every workload.
+        workload: Option<String>,
+        /// The function, such as `cas`.
+        f: String,
+    },
+}
+
+impl Operations {
+    pub(super) fn include(&self, operation: &DueOperation<'_>) -> bool {
+        match self {
+            Operations::All => true,
+            Operations::Reads => !operation.is_write,
+            Operations::Writes => operation.is_write,
+            Operations::Function { workload, f } => {
+                operation.f == f && (workload.is_none() || operation.workload == workload.as_deref())
+            }
+        }
+    }
+}
+
+/// The operations of one row. The default is the whole run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Scope {
+    /// The part of the time.
+    pub phase: Phase,
+    /// The clients. They are told apart under faults and in recovery, but not for single functions.
+    pub clients: ClientGroup,
+    /// The operations.
+    pub operations: Operations,
+}
+
+impl Scope {
+    /// These operations of all clients in a phase.
+    pub fn new(phase: Phase, operations: Operations) -> Scope {
+        Scope { phase, clients: ClientGroup::All, operations }
+    }
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Phase::All => f.write_str("whole run"),
+            Phase::Quiet => f.write_str("quiet"),
+            Phase::UnderFault => f.write_str("during faults"),
+            Phase::Fault(kind) => write!(f, "during {kind}"),
+            Phase::Recovery => f.write_str("during recovery"),
+        }
+    }
+}
+
+impl fmt::Display for Operations {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Operations::All => out.write_str("all operations"),
+            Operations::Reads => out.write_str("reads"),
+            Operations::Writes => out.write_str("writes"),
+            Operations::Function { workload: None, f } => out.write_str(f),
+            Operations::Function { workload: Some(workload), f } => write!(out, "{workload}: {f}"),
+        }
+    }
+}
+
+/// Latency and availability of one scope.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Row {
+    /// The operations of this row.
+    #[serde(flatten)]
+    pub scope: Scope,
+    /// The number of operations that were due.
+    pub due: u64,
+    /// The number of those that were served.
+    pub served: u64,
+    /// The latency of all due operations.
+    pub latency: Percentiles,
+    /// The latency of the served operations alone.
+    pub served_latency: Percentiles,
+    /// The served operations as an encoded [`LatencyHistogram`], in the rows with all operations of
+    /// all clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub histogram: Option<String>,
+}
+
+impl Row {
+    /// The share of the due operations that were served, from 0 to 1.
+    pub fn availability(&self) -> f64 {
+        self.served as f64 / self.due.max(1) as f64
+    }
+}
+
+#[derive(Default)]
+struct Samples {
+    due: u64,
+    /// In ascending order.
+    served: Vec<u64>,
+}
+
+/// Operations that are equal in these fields belong to the same rows.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Cell<'a> {
+    situation: usize,
+    is_write: bool,
+    f: &'a str,
+    workload: Option<&'a str>,
+}
+
+/// `dropped_sometime` operations have no recorded time, and so count for the whole run only.
+pub(super) fn rows(
+    operations: &[DueOperation<'_>],
+    situations: &[Situation],
+    dropped_sometime: u64,
+) -> Vec<Row> {
+    let mut by_latency = Vec::from_iter(operations);
+    by_latency.sort_unstable_by_key(|operation| operation.waited);
+    let mut samples: Vec<Samples> = Vec::new();
+    let mut positions: BTreeMap<Scope, usize> = BTreeMap::new();
+    let mut cells: BTreeMap<Cell<'_>, Vec<usize>> = BTreeMap::new();
+    for operation in by_latency {
+        let DueOperation { situation, is_write, f, workload, count, .. } = *operation;
+        let rows = cells.entry(Cell { situation, is_write, f, workload }).or_insert_with(|| {
+            let position = |scope: Scope| {
+                *positions.entry(scope).or_insert_with(|| {
+                    samples.push(Samples::default());
+                    samples.len() - 1
+                })
+            };
+            scopes(operation, &situations[situation]).into_iter().map(position).collect()
+        });
+        let latency = operation.latency();
+        for &row in rows.iter() {
+            samples[row].due += count;
+            if let Some(latency) = latency {
+                samples[row].served.push(latency);
+            }
+        }
+    }
+    if let Some(&whole) = positions.get(&Scope::default()) {
+        samples[whole].due += dropped_sometime;
+    }
+    positions.into_iter().map(|(scope, position)| row(scope, &samples[position])).collect()
+}
+
+fn scopes(operation: &DueOperation<'_>, situation: &Situation) -> Vec<Scope> {
+    let class = if operation.is_write { Operations::Writes } else { Operations::Reads };
+    let workload = operation.workload.map(str::to_owned);
+    let function = Operations::Function { workload, f: operation.f.to_owned() };
+    let mut scopes = Vec::new();
+    for scope in situation.scopes() {
+        if scope.clients == ClientGroup::All {
+            scopes.push(Scope { operations: function.clone(), ..scope.clone() });
+        }
+        scopes.push(Scope { operations: class.clone(), ..scope.clone() });
+        scopes.push(scope);
+    }
+    scopes
+}
+
+fn row(scope: Scope, Samples { due, served }: &Samples) -> Row {
+    let is_total = scope.clients == ClientGroup::All && scope.operations == Operations::All;
+    let histogram = is_total.then(|| {
+        let mut histogram = LatencyHistogram::new();
+        served.iter().for_each(|latency| histogram.record(*latency));
+        histogram.encode_compressed()
+    });
+    Row {
+        scope,
+        due: *due,
+        served: served.len() as u64,
+        latency: Percentiles::of(served, *due),
+        served_latency: Percentiles::of(served, served.len() as u64),
+        histogram,
+    }
+}
+
+/// The operations that ended for one reason.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ErrorCount {
+    /// Their outcome.
+    pub outcome: Outcome,
+    /// The error of the first operation. The errors of the others differ from it in numbers at most.
+    pub reason: String,
+    /// Their number.
+    pub count: u64,
+}
+
+pub(super) fn errors(operations: &[DueOperation<'_>]) -> Vec<ErrorCount> {
+    let mut counts: BTreeMap<Outcome, BTreeMap<String, ErrorCount>> = BTreeMap::new();
+    for operation in operations.iter().filter(|operation| operation.outcome != Outcome::Ok) {
+        let DueOperation { outcome, error, count, .. } = *operation;
+        let pattern = without_numbers(error.unwrap_or_default());
+        let entry = counts.entry(outcome).or_default().entry(pattern).or_insert_with(|| {
+            let reason = error.unwrap_or(match outcome {
+                Outcome::Dropped => "the client was more than a second behind",
+                _ => "no reason was given",
+            });
+            ErrorCount { outcome, reason: words::shorten(reason, REASON_LENGTH_MAX), count: 0 }
+        });
+        entry.count += count;
+    }
+    let mut errors = Vec::from_iter(counts.into_values().flat_map(BTreeMap::into_values));
+    errors.sort_by_key(|error| Reverse(error.count));
+    let mut others: BTreeMap<Outcome, u64> = BTreeMap::new();
+    for rare in errors.split_off(REASONS_MAX.min(errors.len())) {
+        *others.entry(rare.outcome).or_default() += rare.count;
+    }
+    for (outcome, count) in others {
+        errors.push(ErrorCount { outcome, reason: "other reasons".to_owned(), count });
+    }
+    errors
+}

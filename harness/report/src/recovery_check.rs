@@ -1,0 +1,91 @@
+//! Holds the recoveries of a run against `--recovery-limit`. The result is not a check, because it
+//! must not affect the verdict.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use workloads::history::EventKind;
+
+use crate::figures::Measurement;
+use crate::numbers::{Recovery, RecoveryOutcome};
+use crate::operations::TimedOperation;
+use crate::results::RunFacts;
+use crate::words;
+
+/// The system must serve at the end of the run, and no recovery may be proved to exceed the limit.
+pub(crate) fn judge(
+    facts: &RunFacts,
+    measurement: &Measurement<'_>,
+    operations: &[TimedOperation<'_>],
+) -> Recovery {
+    let faults = &measurement.figures.faults;
+    let last = faults.iter().max_by_key(|fault| fault.end).and_then(|fault| fault.recovery);
+    let time = facts.recovery.map(|probed| last.map_or(probed, |last| last.time));
+    // Some setups extend the limit, which is named only if a recovery has needed that.
+    let longest = faults.iter().filter_map(|fault| Some(fault.recovery?.at_least)).max();
+    let is_extended = facts.recovery.is_some() && longest > Some(facts.recovery_limit);
+    let limit = if is_extended { measurement.load.recovery_limit } else { facts.recovery_limit };
+    let result = |outcome, summary: String| Recovery { outcome, time, limit, summary };
+    let limit_text = words::duration(limit);
+    let origin = if last.is_some() { "the last heal" } else { "the end of the load" };
+
+    let Some(probed_from) = facts.final_heal else {
+        let reason = match facts.interrupted {
+            true => "the run was stopped before the last heal",
+            false => "nothing had to be healed",
+        };
+        return result(RecoveryOutcome::NotMeasured, format!("not measured: {reason}"));
+    };
+    let Some(time) = time else {
+        let mut summary = format!("not recovered {limit_text} after {origin}");
+        if !facts.unrecovered.is_empty() {
+            summary += &format!(": {}", facts.unrecovered.join("; "));
+        }
+        return result(RecoveryOutcome::NotRecovered, summary);
+    };
+    let took = format!("{} after {origin} (limit {limit_text})", words::duration(time));
+    if facts.recovery > Some(facts.recovery_limit) || last.is_some_and(|it| it.at_least > limit) {
+        return result(RecoveryOutcome::NotRecovered, format!("recovered only {took}"));
+    }
+    for fault in faults {
+        if let Some(late) = fault.recovery.filter(|recovery| recovery.at_least > limit) {
+            let summary = format!(
+                "the recovery from `{}`, healed at {}, took {late} (limit {limit_text})",
+                fault.description,
+                words::moment(fault.end)
+            );
+            return result(RecoveryOutcome::NotRecovered, summary);
+        }
+    }
+    let since = served_since(last.map_or(probed_from, |last| last.start), operations);
+    let summary = match last {
+        None => format!("the system served {took}; {since}"),
+        Some(last) if last.time > limit => format!(
+            "recovered between {} and {took}: the load was too sparse to tell; {since}",
+            words::duration(last.at_least)
+        ),
+        Some(_) => format!("recovered {took}; {since}"),
+    };
+    result(RecoveryOutcome::Recovered, summary)
+}
+
+/// Counts the operations that began after this time and succeeded, and names their nodes.
+fn served_since(time: u64, operations: &[TimedOperation<'_>]) -> String {
+    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut nodes = BTreeSet::new();
+    for operation in operations {
+        if operation.invocation.time >= time && operation.outcome() == EventKind::Ok {
+            *counts.entry(&operation.invocation.f).or_default() += 1;
+            nodes.extend(operation.node().map(|node| (node.len(), node)));
+        }
+    }
+    let counts: Vec<String> =
+        counts.iter().map(|(f, count)| format!("{} {f}", words::count(*count))).collect();
+    let nodes: Vec<&str> = nodes.into_iter().map(|(_, node)| node).collect();
+    match (counts.is_empty(), nodes.is_empty()) {
+        (true, _) => "only a probe shows that, and no operation of the workload".to_owned(),
+        (false, true) => format!("since then {} succeeded", words::list(&counts)),
+        (false, false) => {
+            format!("since then {} succeeded, on {}", words::list(&counts), words::list(&nodes))
+        }
+    }
+}
