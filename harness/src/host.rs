@@ -28,6 +28,7 @@ pub fn facts(folder: &Path) -> Value {
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let mut facts = json!({
         "cores": cores,
+        "optimised": is_optimised(),
         "kernel": kernel.trim(),
         "load_average": load.split(' ').next().unwrap_or_default(),
         "fsync_median_us": fsync_median_us(folder),

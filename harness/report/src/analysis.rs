@@ -15,8 +15,8 @@ use crate::numbers::{FaultRecovery, LatencyScope, RecoveryOutcome};
 use crate::operations::TimedOperation;
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
 use crate::{
-    background, combined, coverage, disk_losses, foreign_answer, measure, node_log, operations, recovery_check, run_checks,
-    words,
+    background, combined, coverage, disk_losses, foreign_answer, measure, node_log, operations,
+    recovery_check, run_checks, words,
 };
 
 /// The name of the unknown check of a run that was stopped early. Other runs do not have it.
@@ -249,7 +249,11 @@ fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Op
 
 fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, figures: &Figures) -> String {
     let served = figures.row(&Scope::default()).map_or("no operation".to_owned(), |row| {
-        format!("{} of {}", words::share(row.served, row.due), words::counted(row.due, "due operation"))
+        format!(
+            "{} of {}",
+            words::share(row.served, row.due),
+            words::counted(row.due, "due operation")
+        )
     });
     let installed = results
         .faults

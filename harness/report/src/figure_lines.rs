@@ -37,7 +37,8 @@ fn availability(figures: &Figures) -> String {
         let row = figures.row(&Scope::new(Phase::All, operations))?;
         Some(format!("{} {}", row.scope.operations, words::share(row.served, row.due)))
     };
-    let shares = Vec::from_iter([Operations::Reads, Operations::Writes].into_iter().flat_map(share));
+    let shares =
+        Vec::from_iter([Operations::Reads, Operations::Writes].into_iter().flat_map(share));
     if shares.is_empty() {
         return "no operation was due".to_owned();
     }

@@ -109,7 +109,8 @@ pub fn write_report(
 }
 
 fn write_page(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
-    let Judged { results, recording: Recording { run, facts, events, faults }, measurement } = judged;
+    let Judged { results, recording: Recording { run, facts, events, faults }, measurement } =
+        judged;
     let logs = node_logs(folder);
     let lines = node_log::of_run(folder, facts);
     let input =
@@ -202,7 +203,10 @@ mod tests {
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();
         names.sort();
-        assert_eq!(names, ["junit.xml", "latency.hlog", "nodes", "report.html", "results.json", "run.json"]);
+        assert_eq!(
+            names,
+            ["junit.xml", "latency.hlog", "nodes", "report.html", "results.json", "run.json"]
+        );
     }
 
     #[test]

@@ -89,6 +89,11 @@ impl LatencyHistogram {
             .then(|| self.inner.value_at_quantile(quantile).min(self.inner.max()))
     }
 
+    /// Each recorded latency with its count, in ascending order.
+    pub fn counts(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.inner.iter_recorded().map(|step| (step.value_iterated_to(), step.count_at_value()))
+    }
+
     /// The percentiles of the report; all 0 without latencies.
     pub fn percentiles(&self) -> LatencyPercentiles {
         let at = |quantile| self.quantile(quantile).unwrap_or(0);
@@ -108,7 +113,7 @@ impl LatencyHistogram {
     }
 
     /// Encodes in the compressed V2 format, as base64.
-    pub(crate) fn encode_compressed(&self) -> String {
+    pub fn encode_compressed(&self) -> String {
         self.encode_with(V2DeflateSerializer::new())
     }
 

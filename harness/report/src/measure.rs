@@ -182,7 +182,9 @@ fn successes(operations: &[TimedOperation<'_>]) -> Vec<u64> {
     let mut successes: Vec<u64> = operations
         .iter()
         .filter_map(|operation| operation.completion)
-        .filter(|end| end.kind == EventKind::Ok || end.error.as_deref().is_some_and(refusal::is_correct))
+        .filter(|end| {
+            end.kind == EventKind::Ok || end.error.as_deref().is_some_and(refusal::is_correct)
+        })
         .map(|end| end.time)
         .collect();
     successes.sort_unstable();

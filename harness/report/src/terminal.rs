@@ -224,7 +224,11 @@ fn latency_text(results: &Results) -> String {
             .into_iter()
             .flatten()
             .collect();
-    if parts.is_empty() { "no operation succeeded".to_owned() } else { format!("of successful operations: {}", parts.join("; ")) }
+    if parts.is_empty() {
+        "no operation succeeded".to_owned()
+    } else {
+        format!("of successful operations: {}", parts.join("; "))
+    }
 }
 
 fn counterexample_lines(

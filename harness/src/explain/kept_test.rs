@@ -36,6 +36,7 @@ pub(crate) fn scenario(run: &Path, finding: Option<Identity>) -> anyhow::Result<
     let looks_earlier = spec.changed_options().contains(&"fabric");
     scenario.options.retain(|name, value| match name {
         "system" => spec.adapter.is_none(),
+        crate::scenario::LIMIT => true,
         // They only decide which steps are drawn.
         "faults-at-once" | "interval" | "program" => false,
         "first-start" if looks_earlier => true,

@@ -40,8 +40,8 @@ use platform::disk::Disks;
 use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use record::program;
-use report::exit_code::{Exit, Tally};
 use report::analysis::Judged;
+use report::exit_code::{Exit, Tally};
 use report::figures::Recording;
 use report::files::{self, WriteError};
 use report::results::{DESCRIPTION, FORMAT, REMARKS, RunInfo, SERVICES};
@@ -362,11 +362,7 @@ async fn judge<'a>(
     analysis::judge(Some(folder), Recording::new(info, facts, events, faults), checks)
 }
 
-fn print_results(
-    options: &ResolvedRun,
-    judged: &Judged<'_>,
-    run_folder: &RunFolder,
-) {
+fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFolder) {
     if options.spec.json {
         let text = serde_json::to_string_pretty(judged).unwrap_or_default();
         output::result(&format!("{text}\n"));

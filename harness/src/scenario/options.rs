@@ -134,7 +134,9 @@ pub(crate) fn table_arguments(
             (toml::Value::Boolean(is_set), _) => {
                 arguments.extend(is_set.then(|| format!("--{name}")))
             }
-            (_, Some(texts)) => arguments.extend(texts.iter().map(|text| format!("--{name}={text}"))),
+            (_, Some(texts)) => {
+                arguments.extend(texts.iter().map(|text| format!("--{name}={text}")))
+            }
             (_, None) => {
                 return Err(format!("option {name}: expected a string, number or truth value"));
             }

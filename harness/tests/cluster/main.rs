@@ -32,6 +32,7 @@ mod events;
 mod evidence;
 mod examples;
 mod exit_codes;
+mod figures;
 mod first_steps;
 mod held;
 mod images;
@@ -95,6 +96,7 @@ fn tests() -> Vec<test_runner::Test> {
         examples::tests(),
         controls::tests(),
         doctor::tests(),
+        figures::tests(),
         first_steps::tests(),
         program_name::tests(),
         bench::tests(),

@@ -39,7 +39,9 @@ pub struct Invocation {
 pub fn only_reads(f: &str, value: &Value) -> bool {
     match f {
         "read" | "scan" | "poll" | "watch" => true,
-        "txn" => value.as_list().unwrap_or_default().iter().all(|step| step[0].as_str() == Some("r")),
+        "txn" => {
+            value.as_list().unwrap_or_default().iter().all(|step| step[0].as_str() == Some("r"))
+        }
         _ => false,
     }
 }

@@ -141,7 +141,10 @@ fn sent<'a>(recording: Recording<'a>, load: &LoadRecord) -> Vec<DueOperation<'a>
     let all = pair(recording.events);
     // The workload `revisions` finds out by trying which operations a client has.
     let is_supported = |end: &Event| end.error.as_deref() != Some(NO_OLD_REVISIONS);
-    all.iter().filter(|it| it.start() < load.end && it.completion.is_none_or(is_supported)).map(convert).collect()
+    all.iter()
+        .filter(|it| it.start() < load.end && it.completion.is_none_or(is_supported))
+        .map(convert)
+        .collect()
 }
 
 /// The name of each client's workload; empty for a run with one workload.

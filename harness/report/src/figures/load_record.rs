@@ -96,6 +96,8 @@ impl LoadRecord {
     pub(super) fn stalled(&self, span: Range<u64>) -> u64 {
         let first = self.stalls.partition_point(|stall| stall.end <= span.start);
         let within = self.stalls[first..].iter().take_while(|stall| stall.start < span.end);
-        within.map(|stall| stall.end.min(span.end).saturating_sub(stall.start.max(span.start))).sum()
+        within
+            .map(|stall| stall.end.min(span.end).saturating_sub(stall.start.max(span.start)))
+            .sum()
     }
 }

@@ -73,7 +73,9 @@ pub(super) fn notes(
                 .to_owned();
         if dropped_sometime > 0 {
             let dropped = words::counted(dropped_sometime, "dropped operation");
-            note += &format!("; only the figures of all operations in the whole run count its {dropped}");
+            note += &format!(
+                "; only the figures of all operations in the whole run count its {dropped}"
+            );
         }
         notes.push(note);
     }

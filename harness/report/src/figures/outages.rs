@@ -148,8 +148,9 @@ pub(super) fn of_faults(
             episode: (begun_episodes > 0).then_some(begun_episodes),
             failover,
             leader,
-            leader_change: leader
-                .and_then(|from| leader_change(&roles[before.len()..], from, window.start..settled)),
+            leader_change: leader.and_then(|from| {
+                leader_change(&roles[before.len()..], from, window.start..settled)
+            }),
             recovery,
         }
     };
@@ -184,10 +185,9 @@ fn longest_gap(
         // The last gap is an outage with an unknown end only if a write was in trouble.
         let is_cut_short = end == cut && (longest.is_none() || gap.at_least > 0);
         longest = Some(match longest {
-            Some(longest) if longest.time >= gap.time => Outage {
-                at_least: longest.at_least.max(gap.at_least),
-                ..longest
-            },
+            Some(longest) if longest.time >= gap.time => {
+                Outage { at_least: longest.at_least.max(gap.at_least), ..longest }
+            }
             _ => Outage {
                 at_least: gap.at_least.max(longest.map_or(0, |longest| longest.at_least)),
                 at_most: gap.at_most.filter(|_| !is_cut_short),

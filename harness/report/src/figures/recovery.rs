@@ -136,17 +136,21 @@ impl<'s, 'a> Recoveries<'s, 'a> {
         let (before, after) = roles.split_at(roles.partition_point(|it| it.time < span.start));
         let furthest = |it: &RoleSample| it.nodes.values().filter_map(|role| role.committed).max();
         // Different services count their positions in different ways.
-        let goal = before.last().and_then(furthest).filter(|_| self.recording.run.services().is_none());
+        let goal =
+            before.last().and_then(furthest).filter(|_| self.recording.run.services().is_none());
         let mut failed_until = span.start;
         for sample in after.iter().take_while(|sample| sample.time < span.end) {
             let is_back = match sample.nodes.get(&node) {
                 // A failover that loses writes takes all positions back.
-                Some(role) => role.committed.is_none() || role.committed >= goal.min(furthest(sample)),
+                Some(role) => {
+                    role.committed.is_none() || role.committed >= goal.min(furthest(sample))
+                }
                 None => served.is_some_and(|served| served <= sample.time),
             };
             if is_back {
                 // Samples are too far apart to tell the moment, so an operation does if it can.
-                let is_late = failed_until > span.start && served.is_none_or(|it| it < failed_until);
+                let is_late =
+                    failed_until > span.start && served.is_none_or(|it| it < failed_until);
                 let held_by = Some(if is_late { sample.time } else { failed_until });
                 return Evidence { failed_until, held_by };
             }

@@ -77,7 +77,8 @@ impl Operations {
             Operations::Reads => !operation.is_write,
             Operations::Writes => operation.is_write,
             Operations::Function { workload, f } => {
-                operation.f == f && (workload.is_none() || operation.workload == workload.as_deref())
+                operation.f == f
+                    && (workload.is_none() || operation.workload == workload.as_deref())
             }
         }
     }

@@ -26,7 +26,11 @@ pub fn render(input: &ReportInput<'_>) -> String {
 }
 
 /// The same with the trace of the run, if it has one.
-pub(crate) fn render_with(input: &ReportInput<'_>, _measurement: &Measurement<'_>, trace: Option<&Trace>) -> String {
+pub(crate) fn render_with(
+    input: &ReportInput<'_>,
+    _measurement: &Measurement<'_>,
+    trace: Option<&Trace>,
+) -> String {
     let run = input.run;
     let verdict = input.results.verdict;
     let invalid = input.results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);

@@ -88,8 +88,16 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
             return Err(run.not_made().into());
         };
         let lines = differences(
-            &RunOutcome { results: &before, faults: &before_faults, figures: before_figures.clone() },
-            &RunOutcome { results: now, faults: &recorded_run::faults(folder)?, figures: recorded_run::figures(folder)? },
+            &RunOutcome {
+                results: &before,
+                faults: &before_faults,
+                figures: before_figures.clone(),
+            },
+            &RunOutcome {
+                results: now,
+                faults: &recorded_run::faults(folder)?,
+                figures: recorded_run::figures(folder)?,
+            },
         );
         show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
         let outcome = run.outcome(Faults::Required);

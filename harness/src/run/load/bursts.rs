@@ -84,7 +84,12 @@ impl Bursts {
 
     /// The operations of a client that were due in the time `missed`, which begins with an operation.
     /// `gap` is the mean time between two of them under an even load.
-    pub(super) fn backlogs(&self, client: usize, missed: Range<Duration>, gap: Duration) -> Vec<Backlog> {
+    pub(super) fn backlogs(
+        &self,
+        client: usize,
+        missed: Range<Duration>,
+        gap: Duration,
+    ) -> Vec<Backlog> {
         let edges = self.lulls.iter().flat_map(|lull| [lull.start, lull.end]);
         let mut backlogs = Vec::new();
         let mut from = missed.start;
@@ -152,7 +157,8 @@ mod tests {
     #[test]
     fn fewer_operations_are_dropped_in_a_lull() {
         let second = Duration::from_secs(1);
-        let bursts = Bursts { lulls: Vec::from_iter(Some(2 * second..4 * second)), ..Bursts::default() };
+        let bursts =
+            Bursts { lulls: Vec::from_iter(Some(2 * second..4 * second)), ..Bursts::default() };
         let backlogs = bursts.backlogs(0, second..5 * second, second / 100);
         assert_eq!(Vec::from_iter(backlogs.iter().map(|backlog| backlog.count)), [100, 30, 100]);
     }

@@ -103,7 +103,8 @@ fn latencies(events: &[Event], since: u64) -> Vec<u64> {
     let mut completed: std::collections::BTreeMap<Process, u64> = std::collections::BTreeMap::new();
     let mut latencies = Vec::new();
     for event in events.iter().rev() {
-        let is_served = event.kind == EventKind::Ok || event.error.as_deref().is_some_and(refusal::is_correct);
+        let is_served =
+            event.kind == EventKind::Ok || event.error.as_deref().is_some_and(refusal::is_correct);
         match event.kind {
             _ if is_served && event.time >= since => {
                 completed.insert(event.process, event.time);

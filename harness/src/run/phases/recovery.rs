@@ -137,7 +137,12 @@ async fn conclude(
 }
 
 /// Repeats the description's command for an operator until it succeeds. Returns its error otherwise.
-async fn after_heal(system: &dyn System, cluster: &Cluster, options: &ResolvedRun, limit: Duration) -> Option<String> {
+async fn after_heal(
+    system: &dyn System,
+    cluster: &Cluster,
+    options: &ResolvedRun,
+    limit: Duration,
+) -> Option<String> {
     if !options.description().has_after_heal() {
         return None;
     }

@@ -124,7 +124,9 @@ impl From<tonic::Status> for Failure {
                 true
             }
             // The client itself gives this code to a reply that is too large.
-            Code::OutOfRange if status.message().starts_with("etcdserver: mvcc: required revision") => {
+            Code::OutOfRange
+                if status.message().starts_with("etcdserver: mvcc: required revision") =>
+            {
                 return Failure::answered_no(reason);
             }
             _ => is_connection_failure(&status),

@@ -12,8 +12,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tonic::transport::Channel;
 use record::refusal;
+use tonic::transport::Channel;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 

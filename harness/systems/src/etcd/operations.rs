@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tonic::transport::Channel;
 use record::refusal;
+use tonic::transport::Channel;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 use workloads::workload::Interface;

@@ -33,7 +33,9 @@ const DUPLICATE: u16 = 1062;
 impl From<SqlError> for Failure {
     fn from(error: SqlError) -> Failure {
         match &error {
-            SqlError::Server { code, .. } if CONFLICTS.contains(code) => Failure::answered_no(error),
+            SqlError::Server { code, .. } if CONFLICTS.contains(code) => {
+                Failure::answered_no(error)
+            }
             SqlError::Server { code, .. } if WITHOUT_EFFECT.contains(code) => {
                 Failure::without_effect(error)
             }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
+use record::refusal;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Row, Transaction};
-use record::refusal;
 use workloads::generator::Invocation;
 use workloads::generator::bank::{ACCOUNTS, FIRST_BALANCE};
 use workloads::history::Value;

@@ -81,7 +81,8 @@ impl Limit {
     fn judge(&self, measurement: &Measurement<'_>) -> Judgement {
         match &self.rule {
             Rule::Latency { scope, percentile, is_of_served, under } => {
-                let samples = |it: &Counted| if *is_of_served { it.served.len() as u64 } else { it.due };
+                let samples =
+                    |it: &Counted| if *is_of_served { it.served.len() as u64 } else { it.due };
                 let value = |it: &Counted| percentile.of(&it.served, samples(it));
                 let reported = count(measurement, scope, Reading::Reported);
                 let operations = words::counted(samples(&reported), "operation");

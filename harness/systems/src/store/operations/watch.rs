@@ -1,8 +1,8 @@
 //! Watches and scans of a range of keys, and the puts and deletes that change it.
 
 use proto::client::{Change, Changes, Keys, ReadMode, Watch};
-use tokio::time::{Instant, timeout_at};
 use record::refusal;
+use tokio::time::{Instant, timeout_at};
 use workloads::generator::Invocation;
 use workloads::generator::revisions::NO_OLD_REVISIONS;
 use workloads::history::Value;

@@ -1,0 +1,101 @@
+//! The figures of sealed runs against a server whose true figures follow from its script.
+
+use std::fs;
+
+use report::figures::{Figures, Latency, Operations, Percentile, Phase, Row, Scope};
+use report::recorded_run;
+use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Test;
+
+use crate::binary::TestFolder;
+
+pub(crate) fn tests() -> Vec<Test> {
+    let sealed = |name: &str, test: fn()| {
+        Test::new(&format!("figures::{name}"), &[SealedWorld, Python], test)
+    };
+    vec![
+        sealed("latency_is_the_scripted_delay", latency_is_the_scripted_delay),
+        sealed("an_outage_of_writes_misses_its_limit", an_outage_of_writes_misses_its_limit),
+        sealed("a_frozen_server_serves_nothing", a_frozen_server_serves_nothing),
+        sealed("recovery_counts_from_the_heal", recovery_counts_from_the_heal),
+    ]
+}
+
+/// Runs `scripted.py`. The options are separated by semicolons.
+#[track_caller]
+fn run(script: &str, options: &str, code: i32) -> TestFolder {
+    let dir = TestFolder::new();
+    let description = format!(
+        r#"
+        format = 2
+        workloads = ["register"]
+        node.start = ["python3", "-S", "scripted.py", "{{{{ ip }}}}", "{{{{ port }}}}", "{{{{ data }}}}", "{script}"]
+        client.run = ["python3", "-S", "scripted.py"]
+        "#
+    );
+    fs::write(dir.path().join("scripted.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("scripted.py"), include_str!("scripted.py")).expect("it is ours");
+    let usual = "--adapter=scripted.toml --world=sealed --nodes=1 --concurrency=4 --keys=1 --faults=none --seed=1";
+    dir.expect_run(code, &Vec::from_iter(usual.split(' ').chain(options.split("; "))));
+    dir
+}
+
+fn figures(dir: &TestFolder) -> Figures {
+    recorded_run::figures(&dir.only_run().0).expect("it has results").expect("they have figures")
+}
+
+fn row(figures: &Figures, operations: Operations) -> &Row {
+    figures.row(&Scope::new(Phase::All, operations)).expect("operations were due")
+}
+
+fn seconds(time: Option<u64>) -> f64 {
+    time.expect("it was measured") as f64 / 1e9
+}
+
+#[track_caller]
+fn assert_near(measured: f64, truth: f64) {
+    assert!((measured - truth).abs() <= 0.02 * truth, "{measured} is not within 2 % of {truth}");
+}
+
+fn latency_is_the_scripted_delay() {
+    let options = "--rate=4; --time-limit=30s; --limit=quiet p50 under 105ms; --limit=availability at least 100%";
+    let figures = figures(&run("delays", options, 0));
+    let latency = row(&figures, Operations::All).latency;
+    assert_near(seconds(latency.get(Percentile::P50).and_then(Latency::time)), 0.1);
+    assert_near(seconds(latency.get(Percentile::P90).and_then(Latency::time)), 0.2);
+    assert_eq!(figures.notes, [""; 0]);
+}
+
+fn an_outage_of_writes_misses_its_limit() {
+    let dir = run("writes-down", "--rate=200; --time-limit=30s; --limit=write outage under 5s", 1);
+    let figures = figures(&dir);
+    assert_near(row(&figures, Operations::Writes).availability(), 24.0 / 30.0);
+    assert_eq!(row(&figures, Operations::Reads).availability(), 1.0);
+    assert_near(seconds(figures.write_outage.map(|outage| outage.time)), 6.0);
+
+    let run = dir.only_run();
+    let junit = run.text("junit.xml");
+    let (_, case) = junit.split_once("<testcase name=\"limit write outage").expect("a case");
+    assert!(case.lines().nth(1).is_some_and(|line| line.contains("<failure")), "{junit}");
+    dir.expect_run(1, &["report", run.path()]);
+    let scenario = format!("--scenario={}/scenario.toml", run.path());
+    dir.expect_run(1, &[&scenario, "--rate=10", "--time-limit=9s"]);
+}
+
+fn a_frozen_server_serves_nothing() {
+    let options =
+        "--rate=200; --time-limit=15s; --operation-timeout=6s; --step=2s for 5s: pause all";
+    let figures = figures(&run("plain", options, 0));
+    let all = row(&figures, Operations::All);
+    assert_near(all.due as f64, 3_000.0);
+    assert_near(all.availability(), 10.0 / 15.0);
+    assert_eq!(all.latency.get(Percentile::P90), Some(Latency::NotServed));
+    assert_near(seconds(figures.longest_failover().map(|outage| outage.time)), 5.0);
+}
+
+fn recovery_counts_from_the_heal() {
+    let options = "--rate=100; --time-limit=7s; --recovery-limit=2s; --step=1s for 1s: kill all";
+    let figures = figures(&run("slow-start", options, 3));
+    assert_near(seconds(figures.longest_recovery().map(|outage| outage.time)), 4.0);
+    assert_near(seconds(figures.longest_failover().map(|outage| outage.time)), 5.0);
+}

@@ -1,0 +1,104 @@
+"""A correct register server with scripted delays and outages; without arguments, its client.
+
+Usage: scripted.py IP PORT DATA SCRIPT
+  delays       three of four requests take 100 ms, and the fourth takes 200 ms
+  writes-down  writes are turned away from 1 s to 7 s after the first request
+  slow-start   after a restart, everything is turned away for 4 s
+"""
+
+import itertools
+import json
+import os
+import signal
+import socket
+import socketserver
+import sys
+import threading
+import time
+from typing import Any
+
+Message = dict[str, Any]
+UNAVAILABLE: Message = {"type": "fail", "error": "unavailable"}
+
+
+class Registers:
+    def __init__(self, data: str, script: str) -> None:
+        path = f"{data}/writes"
+        is_slow = script == "slow-start" and os.path.exists(path)
+        self.serves_from = time.monotonic() + (4 if is_slow else 0)
+        self.log = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+        with open(path) as writes:
+            self.values: dict[int, int] = dict(map(json.loads, writes))
+        self.script = script
+        self.first_request = 0.0
+        self.numbers = itertools.count()
+        self.lock = threading.Lock()
+
+    def answer(self, request: Message) -> Message:
+        now = time.monotonic()
+        if now < self.serves_from:
+            return UNAVAILABLE
+        if request["op"] == "status":
+            return {"type": "ok", "leads": True}
+        self.first_request = self.first_request or now
+        is_down = self.script == "writes-down" and 1 <= now - self.first_request < 7
+        if is_down and request["f"] != "read":
+            return UNAVAILABLE
+        if self.script == "delays":
+            time.sleep(0.1 if next(self.numbers) % 4 else 0.2)
+        with self.lock:
+            return self.apply(request["f"], request["key"], request["value"])
+
+    def apply(self, function: str, key: int, value: Any) -> Message:
+        if function == "read":
+            return {"type": "ok", "value": self.values.get(key)}
+        if function == "cas" and self.values.get(key) != value[0]:
+            return {"type": "fail", "error": "mismatch", "served": True}
+        self.values[key] = value[1] if function == "cas" else value
+        os.write(self.log, json.dumps([key, self.values[key]]).encode() + b"\n")
+        return {"type": "ok", "value": value}
+
+
+class Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True
+    daemon_threads = True
+    request_queue_size = 128
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """The harness ends a client whose operation times out, which is no error of the server."""
+
+
+def serve(ip: str, port: str, data: str, script: str) -> None:
+    registers = Registers(data, script)
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            for line in self.rfile:
+                self.wfile.write(json.dumps(registers.answer(json.loads(line))).encode() + b"\n")
+
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+    Server((ip, int(port)), Handler).serve_forever()
+
+
+def client() -> None:
+    host, port = json.loads(input())["address"].rsplit(":", 1)
+    print(json.dumps({"type": "ok"}), flush=True)
+    node = None
+    for line in sys.stdin:
+        outcome = "fail"
+        try:
+            node = node or socket.create_connection((host, int(port))).makefile("rwb")
+            outcome = "info"
+            node.write(line.encode())
+            node.flush()
+            reply = json.loads(node.readline())
+        except (OSError, ValueError):
+            node = None
+            reply = {"type": outcome, "error": "no connection"}
+        print(json.dumps(reply), flush=True)
+
+
+if len(sys.argv) > 1:
+    serve(*sys.argv[1:])
+else:
+    client()
