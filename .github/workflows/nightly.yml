@@ -14,6 +14,9 @@ on:
         default: 20m
       bug:
         description: A planted bug, to see that a night can fail
+      new-baseline:
+        description: Accept the figures of this night, after an intended slowdown
+        type: boolean
 
 permissions:
   contents: read
@@ -133,6 +136,8 @@ jobs:
 
       - name: Merge the shards
         run: chmod +x "$HARNESS" && .ci/nightly merge
+        env:
+          NEW_BASELINE: ${{ inputs.new-baseline && 'yes' || '' }}
 
       - name: Pack this night, prune, and export the site
         if: always() && steps.restore.outcome == 'success'

@@ -31,6 +31,8 @@ pub(crate) const SCENARIOS: &[BundledScenario] = scenarios! {
     "drifting-lease"
     "kill-all"
     "last-copy"
+    "leader-kills"
+    "leader-partitions"
     "lost-copy"
     "lost-log"
     "missed-member"

@@ -16,6 +16,7 @@ pub(crate) mod file_tree;
 pub(crate) mod folder;
 pub(crate) mod job_summary;
 pub(crate) mod jobs;
+pub(crate) mod key_figures;
 pub(crate) mod outcome;
 mod overruns;
 pub(crate) mod page;

@@ -8,10 +8,11 @@ use report::coverage::CoverageCell;
 use report::exit_code::Exit;
 use report::numbers::{LatencyRow, LatencyScope, longest_recovery};
 use report::results::Results;
-use report::words;
+use report::{recorded_run, words};
 use serde::{Deserialize, Serialize};
 
 use super::jobs::Job;
+use super::key_figures::KeyFigures;
 use super::outcome::{Faults, Outcome};
 use super::pool::ChildRun;
 
@@ -38,9 +39,13 @@ pub(crate) struct RunRecord {
     pub(crate) command: String,
     /// Summary of its report, or the reason why there is none.
     pub(crate) summary: String,
-    /// Share of the time in which the system served.
+    /// None without results, and in the records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) figures: Option<KeyFigures>,
+    /// Share of the time with any success. This field and the next two keep the definitions of
+    /// earlier releases, for programs that read them.
     pub(crate) availability: Option<f64>,
-    /// 99th percentile of the latency of the whole run, in nanoseconds.
+    /// 99th percentile of the latency of successful operations, in nanoseconds.
     pub(crate) p99: Option<u64>,
     /// The longest time from a heal until every node had served again, in nanoseconds.
     pub(crate) recovery: Option<u64>,
@@ -65,6 +70,7 @@ impl RunRecord {
         let outcome = run.outcome(Faults::Required);
         let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
         let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
+        let figures = run.folder.as_ref().and_then(|folder| recorded_run::figures(folder).ok()?);
         let mut record = RunRecord {
             case: job.name.clone(),
             seed: job.seed,
@@ -75,6 +81,7 @@ impl RunRecord {
             folder: run.folder.as_ref().and_then(|folder| relative(root, folder)),
             command: job.spec.shell_command().unwrap_or_default(),
             summary: stderr[kept_from..].to_owned(),
+            figures: figures.as_ref().map(KeyFigures::of),
             availability: None,
             p99: None,
             recovery: None,

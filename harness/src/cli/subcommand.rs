@@ -33,8 +33,8 @@ pub(super) enum Subcommand {
     Report(report::ReportArgs),
     /// Compare the latency, throughput and availability of runs
     ///
-    /// Takes two runs or two folders of runs, and compares their recovery too.
-    Compare(compare::CompareArgs),
+    /// Takes two runs, folders of runs or nights, and compares their failover and recovery too.
+    Compare(compare::CompareSpec),
     /// Show all runs in a browser, on this machine only
     Serve(serve::ServeArgs),
     /// Repeat a run with the same inputs, and print the differences

@@ -6,11 +6,13 @@ use report::terminal::verdict_word;
 use serde::Serialize;
 
 use super::bootstrap::{self, CONFIDENCE, Estimate};
+use super::inputs::Inputs;
 use super::measure::{Measure, Prepared, Unit};
-use super::sample::{BLOCK, Group, Sample};
+use super::sample::{BLOCK, Group};
+use super::series::{FACTOR_MIN, SHARE_MIN};
 
 /// Version of the `--json` output.
-const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 1;
 /// Most repetitions of each measure.
 const REPETITIONS_MAX: usize = 4_000;
 /// Fewest repetitions, which the correction for many measures needs.
@@ -41,6 +43,11 @@ impl Comparison {
         self.rows.iter().filter(|row| row.difference != Difference::NotMeasured).count()
     }
 
+    /// Number of measures in which B is worse by enough to fail `--fail-on-regression`.
+    pub(crate) fn regressions(&self) -> usize {
+        self.rows.iter().filter(|row| row.is_regression).count()
+    }
+
     /// Whether both groups have operations, and at least one measure could be compared.
     pub(crate) fn has_evidence(&self) -> bool {
         self.a.operations > 0 && self.b.operations > 0 && self.measured() > 0
@@ -58,6 +65,8 @@ pub struct RunGroup {
     pub verdicts: BTreeMap<String, usize>,
     /// Number of operations.
     pub operations: u64,
+    /// Sentences about what limits the figures of the runs.
+    pub(crate) notes: BTreeSet<String>,
 }
 
 /// One measure.
@@ -77,6 +86,46 @@ pub struct Row {
     pub chance: Option<f64>,
     /// Interpretation of the change, given the number of measures.
     pub difference: Difference,
+    /// Whether an outage of A was cut short.
+    pub(super) a_is_lower_bound: bool,
+    pub(super) b_is_lower_bound: bool,
+    /// The reason why the change may not mean what it seems to.
+    pub(super) caveat: Option<&'static str>,
+    pub(super) is_regression: bool,
+}
+
+impl Row {
+    /// Draws no conclusion from the change if the conclusion would be `difference`.
+    fn withhold(&mut self, difference: Difference, reason: &'static str) {
+        if self.difference == difference {
+            self.difference = Difference::NotMeasured;
+            self.caveat = Some(reason);
+        }
+    }
+
+    /// Whether the whole interval of the change is beyond the size that a regression must have.
+    fn is_much_worse(&self) -> bool {
+        self.change.is_some_and(|Estimate { low, high, .. }| match self.unit {
+            Unit::Nanoseconds => low > FACTOR_MIN,
+            Unit::PerSecond => high < 1.0 / FACTOR_MIN,
+            Unit::Served => high < -SHARE_MIN,
+            Unit::Lost => low > SHARE_MIN,
+        })
+    }
+}
+
+/// A system that turns operations away has more time for the others.
+pub(super) fn withhold_praise_if_less_served(rows: &mut [Row]) {
+    if rows.iter().any(|row| row.unit == Unit::Served && row.difference == Difference::Worse) {
+        rows.iter_mut().for_each(|row| row.withhold(Difference::Better, "B served less"));
+    }
+}
+
+/// A wrong answer can be faster than a right answer.
+pub(super) fn withhold_praise_if_invalid(rows: &mut [Row], a: &RunGroup, b: &RunGroup) {
+    if b.verdicts.contains_key("invalid") && !a.verdicts.contains_key("invalid") {
+        rows.iter_mut().for_each(|row| row.withhold(Difference::Better, "B has invalid runs"));
+    }
 }
 
 /// Interpretation of a change.
@@ -125,7 +174,16 @@ pub fn compare_groups(a: &Group, b: &Group) -> Comparison {
         if !is_seen {
             row.difference = Difference::NotSeen;
         }
+        if row.a_is_lower_bound {
+            row.withhold(Difference::Worse, "A was cut short");
+        }
+        if row.b_is_lower_bound {
+            row.withhold(Difference::Better, "B was cut short");
+        }
+        row.is_regression = row.difference == Difference::Worse && row.is_much_worse();
     }
+    withhold_praise_if_less_served(&mut rows);
+    withhold_praise_if_invalid(&mut rows, &side(a), &side(b));
     Comparison {
         format: FORMAT,
         a: side(a),
@@ -148,28 +206,18 @@ fn side(group: &Group) -> RunGroup {
         runs: group.runs.iter().map(|run| run.run.clone()).collect(),
         verdicts,
         operations: blocks.map(|block| block.invoked).sum(),
+        notes: group.runs.iter().flat_map(|run| run.notes.clone()).collect(),
     }
 }
 
 /// Describes options that differ: `rate: 250 in A, 500 in B`
 fn unlike(a: &Group, b: &Group) -> Vec<String> {
-    let values = |group: &Group, name: &str| -> Vec<String> {
-        let of_run = |run: &Sample| run.options.get(name).cloned();
-        let values: BTreeSet<String> =
-            group.runs.iter().map(of_run).map(|value| value.unwrap_or("none".to_owned())).collect();
-        values.into_iter().collect()
+    let inputs = |group: &Group| {
+        let mut inputs = Inputs::default();
+        group.runs.iter().for_each(|run| inputs.add(&run.options));
+        inputs
     };
-    let runs = a.runs.iter().chain(&b.runs);
-    let names: BTreeSet<&String> = runs.flat_map(|run| run.options.keys()).collect();
-    names
-        .into_iter()
-        .filter_map(|name| {
-            let in_a = values(a, name);
-            let in_b = values(b, name);
-            let said = |values: Vec<String>| values.join(" and ");
-            (in_a != in_b).then(|| format!("{name}: {} in A, {} in B", said(in_a), said(in_b)))
-        })
-        .collect()
+    inputs(a).changes_to(&inputs(b)).iter().map(ToString::to_string).collect()
 }
 
 fn row(measure: &Measure, a: &Group, b: &Group) -> Row {
@@ -200,7 +248,19 @@ fn row(measure: &Measure, a: &Group, b: &Group) -> Row {
     });
     let chance = change.map(|_| bootstrap::chance(unchanged(unit), changes()));
     let difference = change.map_or(Difference::NotMeasured, |change| difference(unit, change));
-    Row { name: measure.name(), unit, a: estimate(0), b: estimate(1), change, chance, difference }
+    Row {
+        name: measure.name(),
+        unit,
+        a: estimate(0),
+        b: estimate(1),
+        change,
+        chance,
+        difference,
+        a_is_lower_bound: measure.is_lower_bound(a),
+        b_is_lower_bound: measure.is_lower_bound(b),
+        caveat: None,
+        is_regression: false,
+    }
 }
 
 /// The result of [`changed`] for two equal numbers.
@@ -209,7 +269,7 @@ fn unchanged(unit: Unit) -> f64 {
 }
 
 /// The change: a difference for shares, a factor for everything else.
-fn changed(unit: Unit, a: f64, b: f64) -> Option<f64> {
+pub(super) fn changed(unit: Unit, a: f64, b: f64) -> Option<f64> {
     if unit.is_share() { Some(b - a) } else { (a > 0.0).then(|| b / a) }
 }
 
@@ -240,8 +300,8 @@ fn method(a: &Group, b: &Group) -> String {
         blocks of {} s are drawn again with replacement (bootstrap). {runs} With so many \
         measures some intervals miss \"no change\" by chance: a difference is named only if, of \
         all that are named, no more than {:.0} % are expected to be chance (Benjamini and Hochberg \
-        1995). A fault after which the nodes did not serve again has no recovery time, and is left \
-        out of that measure.",
+        1995). Failover, recovery and the longest time without a success, which counts writes \
+        only, are means.",
         CONFIDENCE * 100.0,
         BLOCK / 1_000_000_000,
         (1.0 - CONFIDENCE) * 100.0
@@ -257,11 +317,25 @@ pub(super) fn verdicts(side: &RunGroup) -> String {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use report::figures::FaultFigures;
     use report::numbers::LatencyScope;
+    use serde_json::json;
     use workloads::checker::Verdict;
 
     use super::*;
-    use crate::comparison::sample::Block;
+    use crate::comparison::sample::{Block, Sample};
+    use crate::comparison::text;
+
+    fn kill(ms: u64, is_cut_short: bool) -> FaultFigures {
+        let time = ms * 1_000_000;
+        let at_most = (!is_cut_short).then_some(time);
+        let outage = json!({ "start": 0, "time": time, "at_least": time, "at_most": at_most });
+        let fault = json!({
+            "index": 0, "kind": "kill", "description": "", "targets": [], "start": 0, "end": 0,
+            "failover": outage, "recovery": outage,
+        });
+        serde_json::from_value(fault).unwrap()
+    }
 
     /// A run with 20 blocks, and latencies around `ms`.
     pub(crate) fn run(name: &str, ms: u64, rate: &str) -> Sample {
@@ -275,7 +349,8 @@ pub(super) mod tests {
                 invoked: 201,
                 info: 1,
                 latencies: BTreeMap::from([(LatencyScope::All, latencies)]),
-                served: BTreeMap::from([(LatencyScope::All, (49 + position % 2, 50))]),
+                served: BTreeMap::from([(LatencyScope::All, (200, 201))]),
+                served_by_class: BTreeMap::new(),
             }
         };
         Sample {
@@ -288,6 +363,9 @@ pub(super) mod tests {
                 ("kill".to_owned(), ms * 11_000_000),
             ],
             longest_gap: 1_000_000_000,
+            write_outage: kill(1_000, false).failover,
+            faults: vec![kill(ms * 10, false), kill(ms * 11, false)],
+            notes: Vec::new(),
         }
     }
 
@@ -315,6 +393,44 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn a_system_that_serves_less_or_wrongly_is_never_better() {
+        let a = group("a", &[10, 10], "250");
+        let mut refusing = group("b", &[5, 5], "250");
+        for block in refusing.runs.iter_mut().flat_map(|run| &mut run.blocks) {
+            block.served.insert(LatencyScope::All, (200, 220));
+        }
+        let mut wrong = group("b", &[5, 5], "250");
+        wrong.runs[0].verdict = Some(Verdict::Invalid);
+        let [refusing, wrong] = [refusing, wrong].map(|b| text::render(&compare_groups(&a, &b)));
+        assert!(!refusing.contains("better") && !wrong.contains("better"), "{refusing}{wrong}");
+        let p99 = refusing.lines().find(|line| line.starts_with("latency p99,")).unwrap();
+        assert!(p99.contains("not served") && p99.ends_with("B is worse"), "{p99}");
+    }
+
+    #[test]
+    fn an_outage_that_was_cut_short_can_be_worse_but_not_better() {
+        let exact = group("a", &[10], "250");
+        let cut_at = |ms| {
+            let mut cut = group("b", &[10], "250");
+            cut.runs[0].faults = vec![kill(ms, true); 2];
+            cut
+        };
+        let failover = |a, b| found(&compare_groups(a, b), "failover after kill");
+        let [early, late] = [20, 900].map(cut_at);
+        assert_eq!(failover(&exact, &late), Difference::Worse);
+        assert_eq!(failover(&exact, &early), Difference::NotMeasured);
+        assert_eq!(failover(&early, &exact), Difference::NotMeasured);
+    }
+
+    #[test]
+    fn a_small_difference_is_no_regression() {
+        let to = |ms| compare_groups(&group("a", &[10], "250"), &group("b", &[ms], "250"));
+        let small = to(11);
+        assert_eq!(found(&small, "latency p50, whole run"), Difference::Worse);
+        assert!(small.regressions() == 0 && to(15).regressions() > 0);
+    }
+
+    #[test]
     fn options_that_differ_are_told() {
         let comparison = compare_groups(&group("a", &[10], "250"), &group("b", &[10], "500"));
         assert_eq!(comparison.unlike, ["rate: 250 in A, 500 in B"]);
@@ -326,6 +442,7 @@ pub(super) mod tests {
         let mut few = group("a", &[10], "250");
         for block in &mut few.runs[0].blocks {
             block.latencies.values_mut().for_each(|latencies| latencies.truncate(3));
+            block.served.insert(LatencyScope::All, (3, 3));
         }
         let comparison = compare_groups(&few, &group("b", &[10], "250"));
         assert_eq!(found(&comparison, "latency p99, whole run"), Difference::NotMeasured);

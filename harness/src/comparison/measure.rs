@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use report::figures::{FaultFigures, Operations, Outage};
 use report::numbers::LatencyScope;
-use report::words;
 
 use super::bootstrap::Weights;
 use super::sample::{Block, Group, Sample};
+use super::series::{Kind, NOT_SERVED};
 
 /// Fewest operations beyond a quantile; with fewer it is noise.
 const BEYOND_MIN: f64 = 5.0;
@@ -16,16 +17,19 @@ const BEYOND_MIN: f64 = 5.0;
 pub(super) enum Measure {
     /// Operations that took effect per second.
     Throughput,
-    /// Share of operations without a known outcome.
+    /// Share of the due operations that were not served.
     Unanswered,
     /// A quantile of latency in thousandths, in a scope.
     Latency(LatencyScope, u16),
-    /// Share of windows with a success, in a scope.
+    /// Share of the due operations that were served, in a scope.
     Availability(LatencyScope),
-    /// The longest time without a success, as the mean over runs.
+    /// The same for the reads or the writes of the whole run.
+    AvailabilityOf(Operations),
+    /// The longest time without a successful write, as the mean over runs.
     LongestGap,
-    /// Mean time from the heal of a fault until all nodes served again; for one kind of fault, or
-    /// for all.
+    /// Mean failover after one kind of fault.
+    Failover(String),
+    /// Mean recovery after one kind of fault, or after all.
     Recovery(Option<String>),
 }
 
@@ -37,7 +41,7 @@ pub enum Unit {
     Nanoseconds,
     /// Operations per second; more is better.
     PerSecond,
-    /// Share of the time in which the system served, from 0 to 1; more is better.
+    /// Share of the operations that were served, from 0 to 1; more is better.
     Served,
     /// Share of the operations that were lost, from 0 to 1; less is better.
     Lost,
@@ -63,7 +67,7 @@ impl Unit {
     /// Formats a value for people.
     pub(super) fn text(self, value: f64) -> String {
         match self {
-            Unit::Nanoseconds => words::duration(value.max(0.0) as u64),
+            Unit::Nanoseconds => Kind::Latency.text(value.max(0.0) as u64),
             Unit::PerSecond => format!("{value:.1}/s"),
             Unit::Served | Unit::Lost => format!("{:.2} %", value * 100.0),
         }
@@ -75,8 +79,11 @@ impl Measure {
         match self {
             Measure::Throughput => Unit::PerSecond,
             Measure::Unanswered => Unit::Lost,
-            Measure::Availability(_) => Unit::Served,
-            Measure::Latency(..) | Measure::LongestGap | Measure::Recovery(_) => Unit::Nanoseconds,
+            Measure::Availability(_) | Measure::AvailabilityOf(_) => Unit::Served,
+            Measure::Latency(..)
+            | Measure::LongestGap
+            | Measure::Failover(_)
+            | Measure::Recovery(_) => Unit::Nanoseconds,
         }
     }
 
@@ -90,22 +97,41 @@ impl Measure {
                 format!("latency p{percent}, {}", scope_words(scope))
             }
             Measure::Availability(scope) => format!("availability, {}", scope_words(scope)),
+            Measure::AvailabilityOf(class) => format!("availability, {class}"),
+            Measure::Failover(kind) => format!("failover after {kind}"),
             Measure::LongestGap => "longest time without a success".to_owned(),
             Measure::Recovery(None) => "recovery after a fault".to_owned(),
             Measure::Recovery(Some(kind)) => format!("recovery after {kind}"),
         }
     }
 
+    /// The outages of a run whose mean this measure is. None for a measure of blocks.
+    fn outages(&self, run: &Sample) -> Option<Vec<Outage>> {
+        let of_faults = |kind: Option<&String>, figure: fn(&FaultFigures) -> Option<Outage>| {
+            let faults = run.faults.iter().filter(|it| kind.is_none_or(|kind| *kind == it.kind));
+            Some(faults.filter_map(figure).collect())
+        };
+        match self {
+            Measure::LongestGap => Some(Vec::from_iter(run.write_outage)),
+            Measure::Failover(kind) => of_faults(Some(kind), |fault| fault.failover),
+            Measure::Recovery(kind) => of_faults(kind.as_ref(), |fault| fault.recovery),
+            _ => None,
+        }
+    }
+
+    /// Whether one of the outages was cut short, so that their true mean may be any longer time.
+    pub(super) fn is_lower_bound(&self, group: &Group) -> bool {
+        group
+            .runs
+            .iter()
+            .filter_map(|run| self.outages(run))
+            .flatten()
+            .any(|it| it.is_lower_bound())
+    }
+
     /// Number of units of each run that can be drawn.
     pub(super) fn units(&self, group: &Group) -> Vec<usize> {
-        let of_run = |run: &Sample| match self {
-            Measure::Throughput
-            | Measure::Unanswered
-            | Measure::Latency(..)
-            | Measure::Availability(_) => run.blocks.len(),
-            Measure::LongestGap => 1,
-            Measure::Recovery(_) => run.recoveries.len(),
-        };
+        let of_run = |run: &Sample| self.outages(run).map_or(run.blocks.len(), |all| all.len());
         group.runs.iter().map(of_run).collect()
     }
 
@@ -122,7 +148,10 @@ impl Measure {
                     );
                 }
                 measures.extend(block.served.keys().cloned().map(Measure::Availability));
+                measures.extend(block.served_by_class.keys().cloned().map(Measure::AvailabilityOf));
             }
+            let with_writes = run.faults.iter().filter(|fault| fault.failover.is_some());
+            measures.extend(with_writes.map(|fault| Measure::Failover(fault.kind.clone())));
             if !run.recoveries.is_empty() {
                 measures.insert(Measure::Recovery(None));
             }
@@ -139,7 +168,9 @@ impl Measure {
             .collect();
         let single = kinds.len() == 1;
         measures.retain(|measure| match measure {
-            Measure::Latency(LatencyScope::UnderFault, _) | Measure::Recovery(None) => !single,
+            Measure::Latency(LatencyScope::UnderFault, _)
+            | Measure::Availability(LatencyScope::Fault(_))
+            | Measure::Recovery(None) => !single,
             _ => true,
         });
         measures
@@ -172,8 +203,8 @@ pub(super) enum Prepared {
         /// The quantile, from 0 to 1.
         share: f64,
         sorted: Vec<BlockLatency>,
-        /// The number of latencies in each block of each run.
-        counts: Vec<Vec<u64>>,
+        /// The number of served operations and of due operations in each block of each run.
+        counts: Vec<Vec<(u64, u64)>>,
     },
 }
 
@@ -185,30 +216,29 @@ impl Prepared {
         };
         match measure {
             Measure::Throughput => of_blocks(&|block| (block.ok as f64, block.length as f64 / 1e9)),
-            Measure::Unanswered => of_blocks(&|block| (block.info as f64, block.invoked as f64)),
+            Measure::Unanswered => of_blocks(&|block| {
+                let (served, due) =
+                    block.served.get(&LatencyScope::All).copied().unwrap_or_default();
+                (due.saturating_sub(served) as f64, due as f64)
+            }),
+            Measure::AvailabilityOf(class) => of_blocks(&|block| {
+                let (served, due) = block.served_by_class.get(class).copied().unwrap_or_default();
+                (served as f64, due as f64)
+            }),
             Measure::Availability(scope) => of_blocks(&|block| {
                 let (served, all) = block.served.get(scope).copied().unwrap_or_default();
                 (served as f64, all as f64)
             }),
-            Measure::LongestGap => Prepared::Ratio(
-                group.runs.iter().map(|run| vec![(run.longest_gap as f64, 1.0)]).collect(),
-            ),
-            Measure::Recovery(wanted) => {
+            Measure::LongestGap | Measure::Failover(_) | Measure::Recovery(_) => {
                 let of_run = |run: &Sample| {
-                    let of_fault = |(kind, time): &(String, u64)| {
-                        if wanted.as_ref().is_none_or(|wanted| wanted == kind) {
-                            (*time as f64, 1.0)
-                        } else {
-                            (0.0, 0.0)
-                        }
-                    };
-                    run.recoveries.iter().map(of_fault).collect()
+                    let outages = measure.outages(run).into_iter().flatten();
+                    outages.map(|outage| (outage.time as f64, 1.0)).collect()
                 };
                 Prepared::Ratio(group.runs.iter().map(of_run).collect())
             }
             Measure::Latency(scope, thousandths) => {
                 let share = f64::from(*thousandths) / 1000.0;
-                let count = |block: &Block| block.latencies.get(scope).map_or(0, Vec::len) as u64;
+                let count = |block: &Block| block.served.get(scope).copied().unwrap_or_default();
                 let of_run = |run: &Sample| run.blocks.iter().map(count).collect();
                 let counts = group.runs.iter().map(of_run).collect();
                 Prepared::Quantile { share, sorted: sorted(group, scope), counts }
@@ -242,19 +272,26 @@ impl Prepared {
                 let times = |sample: &BlockLatency| {
                     u64::from(weights[sample.run as usize][sample.block as usize])
                 };
-                let of_run = |(counts, weights): (&Vec<u64>, &Vec<u32>)| -> u64 {
-                    counts.iter().zip(weights).map(|(count, &times)| count * u64::from(times)).sum()
-                };
-                let total: u64 = counts.iter().zip(weights).map(of_run).sum();
+                let mut served = 0;
+                let mut total = 0;
+                for (&(served_here, due), &times) in
+                    counts.iter().flatten().zip(weights.iter().flatten())
+                {
+                    served += served_here * u64::from(times);
+                    total += due * u64::from(times);
+                }
                 if (total as f64) * (1.0 - share) < BEYOND_MIN {
                     return None;
                 }
                 let wanted = (total as f64 * share).ceil() as u64;
+                if wanted > served {
+                    return Some(NOT_SERVED as f64);
+                }
                 let mut passed = 0;
                 // From the top, which is near for the quantiles of the tail.
                 sorted.iter().rev().find_map(|sample| {
                     passed += times(sample);
-                    (passed > total - wanted).then_some(sample.latency as f64)
+                    (passed > served - wanted).then_some(sample.latency as f64)
                 })
             }
         }

@@ -5,7 +5,7 @@ use report::html::document;
 
 use super::bootstrap::Estimate;
 use super::difference::{Comparison, Difference, Row, RunGroup};
-use super::text::{change_words, estimate_words, side_words};
+use super::text::{change_words, conclusion, estimate_words, side_words};
 
 const OWN_STYLE: &str = include_str!("page.css");
 /// Width of the drawing of a change.
@@ -59,6 +59,7 @@ fn side(letter: &str, side: &RunGroup) -> Markup {
             dt { (letter) }
             dd {
                 (side_words(side))
+                @for note in &side.notes { p.note { (note) } }
                 details {
                     summary { "Runs" }
                     ul.plain { @for run in &side.runs { li { code { (run) } } } }
@@ -80,12 +81,12 @@ fn table(comparison: &Comparison) -> Markup {
                     tr {
                         th scope="row" { (row.name) }
                         td class={ "word " (class(row.difference)) } {
-                            span.says { (row.difference.sign()) " " (row.difference.words()) }
+                            span.says { (conclusion(row)) }
                         }
                         td.word { (drawing(row)) }
-                        td { (two_lines(&change_words(row.unit, row.change))) }
-                        td { (two_lines(&estimate_words(row.unit, row.a))) }
-                        td { (two_lines(&estimate_words(row.unit, row.b))) }
+                        td { (two_lines(&change_words(row))) }
+                        td { (two_lines(&estimate_words(row.unit, row.a, row.a_is_lower_bound))) }
+                        td { (two_lines(&estimate_words(row.unit, row.b, row.b_is_lower_bound))) }
                     }
                 }
             }
@@ -122,7 +123,7 @@ fn drawing(row: &Row) -> Markup {
     let middle = HEIGHT / 2.0;
     html! {
         svg class={ "interval " (class(row.difference)) } viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img"
-            aria-label=(change_words(row.unit, row.change)) {
+            aria-label=(change_words(row)) {
             line.none x1=(WIDTH / 2.0) x2=(WIDTH / 2.0) y1="0" y2=(HEIGHT) {}
             line.range x1=(x(low)) x2=(x(high)) y1=(middle) y2=(middle) {}
             circle.value cx=(x(value)) cy=(middle) r="4" {}

@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use nemesis::record::FaultRecord;
-use report::numbers::{FaultWindow, LatencyScope};
-use report::operations::{self, TimedOperation};
-use report::{exit_code, measure};
+use report::exit_code;
+use report::figures::{FaultFigures, Measurement, Operations, Outage, Outcome, Phase, Scope};
+use report::numbers::LatencyScope;
 use workloads::checker::Verdict;
-use workloads::history::EventKind;
 
+use super::inputs;
 use crate::run::records::find_runs::find_runs;
 use report::recorded_run::{self, ReadRunError, RecordedRun};
 
@@ -43,16 +42,20 @@ pub enum GroupError {
 pub struct Sample {
     /// The run's name.
     pub run: String,
-    /// Options that matter for a comparison, by name.
+    /// Its inputs, by name.
     pub options: BTreeMap<String, String>,
     /// The verdict, if the run was judged.
     pub verdict: Option<Verdict>,
     /// Consecutive blocks.
     pub blocks: Vec<Block>,
-    /// For each fault its kind, and the time from its heal until all nodes served again, in ns.
+    /// For each recovery the kind of its fault, and its time in ns, which may be a lower bound.
     pub recoveries: Vec<(String, u64)>,
-    /// The longest time without a success, ns.
+    /// The longest time without a successful write, ns.
     pub longest_gap: u64,
+    pub(super) write_outage: Option<Outage>,
+    pub(super) faults: Vec<FaultFigures>,
+    /// Sentences about what limits its figures.
+    pub(super) notes: Vec<String>,
 }
 
 /// The data of a few seconds of a run.
@@ -66,10 +69,12 @@ pub struct Block {
     pub invoked: u64,
     /// Operations with an unknown outcome.
     pub info: u64,
-    /// Latencies of the operations that took effect, in ns, by scope.
+    /// Latencies of the served operations, in ns, by scope.
     pub latencies: BTreeMap<LatencyScope, Vec<u64>>,
-    /// Number of windows with a success, and of all windows, with and without a fault in force.
+    /// Number of served operations and of due operations, by scope.
     pub served: BTreeMap<LatencyScope, (u64, u64)>,
+    /// The same for the reads and for the writes of all phases.
+    pub(super) served_by_class: BTreeMap<Operations, (u64, u64)>,
 }
 
 impl Group {
@@ -91,108 +96,79 @@ impl Group {
                 .ok()
                 .filter(|results| results.exit_code != exit_code::HARNESS_FAILURE)
                 .map(|results| results.verdict);
-            runs.push(sample(&RecordedRun::read(folder)?, verdict));
+            runs.push(sample(folder, &RecordedRun::read(folder)?, verdict));
         }
         Ok(Group { name, runs })
     }
 }
 
-/// Options that must be equal for a fair comparison, so not the seed or the folder for results.
-const ALIKE: [&str; 17] = [
-    "workload",
-    "faults",
-    "system",
-    "settings",
-    "nodes",
-    "platform",
-    "fabric",
-    "time_limit",
-    "interval",
-    "keep_quorum",
-    "rate",
-    "concurrency",
-    "keys",
-    "read_mode",
-    "storage",
-    "fsync",
-    "shards",
-];
-
-fn sample(run: &RecordedRun, verdict: Option<Verdict>) -> Sample {
-    let options = ALIKE
-        .iter()
-        .filter_map(|&name| {
-            let value = run.info.options.get(name)?;
-            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            Some((name.replace('_', "-"), text))
-        })
-        .chain([("version".to_owned(), run.info.version.clone())])
-        .chain(run.info.bug.iter().map(|bug| ("bug".to_owned(), bug.clone())))
-        .collect();
-    let operations = operations::pair(&run.events);
-    let windows = measure::fault_windows(&run.faults, run.facts.end);
-    let availability = measure::availability(&operations, &windows, run.facts.workload_start);
+fn sample(folder: &Path, run: &RecordedRun, verdict: Option<Verdict>) -> Sample {
+    let measurement = Measurement::of_run(folder, run);
+    let blocks = blocks(&measurement);
+    let figures = measurement.figures;
+    let recovery = |fault: &FaultFigures| Some((fault.kind.clone(), fault.recovery?.time));
     Sample {
         run: run.info.run.clone(),
-        options,
+        options: inputs::of_run(&run.info, &inputs::planned_faults(folder).unwrap_or_default()),
         verdict,
-        blocks: blocks(&operations, &windows, run.facts.workload_start),
-        recoveries: recoveries(&operations, &run.faults, run.facts.end),
-        longest_gap: availability.longest_gap,
+        blocks,
+        recoveries: figures.faults.iter().filter_map(recovery).collect(),
+        longest_gap: figures.write_outage.map_or(0, |outage| outage.time),
+        write_outage: figures.write_outage,
+        faults: figures.faults,
+        notes: figures.notes,
     }
 }
 
-fn recoveries(
-    operations: &[TimedOperation<'_>],
-    faults: &[FaultRecord],
-    end: u64,
-) -> Vec<(String, u64)> {
-    let windows = measure::fault_windows(faults, end);
-    measure::fault_recoveries(operations, &windows)
-        .into_iter()
-        .zip(&windows)
-        .filter_map(|(recovery, window)| Some((window.kind.clone(), recovery.time?)))
-        .collect()
+/// None for the recovery, whose operations are not comparable: a longer recovery has other ones.
+fn latency_scope(phase: &Phase) -> Option<LatencyScope> {
+    match phase {
+        Phase::All => Some(LatencyScope::All),
+        Phase::Quiet => Some(LatencyScope::Quiet),
+        Phase::UnderFault => Some(LatencyScope::UnderFault),
+        Phase::Fault(kind) => Some(LatencyScope::Fault(kind.clone())),
+        _ => None,
+    }
 }
 
-/// Divides the main phase into blocks. Operations after the last scheduled one are not part of
-/// the load.
-fn blocks(operations: &[TimedOperation<'_>], windows: &[FaultWindow], start: u64) -> Vec<Block> {
-    let end = operations.iter().map(|operation| operation.start()).max().unwrap_or(start);
-    let length = end.saturating_sub(start).max(1);
-    let mut blocks: Vec<Block> = (0..length.div_ceil(BLOCK))
+/// Divides the operations into blocks by their due times.
+fn blocks(measurement: &Measurement<'_>) -> Vec<Block> {
+    let length = measurement.figures.load_end.max(1);
+    let count = length.div_ceil(BLOCK);
+    let mut blocks: Vec<Block> = (0..count)
         .map(|position| Block { length: BLOCK.min(length - position * BLOCK), ..Block::default() })
         .collect();
-    let last = blocks.len() - 1;
-    let at = |time: u64| ((time.saturating_sub(start) / BLOCK) as usize).min(last);
-    for operation in operations {
-        let block = &mut blocks[at(operation.start())];
-        block.invoked += 1;
-        match operation.outcome() {
-            EventKind::Ok => block.ok += 1,
-            EventKind::Info | EventKind::Invoke => block.info += 1,
-            EventKind::Fail => {}
-        }
-        let Some(latency) = operation.latency() else { continue };
-        let kinds: BTreeSet<&str> = windows
-            .iter()
-            .filter(|window| operation.overlaps(window))
-            .map(|window| window.kind.as_str())
-            .collect();
-        let under = if kinds.is_empty() { LatencyScope::Quiet } else { LatencyScope::UnderFault };
-        let of_kinds = kinds.into_iter().map(|kind| LatencyScope::Fault(kind.to_owned()));
-        for scope in [LatencyScope::All, under].into_iter().chain(of_kinds) {
-            block.latencies.entry(scope).or_default().push(latency);
+    let at = |time: u64| (time / BLOCK).min(count - 1) as usize;
+    for operation in &measurement.operations {
+        let block = &mut blocks[at(operation.due)];
+        block.invoked += u64::from(operation.outcome != Outcome::Dropped);
+        block.ok += u64::from(operation.outcome == Outcome::Ok);
+        block.info += u64::from(operation.outcome == Outcome::Unknown);
+    }
+    for phase in BTreeSet::from_iter(measurement.figures.rows.iter().map(|row| &row.scope.phase)) {
+        let Some(scope) = latency_scope(phase) else { continue };
+        for operation in measurement.in_scope(&Scope::new(phase.clone(), Operations::All)) {
+            let block = &mut blocks[at(operation.due)];
+            block.latencies.entry(scope.clone()).or_default().extend(operation.latency());
+            let (served, due) = block.served.entry(scope.clone()).or_default();
+            *served += u64::from(operation.outcome.is_served());
+            *due += operation.count;
         }
     }
-    for (position, window) in measure::served_windows(operations, windows, start) {
-        let under = if window.under_fault { LatencyScope::UnderFault } else { LatencyScope::Quiet };
-        let block = &mut blocks[at(position)];
-        for scope in [LatencyScope::All, under] {
-            let (served, all) = block.served.entry(scope).or_default();
-            *served += u64::from(window.served);
-            *all += 1;
+    for class in [Operations::Reads, Operations::Writes] {
+        for operation in measurement.in_scope(&Scope::new(Phase::All, class.clone())) {
+            let block = &mut blocks[at(operation.due)];
+            let (served, due) = block.served_by_class.entry(class.clone()).or_default();
+            *served += u64::from(operation.outcome.is_served());
+            *due += operation.count;
         }
+    }
+    // A run of an earlier release recorded only the number of its dropped operations.
+    let all = measurement.figures.row(&Scope::default()).map_or(0, |row| row.due);
+    let untimed = all.saturating_sub(measurement.operations.iter().map(|it| it.count).sum());
+    for (position, block) in (0..).zip(&mut blocks) {
+        let (_, due) = block.served.entry(LatencyScope::All).or_default();
+        *due += (untimed + position) / count;
     }
     blocks
 }

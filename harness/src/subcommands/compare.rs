@@ -4,15 +4,27 @@ use std::path::PathBuf;
 
 use clap::Args;
 use platform::output;
-use report::exit_code::Tally;
+use report::exit_code::{Exit, Tally};
 use report::files;
 
+use crate::comparison::nights::compare_nights;
 use crate::comparison::{Group, compare_groups, page, text};
+use crate::suites::archive::figures_of;
 
 /// Options of `compare`.
 #[derive(Debug, Args)]
+pub(crate) struct CompareSpec {
+    #[command(flatten)]
+    pub(crate) args: CompareArgs,
+    /// Exit with 1 if B is clearly worse: by more than 20 %, or 2 points of availability
+    #[arg(long)]
+    pub(crate) fail_on_regression: bool,
+}
+
+/// The two sides of a comparison, and the form of its output.
+#[derive(Debug, Clone, Args)]
 pub struct CompareArgs {
-    /// The baseline: the folder of a run, or a folder with runs
+    /// The baseline: the folder of a run or of a suite's night, or a folder with runs
     #[arg(value_name = "A")]
     pub a: PathBuf,
     /// The folder to compare with the baseline
@@ -26,9 +38,14 @@ pub struct CompareArgs {
     pub page: Option<PathBuf>,
 }
 
-/// Compares two groups of runs. A difference is no failure, but having nothing to compare is one.
-pub(crate) fn run(args: &CompareArgs) -> anyhow::Result<Tally> {
-    let comparison = compare_groups(&Group::read(&args.a)?, &Group::read(&args.b)?);
+/// Compares two nights or two groups of runs. Having nothing to compare is a failure.
+pub(crate) fn run(CompareSpec { args, fail_on_regression }: &CompareSpec) -> anyhow::Result<Tally> {
+    let comparison = match (figures_of(&args.a), figures_of(&args.b)) {
+        (Some(a), Some(b)) if a.cases.keys().any(|case| b.cases.contains_key(case)) => {
+            compare_nights(a, b)
+        }
+        _ => compare_groups(&Group::read(&args.a)?, &Group::read(&args.b)?),
+    };
     if let Some(path) = &args.page {
         files::write_atomically(path, page::render(&comparison).as_bytes())?;
     }
@@ -36,6 +53,9 @@ pub(crate) fn run(args: &CompareArgs) -> anyhow::Result<Tally> {
         output::result(&format!("{}\n", serde_json::to_string_pretty(&comparison)?))
     } else {
         output::result(&text::render(&comparison))
+    }
+    if *fail_on_regression && comparison.regressions() > 0 {
+        return Ok(Tally::from(Exit::Invalid));
     }
     Ok(if comparison.has_evidence() { Tally::done() } else { Tally::planned(1) })
 }

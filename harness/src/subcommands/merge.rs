@@ -14,6 +14,7 @@ use crate::campaign::folder::{FolderLock, INDEX, Night, Nights};
 use crate::campaign::shards::round::{Round, rounds, without_earlier};
 use crate::campaign::shards::{MERGED, Merged, MergedNight, Part, SHARD, ShardRecord};
 use crate::explain::accepted::{Accepted, AcceptedFile};
+use crate::suites::regressions::RegressionArgs;
 use crate::usage::BadUsage;
 use crate::{search, suites};
 
@@ -29,6 +30,8 @@ pub(crate) struct MergeArgs {
     /// Folder for results, with those of earlier nights
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     out: PathBuf,
+    #[command(flatten)]
+    regressions: RegressionArgs,
     #[command(flatten)]
     accepted: AcceptedFile,
 }
@@ -103,7 +106,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
         tally.add_gaps(current.stale.len());
         for mut round in rounds(current.parts) {
             round.problems.extend(found.problems.iter().cloned());
-            tally.add(merge_round(&group, round, &accepted, &folder)?);
+            tally.add(merge_round(&group, round, &accepted, args.regressions, &folder)?);
         }
     }
     output::result(&format!("exit code {}\n", tally.exit_code()));
@@ -121,6 +124,7 @@ fn merge_round(
     group: &str,
     Round { parts, problems }: Round,
     accepted: &Accepted,
+    regressions: RegressionArgs,
     folder: &Nights,
 ) -> anyhow::Result<Exit> {
     let night = folder.create()?;
@@ -129,7 +133,7 @@ fn merge_round(
         Merged { shards: parts.iter().map(|part| part.record.clone()).collect(), problems };
     let outcome = match group {
         search::GROUP => search::merge::merge(&parts, merged, accepted, folder, &night.path),
-        _ => suites::merge::merge(&parts, merged, folder, &night),
+        _ => suites::merge::merge(&parts, merged, regressions, folder, &night),
     };
     let MergedNight { merged, tally, headline, text } = outcome.inspect_err(|_| {
         // The shards are unchanged, and a folder that stays behind must not hide the first error.

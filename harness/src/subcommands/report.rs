@@ -33,8 +33,7 @@ pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tal
     }
     let colour = terminal::Colour::for_stream(&std::io::stdout());
     let path = folder.join("report.html").display().to_string();
-    let summary =
-        terminal::summary_of(&judged, &path, colour);
+    let summary = terminal::summary_of(&judged, &path, colour);
     output::result(&format!("{summary}\n"));
     Ok(judged.results.exit().into())
 }

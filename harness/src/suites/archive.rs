@@ -1,15 +1,19 @@
-//! Prunes and exports the results of one suite.
+//! Prunes, exports and reads the stored results of one suite.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use report::exit_code::Exit;
 
 use super::files::{RECORD, records};
 use super::record::{NightRecord, Record};
+use super::sample_report;
 use crate::campaign::archive::{ExportedNight, Pruned, Retention};
-use crate::campaign::file_tree::{create_folder, is_below, remove_folder};
+use crate::campaign::file_tree::{copy_file, create_folder, is_below, remove_folder};
 use crate::campaign::folder::{FolderLock, Night, Nights, RUNS};
 use crate::campaign::run_record::RunRecord;
+use crate::comparison::RunGroup;
+use crate::comparison::nights::NightFigures;
 
 /// Removes the oldest nights, and the valid runs of all but the newest ones. Folders that the user
 /// has named stay as they are.
@@ -21,7 +25,9 @@ pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pr
         if night.is_dated() && record.suite == nights.group() {
             let age = pruned.kept;
             if age >= retention.keep.get()
-                && pruned.remove(&night, |file| file == Path::new(RECORD))?
+                && pruned.remove(&night, |file| {
+                    [RECORD, sample_report::FILE].map(Path::new).contains(&file)
+                })?
             {
                 continue;
             }
@@ -51,13 +57,20 @@ fn remove_valid_runs(night: &Night, record: &mut Record) -> anyhow::Result<u64> 
     Ok(slots.len() as u64)
 }
 
-/// Writes the pages of all nights to `site`, without links to valid runs. Returns the nights,
-/// newest first.
+/// Writes the pages of all nights to `site`, without links to valid runs. Only the newest sample
+/// report is exported. Returns the nights, newest first.
 pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<ExportedNight>> {
     let mut records = records(folder.all());
+    let mut has_sample = false;
     for NightRecord { name, record } in &mut records {
         take_valid_folders(record);
         create_folder(&site.night(name).path)?;
+        let sample = folder.night(name).path.join(sample_report::FILE);
+        record.sample_report.take_if(|_| has_sample || !sample.is_file());
+        if record.sample_report.is_some() {
+            copy_file(&sample, folder.path(), site.path())?;
+            has_sample = true;
+        }
     }
     write_all_pages(site, &records, |_| true)?;
     Ok(records
@@ -70,16 +83,34 @@ fn exported(night: &Night, record: &Record) -> ExportedNight {
     let failures = record.failures();
     let alike = failures.iter().flat_map(|failure| failure.alike.iter().copied());
     let further = alike.chain(record.runs.iter().filter(|run| run.repetition));
+    let regressions =
+        record.changes.regressions.iter().map(|it| format!("regression: {}", it.title()));
     ExportedNight {
         name: night.name().to_owned(),
         age: night.age(),
         exit: record.tally().exit(),
         word: record.word(),
         totals: record.totals(),
-        failures: failures.iter().map(|failure| failure.run.title()).collect(),
+        failures: regressions.chain(failures.iter().map(|failure| failure.run.title())).collect(),
         runs: failures.iter().filter_map(|failure| failure.run.folder.clone()).collect(),
         further_runs: further.filter_map(|run| run.folder.clone()).collect(),
     }
+}
+
+/// The figures that the night in this folder has kept. None if it is no night of a suite.
+pub(crate) fn figures_of(folder: &Path) -> Option<NightFigures> {
+    let record = records([Night { path: folder.to_owned() }]).pop()?.record;
+    let runs = || record.runs.iter().filter(|run| !run.repetition);
+    let mut verdicts = BTreeMap::new();
+    runs().for_each(|run| *verdicts.entry(run.exit().word().to_owned()).or_default() += 1);
+    let runs = RunGroup {
+        name: folder.display().to_string(),
+        runs: runs().map(RunRecord::title).collect(),
+        verdicts,
+        operations: runs().map(|run| run.operations).sum(),
+        notes: BTreeSet::from_iter(record.commit.iter().map(|it| format!("made at commit {it}"))),
+    };
+    Some(NightFigures { runs, cases: record.figures })
 }
 
 fn take_valid_folders(record: &mut Record) -> Vec<String> {
@@ -104,6 +135,9 @@ fn write_all_pages(
         if is_written(&night) {
             record.write_pages(folder, &night, &records[age + 1..])?;
         }
+    }
+    if let [newest, earlier @ ..] = records {
+        newest.record.write_trends(folder, &folder.night(&newest.name), earlier)?;
     }
     Ok(())
 }

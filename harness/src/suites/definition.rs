@@ -8,7 +8,7 @@ use toml::Value;
 
 use super::record::CaseRecord;
 use crate::run::RunSpec;
-use crate::scenario::table_arguments;
+use crate::scenario::{LIMIT, table_arguments};
 use crate::usage::BadUsage;
 
 /// A suite file that is part of the program.
@@ -58,6 +58,7 @@ pub(crate) struct Suite {
     /// Its name, which is also the name of its results folder.
     pub(super) name: String,
     pub(crate) about: String,
+    pub(super) is_built_in: bool,
     /// Number of times that an invalid run is repeated with the same inputs.
     pub(super) reruns: u32,
     /// All cases, in the order of the file.
@@ -122,7 +123,7 @@ fn default_options() -> Vec<BTreeMap<String, Value>> {
 /// Loads a built-in suite by its name, or reads a file.
 pub(crate) fn load(name: &str) -> Result<Suite, DefinitionError> {
     if let Some(built_in) = BUILT_IN.iter().find(|built_in| built_in.name == name) {
-        return parse(name, name, built_in.text);
+        return Ok(Suite { is_built_in: true, ..parse(name, name, built_in.text)? });
     }
     let path = Path::new(name);
     if path.extension().is_none() && !path.exists() {
@@ -147,6 +148,9 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
         for workload in &matrix.workloads {
             for faults in &matrix.faults {
                 for own in &matrix.options {
+                    // Limits add to those of the suite, and are no part of the name of a case.
+                    let mut own = own.clone();
+                    let limits = BTreeMap::from_iter(own.remove_entry(LIMIT));
                     let mut options = file.options.clone();
                     options.extend(own.clone());
                     if let Some(Value::String(adapter)) = options.get_mut("adapter")
@@ -154,8 +158,9 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
                     {
                         *adapter = found.display().to_string();
                     }
-                    let arguments = table_arguments(&options).map_err(malformed)?;
-                    let own = table_arguments(own).map_err(malformed)?;
+                    let mut arguments = table_arguments(&options).map_err(malformed)?;
+                    arguments.extend(table_arguments(&limits).map_err(malformed)?);
+                    let own = table_arguments(&own).map_err(malformed)?;
                     let case = CaseRecord::new(workload, faults, &own, arguments, matrix.seeds);
                     if cases.iter().any(|other| other.id == case.id) {
                         return Err(malformed(format!("the case {} occurs twice", case.id)));
@@ -173,7 +178,13 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
         Case::new(record).map_err(|BadUsage(reason)| malformed(format!("the case {id}: {reason}")))
     };
     let cases = cases.into_iter().map(case).collect::<Result<_, _>>()?;
-    Ok(Suite { name: name.to_owned(), about: file.about, reruns: file.reruns, cases })
+    Ok(Suite {
+        name: name.to_owned(),
+        about: file.about,
+        is_built_in: false,
+        reruns: file.reruns,
+        cases,
+    })
 }
 
 #[cfg(test)]
@@ -199,6 +210,17 @@ mod tests {
         let last = &suite.cases[7].record;
         assert_eq!(last.arguments, ["--keep-quorum", "--nodes=3", "--shards=2"]);
         assert_eq!((last.seeds, suite.reruns), (4, 2));
+    }
+
+    #[test]
+    fn the_limits_of_a_case_add_to_those_of_the_suite_and_leave_its_name() {
+        let text = "options.limit = ['failover under 2s']\n\
+                    [[matrix]]\nworkloads = ['set']\nfaults = ['kill']\n\
+                    options = [{ nodes = 3, limit = 'recovery under 5s' }]";
+        let case = parse("try", "try.toml", text).unwrap().cases.remove(0);
+        assert_eq!(case.record.id, "set kill --nodes=3");
+        let limits = Vec::from_iter(case.spec.limits.iter().map(ToString::to_string));
+        assert_eq!(limits, ["failover under 2s", "recovery under 5s"]);
     }
 
     #[test]

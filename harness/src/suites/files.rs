@@ -1,11 +1,15 @@
 //! The files of a suite's nights.
 
 use platform::output;
+use report::exit_code::Exit;
 use report::files;
 
 use super::record::{FORMAT, NightRecord, Record};
-use super::{index, junit};
+use super::regressions::{Changes, RegressionArgs};
+use super::trends::{self, Named};
+use super::{index, junit, sample_report};
 use crate::campaign::folder::{INDEX, JUNIT, Night, Nights};
+use crate::campaign::run_record::RunRecord;
 
 pub(super) const RECORD: &str = "record.json";
 
@@ -19,6 +23,49 @@ impl Record {
     /// Writes the record atomically.
     pub(super) fn save(&self, night: &Night) -> Result<(), files::WriteError> {
         files::write_json(&night.path.join(RECORD), self)
+    }
+
+    /// Adds a run that has ended, and the figures in its files.
+    pub(super) fn add_run(&mut self, night: &Night, run: RunRecord) {
+        let is_judged =
+            matches!(run.exit(), Exit::Valid | Exit::Invalid | Exit::Unknown | Exit::NotRecovered);
+        if let Some(folder) = &run.folder
+            && is_judged
+            && run.figures.is_some()
+            && !run.repetition
+            && let Err(error) =
+                self.figures.entry(run.case.clone()).or_default().read_run(&night.path.join(folder))
+        {
+            output::note(&format!("warning: the night lacks the figures of a run: {error}"));
+        }
+        self.runs.push(run);
+    }
+
+    /// After the last run: compares the night with earlier nights, keeps a report, and saves.
+    pub(super) fn conclude(
+        &mut self,
+        night: &Night,
+        earlier: &[NightRecord],
+        options: RegressionArgs,
+    ) -> anyhow::Result<()> {
+        self.changes = Changes::of(night.name(), self, earlier, options);
+        self.sample_report = sample_report::keep(self, night)?;
+        Ok(self.save(night)?)
+    }
+
+    /// Writes the trends up to this night, which is the newest.
+    pub(super) fn write_trends(
+        &self,
+        nights: &Nights,
+        night: &Night,
+        earlier: &[NightRecord],
+    ) -> Result<(), files::WriteError> {
+        let earlier = earlier.iter().map(|NightRecord { name, record }| Named { name, record });
+        let all = [Named { name: night.name(), record: self }].into_iter().chain(earlier);
+        files::write_atomically(
+            &nights.path().join(trends::FILE),
+            trends::render(&self.suite, all).as_bytes(),
+        )
     }
 
     /// Writes the page and the JUnit file of this night, which is the newest, and the page of all.

@@ -8,8 +8,9 @@ use report::html::{verdict_class, verdict_mark};
 use report::exit_code::{Exit, Tally};
 use report::words;
 
-use super::coverage;
 use super::record::{Failure, NightRecord, Record};
+use super::{coverage, sample_report, trends};
+use crate::campaign::key_figures::KeyFigures;
 use crate::campaign::page::{page, report_link, sign};
 use crate::campaign::run_record::RunRecord;
 
@@ -30,6 +31,7 @@ pub(super) fn render_suite_runs<'a>(
         html! {
             section #nights {
                 h2 { "Suite " (suite) }
+                p { a href=(trends::FILE) { "Trends and histograms of each case" } }
                 (suite_runs_table(suite_runs.map(|(name, suite_run)| (suite_run, Some(format!("{name}/index.html"))))))
             }
         },
@@ -50,9 +52,13 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
         &title,
         html! {
             (hero(record))
+            (regressions(record))
             @if let Some(merged) = &record.merged { (merged.section()) }
             (failures(record))
+            (list("Back at the baseline", &record.changes.ended))
+            (list("Failover", &record.failover_lines()))
             (matrix(record))
+            (list("Changes that may have another cause", &record.changes.uncertain))
             (coverage::section(record))
             (not_run(record))
             (trend(record, earlier))
@@ -83,10 +89,65 @@ fn hero(record: &Record) -> Markup {
                 (words::counted(faults, "fault")) " whose effect was confirmed, in "
                 (words::duration((time * 1e9) as u64)) "."
             }
+            @if !record.figures.is_empty() {
+                p {
+                    a href={ "../" (trends::FILE) } { "Trends and histograms" }
+                    @if let Some(run) = &record.sample_report {
+                        " · " a href=(sample_report::FILE) title=(run) { "Report of a valid run" }
+                    }
+                }
+            }
             p.note { (record.about) }
             @if record.finished.is_none() {
                 p.badges { span.badge.bad { "not finished" } }
             }
+        }
+    }
+}
+
+fn regressions(record: &Record) -> Markup {
+    html! {
+        @if !record.changes.regressions.is_empty() {
+            section #regressions {
+                h2 { "Worse than in earlier nights" }
+                @for change in record.changes.regressions.iter().take(FAILURES_MAX) {
+                    article.failure.invalid {
+                        h3 { (change.title()) }
+                        p { (change.details()) " " a href=(trends::link(&change.case)) { "Trend" } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn list(heading: &str, lines: &[String]) -> Markup {
+    html! {
+        @if !lines.is_empty() {
+            section { h2 { (heading) } ul.plain { @for line in lines.iter().take(ROWS_MAX) { li { (line) } } } }
+        }
+    }
+}
+
+/// The key figures of these runs. Runs of earlier releases show theirs with a star, and only if no
+/// run has today's figures.
+fn figure_texts<'a>(runs: impl Iterator<Item = &'a RunRecord> + Clone) -> [Option<String>; 4] {
+    if let Some(figures) = runs.clone().filter_map(|run| run.figures).reduce(KeyFigures::join) {
+        return figures.texts();
+    }
+    let shares = Vec::from_iter(runs.clone().filter_map(|run| run.availability));
+    let mean = shares.iter().sum::<f64>() / shares.len() as f64;
+    let served = (!shares.is_empty()).then(|| format!("{:.1} %", 100.0 * mean));
+    let p99 = runs.clone().filter_map(|run| run.p99).max().map(words::duration);
+    let recovery = runs.filter_map(|run| run.recovery).max().map(words::duration);
+    [served, p99, None, recovery].map(|text| Some(text? + "*"))
+}
+
+/// Explains the star of [`figure_texts`], if one of these runs has it.
+fn earlier_release_note<'a>(mut runs: impl Iterator<Item = &'a RunRecord>) -> Markup {
+    html! {
+        @if runs.any(|run| run.figures.is_none() && run.availability.is_some()) {
+            p.note { "* By the definitions of an earlier release, and not comparable with today's figures." }
         }
     }
 }
@@ -185,10 +246,10 @@ fn matrix(record: &Record) -> Markup {
             }
             (left_out(rows.len(), ROWS_MAX, "row"))
             p.note {
-                "A cell: the worst verdict, how many seeds were run, the share of time in which \
-                the system served, the 99th percentile of latency, and the longest time from a \
-                heal until every node had served again."
+                "A cell: the worst verdict, how many seeds were run, the share of due operations \
+                that were served, and the worst p99 latency, failover and recovery of any run."
             }
+            (earlier_release_note(record.runs.iter()))
         }
     }
 }
@@ -203,9 +264,6 @@ fn cell(runs: &[&RunRecord]) -> Markup {
     let shown =
         runs.iter().rev().find(|run| run.exit() == worst).and_then(|run| run.folder.as_deref());
     let seeds = runs.iter().filter(|run| !run.repetition).count();
-    let served: Vec<f64> = runs.iter().filter_map(|run| run.availability).collect();
-    let p99 = runs.iter().filter_map(|run| run.p99).max();
-    let recovery = runs.iter().filter_map(|run| run.recovery).max();
     html! {
         td class=(verdict_class(verdict)) {
             span.cell-verdict {
@@ -216,13 +274,12 @@ fn cell(runs: &[&RunRecord]) -> Markup {
                 }
             }
             span.small { (words::counted(seeds as u64, "seed")) }
-            @if !served.is_empty() {
-                span.small {
-                    "served " (format!("{:.1} %", 100.0 * served.iter().sum::<f64>() / served.len() as f64))
-                }
+            @for (name, text) in KeyFigures::NAMES.iter().zip(figure_texts(runs.iter().copied())) {
+                @if let Some(text) = text { span.small { (name) " " (text) } }
             }
-            @if let Some(p99) = p99 { span.small { "p99 " (words::duration(p99)) } }
-            @if let Some(recovery) = recovery { span.small { "back in " (words::duration(recovery)) } }
+            @if let Some(run) = runs.iter().find(|run| run.figures.is_some()) {
+                span.small { a href=(trends::link(&run.case)) { "trend" } }
+            }
         }
     }
 }
@@ -263,23 +320,26 @@ fn trend(record: &Record, earlier: &[NightRecord]) -> Markup {
 
 /// A row for each record, with a link to its page.
 fn suite_runs_table<'a>(suite_runs: impl Iterator<Item = (&'a Record, Option<String>)>) -> Markup {
+    let suite_runs = Vec::from_iter(suite_runs);
+    let note = earlier_release_note(suite_runs.iter().flat_map(|(record, _)| &record.runs));
     html! {
         div.scroll tabindex="0" role="region" aria-label="other times" {
             table.numbers {
                 thead { tr {
                     th { "started" } th { "valid" } th { "invalid" } th { "neither" }
-                    th { "not run" } th { "operations" } th { "served" } th { "longest recovery" }
+                    th { "not run" } th { "operations" } th { "regressions" }
+                    th { "served" } th { "longest failover" } th { "longest recovery" }
                 } }
                 tbody { @for (suite_run, link) in suite_runs { (trend_row(suite_run, link)) } }
             }
         }
+        (note)
     }
 }
 
 fn trend_row(record: &Record, link: Option<String>) -> Markup {
     let [valid, invalid, other] = record.counts();
-    let served: Vec<f64> = record.runs.iter().filter_map(|run| run.availability).collect();
-    let recovery = record.runs.iter().filter_map(|run| run.recovery).max();
+    let [served, _, failover, recovery] = figure_texts(record.runs.iter());
     let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
     let started = record.started.replace('T', " ").replace('Z', " UTC");
     html! {
@@ -292,12 +352,8 @@ fn trend_row(record: &Record, link: Option<String>) -> Markup {
             }
             td { (valid) } td { (invalid) } td { (other) } td { (record.not_run().len()) }
             td { (words::count(operations)) }
-            td {
-                @if !served.is_empty() {
-                    (format!("{:.1} %", 100.0 * served.iter().sum::<f64>() / served.len() as f64))
-                }
-            }
-            td { @if let Some(recovery) = recovery { (words::duration(recovery)) } }
+            td { @if record.changes.compared > 0 { (record.changes.regressions.len()) } }
+            @for text in [served, failover, recovery] { td { (text.unwrap_or_default()) } }
         }
     }
 }
@@ -314,7 +370,7 @@ fn all_runs(record: &Record) -> Markup {
                 table {
                     thead { tr {
                         th { "case" } th { "seed" } th { "verdict" } th { "operations" }
-                        th { "served" } th { "p99" } th { "recovery" } th { "took" }
+                        @for name in KeyFigures::NAMES { th { (name) } } th { "took" }
                     } }
                     tbody {
                         @for run in runs.iter().take(ROWS_MAX) {
@@ -331,9 +387,7 @@ fn all_runs(record: &Record) -> Markup {
                                     }
                                 }
                                 td { (words::count(run.operations)) }
-                                td { @if let Some(share) = run.availability { (format!("{:.1} %", share * 100.0)) } }
-                                td { @if let Some(p99) = run.p99 { (words::duration(p99)) } }
-                                td { @if let Some(recovery) = run.recovery { (words::duration(recovery)) } }
+                                @for text in figure_texts(std::iter::once(*run)) { td { (text.unwrap_or_default()) } }
                                 td { (words::duration((run.seconds * 1e9) as u64)) }
                             }
                         }
@@ -365,7 +419,8 @@ mod tests {
             "./runs/5/report.html",
             "Not run, out of time",
             "../2026-11-21/index.html",
-            "served 97.0 %",
+            "served 97.0 %*",
+            "definitions of an earlier release",
         ] {
             assert!(page.contains(part), "{part} is not in {page}");
         }

@@ -11,6 +11,19 @@ use crate::campaign::run_record::RunRecord;
 /// Renders `junit.xml`. Cases that were not run are skipped tests.
 pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
     let mut report = Report::new(record.suite.as_str());
+    if record.changes.fails() {
+        let mut suite = TestSuite::new("regressions");
+        for change in &record.changes.regressions {
+            let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+            status.set_type("regression").set_message(change.title());
+            status.set_description(change.details());
+            suite.add_test_case(TestCase::new(
+                format!("{}: {}", change.case, change.figure),
+                status,
+            ));
+        }
+        report.add_test_suite(suite);
+    }
     let mut workloads: Vec<&str> = Vec::new();
     for case in &record.cases {
         if !workloads.contains(&case.workload.as_str()) {

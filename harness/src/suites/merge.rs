@@ -7,6 +7,7 @@ use report::exit_code::Exit;
 use super::coverage::sum;
 use super::files::records;
 use super::record::{FORMAT, Record};
+use super::regressions::RegressionArgs;
 use super::summary;
 use super::terminal::failure_lines;
 use crate::campaign::folder::{Night, Nights, now};
@@ -17,6 +18,7 @@ use crate::campaign::shards::{Merged, MergedNight, Part};
 pub(crate) fn merge(
     parts: &[Part],
     mut merged: Merged,
+    options: RegressionArgs,
     folder: &Nights,
     night: &Night,
 ) -> anyhow::Result<MergedNight> {
@@ -52,7 +54,8 @@ pub(crate) fn merge(
     whole.merged = Some(merged.clone());
 
     let earlier = records(folder.all());
-    whole.save(night)?;
+    whole.conclude(night, &earlier, options)?;
+    whole.write_trends(folder, night, &earlier)?;
     whole.write_pages(folder, night, &earlier)?;
     summary::render(&whole, &earlier).publish(&night.path)?;
     let text = format!("{}{}\n", failure_lines(&whole), whole.totals());
@@ -79,6 +82,7 @@ fn move_runs(record: &mut Record, part: &Part, night: &Night) -> anyhow::Result<
 fn joined(mut whole: Record, mut other: Record) -> Record {
     whole.started = whole.started.min(other.started);
     whole.cases.append(&mut other.cases);
+    whole.figures.append(&mut other.figures);
     whole.runs.append(&mut other.runs);
     whole.coverage = sum(whole.coverage.into_iter().chain(other.coverage));
     whole

@@ -9,6 +9,9 @@
 //! Each run is a separate process, so a failure never hides another one. An invalid run is repeated
 //! with the same inputs, and the page shows how often it was invalid again; no result is ever
 //! dropped. A suite that was stopped continues where it was.
+//!
+//! The record keeps the figures of each case. `regressions` compares them with earlier nights when
+//! the night ends, and `trends` draws them.
 
 mod acceptance;
 pub(crate) mod archive;
@@ -22,8 +25,11 @@ mod names;
 pub(crate) mod night;
 mod order;
 mod record;
+pub(crate) mod regressions;
 mod rounds;
+mod sample_report;
 mod select;
 mod split;
 mod summary;
 mod terminal;
+pub(crate) mod trends;

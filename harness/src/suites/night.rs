@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use nemesis::fault::parse_faults;
-use platform::{PlatformChoice, output};
+use platform::{PlatformChoice, output, short_command};
 use report::exit_code::Tally;
 use report::words;
 
 use super::definition::{self, Case, Suite};
 use super::files::records;
 use super::record::{CaseRecord, FORMAT, NightRecord, Record, Skipped};
+use super::regressions::RegressionArgs;
 use super::rounds::{Rounds, failed_seeds};
 use super::{acceptance, names, order, select, split, summary, terminal};
 use crate::campaign::child_runs::ChildRuns;
@@ -28,6 +29,7 @@ use crate::usage::{BadUsage, check_bug, duration};
 
 /// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
+const GIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options of `suite`.
 #[derive(Debug, Default, Args)]
@@ -59,6 +61,8 @@ pub(crate) struct SuiteSpec {
     /// Plant a defect in the store in every run; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
+    #[command(flatten)]
+    pub(crate) regressions: RegressionArgs,
     #[command(flatten)]
     pub(crate) accepted: AcceptedFile,
     #[command(flatten)]
@@ -123,12 +127,15 @@ impl Selection {
 
     /// Makes the runs, and writes their pages. Must be called while the process has one thread.
     pub(crate) fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
-        let Selection { suite, skipped, shard } = self;
+        let Selection { mut suite, mut skipped, shard } = self;
         let accepted = spec.accepted.read()?;
         let has_external = has_external_cluster(&suite.cases, &spec.out)?;
         let nights = Nights::new(spec.shard.earlier(&spec.out), &suite.name)?;
         if shard.is_some() && !has_external {
             needs(&suite.cases).check(&spec.out)?;
+        }
+        if shard.is_none() {
+            skipped.extend(select::for_machine(&mut suite, &spec.out)?);
         }
         let home =
             shard.as_ref().map_or_else(|| Ok(nights.clone()), |shard| shard.home(&spec.out))?;
@@ -136,6 +143,8 @@ impl Selection {
             spec.fresh || shard.as_ref().is_some_and(|shard| shard.unfinished(&home).is_none());
         let Open { night, mut record, earlier, _lock } = open(spec, is_fresh, &suite, &home)?;
         record.skipped = skipped;
+        // The pages link to the trends from the first run on.
+        record.write_trends(&home, &night, &earlier)?;
         let shard = shard.map(|shard| ShardRun::begin(&night.path, shard)).transpose()?;
         // A shard learns from merged nights, and its page links to its own earlier runs.
         let merged_nights = shard.as_ref().map(|_| records(nights.all()));
@@ -169,7 +178,7 @@ impl Selection {
             || due.next_round(),
             |ended| {
                 ended.record.announce();
-                record.runs.push(ended.record);
+                record.add_run(&night, ended.record);
                 record.save(&night)?;
                 shard.iter().try_for_each(|shard| shard.save(false))?;
                 record.write_pages(&home, &night, &earlier)
@@ -177,7 +186,8 @@ impl Selection {
         )?;
         acceptance::mark(&runs, &night.path, &mut record, &accepted, limits.jobs)?;
         record.finished = (!runs.is_stopped()).then(now);
-        record.save(&night)?;
+        record.conclude(&night, history, spec.regressions)?;
+        record.write_trends(&home, &night, &earlier)?;
         record.write_pages(&home, &night, &earlier)?;
         summary::render(&record, history).publish(&night.path)?;
         let mut tally = record.tally();
@@ -279,12 +289,19 @@ fn open(spec: &SuiteSpec, is_fresh: bool, suite: &Suite, home: &Nights) -> anyho
         about: suite.about.clone(),
         started: now(),
         version: crate::host::version(),
+        commit: current_commit(),
         seed: spec.seed.unwrap_or_else(random_seed),
         cases,
         ..Record::default()
     };
     record.save(&night)?;
     Ok(Open { night, record, earlier, _lock: lock })
+}
+
+/// None outside of a git checkout.
+fn current_commit() -> Option<String> {
+    let command = ["git", "rev-parse", "--short", "HEAD"].map(str::to_owned);
+    Some(short_command::run(&command, GIT_TIMEOUT).ok()?.success().ok()?.trim().to_owned())
 }
 
 /// Whether a case runs on a cluster that the harness does not start. Fails for a faulty description.
@@ -301,7 +318,7 @@ fn has_external_cluster(cases: &[Case], out: &Path) -> Result<bool, BadUsage> {
 /// The default number of concurrent runs.
 fn default_jobs(cases: &[Case], cores: usize) -> usize {
     let limit = |case: &Case| {
-        if case.spec.rate == 0.0 || case.spec.scenario.is_some() {
+        if !case.spec.is_sealed() && (case.spec.rate == 0.0 || case.spec.scenario.is_some()) {
             // A run at full speed keeps about four cores busy, and a scenario may ask for that.
             cores / 4
         } else {

@@ -7,8 +7,11 @@ use report::exit_code::{Exit, Tally};
 use report::words;
 use serde::{Deserialize, Serialize};
 
+use super::regressions::Changes;
 use crate::campaign::run_record::RunRecord;
 use crate::campaign::shards::Merged;
+use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::series::{Kind, SAMPLES_MIN};
 
 /// Version of `record.json`.
 pub(super) const FORMAT: u32 = 1;
@@ -67,6 +70,9 @@ pub(super) struct Record {
     pub(super) started: String,
     /// Harness version and git commit.
     pub(super) version: String,
+    /// The git commit of the working directory, which is usually that of the tested system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) commit: Option<String>,
     pub(super) seed: u64,
     /// End time. None as long as the suite runs, or if it was stopped.
     pub(super) finished: Option<String>,
@@ -79,9 +85,17 @@ pub(super) struct Record {
     /// The sum of the coverage of merged runs, which have none of their own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) coverage: Vec<CoverageCell>,
+    /// By [`CaseRecord::id`]. Empty in the records of earlier releases.
+    #[serde(default)]
+    pub(super) figures: BTreeMap<String, CaseFigures>,
+    #[serde(default)]
+    pub(super) changes: Changes,
+    /// The case and the seed of the run whose report the night keeps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) sample_report: Option<String>,
 }
 
-/// A case that the system of `--adapter` cannot have.
+/// A case that the system of `--adapter`, or this machine, cannot have.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Skipped {
     /// [`CaseRecord::id`].
@@ -123,14 +137,23 @@ pub(super) fn last_results(earlier: &[NightRecord]) -> BTreeMap<&str, &RunRecord
 impl Record {
     /// Its result in a few words. A pass says how many cases the budget has left to it.
     pub(super) fn headline(&self) -> String {
-        match self.tally().exit() {
-            Exit::Valid if !self.not_run().is_empty() => format!("valid, {}", self.cases_run()),
-            _ => self.word().to_owned(),
+        let exit = self.tally_of_runs().exit();
+        let mut parts = Vec::new();
+        if exit != Exit::Valid || !self.changes.fails() {
+            parts.push(self.word().to_owned());
         }
+        if !self.changes.regressions.is_empty() {
+            parts.push(words::counted(self.changes.regressions.len() as u64, "regression"));
+        }
+        if exit == Exit::Valid && !self.not_run().is_empty() {
+            parts.push(self.cases_run());
+        }
+        parts.join(", ")
     }
 
     pub(super) fn word(&self) -> &'static str {
-        match self.tally().exit() {
+        match self.tally_of_runs().exit() {
+            Exit::Valid if self.changes.fails() => "regression",
             Exit::Unknown if self.finished.is_none() => "not finished",
             exit => exit.word(),
         }
@@ -190,8 +213,46 @@ impl Record {
         }
     }
 
-    /// Counts its runs. A suite that finished has made all that its budget allowed.
+    /// Counts its runs, and its regressions if they fail it.
     pub(super) fn tally(&self) -> Tally {
+        let mut tally = self.tally_of_runs();
+        tally.extend(self.changes.fails().then_some(Exit::Invalid));
+        tally
+    }
+
+    /// The name of the night with its commits.
+    pub(super) fn label(&self, name: &str) -> String {
+        match &self.commit {
+            Some(commit) => format!("{name} (commit {commit}, Breakwater {})", self.version),
+            None => format!("{name} (Breakwater {})", self.version),
+        }
+    }
+
+    /// A line for each failover that a scenario has measured several times.
+    pub(super) fn failover_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for case in self.cases.iter().filter(|case| case.has_option("scenario")) {
+            for (figure, series) in self.figures.get(&case.id).into_iter().flat_map(|it| &it.series)
+            {
+                let times = series.at_best();
+                if series.kind == Kind::Failover && times.len() >= SAMPLES_MIN {
+                    lines.push(format!(
+                        "{}: {figure}: median {} of {} faults, from {} to {}{}",
+                        case.id,
+                        series.median_text(),
+                        times.len(),
+                        words::duration(times[0]),
+                        if series.lower_bounds.is_empty() { "" } else { "at least " },
+                        words::duration(times[times.len() - 1]),
+                    ));
+                }
+            }
+        }
+        lines
+    }
+
+    /// Counts its runs. A suite that finished has made all that its budget allowed.
+    fn tally_of_runs(&self) -> Tally {
         let mut tally: Tally = self.not_accepted().map(RunRecord::exit).collect();
         tally.add_gaps(self.merged.as_ref().map_or(0, |merged| merged.problems.len()));
         if self.finished.is_none() {
@@ -272,6 +333,7 @@ pub(super) mod fixtures {
             folder: Some(format!("runs/{seed}")),
             command: format!("harness --seed {seed}"),
             summary: "every key has a legal order".to_owned(),
+            figures: None,
             availability: Some(0.97),
             p99: Some(40_000_000),
             recovery: Some(300_000_000),

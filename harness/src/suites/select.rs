@@ -1,7 +1,10 @@
-//! Moves the cases of a suite to the system of `--adapter`.
+//! Fits the cases of a suite to the system of `--adapter`, and to the machine.
+
+use std::path::Path;
 
 use super::definition::{Case, Suite};
 use super::record::Skipped;
+use crate::campaign::shards::privileges::try_sealed_world;
 use crate::run::prepare::fit::refusal;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::subject::Subject;
@@ -22,7 +25,12 @@ pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Ski
         let stored = |name: &&str| Some(format!("--{name}={}", case.spec.text(name)?));
         case.record.arguments.retain(|argument| !names_system(argument));
         case.record.arguments.extend(["system", "adapter"].iter().filter_map(stored));
-        match reason_to_skip(&case)? {
+        let reason = if suite.is_built_in && !case.spec.limits.is_empty() {
+            Some("its limits are for the store".to_owned())
+        } else {
+            reason_to_skip(&case)?
+        };
+        match reason {
             Some(reason) => skipped.push(Skipped { case: case.record.id, reason }),
             None => suite.cases.push(case),
         }
@@ -32,6 +40,18 @@ pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Ski
         return Err(BadUsage(format!("{name} can have no case of this suite; {first}")));
     }
     Ok(skipped)
+}
+
+/// Takes the sealed cases out of a built-in suite if this machine has no sealed world. Must be called
+/// while the process has one thread.
+pub(super) fn for_machine(suite: &mut Suite, out: &Path) -> anyhow::Result<Vec<Skipped>> {
+    if !suite.is_built_in || !suite.cases.iter().any(|case| case.spec.is_sealed()) {
+        return Ok(Vec::new());
+    }
+    let Some(error) = try_sealed_world(out)? else { return Ok(Vec::new()) };
+    let reason = format!("this machine has no sealed world: {error}").replace('\n', "; ");
+    let sealed = suite.cases.extract_if(.., |case| case.spec.is_sealed());
+    Ok(sealed.map(|case| Skipped { case: case.record.id, reason: reason.clone() }).collect())
 }
 
 fn names_system(argument: &str) -> bool {
@@ -94,6 +114,22 @@ mod tests {
         assert_eq!(skipped.len(), reasons.len());
         for (line, reason) in skipped.iter().zip(reasons) {
             assert!(line.contains(reason), "{line}");
+        }
+    }
+
+    #[test]
+    fn built_in_limits_are_on_sealed_cases_and_never_reach_another_system() {
+        let folder = tempfile::tempdir().unwrap();
+        let adapter = folder.path().join("mine.toml");
+        std::fs::write(&adapter, MINE).unwrap();
+        let subject = Subject::from_file(&adapter, folder.path()).unwrap();
+        for name in ["smoke", "nightly"] {
+            let mut suite = load(name).unwrap();
+            let limited =
+                Vec::from_iter(suite.cases.iter().filter(|it| !it.spec.limits.is_empty()));
+            assert!(!limited.is_empty() && limited.iter().all(|case| case.spec.is_sealed()));
+            for_system(&mut suite, &subject).unwrap();
+            assert!(suite.cases.iter().all(|case| case.spec.limits.is_empty()));
         }
     }
 

@@ -1,4 +1,4 @@
-//! The Markdown summary of a suite: new failures first. Pure.
+//! The Markdown summary of a suite: regressions and new failures first. Pure.
 
 use report::exit_code::Exit;
 
@@ -12,6 +12,9 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> JobSummary {
     let sign = sign(record.tally().exit().verdict());
     let mut summary =
         JobSummary::new(&format!("{sign} Suite {}: {}", record.suite, record.headline()));
+    let regressions = record.changes.regressions.iter();
+    let lines = Vec::from_iter(regressions.map(|it| format!("{}. {}", it.title(), it.details())));
+    summary.list("Worse than in earlier nights", &lines);
     summary.paragraph(&format!("{}.", record.totals()));
 
     record.merged.iter().for_each(|merged| merged.add_to(&mut summary));
@@ -39,6 +42,13 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> JobSummary {
         .partition(|case| !now.contains_key(case));
     summary.list("Failed the last time, and not run now", &open);
     summary.list("Failed the last time, and valid now", &passed);
+    summary.list("Back at the baseline", &record.changes.ended);
+    summary.list("Changes that may have another cause", &record.changes.uncertain);
+    summary.list("Failover", &record.failover_lines());
+    if !record.figures.is_empty() {
+        let figures = report::words::counted(record.changes.compared as u64, "figure");
+        summary.paragraph(&format!("{figures} had a baseline in earlier nights."));
+    }
     let skipped: Vec<String> = record.skipped.iter().map(ToString::to_string).collect();
     summary.list("Skipped", &skipped.iter().map(String::as_str).collect::<Vec<_>>());
     summary.paragraph(&format!("Breakwater {}, suite seed {}.", record.version, record.seed));

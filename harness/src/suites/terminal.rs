@@ -42,11 +42,18 @@ fn skipped_lines(skipped: &[Skipped]) -> String {
     skipped.iter().map(|skipped| format!("skipped: {skipped}\n")).collect()
 }
 
-/// The lines about the runs that were not valid.
+/// The lines about regressions, and about the runs that were not valid.
 pub(super) fn failure_lines(record: &Record) -> String {
     let failures = record.failures();
-    let mut text: String =
-        record.accepted_lines().iter().map(|line| format!("accepted: {line}\n")).collect();
+    let mut text = String::new();
+    for change in record.changes.regressions.iter().take(FAILURES_SHOWN) {
+        text += &format!("regression: {}\n  {}\n", change.title(), change.details());
+    }
+    if !record.changes.uncertain.is_empty() {
+        let changes = words::counted(record.changes.uncertain.len() as u64, "change");
+        text += &format!("summary.md has {changes} that the machine or the seed may have caused\n");
+    }
+    text.extend(record.accepted_lines().iter().map(|line| format!("accepted: {line}\n")));
     for Failure { run, repetitions: (again, times), alike } in failures.iter().take(FAILURES_SHOWN)
     {
         let word = run.exit().word();
@@ -76,8 +83,9 @@ pub(super) fn failure_lines(record: &Record) -> String {
 pub(super) fn last_lines(record: &Record, night: &Night, exit: Exit) -> String {
     let [valid, invalid, other] = record.counts();
     let mut text = format!("suite {}: {}\n", record.suite, record.cases_run());
-    text += &skipped_lines(&record.skipped);
     text += &failure_lines(record);
+    text += &skipped_lines(&record.skipped);
+    text.extend(record.failover_lines().iter().map(|line| format!("{line}\n")));
     let not_run = record.not_run().len();
     if record.finished.is_none() {
         text += "stopped; the same command continues from here\n";

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use test_runner::Requirement::{Clocks, Fuse};
+use test_runner::Requirement::{Clocks, Fuse, SealedWorld};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -17,6 +17,11 @@ pub(crate) fn tests() -> Vec<Test> {
             a_search_tries_earlier_findings_again,
         ),
         Test::new("nights::a_failure_outlasts_later_nights", &[], a_failure_outlasts_later_nights),
+        Test::new(
+            "nights::slow_elections_are_a_regression",
+            &[SealedWorld],
+            slow_elections_are_a_regression,
+        ),
         Test::new("nights::other_files_are_never_removed", &[], other_files_are_never_removed),
     ]
 }
@@ -123,6 +128,50 @@ fn a_failure_outlasts_later_nights() {
     assert!(!failed.join(runs[0]["folder"].as_str().expect("a folder")).exists());
     dir.expect_run(0, &["prune", "--keep=1"]);
     assert_eq!((stored(), failed.exists()), (1, false));
+}
+
+fn slow_elections_are_a_regression() {
+    let dir = TestFolder::new();
+    let kill =
+        |at| format!("[[step]]\nat = '{at}s'\nfor = '5s'\nfault = 'kill'\nvariant = 'leader'\n");
+    let scenario = format!("format = 1\n{}", [2, 10, 18].map(kill).concat());
+    fs::write(dir.path().join("kills.toml"), scenario).expect("the folder is ours");
+    let merged_night = |tick: u32, code: i32| {
+        let suite = format!(
+            "options = {{ world = 'sealed', nodes = 3, rate = 30, setup = 'plain,tick-ms={tick}' }}\n\
+             [[matrix]]\nworkloads = ['register']\nfaults = ['none']\n\
+             options = [{{ time-limit = '2s' }}, {{ time-limit = '26s', scenario = 'kills.toml' }}]"
+        );
+        fs::write(dir.path().join("small.toml"), suite).expect("the folder is ours");
+        for shard in ["1/2", "2/2"] {
+            night(&dir, 0, &format!("suite small.toml --seed=1 --shard={shard} --out=tick-{tick}"));
+        }
+        let merged = night(&dir, code, &format!("merge tick-{tick} --fail-on-regression"));
+        dir.expect_run(0, &["prune", "--keep-valid=0"]);
+        merged
+    };
+    let (fast, _) = merged_night(30, 0);
+    let (slow, page) = merged_night(200, 1);
+    assert!(page.contains("failover after kill of the leader went from"), "{page}");
+    assert!(page.contains("setup from plain,tick-ms=30 to plain,tick-ms=200"), "{page}");
+    assert!(
+        json(&slow.join("record.json"))["figures"]["register none --time-limit=2s"].is_object()
+    );
+
+    let [a, b] = [&fast, &slow].map(|night| night.to_string_lossy());
+    assert!(dir.expect_run(0, &["compare", &a, &b]).stdout.contains("B is worse"));
+    dir.expect_run(1, &["compare", &a, &b, "--fail-on-regression"]);
+    dir.expect_run(0, &["compare", &a, &a, "--fail-on-regression"]);
+
+    dir.expect_run(0, &["site"]);
+    let pages = reachable(&dir.path().join("site/index.html"));
+    assert!(pages.iter().any(|page| page.ends_with("sample/report.html")), "{pages:?}");
+    let trends = text(&dir.path().join("site/small/trends.html"));
+    assert!(
+        trends.contains("trend of failover after kill") && trends.contains("latency histogram")
+    );
+    dir.expect_run(0, &["prune", "--keep=1"]);
+    assert!(!fast.exists());
 }
 
 fn a_search_tries_earlier_findings_again() {

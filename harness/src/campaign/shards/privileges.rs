@@ -94,7 +94,7 @@ fn try_container() -> Option<String> {
 }
 
 /// Runs this program with `--version` in a sealed world, and returns the error.
-fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
+pub(crate) fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
     let folder = out.join(format!(".probe-{}", crate::run::random_seed()));
     create_folder(&folder)?;
     let options = WorldOptions {

@@ -37,10 +37,11 @@ pub mod checker_bench {
 pub mod compare {
     pub use crate::comparison::{Comparison, Group, GroupError, compare_groups, render};
     pub use crate::subcommands::compare::CompareArgs;
+    use crate::subcommands::compare::{CompareSpec, run};
 
     /// Compares two groups of runs.
     pub fn compare(args: &CompareArgs) -> anyhow::Result<i32> {
-        Ok(crate::subcommands::compare::run(args)?.exit_code())
+        Ok(run(&CompareSpec { args: args.clone(), fail_on_regression: false })?.exit_code())
     }
 }
 

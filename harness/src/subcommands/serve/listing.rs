@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
-use report::numbers::{
-    Availability, FaultRecovery, LatencyRow, LatencyScope, Recovery, longest_recovery,
-};
+use report::figures::Figures;
 use report::results::RunInfo;
 use serde::Deserialize;
 
 use super::query::Query;
+use crate::campaign::key_figures::KeyFigures;
 use crate::run::records::find_runs::find_runs;
 use report::recorded_run;
 
@@ -38,12 +37,8 @@ pub(super) struct Listed {
 pub(super) struct Ended {
     pub(super) exit_code: i32,
     pub(super) summary: String,
-    /// Share of the time in which the system served.
-    pub(super) availability: Option<f64>,
-    /// 99th percentile of latency, ns.
-    pub(super) p99: Option<u64>,
-    /// The longest time from a heal until every node had served again, ns.
-    pub(super) recovery: Option<u64>,
+    /// Empty for a run of an earlier release, until `report` judges it again.
+    pub(super) figures: KeyFigures,
 }
 
 /// The part of `results.json` that the list needs.
@@ -51,11 +46,7 @@ pub(super) struct Ended {
 struct Found {
     exit_code: i32,
     summary: String,
-    latency: Vec<LatencyRow>,
-    availability: Availability,
-    recovery: Recovery,
-    #[serde(default)]
-    fault_recoveries: Vec<FaultRecovery>,
+    figures: Option<Figures>,
 }
 
 /// Reads runs, and caches them until their files change.
@@ -99,17 +90,10 @@ fn read(root: &Path, folder: &Path) -> Option<Listed> {
     let found: Option<Found> = std::fs::read(folder.join("results.json"))
         .ok()
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let ended = found.map(|found| {
-        let all = |row: &&LatencyRow| row.f.is_none() && row.scope == LatencyScope::All;
-        let share = found.availability.overall;
-        Ended {
-            exit_code: found.exit_code,
-            summary: found.summary,
-            availability: (share.windows > 0)
-                .then(|| share.available as f64 / share.windows as f64),
-            p99: found.latency.iter().find(all).map(|row| row.percentiles.p99),
-            recovery: longest_recovery(&found.fault_recoveries, &found.recovery),
-        }
+    let ended = found.map(|found| Ended {
+        exit_code: found.exit_code,
+        summary: found.summary,
+        figures: found.figures.as_ref().map(KeyFigures::of).unwrap_or_default(),
     });
     Some(Listed {
         path: folder.strip_prefix(root).ok()?.to_string_lossy().into_owned(),
@@ -173,9 +157,7 @@ pub(super) mod tests {
             ended: Some(Ended {
                 exit_code,
                 summary: "A read was <stale>.".to_owned(),
-                availability: Some(0.97),
-                p99: Some(40_000_000),
-                recovery: None,
+                figures: KeyFigures::default(),
             }),
         }
     }

@@ -63,7 +63,7 @@ fn table(runs: &[&Listed]) -> Markup {
         table {
             thead { tr {
                 th { "A" } th { "B" } th { "Run" } th { "Verdict" } th { "Served" } th { "p99" }
-                th { "Recovery" } th { "What was found" }
+                th { "Failover" } th { "Recovery" } th { "What was found" }
             } }
             tbody {
                 @for run in runs {
@@ -81,9 +81,9 @@ fn table(runs: &[&Listed]) -> Markup {
                             }
                         }
                         (verdict(run))
-                        td { @if let Some(share) = ended.and_then(|ended| ended.availability) { (format!("{:.1} %", share * 100.0)) } }
-                        td { @if let Some(p99) = ended.and_then(|ended| ended.p99) { (words::duration(p99)) } }
-                        td { @if let Some(time) = ended.and_then(|ended| ended.recovery) { (words::duration(time)) } }
+                        @for text in ended.map(|ended| ended.figures.texts()).unwrap_or_default() {
+                            td { (text.unwrap_or_default()) }
+                        }
                         td.found { (ended.map_or("", |ended| ended.summary.as_str())) }
                     }
                 }

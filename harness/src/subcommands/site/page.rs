@@ -7,6 +7,7 @@ use report::words;
 use crate::campaign::archive::ExportedNight;
 use crate::campaign::page::encode_path;
 use crate::campaign::page::{page, sign};
+use crate::suites::trends;
 
 /// Most failures of a night on the start page.
 const FAILURES_MAX: usize = 5;
@@ -29,7 +30,7 @@ pub(super) fn index(groups: &[Group], left_out: usize) -> String {
         header.hero {
             p.run { "Breakwater" }
             h1 { "Results" }
-            p.summary { "Failed runs are here with their reports, histories and logs; valid runs with their figures." }
+            p.summary { "Failed runs are here with their reports, histories and logs; valid runs with their figures. The newest night of a suite also has the report of one valid run." }
             @if left_out > 0 {
                 p.badges { span.badge.bad {
                     (words::counted(left_out as u64, "failed run")) " left out: too large, or missing"
@@ -47,7 +48,10 @@ fn section(group: &Group) -> Markup {
         section {
             @if group.is_suite {
                 h2 { "Suite " (group.name) }
-                p { a href={ (folder) "/index.html" } { "Trend of operations, availability and recovery" } }
+                p {
+                    a href={ (folder) "/" (trends::FILE) } { "Trends and histograms of each case" } " · "
+                    a href={ (folder) "/index.html" } { "Totals of each night" }
+                }
             } @else {
                 h2 { "Searches" }
             }

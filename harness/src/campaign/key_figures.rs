@@ -1,0 +1,54 @@
+//! The few figures that stand for a run in a list of runs.
+
+use report::figures::{Figures, Latency, Outage, Percentile, Scope};
+use report::words;
+use serde::{Deserialize, Serialize};
+
+/// The availability, p99, longest failover and longest recovery of a run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct KeyFigures {
+    pub(crate) due: u64,
+    pub(crate) served: u64,
+    pub(crate) p99: Option<Latency>,
+    pub(crate) failover: Option<Outage>,
+    pub(crate) recovery: Option<Outage>,
+}
+
+impl KeyFigures {
+    /// The names of [`KeyFigures::texts`].
+    pub(crate) const NAMES: [&str; 4] = ["served", "p99", "failover", "recovery"];
+
+    pub(crate) fn of(figures: &Figures) -> KeyFigures {
+        let whole = figures.row(&Scope::default());
+        KeyFigures {
+            due: whole.map_or(0, |row| row.due),
+            served: whole.map_or(0, |row| row.served),
+            p99: whole.and_then(|row| row.latency.get(Percentile::P99)),
+            failover: figures.longest_failover(),
+            recovery: figures.longest_recovery(),
+        }
+    }
+
+    /// The availability of both runs together, and the worse of each time.
+    pub(crate) fn join(self, other: KeyFigures) -> KeyFigures {
+        let longer =
+            |both: [Option<Outage>; 2]| both.into_iter().flatten().max_by_key(|it| it.time);
+        KeyFigures {
+            due: self.due + other.due,
+            served: self.served + other.served,
+            p99: self.p99.max(other.p99),
+            failover: longer([self.failover, other.failover]),
+            recovery: longer([self.recovery, other.recovery]),
+        }
+    }
+
+    /// Each figure for people; none if it was not measured.
+    pub(crate) fn texts(self) -> [Option<String>; 4] {
+        [
+            (self.due > 0).then(|| words::share(self.served, self.due)),
+            self.p99.map(|latency| latency.to_string()),
+            self.failover.map(|outage| outage.to_string()),
+            self.recovery.map(|outage| outage.to_string()),
+        ]
+    }
+}

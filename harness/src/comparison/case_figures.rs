@@ -1,0 +1,187 @@
+//! The figures that a night keeps of a case, also after the files of its runs are gone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use report::figures::{DueOperation, FaultFigures, Measurement, Operations, Outage};
+use report::figures::{Percentile, Phase, Row, Scope};
+use report::latency::LatencyHistogram;
+use report::recorded_run::{ReadRunError, RecordedRun};
+use serde::{Deserialize, Serialize};
+use systems::seed::stream;
+
+use super::inputs::{self, Inputs};
+use super::series::{Kind, MILLION, NOT_SERVED, Series};
+
+/// The quiet operations of a run are divided into so many slices, and each slice gives one sample.
+const SLICES: usize = 12;
+
+/// The figures of all runs of one case in one night.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CaseFigures {
+    pub(crate) inputs: Inputs,
+    seeds: BTreeSet<u64>,
+    /// A hash of the planned faults of each run.
+    pub(crate) plans: BTreeSet<u64>,
+    /// By phase, such as `quiet`.
+    pub(crate) histograms: BTreeMap<String, Distribution>,
+    /// By figure, such as `failover after kill of the leader`.
+    pub(crate) series: BTreeMap<String, Series>,
+}
+
+/// The latencies of the operations of one phase.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Distribution {
+    pub(crate) due: u64,
+    /// The served operations, as an encoded [`LatencyHistogram`].
+    histogram: String,
+}
+
+impl Distribution {
+    pub(crate) fn served(&self) -> Option<LatencyHistogram> {
+        LatencyHistogram::decode(&self.histogram).ok()
+    }
+
+    fn add(&mut self, row: &Row) {
+        let Some(Ok(mut sum)) = row.histogram.as_deref().map(LatencyHistogram::decode) else {
+            return;
+        };
+        self.served().iter().for_each(|earlier| sum.merge(earlier));
+        self.due += row.due;
+        self.histogram = sum.encode_compressed();
+    }
+}
+
+impl CaseFigures {
+    /// Adds the run in this folder.
+    pub(crate) fn read_run(&mut self, folder: &Path) -> Result<(), ReadRunError> {
+        self.add_run(folder, &RecordedRun::read(folder)?);
+        Ok(())
+    }
+
+    fn add_run(&mut self, folder: &Path, run: &RecordedRun) {
+        // A sealed run with the same seed repeats its samples, which are then no further evidence.
+        if !self.seeds.insert(run.info.seed) && self.inputs.is_sealed() {
+            return;
+        }
+        let plan = inputs::planned_faults(folder).unwrap_or_default();
+        self.inputs.add(&inputs::of_run(&run.info, &plan));
+        self.plans.insert(stream(0, &plan.join("\n")));
+        let measurement = Measurement::of_run(folder, run);
+        for phase in [Phase::All, Phase::Quiet] {
+            if let Some(row) = measurement.figures.row(&Scope::new(phase.clone(), Operations::All))
+            {
+                self.histograms.entry(phase.to_string()).or_default().add(row);
+            }
+        }
+        self.add_quiet_time(&measurement);
+        for fault in &measurement.figures.faults {
+            self.add_fault(fault, &measurement.operations);
+        }
+    }
+
+    fn add_quiet_time(&mut self, measurement: &Measurement<'_>) {
+        let quiet = |operations| {
+            let scope = Scope::new(Phase::Quiet, operations);
+            Vec::from_iter(measurement.in_scope(&scope))
+        };
+        // The median of a mix of fast reads and slow writes would jump between the two.
+        for (class, operations) in [("read", Operations::Reads), ("write", Operations::Writes)] {
+            for slice in slices(&quiet(operations), Percentile::P50) {
+                self.add_latency(format!("quiet {class} latency p50"), Percentile::P50, slice);
+                self.add_availability(format!("quiet {class} availability"), slice);
+            }
+        }
+        let all = quiet(Operations::All);
+        for percentile in [Percentile::P90, Percentile::P99] {
+            for slice in slices(&all, percentile) {
+                self.add_latency(format!("quiet latency {percentile}"), percentile, slice);
+            }
+        }
+    }
+
+    fn add_fault(&mut self, fault: &FaultFigures, operations: &[DueOperation<'_>]) {
+        let is_of_leader = fault.leader.is_some_and(|leader| fault.targets == [leader]);
+        let name = format!("{}{}", fault.kind, if is_of_leader { " of the leader" } else { "" });
+        self.add_outage(format!("failover after {name}"), Kind::Failover, fault.failover);
+        self.add_outage(format!("recovery after {name}"), Kind::Recovery, fault.recovery);
+        let later = &operations[operations.partition_point(|it| it.due < fault.start)..];
+        let during = Vec::from_iter(later.iter().take_while(|it| it.due < fault.end));
+        self.add_availability(format!("availability during {name}"), &during);
+        self.add_latency(format!("latency p50 during {name}"), Percentile::P50, &during);
+    }
+
+    fn series(&mut self, name: String, kind: Kind) -> &mut Series {
+        self.series.entry(name).or_insert_with(|| Series::new(kind, Vec::new()))
+    }
+
+    fn add_outage(&mut self, name: String, kind: Kind, outage: Option<Outage>) {
+        match outage {
+            Some(cut) if cut.is_lower_bound() => {
+                self.series(name, kind).lower_bounds.push(cut.time)
+            }
+            Some(outage) => self.series(name, kind).samples.push(outage.time),
+            None => {}
+        }
+    }
+
+    fn add_latency(&mut self, name: String, percentile: Percentile, slice: &[&DueOperation<'_>]) {
+        let mut served = Vec::from_iter(slice.iter().filter_map(|it| it.latency()));
+        served.sort_unstable();
+        if let Some(latency) = percentile.of(&served, slice.iter().map(|it| it.count).sum()) {
+            self.series(name, Kind::Latency).samples.push(latency.time().unwrap_or(NOT_SERVED));
+        }
+    }
+
+    fn add_availability(&mut self, name: String, slice: &[&DueOperation<'_>]) {
+        let due: u64 = slice.iter().map(|it| it.count).sum();
+        let served = slice.iter().filter(|it| it.outcome.is_served()).count() as u64;
+        if let Some(share) = (served * MILLION).checked_div(due) {
+            self.series(name, Kind::Unserved).samples.push(MILLION - share);
+        }
+    }
+}
+
+/// Up to [`SLICES`] consecutive parts of equal size, each with enough operations for the percentile.
+fn slices<T>(operations: &[T], percentile: Percentile) -> impl Iterator<Item = &[T]> {
+    let all = operations.len();
+    let count = (1..=SLICES).rfind(|count| percentile.rank((all / count) as u64).is_some());
+    let count = count.unwrap_or_default();
+    (0..count).map(move |slice| &operations[slice * all / count..(slice + 1) * all / count])
+}
+
+#[cfg(test)]
+mod tests {
+    use report::fixtures::{self, MS, Op};
+    use report::results::RunInfo;
+    use workloads::history::EventKind;
+
+    use super::*;
+
+    /// 1,200 reads of 2 ms, of which every twentieth is turned away.
+    fn sealed_run(seed: u64) -> RecordedRun {
+        let read = |number: u64| {
+            let outcome = if number.is_multiple_of(20) { EventKind::Fail } else { EventKind::Ok };
+            Op { process: 0, f: "read", start: 4 * number, latency: 2, outcome }
+        };
+        RecordedRun {
+            info: RunInfo { world: "sealed".to_owned(), seed, ..fixtures::run(&[]) },
+            events: fixtures::history(&Vec::from_iter((0..1_200).map(read))),
+            truncated: None,
+            facts: fixtures::facts(),
+            faults: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn each_distinct_run_adds_its_slices_and_its_histogram() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut case = CaseFigures::default();
+        [1, 2, 1].into_iter().for_each(|seed| case.add_run(folder.path(), &sealed_run(seed)));
+        assert_eq!(case.series["quiet read latency p50"].samples, [2 * MS; 24]);
+        assert_eq!(case.series["quiet latency p99"].median_text(), "not served");
+        assert_eq!(case.series["quiet read availability"].median_text(), "95.0 %");
+        let quiet = &case.histograms["quiet"];
+        assert_eq!((quiet.due, quiet.served().unwrap().count()), (2_400, 2_280));
+    }
+}

@@ -1,0 +1,340 @@
+//! Compares the figures of a night with those of earlier nights. Pure.
+//!
+//! A regression carries its baseline from night to night. So it stays until the figure is back or
+//! the user begins a new baseline, even after `prune` has removed the last good night.
+
+use report::words;
+use serde::{Deserialize, Serialize};
+
+use super::record::{NightRecord, Record};
+use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::nights::{decisive_figures, other_cause};
+use crate::comparison::series::{Conditions, Kind, NOT_SERVED, SAMPLES_MIN, Series};
+
+/// Most nights in a baseline.
+const BASELINE_NIGHTS: usize = 7;
+/// Longest value of an option in a line, in characters.
+const VALUE_LENGTH_MAX: usize = 80;
+
+/// Options of `suite` and `merge`.
+#[derive(Debug, Clone, Copy, Default, clap::Args, Serialize, Deserialize)]
+pub(crate) struct RegressionArgs {
+    /// Exit with 1 if a figure of a suite has become worse than in earlier nights
+    #[arg(long)]
+    pub(crate) fail_on_regression: bool,
+    /// Accept this night's figures: compare later nights with it, and not with earlier nights
+    #[arg(long)]
+    pub(crate) new_baseline: bool,
+}
+
+/// The result of comparing a night with earlier nights.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Changes {
+    #[serde(flatten)]
+    pub(super) options: RegressionArgs,
+    /// The number of figures that had a baseline.
+    pub(super) compared: usize,
+    pub(super) regressions: Vec<Change>,
+    /// A line for each change that the machine or the seed may have caused.
+    pub(super) uncertain: Vec<String>,
+    /// A line for each regression that has ended with this night.
+    pub(super) ended: Vec<String>,
+}
+
+/// A figure that is worse than its baseline.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Change {
+    pub(super) case: String,
+    pub(super) figure: String,
+    baseline: Series,
+    now: Series,
+    /// The first night with the change, and its commit.
+    since: String,
+    /// The newest night of the baseline, and its commit.
+    last_good: String,
+    /// The inputs that differ between those two nights.
+    inputs: Vec<String>,
+}
+
+impl Change {
+    /// Such as `register kill: failover after kill went from 600 ms to 1.8 s (x 3.00)`.
+    pub(super) fn title(&self) -> String {
+        let Change { case, figure, baseline, now, .. } = self;
+        let mut text = format!(
+            "{case}: {figure} went from {} to {}",
+            baseline.median_text(),
+            now.median_text()
+        );
+        if now.kind != Kind::Unserved && baseline.median() > 0 && now.median() < NOT_SERVED {
+            text += &format!(" (x {:.2})", now.median() as f64 / baseline.median() as f64);
+        }
+        text
+    }
+
+    pub(super) fn details(&self) -> String {
+        let mut text = format!(
+            "Worse since {}; last good in {}. Medians of {} and {} samples.",
+            self.since,
+            self.last_good,
+            self.baseline.count(),
+            self.now.count()
+        );
+        if !self.inputs.is_empty() {
+            text += &format!(" Also changed: {}.", self.inputs.join("; "));
+        }
+        text
+    }
+}
+
+impl Changes {
+    pub(super) fn fails(&self) -> bool {
+        self.options.fail_on_regression && !self.regressions.is_empty()
+    }
+
+    pub(super) fn regression(&self, case: &str, figure: &str) -> Option<&Change> {
+        self.regressions.iter().find(|change| change.case == case && change.figure == figure)
+    }
+
+    /// Compares the night `name` with the `earlier` nights, which are newest first.
+    pub(super) fn of(
+        name: &str,
+        record: &Record,
+        earlier: &[NightRecord],
+        options: RegressionArgs,
+    ) -> Changes {
+        let mut changes = Changes { options, ..Changes::default() };
+        if options.new_baseline {
+            return changes;
+        }
+        let figures = decisive_figures(&record.figures);
+        for (case, tonight) in &record.figures {
+            let history =
+                CaseHistory { case, tonight, earlier: comparable(case, tonight, earlier) };
+            for figure in tonight.series.keys() {
+                changes.add(&history, figure, figures, record.label(name));
+            }
+        }
+        changes.regressions.sort_by_key(|change| change.now.kind);
+        changes
+    }
+
+    fn add(&mut self, history: &CaseHistory<'_>, figure: &str, figures: usize, night: String) {
+        let CaseHistory { case, tonight, .. } = *history;
+        let now = tonight.series[figure].clone();
+        let measured = history.earlier.iter().filter(|it| it.figures.series.contains_key(figure));
+        let Some(last) = measured.clone().next() else { return };
+        self.compared += 1;
+        let good = measured.filter(|it| it.night.record.changes.regression(case, figure).is_none());
+        let good = Vec::from_iter(good.take(BASELINE_NIGHTS));
+        let conditions = Conditions {
+            is_sealed: tonight.inputs.is_sealed(),
+            has_same_plans: last.figures.plans == tonight.plans,
+            figures,
+        };
+        if let Some(open) = last.night.record.changes.regression(case, figure) {
+            if now.is_back_at(&open.baseline, conditions) {
+                self.ended.push(format!("{case}: {figure} is {}", now.median_text()));
+            } else {
+                // Too few samples, or samples that were cut short early, say nothing new.
+                let is_news = now.count() >= SAMPLES_MIN && now.median() > open.baseline.median();
+                let now = if is_news { now } else { open.now.clone() };
+                self.regressions.push(Change { now, ..open.clone() });
+            }
+            return;
+        }
+        let nightly = Vec::from_iter(good.iter().map(|it| &it.figures.series[figure]));
+        let mut baseline = Series::new(now.kind, Vec::new());
+        for (position, series) in nightly.iter().enumerate() {
+            // Sealed nights with one seed repeat their samples, which are then no further evidence.
+            if !nightly[..position].contains(series) {
+                baseline.extend(series);
+            }
+        }
+        if !now.is_worse_than(&baseline, conditions) {
+            return;
+        }
+        let change = Change {
+            case: case.to_owned(),
+            figure: figure.to_owned(),
+            baseline,
+            now,
+            since: night,
+            last_good: last.night.record.label(&last.night.name),
+            inputs: changed_inputs(last.figures, tonight),
+        };
+        match other_cause(tonight, change.now.kind) {
+            Some(cause) => self.uncertain.push(format!("{}; {cause}", change.title())),
+            None => self.regressions.push(change),
+        }
+    }
+}
+
+struct CaseHistory<'a> {
+    case: &'a str,
+    tonight: &'a CaseFigures,
+    /// Newest first.
+    earlier: Vec<EarlierCase<'a>>,
+}
+
+struct EarlierCase<'a> {
+    night: &'a NightRecord,
+    figures: &'a CaseFigures,
+}
+
+/// The finished nights since the baseline began that ran the case in the same world, and without
+/// another planted bug.
+fn comparable<'a>(
+    case: &str,
+    tonight: &CaseFigures,
+    earlier: &'a [NightRecord],
+) -> Vec<EarlierCase<'a>> {
+    let is_comparable = |figures: &&CaseFigures| {
+        let bug = figures.inputs.text("bug");
+        figures.inputs.is_sealed() == tonight.inputs.is_sealed()
+            && (bug == "none" || bug == tonight.inputs.text("bug"))
+    };
+    let mut cases = Vec::new();
+    for night in earlier.iter().filter(|night| night.record.finished.is_some()) {
+        let figures = night.record.figures.get(case).filter(is_comparable);
+        cases.extend(figures.map(|figures| EarlierCase { night, figures }));
+        if night.record.changes.options.new_baseline {
+            break;
+        }
+    }
+    cases
+}
+
+fn changed_inputs(before: &CaseFigures, now: &CaseFigures) -> Vec<String> {
+    let short = |value: &str| words::shorten(value, VALUE_LENGTH_MAX);
+    // The labels of the nights have the version.
+    let changes =
+        before.inputs.changes_to(&now.inputs).into_iter().filter(|it| it.name != "version");
+    changes.map(|it| format!("{} from {} to {}", it.name, short(&it.a), short(&it.b))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+    use report::fixtures::MS;
+
+    use super::*;
+    use crate::suites::record::fixtures::{case, record, run};
+    use crate::suites::{index, junit, summary, terminal};
+
+    const FAILING: RegressionArgs =
+        RegressionArgs { fail_on_regression: true, new_baseline: false };
+
+    fn figures(world: &str, kind: Kind, ms: u64) -> CaseFigures {
+        let mut figures = CaseFigures::default();
+        figures.inputs.add(&[("world".to_owned(), world.to_owned())].into());
+        let samples = (0..12).map(|sample| ms * MS + sample).collect();
+        figures.series.insert("time".to_owned(), Series::new(kind, samples));
+        figures
+    }
+
+    fn sealed(ms: u64) -> CaseFigures {
+        figures("sealed", Kind::Failover, ms)
+    }
+
+    /// Adds a night as the newest, through the form in which it is stored.
+    fn add(nights: &mut Vec<NightRecord>, figures: CaseFigures, options: RegressionArgs) -> Record {
+        let kill = case("register", "kill");
+        let mut night = record(vec![kill.clone()], vec![run(&kill, 1, 0)]);
+        let name = format!("night-{}", nights.len() + 1);
+        night.version = format!("commit-{}", nights.len() + 1);
+        night.figures.insert(kill.id, figures);
+        night.changes = Changes::of(&name, &night, nights, options);
+        let stored = serde_json::to_string(&night).unwrap();
+        nights.insert(0, NightRecord { name, record: serde_json::from_str(&stored).unwrap() });
+        night
+    }
+
+    #[test]
+    fn every_summary_says_what_became_worse_by_how_much_and_since_when() {
+        let mut nights = Vec::new();
+        add(&mut nights, sealed(600), FAILING);
+        let calm = summary::render(&add(&mut nights, sealed(610), FAILING), &[]);
+        for word in ["slower", "worse", "regress", "longer"] {
+            assert!(!calm.text().to_lowercase().contains(word), "{}", calm.text());
+        }
+        let mut slow = add(&mut nights, sealed(900), FAILING);
+        for text in [
+            summary::render(&slow, &[]).text().to_owned(),
+            terminal::failure_lines(&slow),
+            index::render(&slow, &[]),
+            junit::render(&slow).unwrap(),
+        ] {
+            assert!(text.contains("time went from 600 ms to 900 ms (x 1.50)"), "{text}");
+            assert!(
+                text.contains("since night-3 (Breakwater commit-3); last good in night-2"),
+                "{text}"
+            );
+        }
+        assert_eq!(slow.tally().exit_code(), 1);
+        slow.changes.options.fail_on_regression = false;
+        assert_eq!((slow.tally().exit_code(), &*slow.headline()), (0, "valid, 1 regression"));
+        assert!(!junit::render(&slow).unwrap().contains("<failure"));
+    }
+
+    #[test]
+    fn a_regression_outlasts_its_baseline_until_the_figure_is_back() {
+        let mut nights = Vec::new();
+        add(&mut nights, sealed(600), FAILING);
+        for _ in 0..10 {
+            let night = add(&mut nights, sealed(900), FAILING);
+            assert!(night.changes.regressions[0].since.starts_with("night-2 "));
+            nights.truncate(3);
+        }
+        let fixed = add(&mut nights, sealed(620), FAILING).changes;
+        assert!(!fixed.fails() && fixed.ended.len() == 1);
+        assert!(add(&mut nights, sealed(900), FAILING).changes.fails());
+    }
+
+    #[test]
+    fn a_new_baseline_accepts_a_regression() {
+        let mut nights = Vec::new();
+        for ms in [600, 601, 602, 900] {
+            add(&mut nights, sealed(ms), FAILING);
+        }
+        let accepting = RegressionArgs { new_baseline: true, ..FAILING };
+        assert!(!add(&mut nights, sealed(900), accepting).changes.fails());
+        assert!(!add(&mut nights, sealed(910), FAILING).changes.fails());
+        assert!(add(&mut nights, sealed(1_300), FAILING).changes.fails());
+    }
+
+    #[test]
+    fn a_real_case_fails_by_its_failover_and_only_mentions_its_latency() {
+        let after = |world, kind| {
+            let mut nights = Vec::new();
+            add(&mut nights, figures(world, kind, 600), FAILING);
+            add(&mut nights, figures("real", kind, 1_200), FAILING).changes
+        };
+        assert!(after("real", Kind::Failover).fails());
+        let latency = after("real", Kind::Latency);
+        assert!(!latency.fails() && latency.uncertain.len() == 1);
+        assert_eq!(after("sealed", Kind::Failover).compared, 0);
+    }
+
+    #[test]
+    fn nights_of_180_cases_with_random_faults_rarely_have_a_false_regression() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut nights = Vec::new();
+        for number in 0..50 {
+            let mut night = record(Vec::new(), Vec::new());
+            for case in 0..180 {
+                // A fault interrupts nothing, causes an election, or takes the quorum.
+                let time =
+                    |_| [20, 600, 3_000][rng.random_range(0..3)] * rng.random_range(MS..2 * MS);
+                let series = Series::new(Kind::Failover, (0..3 + case % 10).map(time).collect());
+                let mut figures = sealed(0);
+                figures.series.insert("time".to_owned(), series);
+                figures.plans.insert(number);
+                night.figures.insert(case.to_string(), figures);
+            }
+            night.changes = Changes::of("night", &night, &nights, FAILING);
+            nights.insert(0, NightRecord { name: number.to_string(), record: night });
+        }
+        assert!(nights.iter().filter(|night| night.record.changes.fails()).count() <= 1);
+    }
+}

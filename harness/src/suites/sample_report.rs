@@ -1,0 +1,28 @@
+//! The report of one valid run, which a night keeps when the files of its valid runs are gone.
+
+use report::exit_code::Exit;
+use report::files;
+
+use super::record::Record;
+use crate::campaign::file_tree::create_folder;
+use crate::campaign::folder::Night;
+
+/// Its path in the folder of a night.
+pub(super) const FILE: &str = "sample/report.html";
+
+/// Copies the report of the valid run with the most faults, and returns the title of that run.
+pub(super) fn keep(record: &Record, night: &Night) -> anyhow::Result<Option<String>> {
+    let valid = record.runs.iter().filter(|run| run.exit() == Exit::Valid && run.folder.is_some());
+    let Some(run) = valid.max_by_key(|run| run.faults_installed) else { return Ok(None) };
+    let folder = night.path.join(run.folder.as_deref().unwrap_or_default());
+    let Ok(page) = std::fs::read_to_string(folder.join("report.html")) else { return Ok(None) };
+    let path = night.path.join(FILE);
+    path.parent().map(create_folder).transpose()?;
+    files::write_atomically(&path, without_file_links(&page).as_bytes())?;
+    Ok(Some(format!("{}, seed {}", run.case, run.seed)))
+}
+
+/// The copy has no history or logs beside it, so only links within the page stay links.
+fn without_file_links(page: &str) -> String {
+    page.replace("<a href=\"", "<a data-file=\"").replace("<a data-file=\"#", "<a href=\"#")
+}
