@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nemesis::aim::{in_service, split_service};
 use nemesis::fault::{ClusterShape, Fault, FaultKind, UnknownFault, fault_kind};
-use nemesis::faults::{at_moment, named_command, names_same, on_same_node, strike};
+use nemesis::faults::{at_moment, named_command, names_same, on_same_node, step_variants, strike};
 use nemesis::plan::PlannedFault;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -114,8 +114,8 @@ fn variant(
     cluster: ClusterShape,
     drawn: u64,
 ) -> Result<Arc<dyn Fault>, StepError> {
-    let variants = (kind.variants)(cluster);
     let Some(wanted) = &step.variant else {
+        let variants = (kind.variants)(cluster);
         let position = (drawn % variants.len().max(1) as u64) as usize;
         return variants.get(position).cloned().ok_or_else(|| StepError::Variant {
             number,
@@ -130,6 +130,7 @@ fn variant(
         let plain = Step { variant: Some(plain.to_owned()), ..step.clone() };
         return Ok(in_service(variant(number, kind, &plain, cluster, drawn)?, service));
     }
+    let variants = step_variants(kind, cluster);
     let found = variants.iter().find(|variant| variant.variant() == *wanted);
     let of_steps = || {
         let fault = at_moment(kind, wanted, cluster.nodes).or(on_same_node(kind, wanted, cluster));

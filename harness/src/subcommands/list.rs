@@ -155,7 +155,9 @@ fn columns(rows: &[(String, String)]) -> String {
 /// The help of a kind of fault, and the names of its variants for a cluster of five nodes.
 fn fault_page(kind: &FaultKind) -> String {
     let mut variants: Vec<String> = Vec::new();
-    for variant in (kind.variants)(ClusterShape { nodes: 5, keep_quorum: false }) {
+    for variant in
+        nemesis::faults::step_variants(kind, ClusterShape { nodes: 5, keep_quorum: false })
+    {
         let name = variant.variant();
         if !variants.contains(&name) {
             variants.push(name);

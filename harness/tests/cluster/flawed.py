@@ -42,6 +42,14 @@ def answer(
         count += 1
     if is_restarted and switch == "stays-down":
         return {"type": "fail", "error": "still starting"}
+    if switch == "follows":
+        return {"type": "fail", "error": "no leader"} if function else {"type": "ok"}
+    if function == "read" and switch in ("rereads", "rereads-and-verifies"):
+        stored = reread(log)
+        if switch == "rereads-and-verifies" and stored != registers:
+            print("FATAL: the log is damaged", flush=True)
+            os.abort()
+        return {"type": "ok", "value": stored.get(key)}
     if function is None:
         return {"type": "ok", "leads": True}
     if function == "read":
@@ -68,6 +76,17 @@ def answer(
         with open("/dev/null" if switch.endswith("elsewhere") else log.name) as named:
             assert ctypes.CDLL(None).syncfs(named.fileno()) == 0
     return {"type": "ok", "value": value}
+
+
+def reread(log: TextIO) -> Object:
+    """The registers in the log, up to its first unreadable line."""
+    registers: Object = {}
+    for line in os.pread(log.fileno(), 1 << 20, 0).splitlines():
+        try:
+            registers.update([json.loads(line)])
+        except (TypeError, ValueError):
+            break
+    return registers
 
 
 def relay() -> None:

@@ -47,6 +47,7 @@ mod protocols;
 mod published_bugs;
 mod reruns;
 mod run_folder;
+mod running_damage;
 mod saver;
 mod scripts;
 mod sealed;
@@ -103,6 +104,7 @@ fn tests() -> Vec<test_runner::Test> {
         sealed::tests(),
         disk_bugs::tests(),
         damaged_states::tests(),
+        running_damage::tests(),
         sealed_host::tests(),
         debugging::tests(),
         episodes::tests(),

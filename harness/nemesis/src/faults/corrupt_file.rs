@@ -24,7 +24,7 @@ pub const CORRUPT_FILE: FaultKind = FaultKind {
     name: "corrupt-file",
     about: "Kills a minority of the nodes, flips a bit in one file of each or cuts off its end, \
             and starts them again; or takes a node's newest bytes, a file or a folder while the \
-            other good copies are away. Finds damage that goes unnoticed.",
+            other good copies are away; or flips bits while a node runs. Finds damage that goes unnoticed.",
     help: "\
 How: the nodes are killed, and one random file in each data directory is damaged on the disk: one \
 bit is flipped, or the end is cut off at a random place. Half of the time each file is equally \
@@ -34,6 +34,10 @@ Then the nodes are started. A node may refuse to start or exit later, and may lo
 the fault lasts. When the fault heals, the node is killed if it runs, the same bit or end is \
 restored unless the node has written or removed the file since, and the node is started again. \
 A node that refuses to start both times stays down; the cluster then does not recover.
+`flip-running` flips one bit, and `scatter-running` 64 bits, in the files of a node that keeps running. \
+The node may exit or log errors. When the fault heals, the node restarts with the bits restored. \
+Name these variants in a step, such as --step '5s for 5s: corrupt-file leader, flip-running'. \
+`hunt` uses them too, but --faults does not.
 `others-away`: a minority is killed, so that it lags. After 0.4 s of writes the rest is killed, and \
 one of those is damaged. It starts with the lagging nodes; the nodes with the good copies start \
 when the fault heals. `flip-newest` and `zero-newest` hit the last bytes that the node wrote, which \

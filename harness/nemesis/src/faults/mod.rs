@@ -10,6 +10,7 @@
 //! wipe, membership ── roster              who belongs to the cluster ── selector
 //! membership ── newcomer                  a voter misses the addition of its next leader
 //! corrupt_file ── lost_copy               damage while the other good copies are away
+//! corrupt_file ── running_damage          bits flip while the node runs
 //! corrupt_file ── spread_damage, last_copy ── state_files   damage to states, whose logs must stay
 //! transfer, snapshot ── admin_loop        commands of operators ── background
 //! power_loss, disk_full, ... ── on_disks  disks of some nodes ── selector
@@ -61,6 +62,7 @@ mod reorder;
 mod reset;
 mod restart;
 mod roster;
+mod running_damage;
 mod same_node;
 mod selector;
 mod slow;
@@ -103,6 +105,7 @@ pub(crate) use power_loss::losses;
 pub use reorder::REORDER;
 pub use reset::RESET;
 pub use restart::{RESTART, ROLLING_RESTART};
+pub use running_damage::step_variants;
 pub use same_node::{names_same, on_same_node};
 pub use slow::SLOW;
 pub use slow_disk::SLOW_DISK;

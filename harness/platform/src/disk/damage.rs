@@ -122,7 +122,10 @@ impl Damage {
 
 /// Chooses a file: with equal chance either by size, as a real disk fails, or with the same
 /// probability for each file, because damage to small files is just as interesting.
-fn choose<'a>(files: &'a [(PathBuf, u64)], rng: &mut ChaCha8Rng) -> Option<&'a (PathBuf, u64)> {
+pub(super) fn choose<'a>(
+    files: &'a [(PathBuf, u64)],
+    rng: &mut ChaCha8Rng,
+) -> Option<&'a (PathBuf, u64)> {
     if rng.random_bool(0.5) {
         return files.choose(rng);
     }
@@ -151,7 +154,7 @@ fn place(file: &File, size: u64, rng: &mut ChaCha8Rng) -> io::Result<u64> {
     Ok(offset)
 }
 
-fn window(offset: u64, size: u64) -> (u64, u64) {
+pub(super) fn window(offset: u64, size: u64) -> (u64, u64) {
     (offset.saturating_sub(WINDOW), (offset + WINDOW).min(size))
 }
 

@@ -14,10 +14,10 @@
 //! content of the backing directory. No request waits for ever, because an unmount drops all open
 //! requests. The undo log is limited; changes beyond the limit become durable.
 //!
-//! Requires a mount namespace of the harness and /dev/fuse. Not modelled: permissions and times, and
-//! bit rot under a running node. The kernel passes on neither sync(2) nor syncfs(2); they come from
-//! the watcher of the nodes' processes.
+//! Requires a mount namespace of the harness and /dev/fuse. Not modelled: permissions and times.
+//! The kernel passes on neither sync(2) nor syncfs(2); they come from the watcher of the nodes' processes.
 
+mod bit_rot;
 mod damage;
 mod data_loss;
 mod device;
@@ -31,6 +31,7 @@ mod requests;
 mod state;
 mod usage;
 
+pub use bit_rot::BitRot;
 pub use damage::{Damage, DamageKind};
 pub use data_loss::{Baseline, DataLoss, LossKind};
 pub use device::Device;

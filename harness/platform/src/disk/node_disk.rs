@@ -15,6 +15,7 @@ use disk::PROBE;
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 
+use super::bit_rot::BitRot;
 use super::damage::{Damage, DamageKind};
 use super::data_loss::{Baseline, DataLoss, LossKind, file_names};
 use super::device::Device;
@@ -196,6 +197,28 @@ impl Disk {
     /// was written again since.
     pub fn repair(&self, damage: &Damage) -> Result<bool, PlatformError> {
         self.alter(|_| damage.repair())
+    }
+
+    /// Flips up to `bits` random bits in the files of a live node, which must be paused. They are
+    /// added to `rot`, so that they can be restored after an error too.
+    ///
+    /// # Errors
+    /// Also fails if the mounted disk does not show a flip.
+    pub fn add_rot(
+        &self,
+        rot: &mut BitRot,
+        bits: usize,
+        rng: &mut ChaCha8Rng,
+    ) -> Result<(), PlatformError> {
+        self.check_mounted()?;
+        self.begin_phase(Usage::Unused);
+        let stored = self.device.content().join("data");
+        rot.add(&self.data(), &stored, bits, rng).map_err(os("flip a bit in", &self.data()))
+    }
+
+    /// Restores the flipped bits that still exist, and returns their number. The node must be dead.
+    pub fn undo_rot(&self, rot: &BitRot) -> Result<usize, PlatformError> {
+        self.alter(|_| rot.undo())
     }
 
     /// Reads the node's files, so that [`Disk::lose_data`] can tell which bytes are newer. The node

@@ -96,7 +96,7 @@ impl<'a> Cluster<'a> {
 
     pub(super) fn variants(&self, kind: &str) -> Vec<Arc<dyn Fault>> {
         let kind = fault_kind(kind).ok().filter(|kind| kind.nodes_min <= self.shape.nodes);
-        kind.map_or_else(Vec::new, |kind| (kind.variants)(self.shape))
+        kind.map_or_else(Vec::new, |kind| nemesis::faults::step_variants(kind, self.shape))
     }
 
     /// A kind of crash that all its nodes may have at once.
