@@ -27,5 +27,5 @@ jobs:
 
       - uses: ./.github/actions/prepare
 
-      - name: Check and test
+      - name: Run the linters, and the tests of the quick and ci tiers
         run: .ci/run

@@ -192,5 +192,5 @@ jobs:
 
       - uses: ./.github/actions/prepare
 
-      - name: Run the tests at full size, and check the fuzz targets and the API
+      - name: Run the tests of the full tier, and check the fuzz targets and the API
         run: .ci/full

@@ -8,6 +8,9 @@
 //! Everything before the contradiction must be searched, and values repeat, so that nothing shorter
 //! than a search decides.
 
+#[path = "common/cpu_time.rs"]
+mod cpu_time;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -15,10 +18,17 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-/// Tolerance for a time budget on a busy machine, in seconds.
+/// Tolerance for a time budget, in seconds.
 const SLACK_SECONDS: f64 = 0.5;
-/// Most runs of a check that ends late.
-const ATTEMPTS: usize = 5;
+
+/// How a check is timed.
+#[derive(Clone, Copy)]
+enum Clock {
+    /// CPU time on one core, which does not depend on the machine's load.
+    Cpu,
+    /// Wall time on all cores: a benchmark.
+    Wall,
+}
 
 /// The object that the clients share.
 enum Object {
@@ -214,25 +224,39 @@ struct CheckOutput {
     bytes: u64,
 }
 
-fn check(path: &Path, family: &Family, property: &str, budgets: [&str; 2]) -> CheckOutput {
+fn check(
+    path: &Path,
+    family: &Family,
+    property: &str,
+    budgets: [&str; 2],
+    clock: Clock,
+) -> CheckOutput {
     let model = family.model;
-    let output = Command::new(env!("CARGO_BIN_EXE_harness"))
+    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+    command
         .args(["check", "--json", "--model", model, "--property", property])
         .args(family.initial.map(|initial| format!("--initial={initial}")))
         .arg(format!("--time-budget={}", budgets[0]))
         .arg(format!("--memory-budget={}", budgets[1]))
         .arg(path)
-        .stdin(Stdio::null())
-        .output()
-        .expect("the binary is built");
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    let report: Value = serde_json::from_slice(&output.stdout)
-        .unwrap_or_else(|error| panic!("{model} {property}: {error}: {stderr}"));
+        .stdin(Stdio::null());
+    let (stdout, code, cpu_seconds) = match clock {
+        Clock::Cpu => {
+            let measured = cpu_time::run_on_one_core(&mut command);
+            (measured.stdout.into_bytes(), measured.code, Some(measured.cpu_seconds))
+        }
+        Clock::Wall => {
+            let output = command.stderr(Stdio::inherit()).output().expect("the binary is built");
+            (output.stdout, output.status.code(), None)
+        }
+    };
+    let report: Value = serde_json::from_slice(&stdout)
+        .unwrap_or_else(|error| panic!("{model} {property}: exit code {code:?}: {error}"));
     let text = |name: &str| report[name].as_str().unwrap_or_default().to_owned();
     CheckOutput {
         verdict: text("verdict"),
         reason: text("reason"),
-        seconds: report["spent"]["seconds"].as_f64().expect("a number"),
+        seconds: cpu_seconds.or(report["spent"]["seconds"].as_f64()).expect("a number"),
         bytes: report["spent"]["peak_memory_bytes"].as_u64().expect("a number"),
     }
 }
@@ -268,24 +292,16 @@ fn families() -> Vec<Family> {
     ]
 }
 
-#[test]
-fn hard_histories_end_within_the_time_budget() {
+fn hard_histories_end_within_the_time_budget(clock: Clock) {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let path = folder.path().join("hard.jsonl");
     let mut unknown = 0;
     for mut family in families() {
         write(&path, &mut family);
         for property in family.properties {
-            // A busy machine can delay the end but never hasten it, so the fastest of a few counts.
-            let is_in_time = |told: &CheckOutput| told.seconds <= 2.0 * 1.1 + SLACK_SECONDS;
-            let mut told = check(&path, &family, property, ["2s", "2GiB"]);
-            for _ in 1..ATTEMPTS {
-                if !is_in_time(&told) {
-                    told = check(&path, &family, property, ["2s", "2GiB"]);
-                }
-            }
+            let told = check(&path, &family, property, ["2s", "2GiB"], clock);
             let what = format!("{} {property}: {}", family.model, told.reason);
-            assert!(is_in_time(&told), "{what}: {} s", told.seconds);
+            assert!(told.seconds <= 2.0 * 1.1 + SLACK_SECONDS, "{what}: {} s", told.seconds);
             if told.verdict == "unknown" {
                 unknown += 1;
                 assert!(told.reason.contains("time budget of 2 s"), "{what}");
@@ -295,13 +311,16 @@ fn hard_histories_end_within_the_time_budget() {
     assert!(unknown >= 2, "hardly any of these histories is hard: {unknown} undecided");
 }
 
+test_tiers::in_tiers!(hard_histories_end_within_the_time_budget, ci: Clock::Cpu, full: Clock::Wall);
+
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn hard_histories_end_within_the_memory_budget() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let path = folder.path().join("hard.jsonl");
     for mut family in families() {
         write(&path, &mut family);
-        let told = check(&path, &family, family.properties[0], ["10s", "64MiB"]);
+        let told = check(&path, &family, family.properties[0], ["10s", "64MiB"], Clock::Wall);
         let what = format!("{}: {}", family.model, told.reason);
         assert!(told.bytes <= (64 << 20) / 10 * 11, "{what}: {} MiB", told.bytes >> 20);
         assert!(told.verdict != "unknown" || told.reason.contains("budget of"), "{what}");

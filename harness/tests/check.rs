@@ -1,5 +1,8 @@
 //! Tests of `check`, `convert` and `verify` as programs: exit codes, output and written files.
 
+#[path = "common/cpu_time.rs"]
+mod cpu_time;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -498,15 +501,9 @@ fn budgets_are_kept() {
         "1s",
         "--json",
     ];
-    // A busy machine can delay the end but never hasten it, so the fastest of a few counts.
-    let mut times: Vec<f64> = Vec::new();
-    while times.iter().all(|&seconds| seconds >= 1.5) {
-        assert!(times.len() < 5, "seconds: {times:?}");
-        let ended = dir.run(&arguments);
-        assert!([0, 1, 2].contains(&ended.code), "{}", ended.stderr);
-        let report: serde_json::Value = serde_json::from_str(&ended.stdout).unwrap();
-        times.push(report["spent"]["seconds"].as_f64().unwrap());
-    }
+    let measured = cpu_time::run_on_one_core(&mut dir.command(&arguments));
+    assert!(matches!(measured.code, Some(0..=2)), "{}", measured.stdout);
+    assert!(measured.cpu_seconds < 1.5, "{} s", measured.cpu_seconds);
     let ended =
         dir.run(&["check", "stale.jsonl", "--model", "register", "--memory-budget", "1KiB"]);
     assert_eq!(ended.code, 2, "{}", ended.stdout);

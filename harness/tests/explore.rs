@@ -19,8 +19,8 @@ fn a_plan_is_repeated_with_its_trace() {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn the_guided_search_finds_rare_bugs_and_its_plans_repeat_them() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn the_guided_search_finds_rare_bugs_and_its_plans_repeat_them_at_full_size() {
     for bug in [Bug::TermFromLog, Bug::ChangeClearsVote, Bug::InstallClearsVote].map(Bug::name) {
         let folder = tempfile::tempdir().unwrap();
         let out = folder.path().to_str().unwrap();

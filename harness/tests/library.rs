@@ -39,7 +39,8 @@ fn main() {
             "a_search_and_its_explanations_are_values",
             &[Python, SealedWorld],
             a_search_and_its_explanations_are_values,
-        ),
+        )
+        .ci(),
         Test::new("a_refused_run_is_an_error_with_its_message", &[], a_refused_run_is_an_error),
     ];
     test_runner::main(tests, 2)

@@ -16,7 +16,6 @@ fn plain(seed: u64) -> SimulationOptions {
     SimulationOptions { setup: SetupSpec::plain(), ..SimulationOptions::standard(seed) }
 }
 
-#[track_caller]
 fn storms_are_valid(seeds: u64) {
     let summary = run_seeds(0..seeds, &plain(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
@@ -26,27 +25,19 @@ fn storms_are_valid(seeds: u64) {
     assert!(summary.runs_with_crash >= seeds * 9 / 10, "{summary}");
 }
 
-#[test]
-fn fifty_seeds_of_storm_are_valid() {
-    storms_are_valid(50);
-}
+test_tiers::in_tiers!(storms_are_valid, quick: 5, ci: 50, full: 1_000);
 
-#[test]
-#[ignore = "full size: .ci/full"]
-fn a_thousand_seeds_of_storm_are_valid() {
-    storms_are_valid(1_000);
-}
-
-#[test]
-fn thirty_drawn_setups_are_valid() {
-    let summary = run_seeds(0..30, &SimulationOptions::standard(0), 2);
+fn random_setups_are_valid(seeds: u64) {
+    let summary = run_seeds(0..seeds, &SimulationOptions::standard(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
-    assert!(summary.coverage.completed() >= 3_000, "{summary}");
+    assert!(summary.coverage.completed() >= 100 * seeds, "{summary}");
 }
 
+test_tiers::in_tiers!(random_setups_are_valid, quick: 4, ci: 30);
+
 #[test]
-#[ignore = "full size: .ci/full"]
-fn any_way_to_set_up_and_use_the_store_is_valid() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn any_way_to_set_up_and_use_the_store_is_valid_at_full_size() {
     let summary = run_seeds(0..200, &SimulationOptions::standard(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
     for counter in Counter::ALL {
@@ -60,12 +51,13 @@ fn with_damage(seed: u64) -> SimulationOptions {
     SimulationOptions { setup, ..SimulationOptions::standard(seed) }
 }
 
-#[test]
-fn damaged_files_and_torn_writes_are_repaired() {
-    let summary = run_seeds(0..40, &with_damage(0), 2);
+fn damaged_files_and_torn_writes_are_repaired(seeds: u64) {
+    let summary = run_seeds(0..seeds, &with_damage(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
-    assert!(summary.coverage.completed() >= 1_000, "{summary}");
+    assert!(summary.coverage.completed() >= 25 * seeds, "{summary}");
 }
+
+test_tiers::in_tiers!(damaged_files_and_torn_writes_are_repaired, quick: 4, ci: 40);
 
 /// In these runs the only copy of an entry is on a node that keeps no log in memory.
 #[test]
@@ -81,6 +73,7 @@ fn a_peer_without_memory_for_its_log_answers_a_repair() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn damage_on_several_nodes_loses_no_write_that_has_a_copy() {
     let setup = "plain,nodes=3,damage=2".parse().expect("it is a setup");
     let options = SimulationOptions { setup, trace: TraceMode::Text, ..with_damage(0) };
@@ -95,8 +88,8 @@ fn damage_on_several_nodes_loses_no_write_that_has_a_copy() {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn damage_on_several_nodes_is_survived_in_any_setup() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn damage_on_several_nodes_is_survived_in_any_setup_at_full_size() {
     let setup = "lost-disks=0,damage=2".parse().expect("it is a setup");
     let summary = run_seeds(0..500, &SimulationOptions { setup, ..with_damage(0) }, 2);
     assert_eq!(summary.findings, 0, "{summary}");
@@ -221,6 +214,7 @@ mod planted {
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn trust_in_a_damaged_or_missing_log_is_found_in_the_history() {
         for bug in [Bug::TrustLogEnd, Bug::TrustMissingLog] {
             let options = |seed| SimulationOptions {
@@ -236,41 +230,49 @@ mod planted {
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn snapshot_ignored_is_found_in_the_history() {
         is_found(Bug::SnapshotIgnored, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn restore_without_clear_is_found_in_the_states() {
         breaks(Bug::RestoreWithoutClear, "equal-states", 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn unconfirmed_keep_alives_are_found_by_the_holders_of_leases() {
         breaks(Bug::KeepAliveUnconfirmed, "lease-kept", 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn self_double_count_is_found_in_the_history() {
         is_found(Bug::SelfDoubleCount, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn log_key_order_is_found_in_the_history() {
         is_found(Bug::LogKeyOrder, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn double_vote_is_found_in_the_history() {
         is_found(Bug::DoubleVote, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn double_vote_is_found_in_the_votes() {
         breaks(Bug::DoubleVote, "one-vote-a-term", 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn unchecked_error_is_found_in_the_history() {
         is_found(Bug::UncheckedError, 300);
     }
@@ -281,36 +283,43 @@ mod planted {
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn early_ack_is_found_in_the_history() {
         is_found(Bug::EarlyAck, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn volatile_log_is_found_in_the_history() {
         is_found(Bug::VolatileLog, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn missing_fsync_is_found_in_the_history() {
         is_found(Bug::MissingFsync, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn retry_twice_is_found_in_the_history() {
         is_found(Bug::RetryTwice, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn reused_read_context_is_found_in_the_history() {
         is_found(Bug::ReusedReadContext, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn lease_reads_is_found_in_the_history() {
         is_found(Bug::LeaseReads, 300);
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn read_before_apply_is_found_in_the_history() {
         is_found(Bug::ReadBeforeApply, 300);
     }

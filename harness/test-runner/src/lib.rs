@@ -18,11 +18,13 @@ mod skip;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 
 pub use requirement::{Requirement, ordinary_user};
 
@@ -30,7 +32,10 @@ pub use requirement::{Requirement, ordinary_user};
 const ONE_TEST: &str = "--one-test";
 /// Most tests at a time; their nodes share one disk.
 const THREADS_MAX: usize = 8;
-/// Time after which a test counts as hanging.
+/// Prints the time of each test, like the option of Rust's own test programs.
+const REPORT_TIME: &str = "--report-time";
+/// Time after which a test counts as hanging, in the quick tier and in the others.
+const QUICK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -38,7 +43,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Test {
     name: String,
     requirements: BTreeSet<Requirement>,
-    is_full_size: bool,
+    is_quick: bool,
     body: Box<dyn FnOnce()>,
 }
 
@@ -48,14 +53,23 @@ impl Test {
         Test {
             name: name.to_owned(),
             requirements: requirement::with_implied(requirements),
-            is_full_size: false,
+            is_quick: true,
             body: Box::new(body),
         }
     }
 
-    /// Makes it a test that runs only with `--ignored`, as in `.ci/full`.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Takes the test out of the quick tier; see the crate `test-tiers`.
+    pub fn ci(self) -> Test {
+        Test { is_quick: false, ..self }
+    }
+
+    /// Moves the test to the full tier.
     pub fn full_size(self) -> Test {
-        Test { is_full_size: true, ..self }
+        Test { name: format!("{}::full_size", self.name), ..self.ci() }
     }
 }
 
@@ -67,6 +81,7 @@ pub fn main(tests: Vec<Test>, per_core: usize) -> ! {
         [probe::ARGUMENT] => probe::answer(),
         [ONE_TEST, name, folder] => {
             let test = tests.into_iter().find(|test| test.name == name).expect("a known test");
+            reset_signals();
             hiding::hide_all_but(&test.requirements, Path::new(folder));
             requirement::grant(test.requirements);
             (test.body)();
@@ -76,30 +91,60 @@ pub fn main(tests: Vec<Test>, per_core: usize) -> ! {
     std::process::exit(0)
 }
 
+/// Ignored and blocked signals are inherited: `nohup` ignores SIGHUP, and a shell's `&` SIGINT.
+fn reset_signals() {
+    let set_by_rust = [Signal::SIGPIPE, Signal::SIGSEGV, Signal::SIGBUS];
+    for inherited in Signal::iterator().filter(|other| !set_by_rust.contains(other)) {
+        // SAFETY: SIG_DFL runs no code. The call fails only for SIGKILL and SIGSTOP.
+        let _ = unsafe { signal(inherited, SigHandler::SigDfl) };
+    }
+    SigSet::empty().thread_set_mask().expect("an empty mask is valid");
+}
+
 fn run_all(tests: Vec<Test>, per_core: usize) -> ! {
     let mut names = BTreeSet::new();
     for test in &tests {
         assert!(names.insert(&test.name), "two tests are called {}", test.name);
     }
-    let mut arguments = Arguments::from_args();
+    let reports_time = std::env::args().any(|argument| argument == REPORT_TIME);
+    let mut arguments =
+        Arguments::from_iter(std::env::args().filter(|argument| argument != REPORT_TIME));
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     arguments.test_threads.get_or_insert((per_core * cores).min(THREADS_MAX));
     let shows_output = arguments.nocapture;
-    let trial = |Test { name, requirements, is_full_size, .. }| {
-        let run = {
-            let name = name.clone();
-            move || match requirement::first_missing(&requirements) {
-                Some(missing) => skip::record(&name, &missing).map(|()| Completion::ignored()),
-                None => run_in_child(&name, shows_output).map(|()| Completion::Completed),
+    let trial = |Test { name, requirements, is_quick, .. }| {
+        let timeout = if is_quick { QUICK_TIMEOUT } else { TIMEOUT };
+        let trial = Trial::ignorable_test(name.clone(), move || {
+            if let Some(missing) = requirement::first_missing(&requirements) {
+                return skip::record(&name, &missing).map(|()| Completion::ignored());
             }
-        };
-        Trial::ignorable_test(name, run).with_ignored_flag(is_full_size)
+            let began = Instant::now();
+            let result = run_in_child(&name, shows_output, timeout);
+            if reports_time {
+                let line =
+                    format!("test {name} ... took <{:.3}s>\n", began.elapsed().as_secs_f64());
+                std::io::stderr().write_all(line.as_bytes())?;
+            }
+            result.map(|()| Completion::Completed)
+        });
+        trial.with_ignored_flag(!is_quick)
     };
-    libtest_mimic::run(&arguments, tests.into_iter().map(trial).collect()).exit()
+    let trials: Vec<Trial> = tests.into_iter().map(trial).collect();
+    let is_left_out =
+        |trial: &&Trial| !arguments.is_filtered_out(trial) && arguments.is_ignored(trial);
+    let left_out = trials.iter().filter(is_left_out).count();
+    let conclusion = libtest_mimic::run(&arguments, trials);
+    if left_out > 0 && !arguments.list {
+        eprintln!(
+            "tests of slower tiers: {left_out}; add `-- --ignored --skip full_size` for the ci tier, \
+             or `-- --ignored full_size` for the full tier"
+        );
+    }
+    conclusion.exit()
 }
 
 /// Runs a test in a process of its own. A failure has its output.
-fn run_in_child(name: &str, shows_output: bool) -> Result<(), Failed> {
+fn run_in_child(name: &str, shows_output: bool, timeout: Duration) -> Result<(), Failed> {
     let folder = tempfile::Builder::new().prefix("breakwater-test-").tempdir_in("/tmp")?;
     let output = folder.path().join("output");
     let mut command = Command::new(std::env::current_exe()?);
@@ -109,7 +154,7 @@ fn run_in_child(name: &str, shows_output: bool) -> Result<(), Failed> {
         command.stdout(file.try_clone()?).stderr(file);
     }
     let mut child = command.spawn()?;
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + timeout;
     let failure = loop {
         match child.try_wait()? {
             Some(status) if status.success() => return Ok(()),
@@ -118,7 +163,7 @@ fn run_in_child(name: &str, shows_output: bool) -> Result<(), Failed> {
             None => {
                 child.kill()?;
                 child.wait()?;
-                break format!("not ended within {TIMEOUT:?}");
+                break format!("not ended within {timeout:?}");
             }
         }
     };

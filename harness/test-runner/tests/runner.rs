@@ -2,6 +2,7 @@
 
 use std::process::{Command, Output};
 
+use nix::sys::signal::{SigHandler, SigSet, Signal, raise, signal};
 use platform::capability::Capability;
 use test_runner::Requirement::{self, Clocks, Consul, Fuse, Namespaces, Python, Root};
 use test_runner::Test;
@@ -16,6 +17,10 @@ fn samples() -> Vec<Test> {
         Test::new("panics", &[], || panic!("on purpose")),
         Test::new("aborts", &[], || std::process::abort()),
         Test::new("forgets_its_requirement", &[], || drop(Python.path())),
+        Test::new("hangs_up", &[], || raise(Signal::SIGHUP).expect("it is a signal")),
+        Test::new("tier::small", &[], || ()),
+        Test::new("tier::medium", &[], || ()).ci(),
+        Test::new("tier::large", &[], || ()).full_size(),
         Test::new("needs_consul", &[Consul], || panic!("it was not skipped")),
     ]
 }
@@ -23,6 +28,8 @@ fn samples() -> Vec<Test> {
 fn tests() -> Vec<Test> {
     vec![
         Test::new("a_failure_is_reported_with_its_cause", &[], a_failure_is_reported),
+        Test::new("each_test_runs_in_one_tier", &[], each_test_runs_in_one_tier),
+        Test::new("signals_are_not_inherited", &[], signals_are_not_inherited),
         Test::new("a_skip_names_its_remedy", &[], a_skip_names_its_remedy),
         Test::new("an_undeclared_program_is_hidden", &[], an_undeclared_program_is_hidden),
         Test::new("a_declared_program_is_found", &[Python], a_declared_program_is_found),
@@ -35,8 +42,12 @@ fn tests() -> Vec<Test> {
 }
 
 fn run_sample(name: &str, no_skip: &str) -> Output {
+    run_samples(&["--exact", name], no_skip)
+}
+
+fn run_samples(arguments: &[&str], no_skip: &str) -> Output {
     Command::new(std::env::current_exe().expect("a running program has a path"))
-        .args(["--exact", name])
+        .args(arguments)
         .envs([("SAMPLES", "1"), ("BREAKWATER_TOOLS", "/absent"), ("BREAKWATER_NO_SKIP", no_skip)])
         .env_remove("BREAKWATER_SKIP_FILE")
         .output()
@@ -54,6 +65,28 @@ fn a_failure_is_reported() {
         let printed = String::from_utf8_lossy(&output.stdout);
         assert!(!output.status.success() && printed.contains(cause), "{name}: {output:?}");
     }
+}
+
+fn each_test_runs_in_one_tier() {
+    for (filter, name) in [
+        ("tier", "small"),
+        ("--ignored --skip full_size", "medium"),
+        ("--ignored full_size", "large"),
+    ] {
+        let output = run_samples(&Vec::from_iter(filter.split(' ').chain(["--report-time"])), "0");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(stderr.matches(" took <").count(), 1, "{stderr}");
+        assert!(stderr.contains(&format!("test tier::{name}")), "{stderr}");
+        assert_eq!(stderr.contains("slower tiers: 2; add"), name == "small", "{stderr}");
+    }
+}
+
+fn signals_are_not_inherited() {
+    // SAFETY: SIG_IGN runs no code.
+    unsafe { signal(Signal::SIGHUP, SigHandler::SigIgn) }.expect("it can be ignored");
+    SigSet::from(Signal::SIGHUP).thread_block().expect("it can be blocked");
+    let output = run_sample("hangs_up", "0");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("SIGHUP"), "{output:?}");
 }
 
 fn a_skip_names_its_remedy() {

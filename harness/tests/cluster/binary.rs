@@ -15,7 +15,9 @@ use test_runner::ordinary_user;
 use crate::common::{install, witness};
 use crate::run_folder::RunFolder;
 
-/// Timeout for the end of a short run, generous for a busy machine.
+/// Timeout for an event in a running command, such as a line on stderr.
+const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout for the end of a command, which may be a whole search on a busy machine.
 const END_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Pause between two checks of a condition.
@@ -188,7 +190,17 @@ impl Running<'_> {
     /// Waits for a condition. Returns false if the process ended before.
     #[track_caller]
     pub(crate) fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) -> bool {
-        let deadline = Instant::now() + END_TIMEOUT;
+        self.until_within(EVENT_TIMEOUT, what, condition)
+    }
+
+    #[track_caller]
+    fn until_within(
+        &mut self,
+        timeout: Duration,
+        what: &str,
+        condition: impl Fn(&Self) -> bool,
+    ) -> bool {
+        let deadline = Instant::now() + timeout;
         loop {
             if condition(self) {
                 return true;
@@ -204,7 +216,7 @@ impl Running<'_> {
     /// Waits for the end of the process.
     #[track_caller]
     pub(crate) fn wait(mut self) -> Ended {
-        self.until("the end", |_| false);
+        self.until_within(END_TIMEOUT, "the end", |_| false);
         let read = |path| fs::read_to_string(path).unwrap_or_default();
         Ended {
             status: self.child.wait().expect("it is our child"),

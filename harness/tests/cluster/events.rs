@@ -2,7 +2,7 @@
 //! damage to light.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::Value;
 use test_runner::Requirement::{Etcd, SealedWorld};
@@ -29,11 +29,15 @@ pub(crate) fn tests() -> Vec<Test> {
             &[SealedWorld],
             a_step_that_cannot_work_says_why,
         ),
+        Test::new("events::a_search_finds_a_short_window", &[SealedWorld], || {
+            search_short_window(2);
+        }),
         Test::new(
-            "events::a_search_finds_a_short_window",
+            "events::searches_aim_at_a_short_window",
             &[SealedWorld],
-            a_search_finds_a_short_window_and_names_its_code,
-        ),
+            searches_aim_at_a_short_window,
+        )
+        .full_size(),
         Test::new("events::an_ending_shows_lost_data", &[SealedWorld], an_ending_shows_lost_data),
         Test::new(
             "events::a_sealed_node_can_lose_a_folder",
@@ -134,30 +138,31 @@ fn a_step_that_cannot_work_says_why() {
     }
 }
 
-/// The server answers before its sync, so a power loss must come within a millisecond.
-fn a_search_finds_a_short_window_and_names_its_code() {
+fn searches_aim_at_a_short_window() {
+    let aimed = [2, 3, 4, 5].map(search_short_window);
+    eprintln!("found at an event: {aimed:?}");
+    assert!(2 * aimed.iter().filter(|&&is_aimed| is_aimed).count() >= aimed.len());
+}
+
+/// The server answers before its sync, so a power loss must come within a millisecond. Every search
+/// must find that. Returns whether its fault waited for an event, and did not hit by chance.
+fn search_short_window(seed: u32) -> bool {
     let dir = TestFolder::new();
     let ranges =
         "hunt.options = { nodes = [1], faults = ['power-loss'], rate = [5], keys = [1] }\n";
     write_saver(&dir, ["early-answer", "broken"], ranges);
-    // A fault at a random time may meet the window too, and has no stack.
-    let search = |seed: u32| {
-        let hunt = format!(
-            "hunt --adapter=saver.toml --world=sealed --seed={seed} --out={seed} --jobs=1 --findings=1 --budget=10m"
-        );
-        let ended = dir.run(&Vec::from_iter(hunt.split(' ')));
-        ended.assert_code(1);
-        let (_, folder) = ended.stdout.rsplit_once("--continue ").expect("a command");
-        let folder = PathBuf::from(folder.trim());
-        let scenario =
-            fs::read_to_string(folder.join("findings/1.toml")).expect("the search has it");
-        (scenario.contains(", before ") || scenario.contains(", after ")).then_some(folder)
-    };
-    let folder = (2..=5).find_map(search).expect("a search strikes at the window");
+    let hunt = format!(
+        "hunt --adapter=saver.toml --world=sealed --seed={seed} --jobs=1 --findings=1 --budget=10m"
+    );
+    let ended = dir.expect_run(1, &Vec::from_iter(hunt.split(' ')));
+    let (_, folder) = ended.stdout.rsplit_once("--continue ").expect("a command");
+    let folder = dir.path().join(folder.trim());
     let read = |name| fs::read_to_string(folder.join(name)).expect("the search has it");
-    for part in
-        ["### Promise", "lost", "power loss", "The stack at the fault", "saver::Store", "[[step]]"]
-    {
+    let is_aimed =
+        [", before ", ", after "].iter().any(|word| read("findings/1.toml").contains(word));
+    // Only a fault at an event has a stack.
+    let stack = ["The stack at the fault", "saver::Store"].into_iter().filter(|_| is_aimed);
+    for part in ["### Promise", "lost", "power loss", "[[step]]"].into_iter().chain(stack) {
         assert!(read("findings/1.md").contains(part), "{part}: {}", read("findings/1.md"));
     }
     for part in ["What the nodes did", "What the last power losses took", "last operation: "] {
@@ -175,6 +180,7 @@ fn a_search_finds_a_short_window_and_names_its_code() {
     let packets = fs::read(Path::new(run.path()).join("trace.pcap")).expect("it has packets");
     // The header of the file, that of a packet, and the first byte of IPv4.
     assert!(packets.len() > 1_000 && packets[24 + 16] == 0x45);
+    is_aimed
 }
 
 /// The store syncs nothing here.

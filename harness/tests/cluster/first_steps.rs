@@ -51,6 +51,8 @@ refuse() {
 }
 # These tests are a part of that command.
 [ "$line" != "test --workspace" ] || exit 0
+# .ci/full compiles the program with these features.
+[ "$line" != "install --locked --path harness --no-default-features --features postgres" ] || exit 0
 [ "$1" = run ] || refuse "$1"
 shift
 package=

@@ -45,6 +45,7 @@ mod own_faults;
 mod program_name;
 mod protocols;
 mod published_bugs;
+mod quick;
 mod reruns;
 mod run_folder;
 mod running_damage;
@@ -119,5 +120,5 @@ fn tests() -> Vec<test_runner::Test> {
         evidence::tests(),
         disk_bugs::tests_of_cases(),
     ];
-    tests.into_iter().flatten().collect()
+    quick::assign_tiers(tests.into_iter().flatten().collect())
 }

@@ -9,8 +9,8 @@ use test_runner::Test;
 
 use crate::binary::TestFolder;
 
-/// The bugs among the ordinary tests.
-const QUICK: [&str; 2] = ["position-apart", "map-rewritten"];
+/// The bugs of the ci tier.
+const IN_CI: [&str; 2] = ["position-apart", "map-rewritten"];
 /// A change of the store or of the tracer gives a seed another schedule, so several are tried.
 const SEEDS_MAX: u64 = 8;
 
@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<Test> {
     let tests = BUGS.iter().map(|bug| {
         let name = format!("published_bugs::{}_is_shown", bug.name.replace('-', "_"));
         let test = Test::new(&name, &[SealedWorld], || is_shown(bug.name));
-        if QUICK.contains(&bug.name) { test } else { test.full_size() }
+        if IN_CI.contains(&bug.name) { test } else { test.full_size() }
     });
     tests.collect()
 }

@@ -52,12 +52,13 @@ async fn remains(cluster: &Cluster, node: u64, group: u32, migration: u64) -> us
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn groups_are_added_under_load_and_nothing_is_lost() {
     add_groups_under_load(PAUSE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full size; .ci/full runs it"]
+#[ignore = "full tier: add `-- --ignored`"]
 async fn groups_are_added_under_load_and_nothing_is_lost_at_full_size() {
     add_groups_under_load(Duration::ZERO).await;
 }

@@ -68,12 +68,13 @@ async fn every_node_lists_the_keys_of_all_groups_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn no_key_is_missed_or_listed_twice_while_groups_are_added() {
     scan_while_groups_are_added(2 * PAUSE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full size; .ci/full runs it"]
+#[ignore = "full tier: add `-- --ignored`"]
 async fn no_key_is_missed_or_listed_twice_while_groups_are_added_at_full_size() {
     scan_while_groups_are_added(Duration::ZERO).await;
 }

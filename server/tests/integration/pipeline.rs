@@ -69,12 +69,13 @@ async fn requests_of_one_stream_are_applied_in_their_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn thousands_in_flight_from_many_clients_all_end_well() {
     many_clients_write_and_read(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full size; .ci/full runs it"]
+#[ignore = "full tier: add `-- --ignored`"]
 async fn thousands_in_flight_from_many_clients_all_end_well_at_full_size() {
     many_clients_write_and_read(8).await;
 }

@@ -140,24 +140,36 @@ async fn another_limit_of_sessions_changes_no_history() {
     }
 }
 
-/// A busy machine can delay an end but never hasten it, so the fastest of a few counts.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_ends_a_server_soon_and_well() {
+async fn a_signal_ends_a_server_well() {
+    terminate_and_restart().await;
+}
+
+/// A benchmark.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: add `-- --ignored`"]
+async fn a_signal_ends_a_server_soon_at_full_size() {
+    let mut times = Vec::new();
+    for _ in 0..5 {
+        times.push(terminate_and_restart().await);
+    }
+    times.sort();
+    assert!(times[times.len() / 2] < Duration::from_secs(2), "the median of {times:?}");
+}
+
+/// Checks that SIGTERM ends a server with its data intact. Returns the time until it ended.
+async fn terminate_and_restart() -> Duration {
     let directory = tempfile::tempdir().unwrap();
     let addresses = own_addresses(1);
-    let mut process = Process::start(directory.path(), 1, &addresses);
+    let process = Process::start(directory.path(), 1, &addresses);
     let mut client = client(&addresses);
-    let mut times: Vec<Duration> = Vec::new();
-    while times.iter().all(|time| *time >= Duration::from_secs(2)) {
-        assert!(times.len() < 5, "the server took {times:?} to end");
-        let value = times.len().to_string();
-        client.put("k", value.clone()).await.unwrap();
-        let started = Instant::now();
-        assert_eq!(process.terminate().await.code(), Some(0));
-        times.push(started.elapsed());
-        process = Process::start(directory.path(), 1, &addresses);
-        assert_eq!(client.get("k").await.unwrap().found.unwrap().value, value);
-    }
+    client.put("k", "v").await.unwrap();
+    let started = Instant::now();
+    assert_eq!(process.terminate().await.code(), Some(0));
+    let time = started.elapsed();
+    let _process = Process::start(directory.path(), 1, &addresses);
+    assert_eq!(client.get("k").await.unwrap().found.unwrap().value, "v");
+    time
 }
 
 #[track_caller]

@@ -22,12 +22,13 @@ async fn replicas_become(cluster: &Cluster, expected: &[usize]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn nodes_come_and_go_under_load() {
     add_and_remove_nodes_under_load(PAUSE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full size; .ci/full runs it"]
+#[ignore = "full tier: add `-- --ignored`"]
 async fn nodes_come_and_go_under_load_at_full_size() {
     add_and_remove_nodes_under_load(Duration::ZERO).await;
 }

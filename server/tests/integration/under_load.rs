@@ -123,20 +123,6 @@ impl Storm {
         .await;
     }
 
-    /// Stops the leader. Returns the number of elections until writes go on: each takes one term.
-    async fn elections_after_stopping_the_leader(&mut self) -> u64 {
-        let leader = self.cluster.leader().await;
-        let before = self.term_at(leader);
-        self.load.mark(format!("node {leader} dies"));
-        self.cluster.stop(leader).await;
-        self.load.goes_on(SOME).await;
-        self.term_at(self.cluster.leader().await) - before
-    }
-
-    fn term_at(&self, node: u64) -> u64 {
-        self.cluster.handle(node).leadership(GroupId(0)).unwrap().term.0
-    }
-
     async fn end(self) -> (Cluster, Told) {
         let told = self.load.finish().await;
         let mut client = self.cluster.client(self.cluster.leader().await);
@@ -288,22 +274,14 @@ async fn leaders_hand_over_under_load() {
     storm.end().await;
 }
 
-/// A split vote, or a leader that gets no CPU, costs a further election by chance, and nothing
-/// makes a death cost less than the store needs. So clusters are tried until the first and the
-/// second death have each cost exactly one, which never happens if the store needs several.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_leader_costs_one_election() {
-    const CLUSTERS_MAX: usize = 10;
-    let mut first_deaths = Vec::new();
-    let mut second_deaths = Vec::new();
-    while !(first_deaths.contains(&1) && second_deaths.contains(&1)) {
-        assert!(
-            first_deaths.len() < CLUSTERS_MAX,
-            "elections after the first deaths: {first_deaths:?}, the second: {second_deaths:?}"
-        );
-        let mut storm = Storm::begin(5, Kind::Memory).await;
-        first_deaths.push(storm.elections_after_stopping_the_leader().await);
-        second_deaths.push(storm.elections_after_stopping_the_leader().await);
-        storm.end().await;
+async fn writes_go_on_after_two_leaders_die() {
+    let mut storm = Storm::begin(5, Kind::Memory).await;
+    for _ in 0..2 {
+        let leader = storm.cluster.leader().await;
+        storm.load.mark(format!("node {leader} dies"));
+        storm.cluster.stop(leader).await;
+        storm.load.goes_on(SOME).await;
     }
+    storm.end().await;
 }

@@ -46,8 +46,6 @@ mod set_full;
 mod staleness;
 mod table;
 #[cfg(test)]
-mod test_sizes;
-#[cfg(test)]
 mod tests;
 mod total_queue;
 pub mod transitions;

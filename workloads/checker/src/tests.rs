@@ -8,7 +8,6 @@ use super::script::{judged, kinds, options, words};
 use super::{
     CHECKERS, Check, CheckOptions, Verdict, check_filtered, checker, doubt_vacuous, final_anomalies,
 };
-use crate::test_sizes::in_two_sizes;
 
 /// The result of the checker for this model and property, if the table has one.
 fn judge(model: &SyntheticModel, property: &str, operations: &[Operation]) -> Option<Check> {
@@ -142,7 +141,7 @@ fn the_beginning_of_a_valid_history_is_valid(seeds: u64) {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-in_two_sizes!(the_beginning_of_a_valid_history_is_valid, small: 3, full: 12);
+test_tiers::in_tiers!(the_beginning_of_a_valid_history_is_valid, quick: 1, ci: 3, full: 12);
 
 /// A history of unknown functions must not pass as one that was judged.
 #[test]

@@ -240,7 +240,7 @@ fn compare(
 }
 
 #[expect(clippy::print_stdout, reason = "the figures of the comparison")]
-fn compare_all(histories: u64) {
+fn a_stream_gets_the_verdict_of_the_whole_history(histories: u64) {
     let models = watchable();
     let mut counts = vec![Counts::default(); models.len()];
     let mut differences = Vec::new();
@@ -267,13 +267,4 @@ fn compare_all(histories: u64) {
     }
 }
 
-#[test]
-fn a_stream_gets_the_verdict_of_the_whole_history() {
-    compare_all(4_000);
-}
-
-#[test]
-#[ignore = "full size: .ci/full"]
-fn a_hundred_thousand_streams_get_the_verdict_of_the_whole_history() {
-    compare_all(100_000);
-}
+test_tiers::in_tiers!(a_stream_gets_the_verdict_of_the_whole_history, quick: 400, ci: 4_000, full: 100_000);

@@ -2,11 +2,10 @@
 
 use super::{Tally, campaigns};
 
-#[test]
-fn nobody_is_wrong_on_random_histories() {
+fn nobody_is_wrong_on_random_histories(seeds: u64) {
     for campaign in campaigns() {
         let mut tally = Tally::default();
-        for seed in 0..120 {
+        for seed in 0..seeds {
             campaign.random(seed, &mut tally);
         }
         let what = format!("{} {}", campaign.subject(), campaign.property());
@@ -14,6 +13,8 @@ fn nobody_is_wrong_on_random_histories() {
         assert!(tally.holds > 0, "{what}: {tally:?}");
     }
 }
+
+test_tiers::in_tiers!(nobody_is_wrong_on_random_histories, quick: 30, ci: 120);
 
 #[test]
 fn a_wrong_verdict_is_told() {

@@ -59,6 +59,7 @@ fn tests() -> Vec<Test> {
         Test::new(case.name, &[SealedWorld, case.server], || {
             compare_worlds(&["server", case.name, &case.server.path().to_string_lossy()]);
         })
+        .ci()
     });
     of_servers.chain(of_programs).chain(host::tests()).chain(spins::tests()).collect()
 }

@@ -9,8 +9,8 @@ fn trace(plan: &Plan) -> String {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn a_search_finds_no_violation_and_meets_every_event_and_condition() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn a_search_finds_no_violation_and_meets_every_event_and_condition_at_full_size() {
     let mut search = Search::new(1, None);
     for _ in 0..300 {
         if let Some(Found { plan, violation, .. }) = search.step() {

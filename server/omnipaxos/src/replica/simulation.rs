@@ -239,16 +239,11 @@ impl Cluster {
     }
 }
 
-#[test]
-fn nodes_agree_under_lost_messages_restarts_and_changes_of_members() -> StorageResult<()> {
-    nodes_agree(3)
+fn nodes_agree_under_lost_messages_restarts_and_changes_of_members(seeds: u64) {
+    nodes_agree(seeds).unwrap();
 }
 
-#[test]
-#[ignore = "full size: .ci/full"]
-fn nodes_agree_with_twenty_seeds() -> StorageResult<()> {
-    nodes_agree(20)
-}
+test_tiers::in_tiers!(nodes_agree_under_lost_messages_restarts_and_changes_of_members, quick: 1, ci: 3, full: 20);
 
 fn nodes_agree(seeds: u64) -> StorageResult<()> {
     for seed in 0..seeds {

@@ -104,9 +104,8 @@ fn an_answer_waits_for_the_disk() {
 }
 
 /// A follower acknowledges only entries on its disk, for all messages in all orders.
-#[test]
-fn no_answer_is_ahead_of_the_disk() {
-    for seed in 0..200 {
+fn no_answer_is_ahead_of_the_disk(seeds: u64) {
+    for seed in 0..seeds {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut cluster = Cluster::with_compaction(3, OFTEN);
         cluster.elect(1);
@@ -161,6 +160,8 @@ fn no_answer_is_ahead_of_the_disk() {
         }
     }
 }
+
+test_tiers::in_tiers!(no_answer_is_ahead_of_the_disk, quick: 20, ci: 200);
 
 const OFTEN: CompactionConfig = CompactionConfig {
     snapshot_entries: 20,

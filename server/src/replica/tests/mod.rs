@@ -1,6 +1,7 @@
 //! Small groups of replicas on a perfect network, one thing at a time.
 
 mod cluster;
+mod elections;
 mod late;
 mod leases;
 mod lost_tail;

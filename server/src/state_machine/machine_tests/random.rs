@@ -179,7 +179,7 @@ proptest! {
     #![proptest_config(config(400))]
 
     #[test]
-    #[ignore = "full size; .ci/full runs it"]
+    #[ignore = "full tier: add `-- --ignored`"]
     fn runs_and_restarts_cannot_be_seen_at_full_size(log in log(), runs in runs()) {
         check_runs(&log, &runs);
     }
@@ -191,6 +191,7 @@ proptest! {
     #![proptest_config(config(20))]
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn rocksdb_does_what_memory_does(log in log(), runs in runs()) {
         let few_restarts: Vec<(usize, bool)> = (0..)
             .zip(runs)

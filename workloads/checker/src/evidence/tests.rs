@@ -6,7 +6,6 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{Claim, Cycle, CycleEdge, EVIDENCE_FORMAT, Evidence, ImpossibleSet, Outcome, verify};
 use crate::linearizable::Unlimited;
-use crate::test_sizes::in_two_sizes;
 use crate::{CheckOptions, Method, Verdict, Witness, checker};
 
 fn parse(text: &str) -> Vec<Operation> {
@@ -336,7 +335,7 @@ fn what_the_checker_says_is_confirmed(seeds: u64) {
     assert!(unproved < seeds / 50, "{unproved} of {verdicts:?} are not proved");
 }
 
-in_two_sizes!(what_the_checker_says_is_confirmed, small: 1_000, full: 4_000);
+test_tiers::in_tiers!(what_the_checker_says_is_confirmed, quick: 250, ci: 1_000, full: 4_000);
 
 #[test]
 fn two_halves_of_an_order_prove_nothing() {

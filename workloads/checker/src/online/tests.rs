@@ -8,7 +8,6 @@ use synthetic::{BANK_TOTAL, SYNTHETIC, SyntheticOptions, generate, script, synth
 use super::{Online, Watcher};
 use crate::linearizable::{LinearizableOptions, Unlimited, check};
 use crate::model::{Initial, model};
-use crate::test_sizes::in_two_sizes;
 use crate::{CheckOptions, Verdict};
 
 /// The event that proves a violation, found by judging each prefix from scratch.
@@ -252,7 +251,7 @@ fn streams_have_the_violations_of_the_whole_history(seeds: u64) {
     }
 }
 
-in_two_sizes!(streams_have_the_violations_of_the_whole_history, small: 5, full: 20);
+test_tiers::in_tiers!(streams_have_the_violations_of_the_whole_history, quick: 1, ci: 5, full: 20);
 
 /// Elements that are gone are forgotten, and those that remain are not.
 #[test]
@@ -365,7 +364,7 @@ fn a_long_stream_of_few_values_is_decided_in_bounded_memory(operations: usize) {
     }
 }
 
-in_two_sizes!(a_long_stream_of_few_values_is_decided_in_bounded_memory, small: 4_000, full: 20_000);
+test_tiers::in_tiers!(a_long_stream_of_few_values_is_decided_in_bounded_memory, ci: 4_000, full: 20_000);
 
 #[test]
 fn an_operation_that_never_ends_does_not_make_memory_grow() {

@@ -10,7 +10,6 @@ use super::super::simulated_disk::{Faults, Loss};
 use super::*;
 
 const GROUPS: u32 = 3;
-const SEEDS: u64 = 60;
 const LIVES: usize = 8;
 const LOSSES: [Loss; 4] = [Loss::Everything, Loss::Nothing, Loss::Sectors, Loss::Sectors];
 
@@ -137,7 +136,8 @@ fn lives(seed: u64) {
     }
 }
 
-#[test]
-fn a_power_loss_takes_nothing_that_was_synced_and_leaves_no_mixture() {
-    (0..SEEDS).for_each(lives);
+fn a_power_loss_takes_nothing_that_was_synced_and_leaves_no_mixture(seeds: u64) {
+    (0..seeds).for_each(lives);
 }
+
+test_tiers::in_tiers!(a_power_loss_takes_nothing_that_was_synced_and_leaves_no_mixture, quick: 6, ci: 60);

@@ -214,10 +214,9 @@ fn cut_power_soon(log: &SimulatedLog, rng: &mut ChaCha8Rng, changes_max: usize) 
     disk.set(Faults { changes_left: Some(rng.random_range(1..changes_max)), ..Faults::default() });
 }
 
-#[test]
-fn a_power_loss_at_any_point_is_never_taken_for_damage() {
+fn a_power_loss_at_any_point_is_never_taken_for_damage(seeds: u64) {
     let mut doubts = 0;
-    for seed in 0..300 {
+    for seed in 0..seeds {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let log = written(1);
         cut_power_soon(&log, rng, 200);
@@ -235,9 +234,10 @@ fn a_power_loss_at_any_point_is_never_taken_for_damage() {
     assert!(doubts > 0);
 }
 
-#[test]
-fn a_power_loss_during_a_salvage_loses_no_mark() {
-    for seed in 0..400 {
+test_tiers::in_tiers!(a_power_loss_at_any_point_is_never_taken_for_damage, quick: 60, ci: 300);
+
+fn a_power_loss_during_a_salvage_loses_no_mark(seeds: u64) {
+    for seed in 0..seeds {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let last = rng.random_range(1..70);
         let damage = LogDamage::ALL[seed as usize % 6];
@@ -250,3 +250,5 @@ fn a_power_loss_during_a_salvage_loses_no_mark() {
         remembers(&log, last, &format!("seed {seed}, {damage:?}"));
     }
 }
+
+test_tiers::in_tiers!(a_power_loss_during_a_salvage_loses_no_mark, quick: 40, ci: 400);

@@ -5,7 +5,6 @@ use synthetic::levels::{Axiom, keeps};
 
 use super::{Level, registers};
 use crate::Verdict;
-use crate::test_sizes::in_two_sizes;
 
 fn weak_levels_of_registers_agree_with_the_axioms(seeds: u64) {
     let levels = [
@@ -53,7 +52,7 @@ fn weak_levels_of_registers_agree_with_the_axioms(seeds: u64) {
     }
 }
 
-in_two_sizes!(weak_levels_of_registers_agree_with_the_axioms, small: 1_500, full: 6_000);
+test_tiers::in_tiers!(weak_levels_of_registers_agree_with_the_axioms, quick: 300, ci: 1_500, full: 6_000);
 
 #[test]
 fn what_nobody_else_did_is_not_missed() {

@@ -137,8 +137,8 @@ fn all_histories_that_write_the_initial_value_agree() {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn all_histories_of_four_operations_on_two_values_agree() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn all_histories_of_four_operations_on_two_values_agree_at_full_size() {
     let ops = [
         RegisterOp::Read(1),
         RegisterOp::Read(2),

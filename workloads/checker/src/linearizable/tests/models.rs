@@ -12,7 +12,6 @@ use crate::model::{
     Counter, Decision, Entry, FencingLock, KvAppend, Model, MultiRegister, Mutex, ObjectModel,
     Register, VersionedRegister,
 };
-use crate::test_sizes::in_two_sizes;
 use crate::{CheckOptions, Verdict};
 
 /// Function, argument and result, as JSON.
@@ -140,8 +139,8 @@ fn all_small_histories_of_a_lock_agree() {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn all_histories_of_five_operations_on_a_lock_agree() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn all_histories_of_five_operations_on_a_lock_agree_at_full_size() {
     assert_eq!(compare_all::<Mutex>(MUTEX, 5).iter().sum::<usize>(), 77_792);
 }
 
@@ -157,7 +156,7 @@ fn all_small_histories_of_a_lock_with_tokens_agree(count: usize) {
     compare_all::<FencingLock>(&templates, count);
 }
 
-in_two_sizes!(all_small_histories_of_a_lock_with_tokens_agree, small: 3, full: 4);
+test_tiers::in_tiers!(all_small_histories_of_a_lock_with_tokens_agree, quick: 3, full: 4);
 
 fn all_small_histories_of_a_counter_agree(count: usize) {
     let templates = [
@@ -171,7 +170,7 @@ fn all_small_histories_of_a_counter_agree(count: usize) {
     compare_all::<Counter>(&templates, count);
 }
 
-in_two_sizes!(all_small_histories_of_a_counter_agree, small: 3, full: 4);
+test_tiers::in_tiers!(all_small_histories_of_a_counter_agree, quick: 3, full: 4);
 
 fn all_small_histories_of_several_registers_agree(count: usize) {
     let templates = [
@@ -184,7 +183,7 @@ fn all_small_histories_of_several_registers_agree(count: usize) {
     compare_all::<MultiRegister>(&templates, count);
 }
 
-in_two_sizes!(all_small_histories_of_several_registers_agree, small: 3, full: 4);
+test_tiers::in_tiers!(all_small_histories_of_several_registers_agree, quick: 3, full: 4);
 
 fn all_small_histories_of_revisions_agree(count: usize) {
     let templates = [
@@ -199,7 +198,7 @@ fn all_small_histories_of_revisions_agree(count: usize) {
     compare_all::<VersionedRegister>(&templates, count);
 }
 
-in_two_sizes!(all_small_histories_of_revisions_agree, small: 3, full: 4);
+test_tiers::in_tiers!(all_small_histories_of_revisions_agree, quick: 3, full: 4);
 
 fn all_small_histories_of_appends_agree(count: usize) {
     let templates = [
@@ -213,7 +212,7 @@ fn all_small_histories_of_appends_agree(count: usize) {
     compare_all::<KvAppend>(&templates, count);
 }
 
-in_two_sizes!(all_small_histories_of_appends_agree, small: 3, full: 4);
+test_tiers::in_tiers!(all_small_histories_of_appends_agree, quick: 3, full: 4);
 
 /// Placed appends are another encoding of texts, which must not affect the verdict.
 fn placed_and_loose_appends_agree(count: usize) {
@@ -241,7 +240,7 @@ fn placed_and_loose_appends_agree(count: usize) {
     assert!(seen.iter().all(|&count| count > 1_000), "{seen:?}");
 }
 
-in_two_sizes!(placed_and_loose_appends_agree, small: 3, full: 4);
+test_tiers::in_tiers!(placed_and_loose_appends_agree, quick: 3, full: 4);
 
 #[track_caller]
 fn verdict<M: ObjectModel>(

@@ -4,7 +4,6 @@ use history::{Operation, Outcome, Value};
 
 use super::simulate::{Simulation, simulate};
 use super::{LinearizableOptions, StepBudget, Verdict, check, check_with, model};
-use crate::test_sizes::in_two_sizes;
 
 fn simulations(values: Option<u64>) -> impl Iterator<Item = Simulation> {
     (0..60).map(move |seed| Simulation {
@@ -81,7 +80,7 @@ fn a_planted_stale_read_is_found_and_explained_by_few_operations(count: usize) {
     assert!(planted > count * 5 / 6, "{planted} planted");
 }
 
-in_two_sizes!(a_planted_stale_read_is_found_and_explained_by_few_operations, small: 6, full: 60);
+test_tiers::in_tiers!(a_planted_stale_read_is_found_and_explained_by_few_operations, quick: 6, full: 60);
 
 #[test]
 fn a_lost_write_is_found() {
@@ -133,7 +132,7 @@ fn swapped_reads_are_found(count: usize) {
     assert!(planted > count / 6, "{planted} planted");
 }
 
-in_two_sizes!(swapped_reads_are_found, small: 6, full: 60);
+test_tiers::in_tiers!(swapped_reads_are_found, quick: 6, full: 60);
 
 #[test]
 fn a_long_fault_run_on_one_key_needs_no_search() {

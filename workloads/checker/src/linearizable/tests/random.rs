@@ -10,7 +10,6 @@ use super::super::minimise::minimise;
 use super::brute;
 use super::exhaustive::{compare, register};
 use crate::model::{Entry, Model, OPEN, RegisterOp};
-use crate::test_sizes::in_two_sizes;
 
 /// A history of `count` operations on `values` values. With many values it is seldom linearizable.
 fn history(rng: &mut ChaCha8Rng, count: usize, values: u32) -> Vec<Entry<RegisterOp>> {
@@ -71,7 +70,7 @@ fn random_histories_of_up_to_eight_operations_agree(count: usize) {
     );
 }
 
-in_two_sizes!(random_histories_of_up_to_eight_operations_agree, small: 8_000, full: 40_000);
+test_tiers::in_tiers!(random_histories_of_up_to_eight_operations_agree, quick: 1_000, ci: 8_000, full: 40_000);
 
 #[test]
 fn counterexamples_are_impossible_closed_and_minimal() {

@@ -99,8 +99,8 @@ fn compare_each(ops: &[CollectionOp], count: usize, expected: [[usize; 3]; 4]) {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn two_elements_and_emptiness_agree() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn two_elements_and_emptiness_agree_at_full_size() {
     let ops = [insert(1), remove(1), insert(2), remove(2), CollectionOp::Empty];
     compare_each(
         &ops,
@@ -110,8 +110,8 @@ fn two_elements_and_emptiness_agree() {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn two_elements_and_a_crashed_removal_agree() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn two_elements_and_a_crashed_removal_agree_at_full_size() {
     let ops = [insert(1), remove(1), insert(2), CollectionOp::Empty, CollectionOp::RemoveUnknown];
     compare_each(
         &ops,
@@ -121,8 +121,8 @@ fn two_elements_and_a_crashed_removal_agree() {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn two_crashed_removals_and_two_observations_agree() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn two_crashed_removals_and_two_observations_agree_at_full_size() {
     let ops = [
         insert(1),
         insert(2),
@@ -139,8 +139,8 @@ fn two_crashed_removals_and_two_observations_agree() {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn three_elements_and_a_crashed_removal_agree() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn three_elements_and_a_crashed_removal_agree_at_full_size() {
     let ops = [insert(1), remove(1), insert(2), remove(2), insert(3), CollectionOp::RemoveUnknown];
     compare_each(
         &ops,
@@ -183,8 +183,8 @@ fn compare_sets(ops: &[SetOp], count: usize, expected: [usize; 3]) {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn one_member_agrees() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn one_member_agrees_at_full_size() {
     let ops = [
         SetOp::Add(1, Some(true)),
         SetOp::Add(1, None),

@@ -6,7 +6,6 @@ use synthetic::collection::{CollectionHistory, CollectionKind, Violation, plant}
 
 use super::brute::{self, Kind};
 use super::*;
-use crate::test_sizes::in_two_sizes;
 use crate::{CheckOptions, Verdict, checker};
 
 const KINDS: [(Kind, CollectionKind, &str); 4] = [
@@ -94,11 +93,11 @@ fn small_random_histories_agree_with_brute_force(count: u64) {
     compare_many(count, 4..9, true);
 }
 
-in_two_sizes!(small_random_histories_agree_with_brute_force, small: 2_000, full: 20_000);
+test_tiers::in_tiers!(small_random_histories_agree_with_brute_force, quick: 400, ci: 2_000, full: 20_000);
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn larger_random_histories_agree_with_the_search() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn larger_random_histories_agree_with_the_search_at_full_size() {
     compare_many(4_000, 10..40, false);
 }
 
@@ -146,7 +145,7 @@ fn planted_violations_are_found_and_shown_by_few_operations(seeds: u64) {
     }
 }
 
-in_two_sizes!(planted_violations_are_found_and_shown_by_few_operations, small: 12, full: 40);
+test_tiers::in_tiers!(planted_violations_are_found_and_shown_by_few_operations, quick: 3, ci: 12, full: 40);
 
 fn explanation(model: &str, operations: &[Operation]) -> String {
     let info = checker(model, Some("linearizable")).unwrap();
