@@ -120,6 +120,12 @@ pub(crate) fn table_arguments(
             (toml::Value::Boolean(is_set), _) => {
                 arguments.extend(is_set.then(|| format!("--{name}")))
             }
+            (toml::Value::Array(steps), _) if name == "step" => {
+                for step in steps {
+                    let step = step.as_str().ok_or("option step: expected a list of strings")?;
+                    arguments.push(format!("--step={step}"));
+                }
+            }
             (_, Some(text)) => arguments.push(format!("--{name}={text}")),
             (_, None) => {
                 return Err(format!("option {name}: expected a string, number or truth value"));

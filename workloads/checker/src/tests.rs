@@ -16,10 +16,9 @@ fn judge(model: &SyntheticModel, property: &str, operations: &[Operation]) -> Op
     Some((info.check)(operations, &options(), &Unlimited).expect("operations of the model"))
 }
 
-#[test]
-fn generated_histories_are_valid() {
+fn generated_histories_are_valid(seeds: u64) {
     for model in SYNTHETIC {
-        for seed in 0..40 {
+        for seed in 0..seeds {
             let (history, planted) =
                 generate(model, None, &SyntheticOptions::varied(seed)).unwrap();
             assert!(planted.is_none());
@@ -34,6 +33,8 @@ fn generated_histories_are_valid() {
         }
     }
 }
+
+test_tiers::in_tiers!(generated_histories_are_valid, quick: 4, ci: 40);
 
 #[test]
 fn planted_violations_are_found() {
