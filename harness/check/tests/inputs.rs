@@ -208,6 +208,7 @@ fn a_script_that_cannot_start_is_told_why() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn a_jq_model_without_an_end_fails() {
     let folder = Folder::new();
     let brackets = format!("{}1{}", "[".repeat(200_000), "]".repeat(200_000));
@@ -266,6 +267,7 @@ fn long_values_are_shortened_and_their_evidence_is_confirmed() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn limits_are_named() {
     let folder = Folder::new();
     let event = r#"{"process":0,"type":"invoke","f":"write","value":"#;

@@ -267,4 +267,4 @@ fn a_stream_gets_the_verdict_of_the_whole_history(histories: u64) {
     }
 }
 
-test_tiers::in_tiers!(a_stream_gets_the_verdict_of_the_whole_history, quick: 400, ci: 4_000, full: 100_000);
+test_tiers::in_tiers!(a_stream_gets_the_verdict_of_the_whole_history, ci: 4_000, full: 100_000);

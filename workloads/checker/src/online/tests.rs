@@ -105,6 +105,7 @@ fn history(rng: &mut ChaCha8Rng, length: usize) -> Vec<Event> {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn random_histories_are_judged_as_their_prefixes_are() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let (mut violations, mut late) = (0, 0);
@@ -251,7 +252,7 @@ fn streams_have_the_violations_of_the_whole_history(seeds: u64) {
     }
 }
 
-test_tiers::in_tiers!(streams_have_the_violations_of_the_whole_history, quick: 1, ci: 5, full: 20);
+test_tiers::in_tiers!(streams_have_the_violations_of_the_whole_history, ci: 5, full: 20);
 
 /// Elements that are gone are forgotten, and those that remain are not.
 #[test]
@@ -376,6 +377,7 @@ fn an_operation_that_never_ends_does_not_make_memory_grow() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn an_object_with_too_many_states_is_left_to_the_checker() {
     let late: String = (1..40).map(|element| format!("{element} add {element} ? ; ")).collect();
     let mut watcher = Watcher::new("set", None, &CheckOptions::default()).unwrap();

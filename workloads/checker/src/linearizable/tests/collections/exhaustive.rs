@@ -155,6 +155,7 @@ fn three_elements_and_a_crashed_removal_agree_at_full_size() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn repeated_values_and_peeks_agree() {
     let ops = [insert(1), insert(1), remove(1), remove(1), CollectionOp::Peek(1), insert(2)];
     compare_each(
@@ -206,6 +207,7 @@ fn one_member_agrees_at_full_size() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn two_members_and_reads_agree() {
     let ops = [
         SetOp::Add(1, None),
@@ -228,6 +230,7 @@ fn two_members_and_reads_agree() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn logs_agree() {
     let operations: Vec<Operation> = (0..4).map(|value| invoked("append", value)).collect();
     let operations: Vec<&Operation> = operations.iter().collect();
