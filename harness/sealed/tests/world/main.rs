@@ -53,7 +53,8 @@ fn main() {
 
 fn tests() -> Vec<Test> {
     let of_programs = programs::PROGRAMS.iter().map(|&(name, _)| {
-        Test::new(name, &[SealedWorld], move || compare_worlds(&["program", name]))
+        let test = Test::new(name, &[SealedWorld], move || compare_worlds(&["program", name]));
+        if matches!(name, "long-computation" | "busy-wait-with-vectors") { test.ci() } else { test }
     });
     let of_servers = servers::CASES.iter().map(|case| {
         Test::new(case.name, &[SealedWorld, case.server], || {

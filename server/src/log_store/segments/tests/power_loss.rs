@@ -140,4 +140,4 @@ fn a_power_loss_takes_nothing_that_was_synced_and_leaves_no_mixture(seeds: u64) 
     (0..seeds).for_each(lives);
 }
 
-test_tiers::in_tiers!(a_power_loss_takes_nothing_that_was_synced_and_leaves_no_mixture, quick: 6, ci: 60);
+test_tiers::in_tiers!(a_power_loss_takes_nothing_that_was_synced_and_leaves_no_mixture, quick: 2, ci: 60);
