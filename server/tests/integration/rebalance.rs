@@ -58,6 +58,7 @@ async fn add_and_remove_nodes_under_load(pause: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn a_new_node_takes_its_share_from_the_others() {
     let mut cluster = Cluster::start_sharded(6, Kind::Memory, 6).await;
     replicas_become(&cluster, &[5; 6]).await;

@@ -14,6 +14,7 @@ use crate::eventually::eventually;
 use crate::timeouts::client_options;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn one_survivor_of_three_keeps_its_log_and_old_members_stay_out() {
     let directory = tempfile::tempdir().unwrap();
     let mut old = Nodes::found(directory.path(), &[1, 2, 3], 1);
@@ -59,6 +60,7 @@ async fn one_survivor_of_three_keeps_its_log_and_old_members_stay_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn groups_come_from_several_survivors_and_a_missing_one_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let mut old = Cluster::start_sharded(7, Kind::Rocksdb, 2).await;

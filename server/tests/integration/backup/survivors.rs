@@ -87,6 +87,7 @@ async fn has_new_key(command: &str, into: &Path) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn the_log_of_one_survivor_continues_the_state_of_another() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
@@ -99,6 +100,7 @@ async fn the_log_of_one_survivor_continues_the_state_of_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn a_snapshot_replaces_a_lost_state_and_a_lost_log_needs_consent() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
@@ -114,6 +116,7 @@ async fn a_snapshot_replaces_a_lost_state_and_a_lost_log_needs_consent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci tier: add `-- --ignored`"]
 async fn entries_that_any_survivor_has_lost_need_consent_unless_another_has_them() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
