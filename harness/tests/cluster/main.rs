@@ -46,8 +46,10 @@ mod own_faults;
 mod program_name;
 mod protocols;
 mod published_bugs;
+mod quick;
 mod reruns;
 mod run_folder;
+mod running_damage;
 mod saver;
 mod scripts;
 mod sealed;
@@ -105,6 +107,7 @@ fn tests() -> Vec<test_runner::Test> {
         sealed::tests(),
         disk_bugs::tests(),
         damaged_states::tests(),
+        running_damage::tests(),
         sealed_host::tests(),
         debugging::tests(),
         episodes::tests(),
@@ -119,5 +122,5 @@ fn tests() -> Vec<test_runner::Test> {
         evidence::tests(),
         disk_bugs::tests_of_cases(),
     ];
-    tests.into_iter().flatten().collect()
+    quick::assign_tiers(tests.into_iter().flatten().collect())
 }

@@ -8,7 +8,6 @@ use super::script::{judged, kinds, options, words};
 use super::{
     CHECKERS, Check, CheckOptions, Verdict, check_filtered, checker, doubt_vacuous, final_anomalies,
 };
-use crate::test_sizes::in_two_sizes;
 
 /// The result of the checker for this model and property, if the table has one.
 fn judge(model: &SyntheticModel, property: &str, operations: &[Operation]) -> Option<Check> {
@@ -17,10 +16,9 @@ fn judge(model: &SyntheticModel, property: &str, operations: &[Operation]) -> Op
     Some((info.check)(operations, &options(), &Unlimited).expect("operations of the model"))
 }
 
-#[test]
-fn generated_histories_are_valid() {
+fn generated_histories_are_valid(seeds: u64) {
     for model in SYNTHETIC {
-        for seed in 0..40 {
+        for seed in 0..seeds {
             let (history, planted) =
                 generate(model, None, &SyntheticOptions::varied(seed)).unwrap();
             assert!(planted.is_none());
@@ -36,7 +34,10 @@ fn generated_histories_are_valid() {
     }
 }
 
+test_tiers::in_tiers!(generated_histories_are_valid, quick: 4, ci: 40);
+
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn planted_violations_are_found() {
     for model in SYNTHETIC {
         for violation in model.violations {
@@ -142,7 +143,7 @@ fn the_beginning_of_a_valid_history_is_valid(seeds: u64) {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-in_two_sizes!(the_beginning_of_a_valid_history_is_valid, small: 3, full: 12);
+test_tiers::in_tiers!(the_beginning_of_a_valid_history_is_valid, quick: 1, ci: 3, full: 12);
 
 /// A history of unknown functions must not pass as one that was judged.
 #[test]
