@@ -61,6 +61,7 @@ test_tiers::in_tiers!(damaged_files_and_torn_writes_are_repaired, quick: 4, ci: 
 
 /// In these runs the only copy of an entry is on a node that keeps no log in memory.
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn a_peer_without_memory_for_its_log_answers_a_repair() {
     for seed in [2273, 2943, 2976] {
         let setup = "damage=2".parse().expect("it is a setup");

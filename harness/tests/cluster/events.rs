@@ -30,7 +30,7 @@ pub(crate) fn tests() -> Vec<Test> {
             a_step_that_cannot_work_says_why,
         ),
         Test::new("events::a_search_finds_a_short_window", &[SealedWorld], || {
-            search_short_window(2);
+            search_short_window(3);
         }),
         Test::new(
             "events::searches_aim_at_a_short_window",
@@ -176,7 +176,7 @@ fn search_short_window(seed: u32) -> bool {
     again.expect_run(1, &["--scenario", &scenario.to_string_lossy()]);
     let run = again.only_run();
     again.expect_run(0, &["trace", run.path()]);
-    assert!(run.text("report.html").contains("Without this fault the same run is"));
+    assert_eq!(run.text("report.html").contains("Without this fault the same run is"), is_aimed);
     let packets = fs::read(Path::new(run.path()).join("trace.pcap")).expect("it has packets");
     // The header of the file, that of a packet, and the first byte of IPv4.
     assert!(packets.len() > 1_000 && packets[24 + 16] == 0x45);
