@@ -378,6 +378,7 @@ pub(super) mod tests {
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn twice_the_latency_is_seen_and_the_same_is_not() {
         let a = group("a", &[10, 11, 10], "250");
         let b = group("b", &[20, 21, 22], "250");
@@ -393,6 +394,7 @@ pub(super) mod tests {
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn a_system_that_serves_less_or_wrongly_is_never_better() {
         let a = group("a", &[10, 10], "250");
         let mut refusing = group("b", &[5, 5], "250");
@@ -423,6 +425,7 @@ pub(super) mod tests {
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn a_small_difference_is_no_regression() {
         let to = |ms| compare_groups(&group("a", &[10], "250"), &group("b", &[ms], "250"));
         let small = to(11);
@@ -452,6 +455,7 @@ pub(super) mod tests {
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn a_group_without_operations_is_no_evidence() {
         let full = group("a", &[10], "250");
         assert!(compare_groups(&full, &full).has_evidence());
