@@ -17,6 +17,7 @@ mod checker;
 pub mod commands;
 mod compat;
 mod drawing;
+mod faults;
 mod history;
 mod initial;
 mod interrupt;

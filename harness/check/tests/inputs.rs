@@ -266,6 +266,36 @@ fn long_values_are_shortened_and_their_evidence_is_confirmed() {
 }
 
 #[test]
+fn a_page_shows_the_nemesis_around_the_counterexample() {
+    let folder = Folder::new();
+    let events = [
+        ":nemesis, :type :info, :f :start-partition, :value \"<n1>\"",
+        "0, :type :invoke, :f :write, :value 1",
+        "0, :type :ok, :f :write, :value 1",
+        ":nemesis, :type :info, :f :kill",
+        "1, :type :invoke, :f :read, :value nil",
+        "1, :type :ok, :f :read, :value nil",
+        ":nemesis, :type :info, :f :stop-partition",
+    ];
+    for is_timed in [true, false] {
+        let time = |step| if is_timed { format!(", :time {step}000000000") } else { String::new() };
+        let line = |(step, event)| format!("{{:process {event}{}}}\n", time(step));
+        folder.write("stale.edn", String::from_iter((1..).zip(events).map(line)));
+        folder.check("stale.edn --model register --html page.html", 1, "");
+        let page = folder.read("page.html");
+        let texts = [
+            "nemesis before it",
+            "&lt;n1&gt;",
+            "nemesis during it",
+            ">kill<",
+            ">Faults<",
+            "stop-partition",
+        ];
+        assert!(texts.map(|text| page.find(text).expect(text)).is_sorted(), "{page}");
+    }
+}
+
+#[test]
 fn limits_are_named() {
     let folder = Folder::new();
     let event = r#"{"process":0,"type":"invoke","f":"write","value":"#;

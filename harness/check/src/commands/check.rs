@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Context, anyhow};
 use record::output;
 use report::exit_code::{Exit, Tally};
-use report::html::{CheckPage, render_check};
+use report::html::{CheckPage, RecordedFaults, render_check_with};
 use report::terminal::Colour;
 use report::{shown, stdout};
 use serde::Serialize;
@@ -19,6 +19,7 @@ use workloads::history::Operation;
 
 use crate::args::CheckArgs;
 use crate::checker::Checker;
+use crate::faults::{self, EVENT_STEP};
 use crate::history::{Source, is_foreign_run};
 use crate::judging::{CheckerPanicked, Job, Judged, Spent, judge};
 use crate::promise::{Part, expectations_of_run, parts_of_run};
@@ -230,7 +231,7 @@ fn judge_and_tell(
     judged.check.witness = Vec::new();
     shown::shorten(&mut judged.check);
     if let Some(path) = &args.html {
-        let page = page(&name, job, &judged, version);
+        let page = page(file, job, &judged, version);
         std::fs::write(path, page).with_context(|| format!("write {}", path.display()))?;
     }
     if args.json {
@@ -268,16 +269,21 @@ fn json(name: &str, job: &Job, judged: &Judged) -> anyhow::Result<String> {
     Ok(format!("{}\n", serde_json::to_string_pretty(&report)?))
 }
 
-fn page(name: &str, job: &Job, judged: &Judged, version: &str) -> String {
+fn page(file: &Path, job: &Job, judged: &Judged, version: &str) -> String {
     let (mut check, mut notes) = (judged.check.clone(), judged.notes.clone());
-    if judged.operations.iter().all(|it| it.invoke_time == 0) {
+    if faults::is_untimed(&judged.operations) {
         notes.push(
             "the history has no times: its events are drawn one millisecond apart".to_owned(),
         );
         space_out(&mut check, &judged.operations);
     }
-    render_check(&CheckPage {
-        file: name,
+    let faults = faults::read(file, &job.source, &judged.operations, judged.events);
+    let faults = faults.unwrap_or_else(|error| {
+        notes.push(format!("faults are not shown: {error:#}"));
+        RecordedFaults::Events(Vec::new())
+    });
+    let page = CheckPage {
+        file: &file.display().to_string(),
         model: &job.model,
         property: job.checker.property(),
         about: job.checker.about(),
@@ -285,7 +291,8 @@ fn page(name: &str, job: &Job, judged: &Judged, version: &str) -> String {
         notes: &notes,
         check: &check,
         version,
-    })
+    };
+    render_check_with(&page, &faults)
 }
 
 /// Gives the shown operations artificial times: one step for each event before them.
@@ -296,8 +303,8 @@ fn space_out(check: &mut Check, operations: &[Operation]) {
     let shown = shown.chain(check.anomalies.iter_mut().map(|it| &mut it.operations));
     for operation in shown.flatten() {
         let end = ends.get(&operation.invoke_index).copied().flatten();
-        operation.invoke_time = operation.invoke_index * 1_000_000;
-        operation.complete_time = operation.complete_time.and(end).map(|end| end * 1_000_000);
+        operation.invoke_time = operation.invoke_index * EVENT_STEP;
+        operation.complete_time = operation.complete_time.and(end).map(|end| end * EVENT_STEP);
     }
 }
 

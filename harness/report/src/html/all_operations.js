@@ -6,7 +6,7 @@
   const section = document.getElementById("all-operations");
   const canvas = document.getElementById("all-canvas"), pen = canvas.getContext("2d");
   const detail = document.getElementById("all-detail"), found = document.getElementById("all-found");
-  section.hidden = false;
+  document.getElementById("all-browser").hidden = false;
 
   const bytes = atob(data.content.textContent.trim());
   let at = 0;
@@ -22,7 +22,7 @@
   const count = meta.count, NEVER = meta.end + 1;
   const start = new Float64Array(count), end = new Float64Array(count);
   const lane = new Uint16Array(count), process = new Uint32Array(count), node = new Uint16Array(count);
-  const what = new Uint16Array(count), key = new Uint32Array(count);
+  const what = new Uint16Array(count), key = new Uint32Array(count), error = new Uint32Array(count);
   const argument = new Float64Array(count), result = new Float64Array(count);
   const perLane = Array.from({ length: meta.lanes }, () => []);
   for (let i = 0, time = 0; i < count; i++) {
@@ -30,7 +30,7 @@
     const length = number();
     end[i] = length === 0 ? NEVER : time + length - 1;
     lane[i] = number(); process[i] = number(); node[i] = number(); what[i] = number(); key[i] = number();
-    argument[i] = number(); result[i] = number();
+    argument[i] = number(); result[i] = number(); error[i] = number();
     perLane[lane[i]].push(i);
   }
   // How many of the first operations of a lane were no success, so that a column knows without a look at each.
@@ -57,12 +57,14 @@
   function name(i) {
     const f = what[i] >> 2, given = text(argument[i], ""), got = text(result[i], given);
     const tells = (what[i] & 3) === 0 && (got !== given || (argument[i] === 0 && answers.has(f)));
-    return meta.functions[f] + (argument[i] ? " " + given : "") + (tells ? " -> " + got : "");
+    const label = i in meta.labels ? meta.labels[i] + ": " : "";
+    return label + meta.functions[f] + (argument[i] ? " " + given : "") + (tells ? " -> " + got : "");
   }
   function describe(i) {
     const words = [name(i)];
     if (key[i]) words.push("key " + meta.keys[key[i] - 1]);
     words.push(OUTCOMES[what[i] & 3]);
+    if (error[i]) words.push(meta.texts[error[i] - 1]);
     words.push("at " + seconds(start[i]) + (end[i] === NEVER ? "" : " for " + ((end[i] - start[i]) / 1e3).toFixed(2) + " ms"));
     words.push("process " + process[i] + (node[i] ? " to " + meta.nodes[node[i] - 1] : ""));
     return words.join(" · ");
@@ -132,7 +134,9 @@
     pen.fillStyle = colours.soft;
     const every = Math.ceil(14 / laneHeight);
     for (let row = 0; row < meta.lanes; row += every) {
-      pen.fillText(String(row), 8, TOP + (row + 0.5) * laneHeight);
+      const nodes = meta.nodesOfLanes[row];
+      const name = nodes.length > 1 ? "several" : meta.nodes[nodes[0]] ?? String(row);
+      pen.fillText(name, 2, TOP + (row + 0.5) * laneHeight, LEFT - 6);
     }
   }
 
@@ -210,7 +214,7 @@
   }
 
   function drawAxis() {
-    const raw = (view[1] - view[0]) / 8, power = 10 ** Math.floor(Math.log10(raw));
+    const raw = (view[1] - view[0]) / Math.max(2, width / 110), power = 10 ** Math.floor(Math.log10(raw));
     const step = [1, 2, 5, 10].map((factor) => factor * power).find((size) => size >= raw * 0.999);
     const digits = Math.min(6, Math.max(0, 6 - Math.floor(Math.log10(step))));
     const bottom = TOP + laneHeight * meta.lanes;
@@ -276,9 +280,19 @@
     show(middle - length / 2, middle + length / 2);
   }
 
+  // Shows the counterexample with its operations as the matches, or else the slowest operation.
+  function focus() {
+    find("");
+    matches = Object.keys(meta.labels).map(Number);
+    isMatch = new Uint8Array(count);
+    for (const i of matches) isMatch[i] = 1;
+    const [from, to] = meta.focus, margin = Math.max((to - from) / 4, 5000);
+    show(from - margin, to + margin);
+  }
+
   const pan = (share) => show(view[0] + (view[1] - view[0]) * share, view[1] + (view[1] - view[0]) * share);
   const acts = { in: () => zoom(0.5), out: () => zoom(2), earlier: () => pan(-0.5), later: () => pan(0.5),
-    reset: () => show(...home), next: () => step(1), previous: () => step(-1) };
+    reset: () => show(...home), focus, next: () => step(1), previous: () => step(-1) };
   for (const button of section.querySelectorAll("[data-all]")) {
     button.addEventListener("click", () => acts[button.dataset.all]());
   }
@@ -331,4 +345,5 @@
   new ResizeObserver(look).observe(canvas);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", look);
   look();
+  if (meta.startsAtFocus) focus();
 })();

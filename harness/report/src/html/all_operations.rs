@@ -1,44 +1,62 @@
-//! All operations of the run, drawn by the script on a canvas that can be scrolled, zoomed and
+//! The history of the run, drawn by the script on a canvas that can be scrolled, zoomed and
 //! searched.
 //!
-//! A million operations would be too many elements, so they are packed: each is a few numbers in
+//! The operations would be too many elements, so they are packed: each is a few numbers in
 //! LEB128, and all of them are one base64 text in a `template`, which the browser never renders.
 //!
 //! ```text
 //! per operation: start since the one before, length + 1 (0: never ended), both in µs; lane; process; node + 1;
-//! 4 * function + outcome; key + 1; argument; result
+//! 4 * function + outcome; key + 1; argument; result; error + 1
 //! a value: 0 nothing, 1 the argument again, or 2 * zigzag + 2 of an integer, or 2 * position + 3 in the texts
 //! ```
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use maud::{Markup, html};
 use serde_json::json;
+use workloads::checker::CounterexampleOperation;
 use workloads::history::{EventKind, Value};
 
 use crate::html::ReportInput;
 use crate::html::plot::{FaultStrip, fault_label, fault_title};
-use crate::html::timeline::lanes;
 use crate::latency::base64_encode;
 use crate::operations::{TimedOperation, pair};
 use crate::words;
 
-/// Most operations on the page; the end of a longer run is left out.
-const OPERATIONS_MAX: usize = 1_000_000;
+/// Most operations on the page, and most bytes for them.
+const OPERATIONS_MAX: usize = 80_000;
+const BYTES_MAX: usize = 2_000_000;
+/// Longest error in characters.
+const ERROR_MAX: usize = 80;
 /// Longest value in characters.
 const VALUE_MAX: usize = 40;
 /// Most lanes; operations of further lanes are left out.
 const LANES_MAX: usize = 256;
 
-/// The section; empty without operations.
-pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
-    let mut operations = pair(input.events);
-    let all = operations.len();
-    operations.truncate(OPERATIONS_MAX);
-    if operations.is_empty() {
+/// The section; empty without operations. `marked` are the operations of the counterexample.
+pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation]) -> Markup {
+    let all = pair(input.events);
+    let lanes = lanes(&all);
+    let labels = BTreeMap::from_iter(marked.iter().map(|it| (it.invoke_index, it.label.as_str())));
+    let is_marked = |it: &TimedOperation<'_>| labels.contains_key(&it.invocation.index);
+    let slowest = slowest(&all, OPERATIONS_MAX / 2);
+    let Some(focus) = all.iter().rposition(is_marked).or(slowest.first().copied()) else {
         return html! {};
-    }
-    let packed = pack(&operations);
+    };
+    let mut limit = OPERATIONS_MAX.min(all.len());
+    let packed = loop {
+        let is_kept = thin(all.len(), limit, &slowest, focus);
+        let kept = all.iter().zip(is_kept).filter(|(it, is_kept)| *is_kept || is_marked(it));
+        let packed = pack(kept.map(|(operation, _)| operation), &lanes, &labels);
+        let size = packed.size();
+        if size <= BYTES_MAX || limit == 0 {
+            break packed;
+        }
+        limit = limit * BYTES_MAX / size * 9 / 10;
+    };
+    let focus_name = if marked.is_empty() { "slowest operation" } else { "counterexample" };
+    let of_focus = (all[focus].invocation.time, all[focus].end().unwrap_or(input.facts.end));
+    let (from, to) = CounterexampleOperation::span(marked).unwrap_or(of_focus);
     let faults: Vec<serde_json::Value> = FaultStrip::new(&input.results.fault_windows)
         .placed
         .iter()
@@ -57,7 +75,11 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
         .collect();
     let meta = json!({
         "count": packed.drawn,
-        "lanes": packed.lanes,
+        "lanes": packed.nodes_of_lanes.len(),
+        "nodesOfLanes": packed.nodes_of_lanes,
+        "labels": packed.labels,
+        "focus": [from / 1000, to / 1000],
+        "startsAtFocus": !marked.is_empty() || limit < all.len(),
         "functions": packed.functions.names,
         "nodes": packed.nodes.names,
         "keys": packed.keys.names,
@@ -66,14 +88,28 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
         "end": input.facts.end / 1000,
     });
     html! {
-        section #all-operations hidden {
-            h2 { "All operations" }
+        section #all-operations {
+            h2 { "History" }
             p {
-                (words::counted(packed.drawn as u64, "operation")) " of all processes, one lane for each client. After an unknown outcome another process continues in the lane."
-                @if packed.drawn < all {
-                    " The history has " (words::count(all as u64)) ", of which these are the first that have a lane."
+                "Each process has a lane, named after its node. After an unknown outcome another process continues in the lane."
+                @if packed.drawn < all.len() {
+                    " " strong { "This view has " (words::count(packed.drawn as u64)) " of " (words::counted(all.len() as u64, "operation")) }
+                    @if limit < all.len() { ": the slowest, and those around the " (focus_name) }
+                    @if packed.nodes_of_lanes.len() == LANES_MAX { ", in the first " (LANES_MAX) " lanes" }
+                    ". The figures and charts above are made from the whole history."
                 }
             }
+            noscript { p.note { "This view needs JavaScript. " a href="history.jsonl" { "history.jsonl" } " has every operation." } }
+            (browser(focus_name))
+            template #all-data data-meta=(meta) { (packed.bytes) }
+        }
+    }
+}
+
+/// The canvas and its controls, which the script reveals.
+fn browser(focus_name: &str) -> Markup {
+    html! {
+        div #all-browser hidden {
             form.controls #all-search role="search" {
                 label { "Find " input type="search" #all-query placeholder="key=7, process=3, f=read, or a value"; }
                 button type="submit" { "Find" }
@@ -87,17 +123,74 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
                 button type="button" data-all="earlier" { "← Earlier" }
                 button type="button" data-all="later" { "Later →" }
                 button type="button" data-all="reset" { "Whole run" }
+                button type="button" data-all="focus" { (words::sentence(focus_name)) }
                 span.muted.mouse { "drag moves, Ctrl and wheel zooms; keys: arrows, + and -, 0" }
             }
             canvas #all-canvas tabindex="0" role="img" aria-label="all operations over time, one lane a process" {}
             p.detail #all-detail aria-live="polite" { "Point at an operation for its details." }
             p.legend {
                 span.key.ok { "Ok (whole height)" } span.key.fail { "Fail (lower half)" }
-                span.key.info { "Info (upper half)" } span.key.marked { "Found" }
+                span.key.info { "Info (upper half)" } span.key.marked { "Found, or in the counterexample" }
             }
-            template #all-data data-meta=(meta) { (packed.bytes) }
         }
     }
+}
+
+/// The positions of the `count` slowest operations, the slowest first.
+fn slowest(operations: &[TimedOperation<'_>], count: usize) -> Vec<usize> {
+    let length =
+        |it: &TimedOperation<'_>| it.end().unwrap_or(u64::MAX).saturating_sub(it.invocation.time);
+    let lengths = Vec::from_iter(operations.iter().map(length));
+    let slower_first = |left: &usize, right: &usize| lengths[*right].cmp(&lengths[*left]);
+    let mut positions = Vec::from_iter(0..operations.len());
+    if positions.len() > count {
+        positions.select_nth_unstable_by(count, slower_first);
+        positions.truncate(count);
+    }
+    positions.sort_by(slower_first);
+    positions
+}
+
+/// Says for each of `count` operations whether it is among at most `limit` that are kept: half of them
+/// the slowest, and half around the position `focus`.
+fn thin(count: usize, limit: usize, slowest: &[usize], focus: usize) -> Vec<bool> {
+    let mut is_kept = vec![count <= limit; count];
+    let first = focus.saturating_sub(limit / 4);
+    for position in (first..count).take(limit / 2).chain(slowest.iter().copied().take(limit / 2)) {
+        is_kept[position] = true;
+    }
+    is_kept
+}
+
+/// Assigns a lane to each process; the lanes of a node are adjacent. The lane of a process that was
+/// retired after `info` goes to the next new process of the same node.
+fn lanes(operations: &[TimedOperation<'_>]) -> BTreeMap<u64, usize> {
+    struct Lane<'a> {
+        node: Option<&'a str>,
+        free_from: u64,
+        processes: Vec<u64>,
+    }
+    let mut lanes: Vec<Lane<'_>> = Vec::new();
+    let mut positions = BTreeMap::new();
+    for operation in operations {
+        let position = *positions.entry(operation.process).or_insert_with(|| {
+            let (node, start) = (operation.node(), operation.invocation.time);
+            let free = lanes.iter().position(|lane| lane.node == node && lane.free_from <= start);
+            let position = free.unwrap_or(lanes.len());
+            if free.is_none() && lanes.len() < LANES_MAX {
+                lanes.push(Lane { node, free_from: 0, processes: Vec::new() });
+            }
+            lanes.get_mut(position)?.processes.push(operation.process);
+            Some(position)
+        });
+        if let Some(position) = position {
+            let retired = operation.end().filter(|_| operation.outcome() == EventKind::Info);
+            lanes[position].free_from = retired.unwrap_or(u64::MAX);
+        }
+    }
+    lanes.sort_by_key(|lane| (lane.node.map(str::len), lane.node));
+    let numbered = lanes.iter().enumerate();
+    numbered.flat_map(|(number, lane)| lane.processes.iter().map(move |it| (*it, number))).collect()
 }
 
 /// A list of names without duplicates.
@@ -123,21 +216,38 @@ impl Names {
 struct Packed {
     bytes: String,
     drawn: usize,
-    lanes: usize,
+    /// For each lane, the positions in `nodes` of the nodes that it talked to.
+    nodes_of_lanes: Vec<BTreeSet<u64>>,
+    /// The labels in the counterexample, by the positions of their operations.
+    labels: BTreeMap<usize, String>,
     functions: Names,
     nodes: Names,
     keys: Names,
     texts: Names,
 }
 
-fn pack(operations: &[TimedOperation<'_>]) -> Packed {
-    let lanes = lanes(operations, LANES_MAX);
-    let mut packed =
-        Packed { lanes: lanes.values().max().map_or(0, |last| last + 1), ..Packed::default() };
-    let mut bytes = Vec::with_capacity(operations.len() * 14);
+impl Packed {
+    /// The bytes that it takes in the page.
+    fn size(&self) -> usize {
+        self.bytes.len() + html! { (json!([self.keys.names, self.texts.names])) }.0.len()
+    }
+}
+
+/// `lanes` are by process, and `labels` by the index of the invocation.
+fn pack<'a>(
+    operations: impl Iterator<Item = &'a TimedOperation<'a>>,
+    lanes: &BTreeMap<u64, usize>,
+    labels: &BTreeMap<u64, &str>,
+) -> Packed {
+    let count = lanes.values().max().map_or(0, |last| last + 1);
+    let mut packed = Packed { nodes_of_lanes: vec![BTreeSet::new(); count], ..Packed::default() };
+    let mut bytes = Vec::new();
     let mut before = 0;
     for operation in operations {
         let Some(&lane) = lanes.get(&operation.process) else { continue };
+        if let Some(label) = labels.get(&operation.invocation.index) {
+            packed.labels.insert(packed.drawn, (*label).to_owned());
+        }
         packed.drawn += 1;
         let start = operation.invocation.time / 1000;
         number(&mut bytes, start.saturating_sub(before));
@@ -147,6 +257,7 @@ fn pack(operations: &[TimedOperation<'_>]) -> Packed {
         number(&mut bytes, operation.process);
         let node = operation.node().map_or(0, |node| packed.nodes.position(node.to_owned()) + 1);
         number(&mut bytes, node);
+        packed.nodes_of_lanes[lane].extend(node.checked_sub(1));
         let outcome = match (operation.completion.is_some(), operation.outcome()) {
             (false, _) => 3,
             (true, EventKind::Ok) => 0,
@@ -165,6 +276,9 @@ fn pack(operations: &[TimedOperation<'_>]) -> Packed {
             Some(result) => value(&mut bytes, result, &mut packed.texts),
             None => number(&mut bytes, 0),
         }
+        let error = operation.completion.and_then(|completion| completion.error.as_deref());
+        let error = error.map(|error| packed.texts.position(words::shorten(error, ERROR_MAX)) + 1);
+        number(&mut bytes, error.unwrap_or_default());
     }
     packed.bytes = base64_encode(&bytes);
     packed
@@ -219,16 +333,47 @@ mod tests {
     }
 
     #[test]
-    fn each_operation_is_nine_numbers() {
+    fn each_operation_is_ten_numbers() {
         let op = |process, start, outcome| Op { process, f: "read", start, latency: 20, outcome };
         let events = fixtures::history(&[op(0, 1000, EventKind::Ok), op(5, 1010, EventKind::Fail)]);
-        let packed = pack(&pair(&events));
-        assert_eq!((packed.drawn, packed.lanes), (2, 2));
+        let operations = pair(&events);
+        let packed = pack(operations.iter(), &lanes(&operations), &BTreeMap::new());
+        assert_eq!((packed.drawn, packed.nodes_of_lanes.len()), (2, 2));
         assert_eq!(packed.functions.names, ["read"]);
         // The result is 7, in zigzag 14.
-        let first = [1_000_000, 20_001, 0, 0, 1, 0, 0, 0, 30];
-        let second = [10_000, 20_001, 1, 5, 1, 1, 0, 0, 30];
+        let first = [1_000_000, 20_001, 0, 0, 1, 0, 0, 0, 30, 0];
+        let second = [10_000, 20_001, 1, 5, 1, 1, 0, 0, 30, 0];
         assert_eq!(numbers(&packed.bytes), [first, second].concat());
+    }
+
+    #[test]
+    fn thinning_keeps_the_slowest_operations_and_those_around_the_focus() {
+        let latency = |position: u64| if position % 30 == 5 { 9 } else { 1 };
+        let op = |position: u64| Op {
+            process: 0,
+            f: "read",
+            start: position * 10,
+            latency: latency(position),
+            outcome: EventKind::Ok,
+        };
+        let events = fixtures::history(&Vec::from_iter((0..100).map(op)));
+        let is_kept = thin(100, 8, &slowest(&pair(&events), 10), 50);
+        let kept = Vec::from_iter((0..100).filter(|position| is_kept[*position]));
+        assert_eq!(kept, [5, 35, 48, 49, 50, 51, 65, 95]);
+    }
+
+    #[test]
+    fn a_lane_stays_with_its_node() {
+        let op = |process, start, outcome| Op { process, f: "read", start, latency: 5, outcome };
+        let (info, ok) = (EventKind::Info, EventKind::Ok);
+        let mut events =
+            fixtures::history(&[op(0, 0, info), op(1, 1, info), op(3, 10, ok), op(2, 11, ok)]);
+        for event in &mut events {
+            if matches!(event.process, workloads::history::Process::Client(1 | 3)) {
+                event.node = Some("n2".into());
+            }
+        }
+        assert_eq!(Vec::from_iter(lanes(&pair(&events)).into_values()), [0, 1, 0, 1]);
     }
 
     #[test]

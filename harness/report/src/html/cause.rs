@@ -22,7 +22,7 @@ pub fn cause(trace: &Trace) -> Markup {
 }
 
 /// The code at which faults struck, and the files that they took.
-pub(super) fn places(trace: &Trace) -> Markup {
+fn places(trace: &Trace) -> Markup {
     html! {
         @if !trace.strikes.is_empty() {
             section #strikes {
@@ -35,7 +35,7 @@ pub(super) fn places(trace: &Trace) -> Markup {
 }
 
 /// The futures and the diagrams.
-pub(super) fn course(trace: &Trace) -> Markup {
+fn course(trace: &Trace) -> Markup {
     html! {
         @if let Some(found) = &trace.contrast { (contrast(found)) }
         @if !trace.panels.is_empty() {

@@ -9,7 +9,9 @@ use workloads::history::{Operation, Outcome};
 
 use crate::html::document::document;
 use crate::html::page::{verdict_class, verdict_mark};
-use crate::html::{anomaly, counterexample, evidence};
+use crate::html::plot::Size;
+use crate::html::violation::{self, Violation};
+use crate::html::{RecordedFaults, evidence};
 use crate::terminal::verdict_word;
 use crate::{shown, words};
 
@@ -34,17 +36,33 @@ pub struct CheckPage<'a> {
     pub version: &'a str,
 }
 
-/// Renders the page.
+/// Renders the page without faults.
+#[doc(hidden)]
 pub fn render_check(page: &CheckPage<'_>) -> String {
+    render_check_with(page, &RecordedFaults::Events(Vec::new()))
+}
+
+/// Renders the page.
+pub fn render_check_with(page: &CheckPage<'_>, faults: &RecordedFaults) -> String {
     let check = &shown::check(page.check);
     let notes: Vec<String> = page.notes.iter().map(|note| shown::line(note)).collect();
     let page = &CheckPage { check, notes: &notes, ..*page };
     let title = format!("{}: {}", verdict_word(check.verdict), page.file);
+    let checks = std::slice::from_ref(check);
+    let violations = Violation::all(checks, faults.windows());
     let body = html! {
         main {
             (hero(page))
-            (counterexample::section(check, None))
-            (anomaly::section(check))
+            @if let [first, others @ ..] = violations.as_slice() {
+                section {
+                    h2 { (first.heading()) }
+                    (first.story(Size::Wide))
+                    (first.details())
+                    @if let Some(span) = first.span() { (faults.events_around(span)) }
+                    (violation::others(checks, others))
+                }
+            }
+            (faults.section())
             (facts(page))
         }
         footer { "Breakwater " (page.version) }

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use crate::html::ReportInput;
+use crate::html::{ReportInput, fold};
 use crate::{disk_losses, shown};
 
 /// Most rows of the table; the rest is only in `schedule.jsonl`.
@@ -14,29 +14,30 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
         return html! {};
     }
     losses.retain(|loss| !loss.lines().is_empty());
+    let head = html! { tr { th { "Fault" } th { "Node" } th { "Lost" } th { "Only with posix" } } };
+    let rows = losses.iter().take(ROWS_MAX).map(|loss| {
+        html! {
+            tr {
+                th scope="row" {
+                    a href={ "#fault-" (loss.fault) } {
+                        span.only-phone { "Fault " } (loss.fault)
+                    }
+                }
+                td data-label="Node" { (loss.node) }
+                td data-label="Lost" {
+                    @for line in loss.lines() { div { (shown::line(&line)) } }
+                }
+                td data-label="Only with posix" { (loss.beyond_ext4.join("; ")) }
+            }
+        }
+    });
     html! {
         section #disks {
             h2 { "Lost in power losses" }
             @if losses.is_empty() {
                 p { "No power loss took anything from the nodes." }
             } @else {
-                table.stack {
-                    thead { tr { th { "Fault" } th { "Node" } th { "Lost" } th { "Only with posix" } } }
-                    tbody { @for loss in losses.iter().take(ROWS_MAX) {
-                        tr {
-                            th scope="row" {
-                                a href={ "#fault-" (loss.fault) } {
-                                    span.only-phone { "Fault " } (loss.fault)
-                                }
-                            }
-                            td data-label="Node" { (loss.node) }
-                            td data-label="Lost" {
-                                @for line in loss.lines() { div { (shown::line(&line)) } }
-                            }
-                            td data-label="Only with posix" { (loss.beyond_ext4.join("; ")) }
-                        }
-                    } }
-                }
+                (fold::table("stack", "losses", head, rows))
                 @if losses.len() > ROWS_MAX {
                     p.note { "The later ones are in " code { "schedule.jsonl" } "." }
                 }

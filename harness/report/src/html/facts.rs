@@ -100,9 +100,10 @@ fn fact(name: &str, value: Markup) -> Markup {
 }
 
 pub(crate) fn files(input: &ReportInput<'_>) -> Markup {
-    const BESIDE: [(&str, &str); 7] = [
+    const BESIDE: [(&str, &str); 8] = [
         ("run.json", "options, settings and machine of the run"),
         ("results.json", "verdicts, counts, histograms"),
+        ("latency.hlog", "latency as an HdrHistogram interval log"),
         ("history.jsonl", "every event"),
         ("schedule.jsonl", "every fault, with its evidence"),
         ("scenario.toml", "every planned fault; --scenario repeats them"),

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use workloads::checker::{CounterexampleOperation, PrefixStep};
 use workloads::moments;
 
-use crate::html::plot::{FaultStrip, Labels, STRIP_BAR, fault_title, px};
+use crate::html::plot::{FaultStrip, Labels, STRIP_BAR, Size, fault_title, px};
 use crate::numbers::FaultWindow;
 use crate::words;
 
@@ -66,9 +66,10 @@ const NARROW: Measures = Measures {
 };
 
 /// The drawing, for wide and for narrow screens.
-pub(crate) fn drawing(lanes: &Lanes<'_>) -> Markup {
+pub(crate) fn drawing(size: Size, lanes: &Lanes<'_>) -> Markup {
+    let wide = if size == Size::Half { Measures { width: size.width(), ..WIDE } } else { WIDE };
     html! { div.scroll tabindex="0" role="region" aria-label="anomaly in time" {
-        (draw(lanes, &WIDE)) (draw(lanes, &NARROW))
+        (draw(lanes, &wide)) (draw(lanes, &NARROW))
     } }
 }
 

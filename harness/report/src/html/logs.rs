@@ -1,23 +1,33 @@
-//! The log lines of the nodes, on the time axis of the run.
+//! The section about the nodes: their roles and their log lines, on the time axis of the run.
 
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use crate::html::ReportInput;
-use crate::html::plot::{FaultStrip, Frame, Size, px};
+use crate::html::fault_lanes::FaultLanes;
+use crate::html::plot::{Frame, Size, px};
+use crate::html::{ReportInput, roles};
 use crate::node_log::{Level, LogLine};
 use crate::words;
 
 const LANE: f64 = 20.0;
-/// Most lines in the table; the drawing has all.
+/// Most lines in the table.
 const TABLE_MAX: usize = 600;
 
 /// The drawing extends beyond the last operation by at most one part in this many of the run.
 const STOPPING_SHARE: u64 = 20;
 
-/// The section; empty without log lines.
+/// The section; empty without roles and log lines.
 pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
+    let (from, end) = (input.facts.workload_start, input.facts.end);
+    // Nodes are stopped right after the last operation.
+    let last = input.lines.iter().map(|line| line.time).max().unwrap_or(end);
+    let to = last.clamp(end, end + end.saturating_sub(from) / STOPPING_SHARE);
+    let body = html! { (roles::figure(input, from, to)) (log_lines(input, from, to)) };
+    html! { @if !body.0.is_empty() { section #logs { h2 { "Roles and logs of the nodes" } (body) } } }
+}
+
+fn log_lines(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
     let lines = input.lines;
     if lines.is_empty() {
         return html! {};
@@ -30,28 +40,25 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
     shown.truncate(TABLE_MAX);
     shown.sort_by_key(|line| line.time);
     html! {
-        section #logs {
-            h2 { "Node logs" }
-            figure {
-                figcaption { "Lines of each node's log over time" }
-                @for size in Size::BOTH { (drawing(input, size, &nodes)) }
-                p.legend {
-                    span.key.log-info { "Info (line)" } span.key.log-warn { "Warn (triangle)" }
-                    span.key.log-error { "Error (cross)" }
-                }
+        figure {
+            figcaption { "Lines of each node's log over time" }
+            @for size in Size::BOTH { (drawing(input, Frame::new(size).during(from, to), &nodes)) }
+            p.legend {
+                span.key.log-info { "Info (line)" } span.key.log-warn { "Warn (triangle)" }
+                span.key.log-error { "Error (cross)" }
             }
-            details {
-                summary { "Lines (" (shown.len()) " of " (lines.len()) " that were kept)" }
-                div.scroll.tall tabindex="0" role="region" aria-label="log lines" {
-                    table.log {
-                        thead { tr { th { "Time" } th { "Node" } th { "Line" } } }
-                        tbody {
-                            @for line in shown {
-                                tr class=(class(line.level)) {
-                                    td.time { a href="#all-operations" data-at=(line.time / 1000) { (words::moment(line.time)) } }
-                                    td { (line.node) }
-                                    td { code { (line.text) } }
-                                }
+        }
+        details {
+            summary { "Lines (" (shown.len()) " of " (lines.len()) " that were kept)" }
+            div.scroll.tall tabindex="0" role="region" aria-label="log lines" {
+                table.log {
+                    thead { tr { th { "Time" } th { "Node" } th { "Line" } } }
+                    tbody {
+                        @for line in shown {
+                            tr class=(class(line.level)) {
+                                td.time { a href="#logs" data-at=(line.time / 1000) { (words::moment(line.time)) } }
+                                td { (line.node) }
+                                td { code { (line.text) } }
                             }
                         }
                     }
@@ -69,32 +76,29 @@ fn class(level: Level) -> &'static str {
     }
 }
 
-fn drawing(input: &ReportInput<'_>, size: Size, nodes: &[&str]) -> Markup {
-    let strip = FaultStrip::new(&input.results.fault_windows);
-    let (from, end) = (input.facts.workload_start, input.facts.end);
-    // Nodes are stopped right after the last operation.
-    let last = input.lines.iter().map(|line| line.time).max().unwrap_or(end);
-    let to = last.clamp(end, end + end.saturating_sub(from) / STOPPING_SHARE);
-    let frame = Frame::new(size, from, to, &strip).with_plot_height(LANE * nodes.len() as f64);
-    let id = format!("logs-{}", size.class());
-    html! {
-        svg class={ "chart logs " (size.class()) } viewBox={ "0 0 " (px(frame.width)) " " (px(frame.height)) }
-            role="img" aria-labelledby={ (id) "-title " (id) "-desc" } {
-            title id={ (id) "-title" } { "Log lines of each node over time" }
-            desc id={ (id) "-desc" } { (words::counted(input.lines.len() as u64, "line")) }
-            (frame.faults(&strip))
-            @for (lane, node) in nodes.iter().enumerate() {
-                @let y = frame.top + LANE * lane as f64;
-                text.name x=(px(frame.left - 8.0)) y=(px(y + 14.0)) text-anchor="end" { (node) }
-                @for line in input.lines.iter().filter(|line| line.node == **node && line.time <= to) {
-                    path class=(class(line.level)) d=(mark(line.level, frame.x(line.time), y)) {
+/// Lines of one level that fall on the same spot share the mark of the first.
+fn drawing(input: &ReportInput<'_>, frame: Frame, nodes: &[&str]) -> Markup {
+    const SPOT: f64 = 3.0;
+    let faults = FaultLanes::new(&frame, &input.results.fault_windows);
+    let frame = frame.panel(faults.height(), LANE * nodes.len() as f64);
+    let mut taken = BTreeSet::new();
+    let body = html! {
+        (faults.draw(&frame))
+        @for (lane, node) in nodes.iter().enumerate() {
+            @let y = frame.top + LANE * lane as f64;
+            text.name x=(px(frame.left - 8.0)) y=(px(y + 14.0)) text-anchor="end" { (node) }
+            @for line in input.lines.iter().filter(|line| line.node == **node && line.time <= frame.to) {
+                @let x = frame.x(line.time);
+                @if taken.insert((lane, line.level, (x / SPOT) as u32)) {
+                    path class=(class(line.level)) d=(mark(line.level, x, y)) {
                         title { (line.node) ", " (words::moment(line.time)) ": " (line.text) }
                     }
                 }
             }
-            (frame.time_axis())
         }
-    }
+        (frame.time_axis())
+    };
+    frame.chart("Log lines of each node over time", body)
 }
 
 /// Each level has its own shape.

@@ -2,46 +2,51 @@
 //! JavaScript.
 //!
 //! ```text
-//! page ── head, verdict, the order of the sections
-//!  ├─ facts, tables, evidence     words and numbers
-//!  ├─ disks                       the files and bytes that power losses took
-//!  ├─ counterexample, anomaly     what broke, explained and drawn (lanes)
-//!  ├─ cause                       the code and the diagrams of a trace
-//!  ├─ charts ── plot              throughput and latency, faults shaded
-//!  │   ├─ roles                   who led when, on the same axis
-//!  │   └─ percentiles             the whole distribution of latency
-//!  ├─ logs                        what nodes logged, on the same axis
-//!  ├─ timeline                    operations per process around what matters
-//!  └─ all_operations              every operation, packed for the script
-//! check_page ── counterexample, anomaly    the same about one judged history, without a run
+//! page ── verdict, table of contents, the order of the sections
+//!  ├─ violation ── counterexample, anomaly   what broke, explained and drawn (lanes)
+//!  ├─ overview ── scatter, fault_lanes       the chart of the run, and its main figures
+//!  ├─ cause                                  the code and the diagrams of a trace
+//!  ├─ faults, disks                          failover, recovery, episodes; lost bytes
+//!  ├─ service ── distribution                latency, availability and errors
+//!  ├─ checks, facts                          verdicts; options and files
+//!  ├─ logs ── roles                          what the nodes reported
+//!  └─ all_operations                         the history, packed for the script
+//! check_page ── violation, recorded_faults   one judged history, without a run
 //! ```
 //!
 //! Invariants: `maud` escapes all values, which appear on the page only as text or attributes,
-//! never in the script or the style. Charts are SVG from this crate; the script adds zoom, hover,
-//! copying, and the drawing of all operations. A content security policy forbids the page to load
-//! anything.
+//! never in the script or the style. Charts are SVG from this crate; the script adds only copying
+//! and the browser of the history. A content security policy forbids the page to load anything.
+//! Latency, availability, failover and recovery come from [`crate::figures`] alone. More operations
+//! never make a page grow beyond a few megabytes.
 
 mod all_operations;
 mod anomaly;
 mod cause;
-mod charts;
 mod check_page;
+mod checks;
 mod counterexample;
 mod disks;
+mod distribution;
 mod document;
 mod evidence;
 mod facts;
+mod fault_lanes;
+mod faults;
+mod fold;
 mod lanes;
 mod logs;
 mod operation_table;
+mod overview;
 mod page;
-mod percentiles;
 mod plot;
+mod recorded_faults;
 mod roles;
-mod tables;
+mod scatter;
+mod service;
 #[cfg(test)]
 mod tests;
-mod timeline;
+mod violation;
 
 use maud::Markup;
 use record::FaultRecord;
@@ -53,20 +58,22 @@ use crate::numbers::FaultWindow;
 use crate::results::{Results, RunFacts, RunInfo};
 
 pub use cause::{cause, events as event_list};
-pub use check_page::{CheckPage, render_check};
+pub use check_page::{CheckPage, render_check, render_check_with};
 pub use document::document;
 pub use facts::words_apart;
 pub use page::render;
 pub(crate) use page::render_with;
 pub use page::{verdict_class, verdict_mark};
+pub use recorded_faults::RecordedFaults;
 
 /// The drawing of the first anomaly of a check, or else of its first counterexample, with these
 /// faults behind the operations. Empty if the check has nothing to draw.
 pub fn picture(check: &Check, faults: &[FaultWindow]) -> Markup {
     let check = crate::shown::check(check);
-    let of_anomaly = check.anomalies.first().map(|first| anomaly::figure(first, faults, 0));
+    let of_anomaly =
+        check.anomalies.first().map(|first| anomaly::figure(first, faults, 0, plot::Size::Wide));
     let example = check.counterexamples.iter().find(|example| !example.operations.is_empty());
-    let of_example = || Some(counterexample::figure(example?, faults, 0));
+    let of_example = || Some(counterexample::figure(example?, faults, 0, plot::Size::Wide));
     of_anomaly.or_else(of_example).unwrap_or_default()
 }
 

@@ -2,21 +2,24 @@
 //! questions.
 
 use maud::{Markup, html};
-use workloads::checker::Verdict;
+use workloads::checker::{Check, Verdict};
 
 use crate::exit_code::Exit;
 use crate::figures::{Measurement, Recording};
 use crate::html::document::document;
+use crate::html::plot::Size;
+use crate::html::violation::{self, Violation};
 use crate::html::{
-    ReportInput, all_operations, anomaly, charts, counterexample, disks, evidence, facts, logs,
-    tables, timeline,
+    ReportInput, all_operations, cause, checks, disks, evidence, facts, faults, logs, overview,
+    service,
 };
 use crate::numbers::RecoveryOutcome;
-use crate::shown;
 use crate::terminal::headline;
 use crate::trace::Trace;
+use crate::{shown, words};
 
-const SCRIPT: &str = include_str!("script.js");
+const STYLE: &str = include_str!("run.css");
+const COPY_SCRIPT: &str = include_str!("copy.js");
 const OPERATIONS_SCRIPT: &str = include_str!("all_operations.js");
 
 /// Renders `report.html`.
@@ -25,47 +28,112 @@ pub fn render(input: &ReportInput<'_>) -> String {
     render_with(input, &Measurement::new(Recording { run, facts, events, faults }, None), None)
 }
 
-/// The same with the trace of the run, if it has one.
-pub(crate) fn render_with(input: &ReportInput<'_>, _measurement: &Measurement<'_>, trace: Option<&Trace>) -> String {
-    let run = input.run;
-    let verdict = input.results.verdict;
-    let invalid = input.results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-    let title = format!("{}: {}", headline(input.results), run.run);
-    let script = [SCRIPT, OPERATIONS_SCRIPT].concat();
+/// A part of the page with its entry in the table of contents. An empty part has no entry.
+struct Part {
+    /// The id of an element of `body`.
+    id: &'static str,
+    name: &'static str,
+    body: Markup,
+}
+
+/// The same with the figures of the run, and its trace if it has one.
+pub(crate) fn render_with(
+    input: &ReportInput<'_>,
+    measurement: &Measurement<'_>,
+    trace: Option<&Trace>,
+) -> String {
+    let ReportInput { run, results, .. } = input;
+    let figures = &measurement.figures;
+    let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    let invalid = Vec::from_iter(invalid.map(shown::check));
+    let violations = Violation::all(&invalid, Some(&results.fault_windows));
+    let marked = violations.first().map(Violation::operations).unwrap_or_default();
+    let part = |id, name, body| Part { id, name, body };
+    let mut parts = vec![
+        part("overview", "Overview", first_screen(input, measurement, &invalid, &violations)),
+        part("cause", "Cause", trace.map(traced_cause).unwrap_or_default()),
+        part("faults", "Faults", faults::section(input, figures)),
+        part("disks", "Power losses", disks::section(input)),
+        part("latency", "Latency and availability", service::latency(input, measurement)),
+        part("errors", "Errors", service::errors(figures)),
+        part("episodes", "Episodes", faults::episodes(measurement)),
+        part("checks", "Checks", checks::section(results)),
+        part("coverage", "Coverage", faults::coverage(input)),
+        part("all-operations", "History", all_operations::section(input, marked)),
+        part("logs", "Nodes", logs::section(input)),
+        part("facts", "The run", facts::key_facts(input)),
+        part("files", "Files", facts::files(input)),
+    ];
+    parts.retain(|part| !part.body.0.is_empty());
+    let can_be_traced = trace.is_none() && !invalid.is_empty() && run.world == "sealed";
     let body = html! {
         main {
-            (hero(input))
-            @if let Some(trace) = trace { (super::cause::places(trace)) }
-            (facts::key_facts(input))
-            @for check in invalid {
-                @let check = &shown::check(check);
-                (counterexample::section(check, Some(&input.results.fault_windows)))
-                (anomaly::section(check))
+            (hero(input, &figures.notes))
+            nav aria-label="Contents" { @for part in &parts { a href={ "#" (part.id) } { (part.name) } } }
+            @for (position, part) in parts.iter().enumerate() {
+                (part.body)
+                @if position == 0 && can_be_traced {
+                    p.note { "The command " code { "trace" } " with the folder of this run adds diagrams of what the nodes did." }
+                }
             }
-            @if let Some(trace) = trace {
-                (super::cause::course(trace))
-                p.note { a href="trace.pcap" { "trace.pcap" } " has all packets of the run, for Wireshark." }
-            } @else if verdict == Verdict::Invalid && run.world == "sealed" {
-                p.note { "The command " code { "trace" } " with the folder of this run adds diagrams of what the nodes did." }
-            }
-            (tables::checks(input))
-            (charts::throughput_section(input))
-            (charts::latency_section(input))
-            (tables::availability(input))
-            (tables::faults(input))
-            (disks::section(input))
-            (tables::coverage(input))
-            (timeline::section(input))
-            (all_operations::section(input))
-            (logs::section(input))
-            (facts::files(input))
         }
         footer { "Breakwater " (run.version) ", run " (run.run) }
     };
-    document(&title, "", &script, body)
+    let title = format!("{}: {}", headline(results), run.run);
+    document(&title, STYLE, &[COPY_SCRIPT, OPERATIONS_SCRIPT].concat(), body)
 }
 
-fn hero(input: &ReportInput<'_>) -> Markup {
+/// The chart stands beside the first violation, so that a long explanation cannot push it down.
+fn first_screen(
+    input: &ReportInput<'_>,
+    measurement: &Measurement<'_>,
+    invalid: &[Check],
+    violations: &[Violation<'_>],
+) -> Markup {
+    let main_figures = overview::main_figures(&measurement.figures);
+    html! {
+        section #overview {
+            @if let [first, others @ ..] = violations {
+                div.columns {
+                    div { h2 { (first.heading()) } (first.story(Size::Half)) }
+                    div { (overview::chart(input, measurement, first.span(), Size::Half)) (main_figures) }
+                }
+                (first.details())
+                (violation::others(invalid, others))
+            } @else {
+                (overview::chart(input, measurement, None, Size::Wide))
+                (main_figures)
+            }
+        }
+    }
+}
+
+fn traced_cause(trace: &Trace) -> Markup {
+    html! {
+        div #cause {
+            (cause::cause(trace))
+            p.note { a href="trace.pcap" { "trace.pcap" } " has all packets of the run, for Wireshark." }
+        }
+    }
+}
+
+/// What a reader must know before trusting the figures.
+fn caveats(input: &ReportInput<'_>, notes: &[String]) -> Markup {
+    // Virtual time does not pass while a program computes.
+    let is_slowed = input.run.world == "real" && input.run.host["optimised"] == false;
+    html! {
+        @if is_slowed || !notes.is_empty() {
+            ul.caveats {
+                @for note in notes { li { (evidence::prose(&words::sentence(&shown::line(note)))) "." } }
+                @if is_slowed {
+                    li { "This build of Breakwater is unoptimised, which adds to every latency. Build with " code { "--release" } " to measure speed." }
+                }
+            }
+        }
+    }
+}
+
+fn hero(input: &ReportInput<'_>, notes: &[String]) -> Markup {
     let ReportInput { run, facts, results, .. } = input;
     let under = match run.faults.iter().filter(|name| *name != "none").collect::<Vec<_>>() {
         names if names.is_empty() => "no faults".to_owned(),
@@ -74,7 +142,6 @@ fn hero(input: &ReportInput<'_>) -> Markup {
     let tone = results.exit().verdict();
     html! {
         header class={ "hero " (verdict_class(tone)) } {
-            p.run { "Breakwater report" }
             div.verdict {
                 (verdict_mark(tone))
                 h1 {
@@ -82,8 +149,8 @@ fn hero(input: &ReportInput<'_>) -> Markup {
                     span.what { (run.workload) " under " (under) }
                 }
             }
-            p.summary { (evidence::prose(&shown::line(&results.summary))) }
             p.badges {
+                (checks::badges(results))
                 @match results.recovery.outcome {
                     RecoveryOutcome::Recovered => span.badge.good { "✓ recovered" },
                     RecoveryOutcome::NotRecovered => span.badge.bad { "✕ did not recover" },
@@ -103,6 +170,8 @@ fn hero(input: &ReportInput<'_>) -> Markup {
                 @if facts.interrupted { span.badge { "stopped early" } }
                 @if facts.proved.is_some() { span.badge { "ended by --fail-fast" } }
             }
+            p.summary { (evidence::prose(&shown::line(&results.summary))) }
+            (caveats(input, notes))
             @if !facts.harness_failures.is_empty() {
                 div.callout {
                     strong { "The harness itself failed. This says nothing about the store." }

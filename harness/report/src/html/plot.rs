@@ -1,5 +1,4 @@
-//! Common parts of all charts: the frame, the time axis, and the strip with the faults above the
-//! plot.
+//! Common parts of all charts: the frame, the axes, and the colours and labels of faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +12,8 @@ use crate::words;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Size {
     Wide,
+    /// One of two columns of a wide screen.
+    Half,
     Narrow,
 }
 
@@ -21,25 +22,25 @@ impl Size {
 
     pub(crate) fn class(self) -> &'static str {
         match self {
-            Size::Wide => "wide",
+            Size::Wide | Size::Half => "wide",
             Size::Narrow => "narrow",
         }
     }
 
-    fn width(self) -> f64 {
+    pub(crate) fn width(self) -> f64 {
         match self {
-            Size::Wide => 1040.0,
+            Size::Wide => 1160.0,
+            Size::Half => 560.0,
             Size::Narrow => 332.0,
         }
     }
 }
 
-/// The geometry of one chart.
-#[derive(Debug, Clone)]
+/// The geometry of one panel of a chart.
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct Frame {
     pub(crate) size: Size,
     pub(crate) width: f64,
-    pub(crate) height: f64,
     pub(crate) left: f64,
     pub(crate) right: f64,
     pub(crate) top: f64,
@@ -52,49 +53,45 @@ pub(crate) const STRIP_ROW: f64 = 19.0;
 /// Top of the first row of the strip.
 pub(crate) const STRIP_TOP: f64 = 4.0;
 pub(crate) const STRIP_BAR: f64 = STRIP_ROW - 4.0;
-const CHARACTER: f64 = 6.2;
+/// The usual width of a character in a chart.
+pub(crate) const CHARACTER: f64 = 6.2;
 
 impl Frame {
-    /// A frame for the time from `from` to `to`, with room for the strip of these faults.
-    pub(crate) fn new(size: Size, from: u64, to: u64, strip: &FaultStrip) -> Frame {
-        let top = strip.height() + if strip.rows > 0 { 6.0 } else { 0.0 };
-        let plot_height = match size {
-            Size::Wide => 200.0,
-            Size::Narrow => 170.0,
-        };
-        let height = top + plot_height + 30.0;
+    /// A frame without a height or a time.
+    pub(crate) fn new(size: Size) -> Frame {
         let width = size.width();
-        let left = match size {
-            Size::Wide => 62.0,
-            Size::Narrow => 50.0,
-        };
-        let right = match size {
-            Size::Wide => width - 44.0,
-            Size::Narrow => width - 8.0,
-        };
-        Frame {
-            size,
-            width,
-            height,
-            left,
-            right,
-            top,
-            bottom: height - 30.0,
-            from,
-            to: to.max(from + 1),
+        Frame { size, width, left: 52.0, right: width - 4.0, top: 0.0, bottom: 0.0, from: 0, to: 1 }
+    }
+
+    /// The same with a time axis.
+    pub(crate) fn during(self, from: u64, to: u64) -> Frame {
+        Frame { from, to: to.max(from + 1), ..self }
+    }
+
+    /// A panel on the same horizontal axis.
+    pub(crate) fn panel(self, top: f64, height: f64) -> Frame {
+        Frame { top, bottom: top + height, ..self }
+    }
+
+    /// The chart whose lowest panel this is. `label` is for screen readers.
+    pub(crate) fn chart(&self, label: &str, body: Markup) -> Markup {
+        html! {
+            svg class={ "chart " (self.size.class()) } role="img" aria-label=(label)
+                viewBox={ "0 0 " (px(self.width)) " " (px(self.bottom + 24.0)) } { (body) }
         }
     }
 
-    /// Changes the height of the plot.
-    pub(crate) fn with_plot_height(mut self, height: f64) -> Frame {
-        self.bottom = self.top + height;
-        self.height = self.bottom + 30.0;
-        self
+    pub(crate) fn heading(&self, text: &str) -> Markup {
+        html! { text.heading x=(px(self.left)) y=(px(self.top - 5.0)) { (text) } }
     }
 
     pub(crate) fn x(&self, time: u64) -> f64 {
         let time = time.clamp(self.from, self.to);
-        let share = (time - self.from) as f64 / (self.to - self.from) as f64;
+        self.across((time - self.from) as f64 / (self.to - self.from) as f64)
+    }
+
+    /// Horizontal position: 0 is the left edge of the plot, 1 the right edge.
+    pub(crate) fn across(&self, share: f64) -> f64 {
         self.left + share * (self.right - self.left)
     }
 
@@ -105,7 +102,7 @@ impl Frame {
 
     /// Ticks and labels of the time axis, in seconds since the run began.
     pub(crate) fn time_axis(&self) -> Markup {
-        let ticks = if self.size == Size::Wide { 12 } else { 5 };
+        let ticks = if self.size == Size::Wide { 13 } else { 7 };
         let step = nice_step((self.to - self.from) as f64 / 1e9, ticks);
         let first = (self.from as f64 / 1e9 / step).ceil() as u64;
         let last = (self.to as f64 / 1e9 / step).floor() as u64;
@@ -113,14 +110,17 @@ impl Frame {
             line.axis x1=(px(self.left)) x2=(px(self.right)) y1=(px(self.bottom)) y2=(px(self.bottom)) {}
             @for tick in first..=last {
                 @let seconds = tick as f64 * step;
-                @let x = self.x((seconds * 1e9) as u64);
-                line.axis x1=(px(x)) x2=(px(x)) y1=(px(self.bottom)) y2=(px(self.bottom + 4.0)) {}
-                @let at_edge = x + 14.0 > self.width;
-                text x=(px(if at_edge { self.width } else { x })) y=(px(self.bottom + 18.0))
-                    text-anchor=(if at_edge { "end" } else { "middle" }) {
-                    (number(seconds)) @if tick == last { " s" }
-                }
+                (self.tick(self.x((seconds * 1e9) as u64), &format!("{} s", number(seconds))))
             }
+        }
+    }
+
+    /// A tick below the plot, with its label.
+    pub(crate) fn tick(&self, x: f64, label: &str) -> Markup {
+        let middle = x.min(self.width - label.len() as f64 * CHARACTER / 2.0 - 1.0);
+        html! {
+            path.axis d={ "M" (px(x)) " " (px(self.bottom)) "v4" } {}
+            text x=(px(middle)) y=(px(self.bottom + 18.0)) text-anchor="middle" { (label) }
         }
     }
 
@@ -132,35 +132,40 @@ impl Frame {
             text x=(px(self.left - 8.0)) y=(px(y + 4.0)) text-anchor="end" { (label) }
         }
     }
+}
 
-    /// Draws the faults: a labelled bar in the strip, and a shaded area in the plot.
-    pub(crate) fn faults(&self, strip: &FaultStrip) -> Markup {
-        let labels = Labels::of(strip, |window| self.x(window.end) - self.x(window.start));
-        html! {
-            @for placed in &strip.placed {
-                @if placed.window.end > self.from && placed.window.start < self.to {
-                    (self.fault(placed, labels))
-                }
-            }
-        }
+/// A logarithmic axis of latency, from one power of ten to another. Latencies below a microsecond lie
+/// at its start.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LatencyScale {
+    low: u32,
+    high: u32,
+}
+
+impl LatencyScale {
+    pub(crate) fn covering(latencies: impl Iterator<Item = u64> + Clone) -> LatencyScale {
+        let power = |latency: Option<u64>| latency.unwrap_or(1_000_000).max(1_000).ilog10();
+        LatencyScale { low: power(latencies.clone().min()), high: power(latencies.max()) + 1 }
     }
 
-    fn fault(&self, placed: &Placed, labels: Labels) -> Markup {
-        let window = &placed.window;
-        let (x, end) = (self.x(window.start), self.x(window.end));
-        let width = (end - x).max(2.0);
-        let y = placed.y();
-        let uncertain = window.outcome == FaultOutcome::Indeterminate;
-        html! {
-            g class={ "fault k" (placed.colour) @if uncertain { " uncertain" } } {
-                title { (fault_title(window)) }
-                rect.shade x=(px(x)) y=(px(self.top)) width=(px(width)) height=(px(self.bottom - self.top)) {}
-                rect.bar x=(px(x)) y=(px(y)) width=(px(width)) height=(px(STRIP_BAR)) rx="3" {}
-                @if let Some(label) = labels.fitting(window, width) {
-                    text x=(px(x + width / 2.0)) y=(px(y + 11.5)) text-anchor="middle" { (label) }
-                }
-            }
-        }
+    pub(crate) fn decades(self) -> usize {
+        (self.high - self.low) as usize
+    }
+
+    /// The position of a latency, from 0 to 1.
+    pub(crate) fn share(self, latency: u64) -> f64 {
+        ((latency as f64).log10() - f64::from(self.low)).max(0.0) / self.decades() as f64
+    }
+
+    /// The position and the label of each power of ten.
+    pub(crate) fn ticks(self) -> impl Iterator<Item = (f64, String)> {
+        let latencies = (self.low..=self.high).map(|power| 10u64.saturating_pow(power));
+        latencies.map(move |latency| (self.share(latency), words::duration(latency)))
+    }
+
+    /// The scale as the vertical axis of a panel.
+    pub(crate) fn levels(self, frame: &Frame) -> Markup {
+        html! { @for (share, label) in self.ticks() { (frame.level(share, &label)) } }
     }
 }
 
@@ -170,12 +175,8 @@ pub(crate) fn fault_title(window: &FaultWindow) -> String {
         FaultOutcome::Indeterminate => ", not surely",
         FaultOutcome::Installed | FaultOutcome::Skipped => "",
     };
-    let evidence = match window.evidence.as_str() {
-        "" => String::new(),
-        seen => format!("; {seen}"),
-    };
     format!(
-        "Fault {}: {}, {} to {}{doubt}{evidence}",
+        "Fault {}: {}, {} to {}{doubt}",
         window.index,
         window.description,
         words::moment(window.start),
@@ -279,7 +280,7 @@ pub(crate) const COLOURS: usize = 6;
 
 /// Assigns colours. A kind has the same colour in every report, unless another kind of the run
 /// already uses it.
-fn colours(windows: &[FaultWindow]) -> BTreeMap<&str, usize> {
+pub(crate) fn colours(windows: &[FaultWindow]) -> BTreeMap<&str, usize> {
     let place = |kind: &str| kind.bytes().map(usize::from).sum::<usize>() % COLOURS;
     let kinds: BTreeSet<(usize, &str)> =
         windows.iter().map(|window| (place(&window.kind), window.kind.as_str())).collect();

@@ -1,16 +1,18 @@
-//! The roles of the nodes over time: one lane for each node, with its role and term.
+//! The roles of the nodes over time: one lane for each node, or a single lane with the leader.
 
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use record::NodeId;
 
+use crate::figures::leader_of;
 use crate::html::ReportInput;
-use crate::html::plot::{FaultStrip, Frame, Size, px};
+use crate::html::fault_lanes::FaultLanes;
+use crate::html::plot::{CHARACTER, Frame, Size, px};
 use crate::results::{NodeRole, RoleSample};
 use crate::words;
 
-const LANE: f64 = 20.0;
+pub(super) const LANE: f64 = 20.0;
 /// Samples further apart than this leave a gap.
 const GAP_MAX: u64 = 2_000_000_000;
 
@@ -21,7 +23,36 @@ struct RolePeriod<'a> {
     role: Option<&'a NodeRole>,
 }
 
-/// The figure, on the time axis of the chart above it. Empty without samples.
+/// The lane with the leader; none if no node ever was the only leader.
+pub(super) fn leaders(frame: &Frame, samples: &[RoleSample]) -> Option<Markup> {
+    let continues = |before: &RoleSample, next: &RoleSample| {
+        leader_of(before) == leader_of(next) && next.time <= before.time + GAP_MAX
+    };
+    let mut periods = samples.chunk_by(continues).peekable();
+    let mut bars = Vec::new();
+    while let Some(period) = periods.next() {
+        let Some(node) = leader_of(&period[0]) else { continue };
+        let (from, last) = (period[0].time, period[period.len() - 1].time);
+        let to = periods.peek().map_or(last, |next| next[0].time.min(last + GAP_MAX));
+        let x = frame.x(from);
+        let width = (frame.x(to) - x - 1.0).max(0.5);
+        bars.push(html! {
+            g.stay.leader {
+                title { (node) " led from " (words::moment(from)) " to " (words::moment(to)) }
+                rect x=(px(x)) y=(px(frame.top + 1.0)) width=(px(width)) height=(LANE - 4.0) rx="2" {}
+                @if width > node.to_string().len() as f64 * CHARACTER + 6.0 {
+                    text x=(px(x + 3.0)) y=(px(frame.top + 13.0)) { (node) }
+                }
+            }
+        });
+    }
+    (!bars.is_empty()).then(|| html! {
+        text.heading x=(px(frame.left - 6.0)) y=(px(frame.top + 13.0)) text-anchor="end" { "Leader" }
+        @for bar in bars { (bar) }
+    })
+}
+
+/// The figure with all nodes. Empty without samples.
 pub(crate) fn figure(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
     let samples = &input.facts.roles;
     let nodes: BTreeSet<NodeId> =
@@ -49,33 +80,21 @@ fn drawing(
     to: u64,
 ) -> Markup {
     let samples = &input.facts.roles;
-    let strip = FaultStrip::new(&input.results.fault_windows);
-    let height = LANE * nodes.len() as f64;
-    let frame = Frame::new(size, from, to, &strip).with_plot_height(height);
-    let id = format!("roles-{}", size.class());
-    let terms: BTreeSet<u64> =
-        samples.iter().flat_map(|sample| sample.nodes.values().map(|role| role.term)).collect();
-    let words = format!(
-        "{} over {}.",
-        words::counted(nodes.len() as u64, "node"),
-        words::counted(terms.len() as u64, "term")
-    );
-    html! {
-        svg class={ "chart roles " (size.class()) } viewBox={ "0 0 " (px(frame.width)) " " (px(frame.height)) }
-            role="img" aria-labelledby={ (id) "-title " (id) "-desc" } {
-            title id={ (id) "-title" } { "Role and term of each node over time" }
-            desc id={ (id) "-desc" } { (words) }
-            (frame.faults(&strip))
-            @for (lane, &node) in nodes.iter().enumerate() {
-                @let y = frame.top + LANE * lane as f64;
-                text.name x=(px(frame.left - 8.0)) y=(px(y + 14.0)) text-anchor="end" { (node) }
-                @for stay in stays(samples, node) {
-                    @if let Some(role) = stay.role { (bar(&frame, &stay, role, node, y)) }
-                }
+    let frame = Frame::new(size).during(from, to);
+    let faults = FaultLanes::new(&frame, &input.results.fault_windows);
+    let frame = frame.panel(faults.height(), LANE * nodes.len() as f64);
+    let body = html! {
+        (faults.draw(&frame))
+        @for (lane, &node) in nodes.iter().enumerate() {
+            @let y = frame.top + LANE * lane as f64;
+            text.name x=(px(frame.left - 8.0)) y=(px(y + 14.0)) text-anchor="end" { (node) }
+            @for stay in stays(samples, node) {
+                @if let Some(role) = stay.role { (bar(&frame, &stay, role, node, y)) }
             }
-            (frame.time_axis())
         }
-    }
+        (frame.time_axis())
+    };
+    frame.chart("Role and term of each node over time", body)
 }
 
 fn bar(frame: &Frame, stay: &RolePeriod<'_>, role: &NodeRole, node: NodeId, y: f64) -> Markup {

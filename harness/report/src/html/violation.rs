@@ -1,0 +1,171 @@
+//! What broke: the counterexamples and anomalies of checks, with the faults around them.
+
+use std::ops::Range;
+
+use maud::{Markup, html};
+use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation};
+use workloads::moments;
+
+use crate::html::evidence::prose;
+use crate::html::operation_table::operation_table;
+use crate::html::plot::Size;
+use crate::html::{anomaly, counterexample, lanes};
+use crate::numbers::FaultWindow;
+use crate::{combined, words};
+
+/// Faults that ended less than this before the first operation are listed too.
+const AROUND: u64 = 5_000_000_000;
+
+#[derive(Clone, Copy)]
+enum Proof<'a> {
+    Counterexample(&'a Counterexample),
+    Anomaly(&'a Anomaly),
+}
+
+pub(super) struct Violation<'a> {
+    check: &'a Check,
+    proof: Proof<'a>,
+    /// None if nothing is known of faults.
+    faults: Option<&'a [FaultWindow]>,
+    /// Tells the drawings of a page apart.
+    position: usize,
+}
+
+impl<'a> Violation<'a> {
+    /// The violations of these checks, in their order.
+    pub(super) fn all(
+        checks: &'a [Check],
+        faults: Option<&'a [FaultWindow]>,
+    ) -> Vec<Violation<'a>> {
+        let mut all = Vec::new();
+        for check in checks {
+            let counterexamples = check.counterexamples.iter().map(Proof::Counterexample);
+            for proof in counterexamples.chain(check.anomalies.iter().map(Proof::Anomaly)) {
+                all.push(Violation { check, proof, faults, position: all.len() });
+            }
+        }
+        all
+    }
+
+    pub(super) fn operations(&self) -> &'a [CounterexampleOperation] {
+        match self.proof {
+            Proof::Counterexample(example) => &example.operations,
+            Proof::Anomaly(anomaly) => &anomaly.operations,
+        }
+    }
+
+    /// The time of its operations, if it has any.
+    pub(super) fn span(&self) -> Option<Range<u64>> {
+        CounterexampleOperation::span(self.operations()).map(|(from, to)| from..to)
+    }
+
+    pub(super) fn heading(&self) -> Markup {
+        let key = match self.proof {
+            Proof::Counterexample(example) => &example.key,
+            Proof::Anomaly(anomaly) => &anomaly.key,
+        };
+        html! {
+            "What broke"
+            @if let Proof::Anomaly(anomaly) = self.proof { ": " (anomaly.kind) }
+            @if let Some(key) = key { " on key " (key) }
+            " " span.muted {
+                @if let Some(workload) = combined::workload_of(self.check) { (workload) ": " }
+                (self.check.name)
+            }
+        }
+    }
+
+    /// The explanation and the drawing.
+    pub(super) fn story(&self, size: Size) -> Markup {
+        let faults = self.faults.unwrap_or_default();
+        html! {
+            @match self.proof {
+                Proof::Counterexample(example) => {
+                    ol.explanation { @for step in &example.explanation { li { (step) } } }
+                    @if !example.operations.is_empty() { (counterexample::figure(example, faults, self.position, size)) }
+                },
+                Proof::Anomaly(anomaly) => {
+                    ol.explanation { @for step in &anomaly.explanation { li { (prose(step)) } } }
+                    (anomaly::figure(anomaly, faults, self.position, size))
+                },
+            }
+        }
+    }
+
+    /// The table of its operations, and the faults around them.
+    pub(super) fn details(&self) -> Markup {
+        html! {
+            @if !self.operations().is_empty() {
+                @match self.proof {
+                    Proof::Counterexample(example) => (counterexample::table(example)),
+                    Proof::Anomaly(anomaly) => (operation_table(&anomaly.operations, None)),
+                }
+            }
+            @if let Some(faults) = self.faults { (faults_around(self.operations(), faults)) }
+        }
+    }
+}
+
+/// The violations after the first, folded, and what the checks say about all their violations.
+pub(super) fn others(checks: &[Check], others: &[Violation<'_>]) -> Markup {
+    html! {
+        @if !others.is_empty() { h3 { (words::counted(others.len() as u64, "more violation")) } }
+        @for other in others {
+            details.other { summary { (other.heading()) } (other.story(Size::Wide)) (other.details()) }
+        }
+        @for check in checks {
+            @let hidden = check.partitions.map_or(0, |keys| keys.invalid.saturating_sub(check.counterexamples.len()));
+            @if hidden > 0 && !check.counterexamples.is_empty() {
+                p.note {
+                    "Of the invalid keys, " (words::count(hidden as u64)) " more are \
+                     not shown: those above are the simplest, and of those the earliest."
+                }
+            }
+            @if !check.broken.is_empty() {
+                p.note { "Weakest consistency models that are broken: " (check.broken.join(", ")) "." }
+            }
+        }
+    }
+}
+
+fn faults_around(operations: &[CounterexampleOperation], faults: &[FaultWindow]) -> Markup {
+    let Some((from, to)) = CounterexampleOperation::span(operations) else {
+        return html! {};
+    };
+    let decimals = lanes::decimals(operations);
+    let moment = |time| moments::text(time, decimals);
+    let near: Vec<&FaultWindow> =
+        faults.iter().filter(|window| window.start <= to && window.end + AROUND >= from).collect();
+    html! {
+        h3 { "Faults around it" }
+        @if near.is_empty() {
+            p { "No fault was in force from " (moment(from)) " to " (moment(to)) ", nor shortly before." }
+        } @else {
+            ul.plain {
+                @for window in near {
+                    li {
+                        a href={ "#fault-" (window.index) } { "Fault " (window.index) } ": "
+                        (window.description) ", in force from " (words::moment(window.start))
+                        " to " (words::moment(window.end))
+                        span.muted { (relation(window, from, to)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn relation(window: &FaultWindow, from: u64, to: u64) -> String {
+    if window.end < from {
+        return format!(
+            " (healed {} before the first operation)",
+            words::duration(from - window.end)
+        );
+    }
+    match (window.start <= from, window.end >= to) {
+        (true, true) => " (all the time)".to_owned(),
+        (true, false) => " (healed in between)".to_owned(),
+        (false, true) => " (began in between)".to_owned(),
+        (false, false) => " (began and healed in between)".to_owned(),
+    }
+}
