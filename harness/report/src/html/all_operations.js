@@ -209,7 +209,7 @@
     pen.lineWidth = 3;
     if ((what[i] & 3) !== 0) pen.strokeText(words, from + 3, middle);
     pen.lineWidth = 1;
-    pen.fillStyle = colours.ink;
+    pen.fillStyle = (what[i] & 3) === 0 ? colours.card : colours.ink;
     pen.fillText(words, from + 3, middle);
   }
 

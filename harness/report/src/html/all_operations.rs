@@ -24,8 +24,8 @@ use crate::operations::{TimedOperation, pair};
 use crate::words;
 
 /// Most operations on the page, and most bytes for them.
-const OPERATIONS_MAX: usize = 80_000;
-const BYTES_MAX: usize = 2_000_000;
+const OPERATIONS_MAX: usize = 50_000;
+const BYTES_MAX: usize = 1_000_000;
 /// Longest error in characters.
 const ERROR_MAX: usize = 80;
 /// Longest value in characters.

@@ -23,6 +23,8 @@ const HISTOGRAM_HEIGHT_MIN: f64 = 46.0;
 /// The room for "not served": a column of the histograms, and a band above the curves.
 const COLUMN: f64 = 76.0;
 const BAND: f64 = 26.0;
+/// The length of the bar in that column if no operation was served.
+const METER: f64 = 64.0;
 
 struct Distribution<'a> {
     row: &'a Row,
@@ -68,7 +70,7 @@ pub(super) fn figures(
     html! {
         div.columns {
             figure #histogram {
-                figcaption { "Histogram of each phase, scaled to its highest bar" }
+                figcaption { "Histogram of each phase, and its share that was not served" }
                 @for size in [Size::Half, Size::Narrow] { (histograms(&all, scale, size, height)) }
             }
             figure #percentiles {
@@ -122,7 +124,7 @@ fn histogram(frame: &Frame, distribution: &Distribution<'_>, scale: LatencyScale
     let below = |bin: usize| served.partition_point(|latency| bin_of(*latency) < bin) as u64;
     let counts = Vec::from_iter((0..bins).map(|bin| below(bin + 1) - below(bin)));
     let unserved = row.due - row.served;
-    let highest = counts.iter().copied().fold(unserved, u64::max);
+    let highest = counts.iter().copied().fold(1, u64::max);
     let width = (frame.right - frame.left) / bins as f64 - 0.8;
     let bar = |x: f64, count: u64| {
         // A single outlier stays visible.
@@ -140,8 +142,11 @@ fn histogram(frame: &Frame, distribution: &Distribution<'_>, scale: LatencyScale
         g class={ "bins " (class) } {
             @for (bin, count) in counts.iter().enumerate() { (bar(frame.across(bin as f64 / bins as f64), *count)) }
         }
-        g.unserved { (bar(frame.width - 44.0 - width, unserved)) }
-        text.unserved[unserved > 0] x=(px(frame.width)) y=(px(frame.bottom - 3.0)) text-anchor="end" {
+        @if unserved > 0 {
+            @let length = (METER * unserved as f64 / row.due as f64).max(2.0);
+            g.unserved { rect x=(px(frame.width - METER)) y=(px(frame.bottom - 7.0)) width=(px(length)) height="7" {} }
+        }
+        text.unserved[unserved > 0] x=(px(frame.width)) y=(px(frame.bottom - 11.0)) text-anchor="end" {
             (words::share(unserved, row.due))
         }
         path.axis d={ "M" (px(frame.left)) " " (px(frame.bottom)) "H" (px(frame.right)) "m20 0H" (px(frame.width)) } {}

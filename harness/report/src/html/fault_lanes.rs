@@ -11,6 +11,8 @@ use crate::numbers::FaultWindow;
 use crate::words;
 
 const ROW: f64 = 21.0;
+/// A name begins at most so many pixels before its bar.
+const SHIFT_MAX: f64 = 60.0;
 /// Most rows of full descriptions, and of short labels.
 const DESCRIPTION_ROWS_MAX: usize = 2;
 const LABEL_ROWS_MAX: usize = 4;
@@ -48,8 +50,12 @@ impl<'a> FaultLanes<'a> {
             let text = name(window);
             let width = text.chars().count() as f64 * CHARACTER;
             let x = frame.x(window.start).min(frame.width - width);
+            // At the right edge a name moves left, but it must still belong to its bar.
+            if frame.x(window.start) - x > SHIFT_MAX {
+                return None;
+            }
             let row = row_ends.iter().position(|end| *end <= x)?;
-            row_ends[row] = frame.x(window.end).max(x + width) + 2.0;
+            row_ends[row] = frame.x(window.end).max(x + width + 6.0);
             names.push(Name { text, x, row });
         }
         Some(FaultLanes { windows, rows: names.iter().map(|name| name.row).collect(), names })
@@ -74,6 +80,9 @@ impl<'a> FaultLanes<'a> {
     pub(super) fn draw(&self, frame: &Frame) -> Markup {
         let colours = colours(self.windows);
         html! {
+            @for row in 0..self.rows.iter().max().map_or(0, |last| last + 1) {
+                path.grid d={ "M" (px(frame.left)) " " (px(ROW * row as f64 + 17.0)) "H" (px(frame.right)) } {}
+            }
             @for (window, row) in self.windows.iter().zip(&self.rows) {
                 @let x = frame.x(window.start);
                 @let width = px((frame.x(window.end) - x).max(1.0));

@@ -18,7 +18,7 @@ pub(super) fn operation_table(
     let decimals = lanes::decimals(operations);
     let moment = |time| moments::text(time, decimals);
     html! {
-        table.stack.steps {
+        table.stack {
             thead { tr {
                 th { "Name" } th { "Operation" } th { "Process" } th { "Node" } th { "Invoked" }
                 th { "Completed" }

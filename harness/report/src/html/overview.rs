@@ -18,7 +18,7 @@ use crate::words;
 const HEADING: f64 = 22.0;
 const LOAD_HEIGHT: f64 = 52.0;
 /// The classes of the layers of the load, from the bottom.
-const LAYERS: [&str; 3] = ["served", "unserved", "dropped"];
+const LAYERS: [&str; 3] = ["unserved", "dropped", "served"];
 /// A bar of the load is at least so many pixels wide, and has at least so many operations on average.
 const BAR_WIDTH_MIN: f64 = 3.0;
 const BAR_OPERATIONS_MIN: usize = 20;
@@ -82,7 +82,7 @@ impl Chart<'_> {
             (faults.draw(last))
             (latency.heading("Latency of each operation"))
             (scatter::draw(&latency, self.scale, &self.measurement.operations))
-            (load.heading("Operations due per second"))
+            (load.heading(&format!("Operations {} per second", counted_as(&self.measurement.figures))))
             (self.load(&load))
             (leaders.unwrap_or_default())
             @if let Some(span) = &self.violation { (violation_mark(&latency, span)) }
@@ -101,9 +101,9 @@ impl Chart<'_> {
         let mut bars = vec![[0.0; LAYERS.len()]; count];
         for operation in operations {
             let layer = match operation.outcome {
-                Outcome::Ok | Outcome::Refused => 0,
-                Outcome::Failed | Outcome::Unknown => 1,
-                Outcome::Dropped => 2,
+                Outcome::Ok | Outcome::Refused => 2,
+                Outcome::Failed | Outcome::Unknown => 0,
+                Outcome::Dropped => 1,
             };
             let bar = (operation.due.saturating_sub(frame.from) / interval) as usize;
             bars[bar.min(count - 1)][layer] += operation.count as f64 * 1e9 / interval as f64;
@@ -130,6 +130,18 @@ impl Chart<'_> {
     }
 }
 
+/// "due", or "sent" if reads and writes lack the dropped operations, as in a run of an earlier release.
+fn counted_as(figures: &Figures) -> &'static str {
+    let due = |operations: Operations| {
+        figures.row(&Scope::new(Phase::All, operations)).map_or(0, |row| row.due)
+    };
+    if due(Operations::Reads) + due(Operations::Writes) < due(Operations::All) {
+        "sent"
+    } else {
+        "due"
+    }
+}
+
 fn violation_mark(frame: &Frame, span: &Range<u64>) -> Markup {
     let (left, right) = (frame.x(span.start) - 1.0, frame.x(span.end) + 1.0);
     let is_late = left > frame.width / 2.0;
@@ -151,7 +163,7 @@ pub(super) fn main_figures(figures: &Figures) -> Markup {
             @for row in classes.iter().filter_map(|scope| figures.row(scope)) {
                 div {
                     dt { (words::sentence(&row.scope.operations.to_string())) " served" }
-                    dd { (words::share(row.served, row.due)) small { "of " (words::count(row.due)) " due" } }
+                    dd { (words::share(row.served, row.due)) small { "of " (words::count(row.due)) " " (counted_as(figures)) } }
                 }
             }
             @for percentile in [Percentile::P50, Percentile::P99] {
@@ -187,7 +199,10 @@ fn longest(
     let fault = figures.faults.iter().find(|fault| figure(fault) == outage);
     html! {
         @if let Some((outage, fault)) = outage.zip(fault) {
-            div { dt { (name) } dd { (outage) small { (super::faults::link(fault)) } } }
+            div { dt { (name) } dd {
+                @if outage.is_lower_bound() { span.bound { "at least " } }
+                (words::duration(outage.time)) small { (super::faults::link(fault)) }
+            } }
         }
     }
 }

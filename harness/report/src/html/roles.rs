@@ -13,6 +13,8 @@ use crate::results::{NodeRole, RoleSample};
 use crate::words;
 
 pub(super) const LANE: f64 = 20.0;
+/// The least width of a bar in the lane of a node.
+const SPOT: f64 = 2.0;
 /// Samples further apart than this leave a gap.
 const GAP_MAX: u64 = 2_000_000_000;
 
@@ -83,13 +85,20 @@ fn drawing(
     let frame = Frame::new(size).during(from, to);
     let faults = FaultLanes::new(&frame, &input.results.fault_windows);
     let frame = frame.panel(faults.height(), LANE * nodes.len() as f64);
+    // In a long run, short periods of one role that fall on the same spot share a bar.
+    let mut taken = BTreeSet::new();
+    let spot = |time: u64| (frame.x(time) / SPOT) as u32;
     let body = html! {
         (faults.draw(&frame))
         @for (lane, &node) in nodes.iter().enumerate() {
             @let y = frame.top + LANE * lane as f64;
             text.name x=(px(frame.left - 8.0)) y=(px(y + 14.0)) text-anchor="end" { (node) }
             @for stay in stays(samples, node) {
-                @if let Some(role) = stay.role { (bar(&frame, &stay, role, node, y)) }
+                @if let Some(role) = stay.role {
+                    @if taken.insert((lane, role.role.as_str(), spot(stay.from), spot(stay.to))) {
+                        (bar(&frame, &stay, role, node, y))
+                    }
+                }
             }
         }
         (frame.time_axis())
@@ -102,7 +111,7 @@ fn bar(frame: &Frame, stay: &RolePeriod<'_>, role: &NodeRole, node: NodeId, y: f
         return html! {};
     }
     let (x, end) = (frame.x(stay.from), frame.x(stay.to));
-    let width = (end - x).max(1.0);
+    let width = (end - x).max(SPOT);
     let (class, inset) = match role.role.as_str() {
         "leader" => ("leader", 2.0),
         "follower" => ("follower", 7.0),
@@ -112,11 +121,11 @@ fn bar(frame: &Frame, stay: &RolePeriod<'_>, role: &NodeRole, node: NodeId, y: f
     let fits = class == "leader" && width > 7.0 * label.len() as f64 + 6.0;
     html! {
         g class={ "stay " (class) } {
-            title {
+            @if width > SPOT { title {
                 (node) ": " (role.role) " in term " (role.term) ", "
                 (words::moment(stay.from)) " to " (words::moment(stay.to))
                 @if let Some(committed) = role.committed { ", committed up to " (words::count(committed)) }
-            }
+            } }
             rect x=(px(x)) y=(px(y + inset)) width=(px(width)) height=(px(LANE - 2.0 * inset)) rx="2" {}
             @if fits { text x=(px(x + 4.0)) y=(px(y + 14.0)) { (label) } }
         }

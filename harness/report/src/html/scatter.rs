@@ -13,19 +13,19 @@ use crate::html::plot::{Frame, LatencyScale};
 /// Beyond this number of operations, a spot is two pixels wide.
 const FINE_MAX: usize = 50_000;
 
-/// The operations that have the same mark.
+/// The operations that have the same mark. A later series is drawn over an earlier series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Series {
+    Refused,
     Read,
     Write,
-    Refused,
     Failed,
     Unknown,
 }
 
 impl Series {
     pub(super) const ALL: [Series; 5] =
-        [Series::Read, Series::Write, Series::Refused, Series::Failed, Series::Unknown];
+        [Series::Refused, Series::Read, Series::Write, Series::Failed, Series::Unknown];
 
     /// None for an operation that was never sent.
     pub(super) fn of(operation: &DueOperation<'_>) -> Option<Series> {

@@ -96,6 +96,7 @@ impl<'a> Violation<'a> {
     pub(super) fn details(&self) -> Markup {
         html! {
             @if !self.operations().is_empty() {
+                h3 { "Operations of the counterexample" }
                 @match self.proof {
                     Proof::Counterexample(example) => (counterexample::table(example)),
                     Proof::Anomaly(anomaly) => (operation_table(&anomaly.operations, None)),
