@@ -14,6 +14,9 @@ on:
         default: 20m
       bug:
         description: A planted bug, to see that a night can fail
+      new-baseline:
+        description: Accept the figures of this night, after an intended slowdown
+        type: boolean
 
 permissions:
   contents: read
@@ -133,6 +136,8 @@ jobs:
 
       - name: Merge the shards
         run: chmod +x "$HARNESS" && .ci/nightly merge
+        env:
+          NEW_BASELINE: ${{ inputs.new-baseline && 'yes' || '' }}
 
       - name: Pack this night, prune, and export the site
         if: always() && steps.restore.outcome == 'success'
@@ -192,5 +197,5 @@ jobs:
 
       - uses: ./.github/actions/prepare
 
-      - name: Run the tests at full size, and check the fuzz targets and the API
+      - name: Run the tests of the full tier, and check the fuzz targets and the API
         run: .ci/full

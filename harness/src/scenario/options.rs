@@ -14,8 +14,9 @@ pub(crate) const INTERNAL: [&str; 5] = ["full-log", "leak-clock", "branch", "obs
 /// Options whose faults the scenario of a run has as steps.
 const IN_STEPS: [&str; 3] = ["ending", "near", "step"];
 
-/// The only option whose value in a file may be a list.
 pub(crate) const LIMIT: &str = "limit";
+/// Options that may be repeated, so that their value in a file may be a list.
+const LISTS: [&str; 2] = [LIMIT, "step"];
 
 /// Values by long name, without the dashes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -89,7 +90,7 @@ fn text(value: &toml::Value) -> Option<String> {
 /// The value of each occurrence of an option on a command line.
 fn texts(name: &str, value: &toml::Value) -> Option<Vec<String>> {
     match value {
-        toml::Value::Array(values) if name == LIMIT => values.iter().map(text).collect(),
+        toml::Value::Array(values) if LISTS.contains(&name) => values.iter().map(text).collect(),
         value => Some(vec![text(value)?]),
     }
 }
@@ -134,7 +135,9 @@ pub(crate) fn table_arguments(
             (toml::Value::Boolean(is_set), _) => {
                 arguments.extend(is_set.then(|| format!("--{name}")))
             }
-            (_, Some(texts)) => arguments.extend(texts.iter().map(|text| format!("--{name}={text}"))),
+            (_, Some(texts)) => {
+                arguments.extend(texts.iter().map(|text| format!("--{name}={text}")))
+            }
             (_, None) => {
                 return Err(format!("option {name}: expected a string, number or truth value"));
             }

@@ -32,6 +32,7 @@ mod events;
 mod evidence;
 mod examples;
 mod exit_codes;
+mod figures;
 mod first_steps;
 mod held;
 mod images;
@@ -45,8 +46,10 @@ mod own_faults;
 mod program_name;
 mod protocols;
 mod published_bugs;
+mod quick;
 mod reruns;
 mod run_folder;
+mod running_damage;
 mod saver;
 mod scripts;
 mod sealed;
@@ -95,6 +98,7 @@ fn tests() -> Vec<test_runner::Test> {
         examples::tests(),
         controls::tests(),
         doctor::tests(),
+        figures::tests(),
         first_steps::tests(),
         program_name::tests(),
         bench::tests(),
@@ -103,6 +107,7 @@ fn tests() -> Vec<test_runner::Test> {
         sealed::tests(),
         disk_bugs::tests(),
         damaged_states::tests(),
+        running_damage::tests(),
         sealed_host::tests(),
         debugging::tests(),
         episodes::tests(),
@@ -117,5 +122,5 @@ fn tests() -> Vec<test_runner::Test> {
         evidence::tests(),
         disk_bugs::tests_of_cases(),
     ];
-    tests.into_iter().flatten().collect()
+    quick::assign_tiers(tests.into_iter().flatten().collect())
 }

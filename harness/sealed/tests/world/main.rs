@@ -53,12 +53,14 @@ fn main() {
 
 fn tests() -> Vec<Test> {
     let of_programs = programs::PROGRAMS.iter().map(|&(name, _)| {
-        Test::new(name, &[SealedWorld], move || compare_worlds(&["program", name]))
+        let test = Test::new(name, &[SealedWorld], move || compare_worlds(&["program", name]));
+        if matches!(name, "long-computation" | "busy-wait-with-vectors") { test.ci() } else { test }
     });
     let of_servers = servers::CASES.iter().map(|case| {
         Test::new(case.name, &[SealedWorld, case.server], || {
             compare_worlds(&["server", case.name, &case.server.path().to_string_lossy()]);
         })
+        .ci()
     });
     of_servers.chain(of_programs).chain(host::tests()).chain(spins::tests()).collect()
 }

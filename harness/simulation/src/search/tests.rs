@@ -9,8 +9,8 @@ fn trace(plan: &Plan) -> String {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn a_search_finds_no_violation_and_meets_every_event_and_condition() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn a_search_finds_no_violation_and_meets_every_event_and_condition_at_full_size() {
     let mut search = Search::new(1, None);
     for _ in 0..300 {
         if let Some(Found { plan, violation, .. }) = search.step() {
@@ -29,6 +29,7 @@ fn a_search_finds_no_violation_and_meets_every_event_and_condition() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn the_same_seed_gives_the_same_search() {
     let after_some_runs = |seed| {
         let mut search = Search::new(seed, None);
@@ -50,6 +51,7 @@ fn a_plan_comes_back_from_its_file() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn a_branch_repeats_its_parent_up_to_its_fault() {
     let mut rng = stream(5, "test");
     let mut parent = draw::plan(&mut rng);

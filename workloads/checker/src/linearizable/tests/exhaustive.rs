@@ -124,6 +124,7 @@ fn all_histories_of_up_to_three_operations_agree() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored`"]
 fn all_histories_of_three_operations_agree_with_an_unknown_initial_value() {
     compare_all("any", &all_ops(), 3, [16_104, 23_117]);
 }
@@ -137,8 +138,8 @@ fn all_histories_that_write_the_initial_value_agree() {
 }
 
 #[test]
-#[ignore = "full size: .ci/full"]
-fn all_histories_of_four_operations_on_two_values_agree() {
+#[ignore = "full tier: add `-- --ignored`"]
+fn all_histories_of_four_operations_on_two_values_agree_at_full_size() {
     let ops = [
         RegisterOp::Read(1),
         RegisterOp::Read(2),
