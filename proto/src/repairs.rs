@@ -2,12 +2,16 @@
 //!
 //! The header `breakwater-repairs` is a list such as `0=state,3=log`. Its numbers are groups of the
 //! node in a status, and nodes of the group in a list of members. It is missing if there is no repair.
+//!
+//! A status also has the header `breakwater-node`, with further facts about the node as JSON.
 
 use std::collections::BTreeMap;
 
 use tonic::Response;
 
 const HEADER: &str = "breakwater-repairs";
+/// The name of the header with [`WithRepairs::node_details`].
+pub const NODE_HEADER: &str = "breakwater-node";
 
 /// An answer, with the repairs in its header.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +21,8 @@ pub struct WithRepairs<T> {
     pub answer: T,
     /// The part that each group or node lacks: `state` or `log`.
     pub repairs: BTreeMap<u64, String>,
+    /// The JSON in the header `breakwater-node`, which earlier versions do not send.
+    pub node_details: Option<String>,
 }
 
 impl<T> WithRepairs<T> {
@@ -28,7 +34,9 @@ impl<T> WithRepairs<T> {
             Some((number.parse().ok()?, part.to_owned()))
         });
         let repairs = repairs.collect();
-        WithRepairs { answer: response.into_inner(), repairs }
+        let details = response.metadata().get(NODE_HEADER).and_then(|header| header.to_str().ok());
+        let node_details = details.map(str::to_owned);
+        WithRepairs { answer: response.into_inner(), repairs, node_details }
     }
 }
 

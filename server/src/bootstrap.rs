@@ -32,7 +32,10 @@
 //!
 //! Limits: a directory that was replaced by an older copy of itself is not detected; and first
 //! members that have all lost their data, or a single first member, bootstrap a new cluster, unless
-//! their configuration names members that were added later.
+//! their configuration names members that were added later. That cluster has another identity
+//! (`cluster_id.rs`), so it exchanges no data with the old members.
+
+mod admission;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -41,6 +44,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+pub(crate) use self::admission::{Direction, NotAdmitted};
+use crate::cluster_id::ClusterId;
 use crate::data_dir::DataDirError;
 use crate::types::NodeId;
 
@@ -71,6 +76,17 @@ impl FoundersRecord {
     /// The record of a node that starts for the first time.
     pub fn new(standing: Standing) -> FoundersRecord {
         FoundersRecord { standing, incarnations: BTreeMap::new() }
+    }
+
+    /// The cluster of the node with this record and this incarnation; unknown during the bootstrap.
+    pub(crate) fn cluster_id(&self, node: NodeId, incarnation: u64) -> ClusterId {
+        let mut founders = self.incarnations.clone();
+        match self.standing {
+            Standing::Bootstrapping => founders.clear(),
+            Standing::Founder => drop(founders.insert(node.0, incarnation)),
+            Standing::Joined => {}
+        }
+        ClusterId { founders }
     }
 }
 
@@ -129,6 +145,8 @@ struct State {
     record: FoundersRecord,
     /// The last incarnation that each peer sent.
     heard: BTreeMap<NodeId, u64>,
+    /// The last incarnation that answered at the address of each peer.
+    reached: BTreeMap<NodeId, u64>,
     /// The peers that have stored this node's incarnation.
     known_to: BTreeSet<NodeId>,
 }
@@ -145,7 +163,12 @@ impl Founders {
     ) -> Result<Founders, DataDirError> {
         first.remove(&node);
         let standing = watch::Sender::new(record.standing);
-        let state = Mutex::new(State { record, heard: BTreeMap::new(), known_to: BTreeSet::new() });
+        let state = Mutex::new(State {
+            record,
+            heard: BTreeMap::new(),
+            reached: BTreeMap::new(),
+            known_to: BTreeSet::new(),
+        });
         let founders = Founders { node, incarnation, others: first, state, standing, keep };
         // Stored at once, so that a later start with other options does not change the role.
         (founders.keep)(&founders.lock().record)?;
@@ -217,40 +240,14 @@ impl Founders {
         Ok(())
     }
 
-    /// The incarnations of the founders that this node knows; none during the bootstrap.
-    pub(crate) fn incarnations(&self) -> BTreeMap<u64, u64> {
-        let FoundersRecord { standing, mut incarnations } = self.lock().record.clone();
-        match standing {
-            Standing::Bootstrapping => incarnations.clear(),
-            Standing::Founder => drop(incarnations.insert(self.node.0, self.incarnation)),
-            Standing::Joined => {}
-        }
-        incarnations
+    /// The identity of this node's cluster.
+    pub(crate) fn cluster_id(&self) -> ClusterId {
+        self.with_record(|record| record.cluster_id(self.node, self.incarnation))
     }
 
-    /// Is one of these incarnations that of a founder of this cluster?
-    pub(crate) fn has_any_of(&self, incarnations: &BTreeMap<u64, u64>) -> bool {
-        self.incarnations().iter().any(|(node, own)| incarnations.get(node) == Some(own))
-    }
-
-    /// Stores the founders that an admitted peer knows, so that a node that joined knows them even
-    /// if all have left the cluster. Waits for the disk.
-    pub(crate) fn inherit(&self, incarnations: &BTreeMap<u64, u64>) -> Result<(), MeetError> {
-        let is_same_cluster = self.has_any_of(incarnations);
-        let mut state = self.lock();
-        let mut record = state.record.clone();
-        if record.standing == Standing::Joined
-            && (is_same_cluster || record.incarnations.is_empty())
-        {
-            for (&node, &incarnation) in incarnations {
-                record.incarnations.entry(node).or_insert(incarnation);
-            }
-        }
-        if record != state.record {
-            (self.keep)(&record).map_err(|source| MeetError::Keep { node: self.node, source })?;
-            state.record = record;
-        }
-        Ok(())
+    /// Calls `read` with the record, which is neither changed nor stored meanwhile.
+    pub(crate) fn with_record<T>(&self, read: impl FnOnce(&FoundersRecord) -> T) -> T {
+        read(&self.lock().record)
     }
 
     /// The incarnation of this node, or the last one that a peer sent since this process started.

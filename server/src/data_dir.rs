@@ -6,6 +6,7 @@
 //! DIR/command-version  the newest commands that the node admits, see `command_version.rs`
 //! DIR/lock        locked while a process uses the directory
 //! DIR/log/        the Raft log: NUMBER-SEED.segment and a marker, see `log_store/segments`
+//! DIR/log/cluster the cluster that the log belongs to, see `log_owner.rs`
 //! DIR/log/damaged/<number>/            files of the log that were set aside, see `removal`
 //! DIR/promises    a second copy of the votes, and the durable end of the log
 //! DIR/shards      the shard map; written when all groups of the first start exist
@@ -28,12 +29,17 @@ mod checked;
 mod command_version;
 #[cfg(feature = "rocksdb")]
 mod inspect;
+mod log_owner;
+#[cfg(feature = "rocksdb")]
+mod scrub;
 
 use std::fs::{self, File, TryLockError};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub use self::checked::CheckedFileError;
@@ -52,6 +58,7 @@ const FOUNDERS_FILE: &str = "founders";
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
+    node: NodeId,
     incarnation: u64,
     /// Held for its lock, which ends with the process at the latest.
     _lock: Lock,
@@ -154,7 +161,7 @@ impl DataDir {
                 incarnation
             }
         };
-        let directory = DataDir { path: path.to_owned(), incarnation, _lock: lock };
+        let directory = DataDir { path: path.to_owned(), node, incarnation, _lock: lock };
         create_directory(&directory.log())?;
         create_directory(&directory.state())?;
         Ok(directory)
@@ -201,16 +208,18 @@ impl DataDir {
 
     /// The record of the cluster's founders; none before the first start of this node.
     pub fn read_founders(&self) -> Result<Option<FoundersRecord>, DataDirError> {
-        let path = self.path.join(FOUNDERS_FILE);
-        let Some(bytes) = read_if_there(&path)? else { return Ok(None) };
-        checked::decode_json(&bytes).map(Some).map_err(damaged(&path))
+        read_json(&self.path.join(FOUNDERS_FILE))
     }
 
     /// A function that stores the record, also after this is dropped. After a crash the old record
     /// or the new one is there.
     pub fn keep_founders(&self) -> Keep {
         let directory = self.path.clone();
-        Box::new(move |record| write_file(&directory, FOUNDERS_FILE, &checked::encode_json(record)))
+        let copy = self.log_owner_file();
+        Box::new(move |record| {
+            write_file(&directory, FOUNDERS_FILE, &checked::encode_json(record))?;
+            copy.write(record)
+        })
     }
 }
 
@@ -239,7 +248,13 @@ fn read_if_there(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
     }
 }
 
-/// Creates a directory such that it is still there after a power loss.
+/// The fields of a JSON file with a checksum; none if there is no file.
+fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, DataDirError> {
+    let Some(bytes) = read_if_there(path)? else { return Ok(None) };
+    checked::decode_json(&bytes).map(Some).map_err(damaged(path))
+}
+
+/// Creates a directory for its owner only, such that it is still there after a power loss.
 fn create_directory(path: &Path) -> Result<(), DataDirError> {
     if path.is_dir() {
         return Ok(());
@@ -250,7 +265,11 @@ fn create_directory(path: &Path) -> Result<(), DataDirError> {
     };
     create_directory(parent)?;
     // Another node may create a shared parent at the same moment, which `create_dir` refuses.
-    fs::create_dir_all(path).map_err(io("create directory", path))?;
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path)
+        .map_err(io("create directory", path))?;
     sync_directory(parent)
 }
 
@@ -333,6 +352,14 @@ fn write_file(directory: &Path, name: &str, content: &[u8]) -> Result<(), DataDi
     file.sync_all().map_err(io("sync", &new))?;
     removal::replace(&new, &path).map_err(io("create", &path))?;
     sync_directory(directory)
+}
+
+/// Like [`write_file`], unless the file has this content already.
+fn write_if_changed(directory: &Path, name: &str, content: &[u8]) -> Result<(), DataDirError> {
+    if read_if_there(&directory.join(name))?.as_deref() == Some(content) {
+        return Ok(());
+    }
+    write_file(directory, name, content)
 }
 
 #[cfg(test)]

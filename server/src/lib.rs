@@ -16,6 +16,7 @@ mod backup;
 pub mod bootstrap;
 pub mod bug;
 pub mod cli;
+mod cluster_id;
 pub mod command;
 pub mod config;
 pub mod consensus;

@@ -24,8 +24,8 @@ use crate::metrics::Metrics;
 use crate::open_files;
 use crate::resharding::GroupsService;
 use crate::security::{
-    Acceptor, ConnectionHandle, Guard, Incoming, PeerTls, Port, Protocol, RefusalLog, Reload,
-    Secret, ServerTls, Tokens, follow_files,
+    Acceptor, Anonymous, ConnectionHandle, Guard, Incoming, PeerTls, Port, Protocol, RefusalLog,
+    Reload, Secret, ServerTls, Tokens, follow_files,
 };
 use crate::transport::{Advertised, Directory, PeerCredentials, PeerService};
 use crate::types::NodeId;
@@ -101,8 +101,11 @@ impl Access {
         let refusals = Arc::new(RefusalLog::default());
         let tokens = security.tokens.as_deref().map(Tokens::load).transpose()?.map(watched);
         let token = security.cluster_token.as_deref().map(Secret::load).transpose()?;
-        let tls = |files: &Option<_>, protocols| {
-            let tls = files.as_ref().map(|files| ServerTls::load(files, protocols)).transpose();
+        let tls = |files: &Option<_>, protocols, anonymous| {
+            let tls = files
+                .as_ref()
+                .map(|files| ServerTls::load_with(files, protocols, anonymous))
+                .transpose();
             Ok::<_, ServerError>(tls?.map(watched))
         };
         let peer_tls = security.peer_tls.as_ref().map(PeerTls::load).transpose()?.map(watched);
@@ -119,9 +122,13 @@ impl Access {
         }
         Ok(Access {
             credentials: PeerCredentials::new(peer_tls, token.as_ref()),
-            client_tls: tls(&security.client_tls, &[b"h2"])?,
-            http_tls: tls(&security.client_tls, &[b"h2", b"http/1.1"])?,
-            peer_tls: tls(&security.peer_tls, &[b"h2"])?,
+            client_tls: tls(&security.client_tls, &[b"h2"], Anonymous::Refused)?,
+            http_tls: tls(
+                &security.client_tls,
+                &[b"h2", b"http/1.1"],
+                Anonymous::HealthChecksOnly,
+            )?,
+            peer_tls: tls(&security.peer_tls, &[b"h2"], Anonymous::Refused)?,
             guard: Arc::new(guard),
             metrics,
             refusals,

@@ -49,7 +49,13 @@ pub(crate) fn open_directory(
         Storage::Rocksdb { data } => {
             let data = DataDir::open(data, &config.cluster, config.node)?;
             let (incarnation, keep) = (data.incarnation(), data.keep_founders());
-            let record = data.read_founders()?.unwrap_or(new);
+            let record = data.founders_or_copy()?.unwrap_or(new);
+            match data.check_log_owner() {
+                Err(crate::data_dir::DataDirError::Damaged { path, source }) => {
+                    tracing::warn!("{} is written again: {source}", path.display());
+                }
+                checked => checked?,
+            }
             let founders = Founders::new(config.node, incarnation, first, record, keep)?;
             Ok((Some(data), founders))
         }
@@ -65,6 +71,8 @@ pub(crate) fn open(
     #[cfg_attr(not(feature = "rocksdb"), expect(unused_variables, reason = "nothing is on disk"))]
     limits: SpaceLimits,
     data: Option<&DataDir>,
+    #[cfg_attr(not(feature = "rocksdb"), expect(unused_variables, reason = "nothing is on disk"))]
+    founders: &Arc<Founders>,
     metrics: Arc<Metrics>,
     peers: Box<dyn PeerSender>,
     layers: Arc<dyn Layers>,
@@ -90,8 +98,10 @@ pub(crate) fn open(
             let was_used = known.is_some();
             let log =
                 SegmentLogStore::open_with_promises(&data.log(), data.path(), on_damage, was_used)?;
+            founders.with_record(|record| data.log_owner_file().write(record))?;
             let states =
-                crate::state_machine::RocksdbStateStores::new(data.state(), config.rocksdb.clone());
+                crate::state_machine::RocksdbStateStores::new(data.state(), config.rocksdb.clone())
+                    .of_cluster(Arc::clone(founders));
             let groups = match &known {
                 Some(map) => {
                     refuse_other_shards(config, map)?;
@@ -112,9 +122,9 @@ pub(crate) fn open(
             };
             let node_config = node_config(config, groups, metrics, layers);
             let log = Box::new(log);
+            let scrub_files = data.scrub_files(Arc::clone(founders), &first)?;
             let node = Node::start_within(
-                Some(space),
-                command_version,
+                Some(crate::driver::OnDisk { space, command_version, scrub_files }),
                 node_config,
                 log,
                 states,

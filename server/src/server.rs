@@ -119,11 +119,19 @@ impl Server {
         };
         let (peers, connections) = PeerLinks::start(peers, Arc::clone(&transfers))?;
         let (opening, measured) = (config.clone(), Arc::clone(&metrics));
+        let founders = Arc::clone(&introduction.founders);
         let node_layers = Arc::clone(&layers);
         // Opening the stores may take seconds and must not block the runtime's threads.
         let opened = tokio::task::spawn_blocking(move || {
-            let (node, map) =
-                open(&opening, space, data.as_ref(), measured, Box::new(peers), node_layers)?;
+            let (node, map) = open(
+                &opening,
+                space,
+                data.as_ref(),
+                &founders,
+                measured,
+                Box::new(peers),
+                node_layers,
+            )?;
             Ok::<_, ServerError>((node, data, map))
         });
         let (node, data, map) = opened.await??;

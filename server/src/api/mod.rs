@@ -3,6 +3,7 @@
 mod grpc;
 mod grpc_middleware;
 mod http;
+mod node_details;
 mod readiness;
 mod status_details;
 
@@ -14,6 +15,7 @@ pub use grpc_middleware::GrpcMiddleware;
 #[cfg(any(test, fuzzing))]
 pub use http::fuzz as http_fuzz;
 pub use http::{Gateway, GatewayConfig};
+pub(crate) use node_details::{GroupSize, NodeDetails};
 pub use readiness::Readiness;
 
 // The old name, for programs written against earlier versions.

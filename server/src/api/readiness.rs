@@ -64,7 +64,7 @@ impl Readiness {
             // A replica without voters waits to be added to its group.
             replicas.iter().any(|replica| !replica.voters.is_empty() && replica.is_up_to_date())
         };
-        // A replica that lost its state does not learn of its removal.
+        // A leader of an earlier version does not tell a replica without a state of its removal.
         let has_left = |group: GroupId| {
             let listed = shards.group(group).zip(self.id);
             listed.is_some_and(|(group, id)| {

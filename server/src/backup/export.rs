@@ -128,7 +128,10 @@ pub(super) fn revision(state: &dyn StateStore) -> u64 {
 fn open_state(snapshot: &dyn SnapshotSource) -> Result<Box<dyn StateStore>, StateStoreError> {
     #[cfg(feature = "rocksdb")]
     if let Some(directory) = snapshot.directory() {
-        return Ok(Box::new(state_machine::RocksdbStateStore::open_read_only(&directory)?));
+        return Ok(Box::new(state_machine::RocksdbStateStore::open_snapshot(
+            &directory,
+            snapshot.position(),
+        )?));
     }
     let mut state = MemoryStateStore::default();
     let mut sink = state.staging().begin((*snapshot.describe()?).clone())?;

@@ -10,6 +10,7 @@ use super::error::{BackupError, damaged};
 use super::reader::read_backup;
 use super::stopped_node::StoppedNode;
 use crate::command::LogCommand;
+use crate::data_dir::DataDirError;
 use crate::log_store::{InspectedLog, LogPosition};
 use crate::state_machine::{RocksdbStateStore, StateMachineError, StateStore};
 use crate::types::{GroupId, LogIndex, NodeId};
@@ -62,6 +63,14 @@ pub(crate) fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
             Ok(false) => damage.push(damaged(path, format!("the file {name} is missing"))),
             Err(error) => damage.push(error.into()),
         }
+    }
+    for checked in [node.data.check_command_version(), node.data.check_log_owner()] {
+        damage.extend(checked.err().map(|error| match error {
+            DataDirError::Damaged { path, source } => {
+                damaged(&path, format!("{source}; the next start writes it again"))
+            }
+            other => other.into(),
+        }));
     }
     match node.log() {
         Ok(mut log) => {
@@ -139,11 +148,20 @@ fn verify_replica(
         return Ok(ReplicaSummary { group, ..ReplicaSummary::default() });
     };
     let keys = replica.state.verify().map_err(|error| damaged(&path, error.to_string()))?;
+    let cluster = node.data.cluster_id();
+    replica.state.check_cluster(&cluster)?;
+    RocksdbStateStore::verify_filters(&replica.directory.state())
+        .map_err(|error| damaged(&path, error.to_string()))?;
     let snapshots = replica.directory.verify_snapshots();
     let snapshots = snapshots.map_err(|error| damaged(&path, error.to_string()))?;
     for (position, files) in &snapshots {
         let applied = RocksdbStateStore::open_read_only(files)
-            .and_then(|snapshot| snapshot.verify().map(|_| snapshot.applied()))
+            .and_then(|snapshot| {
+                snapshot.check_cluster(&cluster)?;
+                snapshot.verify()?;
+                RocksdbStateStore::verify_filters(files)?;
+                Ok(snapshot.applied())
+            })
             .map_err(|error| damaged(files, error.to_string()))?;
         if applied != *position {
             return Err(damaged(files, format!("it has the state at entry {}", applied.index)));

@@ -51,6 +51,9 @@ pub fn run_layered(args: ServeArgs, layers: Arc<dyn Layers>) -> i32 {
     }
     tracing::info!("settings in force:\n{settings}");
     crate::open_files::raise_limit();
+    // Keeps all files private, also those that RocksDB creates.
+    // SAFETY: the call touches no memory and cannot fail.
+    unsafe { libc::umask(0o077) };
     let runtime = match NetworkRuntime::start() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&format_args!("start the runtime: {error}"), EXIT_FAILURE),
@@ -75,10 +78,19 @@ async fn serve(
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServerError::Signals)?;
     config.check()?;
     let listeners = Listeners::bind(&config)?;
-    let server = Server::start_within(space, config, listeners, layers).await?;
+    let mut signalled = std::pin::pin!(async {
+        tokio::select! {
+            _ = terminate.recv() => tracing::info!("SIGTERM: stopping"),
+            _ = interrupt.recv() => tracing::info!("SIGINT: stopping"),
+        }
+    });
+    let server = tokio::select! {
+        started = Server::start_within(space, config, listeners, layers) => started?,
+        // A start may end at any point, as it does in a crash.
+        () = &mut signalled => return Ok(()),
+    };
     tokio::select! {
-        _ = terminate.recv() => tracing::info!("SIGTERM: stopping"),
-        _ = interrupt.recv() => tracing::info!("SIGINT: stopping"),
+        () = signalled => {}
         () = server.stop_wanted() => tracing::info!("stopping at the request of an operator"),
     }
     if tokio::time::timeout(SHUTDOWN_TIMEOUT, server.shutdown()).await.is_err() {

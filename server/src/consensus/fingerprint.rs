@@ -29,6 +29,7 @@ impl RaftEngine {
         (raft.lead_transferee, raft.pending_request_snapshot).hash(hasher);
         self.repair.fingerprint(hasher);
         self.search.fingerprint(hasher);
+        self.has_removal_notice.hash(hasher);
         self.held_votes.iter().for_each(|(voter, vote)| (voter, &vote.context[..]).hash(hasher));
         let mut votes: Vec<_> = raft.prs().votes().iter().collect();
         votes.sort_unstable();

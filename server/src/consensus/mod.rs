@@ -19,6 +19,7 @@ mod log_cache;
 mod log_outline;
 mod persistence;
 mod raft_engine;
+mod removal;
 mod repair;
 mod repair_peers;
 mod repair_state;

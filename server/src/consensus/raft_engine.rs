@@ -114,6 +114,8 @@ pub struct RaftEngine {
     pub(super) configuration_index: LogIndex,
     pub(super) repair: RepairState,
     pub(super) search: Search,
+    /// See `removal.rs`.
+    pub(super) has_removal_notice: bool,
     /// Granted votes of this election that raft-rs must not count yet, by voter.
     pub(super) held_votes: BTreeMap<u64, Message>,
     /// None after code outside of the engine had access to raft-rs.
@@ -190,6 +192,7 @@ impl RaftEngine {
             configuration_index: state.position.index,
             repair,
             search,
+            has_removal_notice: false,
             held_votes: BTreeMap::new(),
             invariants: Some(Invariants::new(applied)),
             logger: config.logger.clone(),
@@ -210,6 +213,7 @@ impl RaftEngine {
         }
         self.forget_silent_leader();
         self.tick_search();
+        self.ask_about_removal();
         self.deferred =
             self.deferred.take().and_then(|(it, left)| Some((it, left.checked_sub(1)?)));
         self.after_call();
@@ -227,6 +231,7 @@ impl RaftEngine {
 
     /// A message of a peer. What does not fit is dropped, as a network may.
     pub fn message(&mut self, mut message: Message) {
+        self.track_removal(&message);
         if self.repair_between_peers(&mut message) {
             self.after_call();
         } else if self.admits(&mut message) {

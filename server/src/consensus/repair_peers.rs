@@ -151,6 +151,13 @@ impl RaftEngine {
             && log.match_term(entry.index.0, entry.term.0)
     }
 
+    /// Only members get data. A replica without its state knows them from its log store.
+    fn is_member(&self, node: NodeId) -> bool {
+        let recorded = self.repair.members().unwrap_or(&self.search.first_members);
+        self.configuration.members().contains(&node)
+            || (self.lacks_data() && recorded.contains(&node))
+    }
+
     fn lacks_data(&self) -> bool {
         self.has_lost_state() || (!self.is_new() && self.own_condition().is_some())
     }
@@ -204,6 +211,9 @@ impl RaftEngine {
     /// Sends durable entries only, whose terms are durable too. Those that are not in memory are sent
     /// once they have been read.
     fn send_entries(&mut self, to: u64, after: LogPosition) {
+        if !self.is_member(NodeId(to)) {
+            return;
+        }
         let first = after.index.0 + 1;
         let end = self.node.raft.raft_log.persisted + 1;
         let context = GetEntriesContext::empty(true);

@@ -7,10 +7,11 @@ use std::fs;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DataDir, DataDirError, SHARDS_FILE, checked, read_if_there, write_file};
+use super::{DataDir, DataDirError, SHARDS_FILE, checked, read_json, write_file, write_if_changed};
 use crate::command::COMMAND_VERSION;
 
 const FILE: &str = "command-version";
+const COPY: &str = "command-version.copy";
 
 #[derive(Serialize, Deserialize)]
 struct Allowed {
@@ -19,22 +20,38 @@ struct Allowed {
 
 impl DataDir {
     /// The allowed command version. The first call records it, and must come before the log is
-    /// opened. A damaged file is written again.
+    /// opened. A damaged file is written again from its copy, or else with the lowest version,
+    /// because a guess that is too high would close the way back.
     pub(crate) fn command_version(&self) -> Result<u32, DataDirError> {
-        let path = self.path.join(FILE);
-        match read_if_there(&path)?.map(|bytes| checked::decode_json(&bytes)) {
-            Some(Ok(Allowed { version })) => return Ok(version.min(COMMAND_VERSION)),
-            Some(Err(error)) => tracing::warn!("{} is written again: {error}", path.display()),
-            None => {}
+        let copy = self.read_version(COPY).ok().flatten();
+        let version = match self.read_version(FILE) {
+            Ok(Some(version)) => version,
+            Ok(None) => self.version_of_last_program().min(copy.unwrap_or(COMMAND_VERSION)),
+            Err(DataDirError::Damaged { path, source }) => {
+                tracing::warn!("{} is written again: {source}", path.display());
+                copy.unwrap_or(0)
+            }
+            Err(error) => return Err(error),
+        };
+        for name in [FILE, COPY] {
+            write_if_changed(&self.path, name, &checked::encode_json(&Allowed { version }))?;
         }
-        let version = self.version_of_last_program();
-        self.allow_command_version(version)?;
-        Ok(version)
+        Ok(version.min(COMMAND_VERSION))
+    }
+
+    /// Fails if the file or its copy is damaged.
+    pub(crate) fn check_command_version(&self) -> Result<(), DataDirError> {
+        self.read_version(FILE).and(self.read_version(COPY)).map(drop)
+    }
+
+    fn read_version(&self, name: &str) -> Result<Option<u32>, DataDirError> {
+        Ok(read_json(&self.path.join(name))?.map(|Allowed { version }| version))
     }
 
     /// Records the allowed command version durably.
     pub(crate) fn allow_command_version(&self, version: u32) -> Result<(), DataDirError> {
-        write_file(&self.path, FILE, &checked::encode_json(&Allowed { version }))
+        let content = checked::encode_json(&Allowed { version });
+        [FILE, COPY].iter().try_for_each(|name| write_file(&self.path, name, &content))
     }
 
     /// The releases that do not write the file differ in the other files that they write. A new

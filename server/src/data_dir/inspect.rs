@@ -29,7 +29,12 @@ impl DataDir {
         let Owner { cluster, node } = serde_json::from_slice(&bytes).unwrap_or_default();
         let incarnation = check_meta(path, &meta_path, &bytes, &cluster, NodeId(node))?;
         Ok((
-            DataDir { path: path.to_owned(), incarnation, _lock: super::Lock(lock) },
+            DataDir {
+                path: path.to_owned(),
+                node: NodeId(node),
+                incarnation,
+                _lock: super::Lock(lock),
+            },
             cluster,
             NodeId(node),
         ))

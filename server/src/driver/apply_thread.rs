@@ -14,8 +14,8 @@ use crate::metrics::{GroupMetrics, Metrics};
 use crate::replica::{AppliedState, CommittedEntry};
 use crate::snapshot::ReceivedSnapshot;
 use crate::state_machine::{
-    Applied, Compacted, Query, QueryReply, SnapshotStore, SnapshotWork, StateMachine,
-    StateMachineConfig, StateMachineError, StateSize, StateStore, StateStores,
+    Applied, Compacted, Query, QueryReply, ScrubProgress, SnapshotStore, SnapshotWork,
+    StateMachine, StateMachineConfig, StateMachineError, StateSize, StateStore, StateStores,
 };
 use crate::types::{GroupId, LogIndex};
 use crate::watch::{WatchFeed, WatchHub, WatchLimits};
@@ -232,6 +232,17 @@ impl<S: StateStores> ApplyThread<S> {
                     hosted.machine.keep_snapshots(1);
                     hosted.machine.keep_snapshots(retained);
                 }
+                Ok(None)
+            }
+            ApplyTask::Scrub { group, step } => {
+                let Some(hosted) = self.machines.get(&group) else {
+                    return Ok(Some(Completion::Scrubbed(ScrubProgress::COMPLETE)));
+                };
+                self.leave(Chore::Scrub(hosted.machine.store().begin_scrub(step)));
+                Ok(None)
+            }
+            ApplyTask::ScrubFiles => {
+                self.leave(Chore::ScrubFiles);
                 Ok(None)
             }
             ApplyTask::Add { group } => {

@@ -144,6 +144,7 @@ impl Changes {
             | Completion::SnapshotSent { .. }
             | Completion::Measured(_)
             | Completion::Compacted(_)
+            | Completion::Scrubbed(_)
             | Completion::LogRead { .. } => {
                 unreachable!("they are completions of replicas, not of changes")
             }

@@ -31,6 +31,7 @@ use super::messages::NodeError;
 use super::reclaimer::Parts;
 use super::repairs::RepairKeeper;
 use super::reply_to::WakeList;
+use super::scrub::Scrubber;
 use super::snapshot_io::{OutgoingSnapshot, SentSnapshot};
 use super::space_keeper::SpaceKeeper;
 use super::ticker::Ticker;
@@ -77,6 +78,8 @@ pub(super) struct CoreThread {
     pub(super) repairs: RepairKeeper,
     /// None if the node has no disk.
     pub(super) space: Option<SpaceKeeper>,
+    /// None if the node has no disk.
+    pub(super) scrubber: Option<Scrubber>,
     pub(super) request_ids: RequestIds,
     pub(super) metrics: Arc<Metrics>,
 }
@@ -180,6 +183,9 @@ impl CoreThread {
             if let Some(space) = &mut self.space {
                 space.tick(now, &mut self.groups, &mut self.outbox, &mut self.request_ids);
             }
+            if let Some(scrubber) = &mut self.scrubber {
+                scrubber.tick(now, &mut self.groups, &mut self.outbox);
+            }
             self.measure();
         }
     }
@@ -258,6 +264,11 @@ impl CoreThread {
                     space.reclaimer.compacted(Instant::now(), compacted, parts);
                 }
             }
+            Completion::Scrubbed(progress) => {
+                if let Some(scrubber) = &mut self.scrubber {
+                    scrubber.step_ended(Instant::now(), progress);
+                }
+            }
             Completion::LogRead { group, first, entries } => {
                 if let Some(hosted) = self.groups.touch(group) {
                     hosted.replica().end_log_read(first, entries);
@@ -310,7 +321,10 @@ impl CoreThread {
                     hosted.pending.read(request, read);
                     hosted.step(Input::Read { request });
                 }
-                Request::LocalRead(read) => local_reads.push(read),
+                Request::LocalRead(read) => match hosted.replica().admit_local_read() {
+                    Ok(()) => local_reads.push(read),
+                    Err(rejection) => read.reply.send(Err(rejection.into()), &mut wake_list),
+                },
                 Request::KeepAlive { lease, reply } => {
                     let request = self.request_ids.next();
                     hosted.pending.keep_alive(request, reply);

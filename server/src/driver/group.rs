@@ -12,7 +12,9 @@ use crate::log_store::{LogPosition, LogStoreError, RecoveredLog};
 use crate::membership::Configuration;
 use crate::replica::{AppliedEntry, AppliedState, CommittedEntry, Persist};
 use crate::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
-use crate::state_machine::{Compacted, LeaseChange, StateMachineError, StateSize};
+use crate::state_machine::{
+    Compacted, LeaseChange, ScrubProgress, ScrubStep, StateMachineError, StateSize,
+};
 use crate::types::{GroupId, LogIndex, NodeId, PersistNumber};
 use crate::watch::WatchHub;
 
@@ -78,6 +80,8 @@ pub(super) enum LogTask {
     Remove { group: GroupId },
     /// Reads a page of entries that are not in memory.
     Read { group: GroupId, first: LogIndex },
+    /// Verifies the next part of the log's files.
+    Scrub(ScrubStep),
     /// Deletes the files of the log that were set aside.
     DiscardSetAside,
 }
@@ -100,6 +104,10 @@ pub(super) enum ApplyTask {
     Compact { group: GroupId, from: Option<Bytes>, free_bytes: u64 },
     /// Removes all snapshots but the newest. Afterwards `retained` are kept again.
     DropOldSnapshots { group: GroupId, retained: usize },
+    /// Verifies the next part of a state and its snapshots.
+    Scrub { group: GroupId, step: ScrubStep },
+    /// Verifies the small files of the data directory.
+    ScrubFiles,
     /// Opens an empty state.
     Add { group: GroupId },
     /// Deletes the states that were set aside.
@@ -124,6 +132,7 @@ pub(super) enum Completion {
         leases: Vec<LeaseChange>,
         bytes: usize,
     },
+    Scrubbed(ScrubProgress),
     Installed {
         group: GroupId,
         position: LogPosition,

@@ -5,13 +5,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::metrics::Metrics;
 use crate::state_machine::{
-    CompactionWork, SnapshotWork, StateMachineError, StateStoreError, StateStores,
+    CompactionWork, ScrubProgress, ScrubWork, SnapshotWork, StateMachineError, StateStoreError,
+    StateStores,
 };
 use crate::types::GroupId;
 
 use super::apply_thread::Machine;
 use super::group::Completion;
 use super::inbox::{Inbox, Urgency};
+use super::scrub::ScrubFiles;
 
 /// A task of the thread. Tasks are performed in order.
 pub(super) enum Chore<S: StateStores> {
@@ -19,6 +21,10 @@ pub(super) enum Chore<S: StateStores> {
     TakeSnapshot { group: GroupId, work: SnapshotWork },
     /// Compact a part of a state.
     Compact(CompactionWork),
+    /// Verify a part of a state or of a snapshot.
+    Scrub(ScrubWork),
+    /// Verify the small files of the data directory.
+    ScrubFiles,
     /// Delete the states that were set aside.
     DiscardSetAside,
     /// Close and delete a state.
@@ -29,6 +35,7 @@ pub(super) enum Chore<S: StateStores> {
 pub(super) struct Housekeeping<S: StateStores> {
     pub(super) chores: Receiver<Chore<S>>,
     pub(super) states: Arc<Mutex<S>>,
+    pub(super) scrub_files: Option<ScrubFiles>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) metrics: Arc<Metrics>,
 }
@@ -40,6 +47,11 @@ impl<S: StateStores> Housekeeping<S> {
             let completion = match chore {
                 Chore::TakeSnapshot { group, work } => self.take_snapshot(group, work)?,
                 Chore::Compact(work) => Completion::Compacted(work()),
+                Chore::Scrub(work) => Completion::Scrubbed(work()?),
+                Chore::ScrubFiles => {
+                    let damaged = self.scrub_files.as_ref().map_or(0, |scrub| scrub());
+                    Completion::Scrubbed(ScrubProgress { damaged, ..ScrubProgress::COMPLETE })
+                }
                 Chore::DiscardSetAside => {
                     self.states.lock().unwrap_or_else(PoisonError::into_inner).discard_set_aside();
                     continue;

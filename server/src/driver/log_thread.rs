@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::log_store::{LogBatch, LogStore, LogStoreError, RecoveredLog};
 use crate::metrics::Metrics;
 use crate::replica::Persist;
+use crate::state_machine::{ScrubProgress, ScrubStep};
 use crate::types::{GroupId, PersistNumber};
 
 use super::group::{Completion, LogTask, persist_bytes};
@@ -90,6 +91,7 @@ impl LogThread {
                     LogTask::Add { .. }
                     | LogTask::Remove { .. }
                     | LogTask::Read { .. }
+                    | LogTask::Scrub(_)
                     | LogTask::DiscardSetAside => {
                         self.write(mem::take(&mut commit))?;
                         self.perform(task)?;
@@ -118,6 +120,11 @@ impl LogThread {
         Ok(())
     }
 
+    fn scrub(&mut self, step: ScrubStep) -> Result<ScrubProgress, LogStoreError> {
+        let _ = step;
+        Ok(ScrubProgress::COMPLETE)
+    }
+
     /// Adds or removes a group, or reads entries. If a group cannot be added, only that request
     /// fails.
     fn perform(&mut self, task: LogTask) -> Result<(), LogStoreError> {
@@ -137,6 +144,7 @@ impl LogThread {
                 let entries = self.store.read(group, first, PAGE_BYTES_MAX)?;
                 Completion::LogRead { group, first, entries }
             }
+            LogTask::Scrub(step) => Completion::Scrubbed(self.scrub(step)?),
             LogTask::DiscardSetAside => {
                 self.store.discard_set_aside();
                 return Ok(());

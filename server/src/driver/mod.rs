@@ -44,6 +44,7 @@ mod node;
 mod reclaimer;
 mod repairs;
 mod reply_to;
+mod scrub;
 mod snapshot_io;
 mod space_keeper;
 mod stores;
@@ -63,6 +64,8 @@ pub use reply_to::AnswerSink;
 pub use snapshot_io::{OutgoingSnapshot, SentSnapshot};
 #[doc(hidden)]
 pub use stores::prepare_state;
+#[cfg(feature = "rocksdb")]
+pub(crate) use {node::OnDisk, scrub::ScrubFiles};
 
 #[cfg(test)]
 mod tests;

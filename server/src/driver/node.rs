@@ -11,7 +11,7 @@ use proto::kv::ReadMode;
 use raft::eraftpb;
 use tokio::sync::oneshot;
 
-use crate::command::LogCommand;
+use crate::command::{COMMAND_VERSION, LogCommand};
 use crate::layers::Layers;
 use crate::log_store::{LogStore, LogStoreError, OnDamage};
 use crate::membership::Configuration;
@@ -40,6 +40,7 @@ use super::log_thread::{Fsync, LogThread};
 use super::messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
 use super::repairs::{RepairKeeper, add_fragments};
 use super::reply_to::{AnswerSink, ReplyTo};
+use super::scrub::{ScrubFiles, Scrubber};
 use super::snapshot_io::IncomingSnapshot;
 use super::space_keeper::SpaceKeeper;
 use super::stores::Stores;
@@ -66,6 +67,15 @@ pub struct NodeConfig {
     pub metrics: Arc<Metrics>,
     /// The layers between its parts.
     pub layers: Arc<dyn Layers>,
+}
+
+/// The configuration that only a node with a data directory has.
+pub(crate) struct OnDisk {
+    /// The node keeps within its disk and its quota.
+    pub(crate) space: SpaceConfig,
+    /// Its groups use no newer commands.
+    pub(crate) command_version: u32,
+    pub(crate) scrub_files: ScrubFiles,
 }
 
 /// The reason why a node cannot start.
@@ -122,22 +132,12 @@ impl Node {
         states: S,
         peers: Box<dyn PeerSender>,
     ) -> Result<Node, StartError> {
-        Node::start_within(
-            None,
-            crate::command::COMMAND_VERSION,
-            config,
-            log,
-            states,
-            peers,
-            OnDamage::Refuse,
-        )
+        Node::start_within(None, config, log, states, peers, OnDamage::Refuse)
     }
 
-    /// Like [`Self::start`], on states that may be damaged. With `space` the node keeps within its
-    /// disk and its quota. Its groups use no commands beyond `command_version`.
+    /// Like [`Self::start`], on states that may be damaged.
     pub(crate) fn start_within<S: StateStores>(
-        space: Option<SpaceConfig>,
-        command_version: u32,
+        on_disk: Option<OnDisk>,
         config: NodeConfig,
         log: Box<dyn LogStore>,
         mut states: S,
@@ -156,7 +156,12 @@ impl Node {
         let mut stores = Stores { log: &mut *log, states: &mut states, on_damage };
         let recovered = recover(&config, &machines_config, log_budget, groups, &mut stores)?;
         let Recovered { mut groups, machines, directory } = recovered;
+        let command_version = on_disk.as_ref().map_or(COMMAND_VERSION, |disk| disk.command_version);
         groups.allow_command_version(command_version);
+        config.metrics.command_version.set(command_version.into());
+        let scrubber =
+            on_disk.is_some().then(|| Scrubber::new(Instant::now(), Arc::clone(&config.metrics)));
+        let (space, scrub_files) = on_disk.map(|disk| (disk.space, disk.scrub_files)).unzip();
         let space_keeper = space.clone().map(|space| {
             SpaceKeeper::new(space, &config.replica, Arc::clone(&config.metrics), sizes(&machines))
         });
@@ -176,6 +181,7 @@ impl Node {
         };
         let housekeeping = Housekeeping {
             chores,
+            scrub_files,
             states: Arc::clone(&states),
             inbox: Arc::clone(&inbox),
             metrics: Arc::clone(&config.metrics),
@@ -210,6 +216,7 @@ impl Node {
             log_budget,
             repairs: RepairKeeper::default(),
             space: space_keeper,
+            scrubber,
             request_ids: RequestIds::default(),
             metrics: config.metrics,
         };
@@ -307,7 +314,7 @@ impl NodeHandle {
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
-    /// Queries this node's state of the group, even if it is stale.
+    /// Queries this node's state of the group, even if it is stale. A replica without its state refuses.
     pub async fn read_local(&self, group: GroupId, query: Query) -> Result<ReadReply, NodeError> {
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);

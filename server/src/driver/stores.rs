@@ -12,8 +12,7 @@
 
 use crate::log_store::{LogStore, OnDamage, RecoveredLog, Repair};
 use crate::replica::ReplicaError;
-use crate::snapshot::SnapshotError;
-use crate::state_machine::{StateMachineError, StateStoreError, StateStores};
+use crate::state_machine::{StateMachineError, StateStores};
 use crate::types::{GroupId, LogIndex, NodeId};
 
 use super::apply_thread::{Machine, MachinesConfig};
@@ -148,11 +147,8 @@ impl<S: StateStores> Stores<'_, S> {
 
 /// Is the state damaged or gone? An error of the disk is neither: it may pass.
 fn is_lost_state(error: &StartError) -> bool {
-    matches!(
-        error,
-        StartError::Replica(ReplicaError::StateBehindLog { .. })
-            | StartError::State(StateMachineError::Store(
-                StateStoreError::Corrupt(_) | StateStoreError::Snapshot(SnapshotError::Corrupt(_))
-            ))
-    )
+    match error {
+        StartError::State(StateMachineError::Store(error)) => error.is_damage(),
+        other => matches!(other, StartError::Replica(ReplicaError::StateBehindLog { .. })),
+    }
 }

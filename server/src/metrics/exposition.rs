@@ -60,6 +60,7 @@ impl Collector for Scrape {
         self.operations(&mut encoder)?;
         self.node(&mut encoder)?;
         self.space(&mut encoder)?;
+        self.scrub(&mut encoder)?;
         self.peers(&mut encoder)
     }
 }
@@ -169,6 +170,11 @@ impl Scrape {
         for (name, help, gauge) in [
             ("breakwater_connections", "Open connections", &metrics.connections),
             ("breakwater_watchers", "Open watches", &metrics.watchers),
+            (
+                "breakwater_command_version",
+                "Command version that the node allows",
+                &metrics.command_version,
+            ),
         ] {
             gauges(encoder, name, help, [(Labels::new(), gauge.get())])?;
         }
@@ -227,6 +233,18 @@ impl Scrape {
         let limits = limits.map(|(name, gauge)| (vec![("limit", name.to_owned())], gauge.get()));
         let help = "1 while this node has no room, so that its groups refuse writes that add data";
         gauges(encoder, "breakwater_writes_refused", help, limits)
+    }
+
+    fn scrub(&self, encoder: &mut DescriptorEncoder) -> fmt::Result {
+        let scrub = &self.metrics.scrub;
+        for (name, help, counter) in [
+            ("breakwater_scrub_bytes", "Bytes that the scrub has verified", &scrub.bytes),
+            ("breakwater_scrub_passes", "Completed passes of the scrub", &scrub.passes),
+            ("breakwater_scrub_damage", "Times that the scrub has found damage", &scrub.damaged),
+        ] {
+            counters(encoder, name, help, [(Labels::new(), counter.get())])?;
+        }
+        Ok(())
     }
 
     fn peers(&self, encoder: &mut DescriptorEncoder) -> fmt::Result {

@@ -167,6 +167,14 @@ pub(crate) struct SpaceMetrics {
     pub(crate) quota_is_used_up: Gauge,
 }
 
+/// The work of the background scrub.
+#[derive(Debug, Default)]
+pub(crate) struct ScrubMetrics {
+    pub(crate) bytes: Counter,
+    pub(crate) passes: Counter,
+    pub(crate) damaged: Counter,
+}
+
 /// All metrics of a node. Shared as an `Arc`.
 #[derive(Debug, Default)]
 pub struct Metrics {
@@ -195,6 +203,9 @@ pub struct Metrics {
     /// Watches that are open.
     pub watchers: Gauge,
     pub(crate) space: SpaceMetrics,
+    pub(crate) scrub: ScrubMetrics,
+    /// The newest commands that the node allows.
+    pub(crate) command_version: Gauge,
     refused: [Counter; REFUSALS.len()],
     limits: [Counter; LIMITS.len()],
     groups: RwLock<BTreeMap<u32, Arc<GroupMetrics>>>,

@@ -12,7 +12,7 @@ use super::members::Members;
 use super::proposals::Proposals;
 use super::reads::{Purpose, Reads};
 use super::recovery::{FittingLog, fit};
-use super::repairs::Reports;
+use super::repairs::{Reports, Start};
 use super::session_expiry::SessionExpiry;
 use super::snapshots::Snapshots;
 use super::status::{MemberStatus, ReplicaStatus};
@@ -42,7 +42,8 @@ pub struct Replica {
     pub(super) reports: Reports,
     /// Does it wait for a snapshot in the place of its lost state?
     pub(super) lacks_state: bool,
-    applied: LogIndex,
+    pub(super) start: Start,
+    pub(super) applied: LogIndex,
     pub(super) ticks: u64,
     pub(super) effects: Effects,
     seen: Seen,
@@ -87,6 +88,7 @@ impl Replica {
         let mut replica = Replica {
             lacks_state: matches!(&engine, Engine::Raft(raft) if raft.has_lost_state()),
             reports: Reports::default(),
+            start: Start { applied: state.position.index, committed: engine.committed() },
             engine,
             proposals: Proposals::default(),
             reads: Reads::new(config.boot),
@@ -412,7 +414,7 @@ impl Replica {
     /// Was this replica removed from its group?
     fn is_removed(&self) -> bool {
         let members = self.engine.configuration().members();
-        !members.is_empty() && !members.contains(&self.config.id)
+        self.has_removal_notice() || (!members.is_empty() && !members.contains(&self.config.id))
     }
 
     fn reject_unless(&mut self, request: RequestId, started: Result<(), Rejection>) {

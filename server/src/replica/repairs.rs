@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use raft::eraftpb::Message;
 
 use super::core::Replica;
+use super::effects::Rejection;
 use super::plan::MEMBERS_MAX;
 use crate::consensus::{Engine, Lack};
 use crate::log_store::RecoveredLog;
-use crate::types::NodeId;
+use crate::types::{LogIndex, NodeId};
 
 /// The repairs that a replica knows of.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -16,6 +17,13 @@ pub(crate) struct Repairs {
     pub(crate) own: Option<Lack>,
     /// Only a leader knows these.
     pub(crate) followers: BTreeMap<NodeId, Lack>,
+}
+
+/// The position of the state and the commit index with which a replica started.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Start {
+    pub(super) applied: LogIndex,
+    pub(super) committed: LogIndex,
 }
 
 /// The last report of each follower under repair. A follower repeats it for each heartbeat.
@@ -50,10 +58,28 @@ impl Replica {
     }
 
     /// Can it do without the files that were set aside? It must be repaired, and have a leader unless
-    /// it is no member.
+    /// it is no member. A replica that was told of its removal is never repaired, and needs no files.
     pub fn is_whole(&self) -> bool {
         let is_member = || self.configuration().members().contains(&self.config.id);
-        !self.is_under_repair() && (self.engine.leader().is_some() || !is_member())
+        self.has_removal_notice()
+            || (!self.is_under_repair() && (self.engine.leader().is_some() || !is_member()))
+    }
+
+    /// Refuses a read from a state that this replica has lost, has not received yet, or is still
+    /// building again from its log.
+    pub(crate) fn admit_local_read(&self) -> Result<(), Rejection> {
+        let is_missing = self.lacks_state || self.configuration().voters.is_empty();
+        let is_partial = self.applied < self.start.committed
+            || (self.start.applied.0 == 0 && self.is_under_repair())
+            || (self.applied.0 == 0 && self.engine.is_installing());
+        if is_missing || is_partial {
+            return Err(Rejection::NotLeader { leader: self.engine.leader() });
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_removal_notice(&self) -> bool {
+        matches!(&self.engine, Engine::Raft(raft) if raft.has_removal_notice())
     }
 
     /// Gives a replica under repair the fragments of its earlier log; see
@@ -67,7 +93,7 @@ impl Replica {
     pub(crate) fn repairs(&self) -> Repairs {
         let reports = self.reports.0.iter().filter(|_| self.engine.is_leader());
         let followers = reports.map(|(node, report)| (*node, report.lack)).collect();
-        Repairs { own: self.lack(), followers }
+        Repairs { own: self.lack().filter(|_| !self.has_removal_notice()), followers }
     }
 
     fn lack(&self) -> Option<Lack> {

@@ -34,7 +34,7 @@ pub struct ReplicaStatus {
     pub voters: Vec<NodeId>,
     /// All members, ascending, at most one tick old.
     pub members: Arc<Vec<MemberStatus>>,
-    /// Was this replica removed from its group? Such a replica never campaigns.
+    /// Was this replica removed from its group? It knows that from its log, or from the leader.
     pub removed: bool,
 }
 

@@ -223,6 +223,12 @@ impl Acceptor {
             Some(tls) => {
                 let handshake = tls.acceptor().accept(stream);
                 let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
+                if let Ok(Ok(stream)) = &handshake
+                    && tls.has_ca()
+                    && stream.get_ref().1.peer_certificates().is_none()
+                {
+                    handle.note_missing_certificate();
+                }
                 handshake.map(|spoken| spoken.map(|stream| Io::Tls(Box::new(stream))))
             }
             None => {

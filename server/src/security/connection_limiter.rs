@@ -73,6 +73,7 @@ struct State {
     class: Class,
     /// Is the connection counted already, as one that made a request or as one that was refused?
     is_settled: bool,
+    lacks_certificate: bool,
     /// The time at which the connection is closed, if there is a limit.
     deadline: Option<Instant>,
 }
@@ -131,7 +132,8 @@ impl ConnectionLimiter {
         };
         let is_overflow = matches!(class, Class::Overflow(_));
         let deadline = Some(Instant::now() + timeout);
-        let state = Mutex::new(State { class, is_settled: false, deadline });
+        let state =
+            Mutex::new(State { class, is_settled: false, lacks_certificate: false, deadline });
         let shared = Shared { limiter: Arc::clone(self), state, deadline_changed: Notify::new() };
         let handle = ConnectionHandle(Arc::new(shared));
         if is_overflow {
@@ -164,11 +166,21 @@ impl ConnectionHandle {
         matches!(self.lock().class, Class::Overflow(_))
     }
 
+    /// Has the client shown no certificate at a port that asks for one? Then only health checks are
+    /// served, and they do not extend the connection's time.
+    pub(crate) fn lacks_certificate(&self) -> bool {
+        self.lock().lacks_certificate
+    }
+
+    pub(super) fn note_missing_certificate(&self) {
+        self.lock().lacks_certificate = true;
+    }
+
     /// Records that the connection made a request that is served, and restarts its idle time.
     pub fn request_started(&self) {
         let mut state = self.lock();
         state.is_settled = true;
-        if matches!(state.class, Class::Client(_)) {
+        if matches!(state.class, Class::Client(_)) && !state.lacks_certificate {
             state.deadline = self.0.limiter.idle_max.map(|idle| Instant::now() + idle);
         }
     }
@@ -177,7 +189,7 @@ impl ConnectionHandle {
     pub(super) fn response_progressed(&self) {
         let Some(idle) = self.0.limiter.idle_max else { return };
         let mut state = self.lock();
-        if state.is_settled && matches!(state.class, Class::Client(_)) {
+        if state.is_settled && matches!(state.class, Class::Client(_)) && !state.lacks_certificate {
             state.deadline = Some(Instant::now() + idle);
         }
     }
@@ -188,7 +200,7 @@ impl ConnectionHandle {
         if matches!(state.class, Class::Overflow(_) | Class::Client(_))
             && let Some(slot) = self.0.limiter.take_slot(&self.0.limiter.peers)
         {
-            *state = State { class: Class::Peer(slot), is_settled: true, deadline: None };
+            *state = State { class: Class::Peer(slot), is_settled: true, deadline: None, ..*state };
         }
     }
 

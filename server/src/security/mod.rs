@@ -46,6 +46,7 @@ pub use guard::{Caller, Denial, Guard, Port};
 pub use refusal_log::RefusalLog;
 pub use reload::{Reload, follow_files};
 pub(crate) use rights::Route;
+pub(crate) use tls::Anonymous;
 pub use tls::{PeerTls, ServerTls, TlsError};
 #[cfg(any(test, fuzzing))]
 pub use tokens::fuzz as tokens_fuzz;

@@ -78,7 +78,16 @@ pub enum TlsError {
 pub struct ServerTls {
     files: TlsFiles,
     protocols: &'static [&'static [u8]],
+    anonymous: Anonymous,
     acceptor: RwLock<TlsAcceptor>,
+}
+
+/// The treatment of a client without a certificate, at a port with a CA.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Anonymous {
+    Refused,
+    /// The handshake succeeds, and the port must refuse all requests but health checks.
+    HealthChecksOnly,
 }
 
 impl ServerTls {
@@ -87,8 +96,21 @@ impl ServerTls {
         files: &TlsFiles,
         protocols: &'static [&'static [u8]],
     ) -> Result<ServerTls, TlsError> {
-        let acceptor = RwLock::new(acceptor(files, protocols)?);
-        Ok(ServerTls { files: files.clone(), protocols, acceptor })
+        ServerTls::load_with(files, protocols, Anonymous::Refused)
+    }
+
+    pub(crate) fn load_with(
+        files: &TlsFiles,
+        protocols: &'static [&'static [u8]],
+        anonymous: Anonymous,
+    ) -> Result<ServerTls, TlsError> {
+        let acceptor = RwLock::new(acceptor(files, protocols, anonymous)?);
+        Ok(ServerTls { files: files.clone(), protocols, anonymous, acceptor })
+    }
+
+    /// Do clients need a certificate?
+    pub(super) fn has_ca(&self) -> bool {
+        self.files.ca.is_some()
     }
 
     /// The acceptor for a new connection, with the current certificates.
@@ -107,7 +129,7 @@ impl Reload for ServerTls {
     }
 
     fn reload(&self) -> Result<(), TlsError> {
-        let acceptor = acceptor(&self.files, self.protocols)?;
+        let acceptor = acceptor(&self.files, self.protocols, self.anonymous)?;
         *self.acceptor.write().unwrap_or_else(PoisonError::into_inner) = acceptor;
         Ok(())
     }
@@ -118,7 +140,11 @@ fn paths(files: &TlsFiles) -> Vec<&Path> {
     [Some(cert), Some(key), ca.as_ref()].into_iter().flatten().map(PathBuf::as_path).collect()
 }
 
-fn acceptor(files: &TlsFiles, protocols: &[&[u8]]) -> Result<TlsAcceptor, TlsError> {
+fn acceptor(
+    files: &TlsFiles,
+    protocols: &[&[u8]],
+    anonymous: Anonymous,
+) -> Result<TlsAcceptor, TlsError> {
     let certificates = certificates("certificate", &files.cert)?;
     let key = private_key(&files.key)?;
     let provider = Arc::new(ring::default_provider());
@@ -135,8 +161,11 @@ fn acceptor(files: &TlsFiles, protocols: &[&[u8]]) -> Result<TlsAcceptor, TlsErr
                 let error = |source| TlsError::Ca { path: ca.clone(), source };
                 roots.add(root).map_err(error)?;
             }
-            let verifier =
-                WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build();
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
+            let verifier = match anonymous {
+                Anonymous::Refused => verifier.build(),
+                Anonymous::HealthChecksOnly => verifier.allow_unauthenticated().build(),
+            };
             let error = |source| TlsError::Verifier { path: ca.clone(), source };
             builder.with_client_cert_verifier(verifier.map_err(error)?)
         }
@@ -185,7 +214,7 @@ impl Reload for PeerTls {
 fn client_config(files: &TlsFiles) -> Result<ClientTlsConfig, TlsError> {
     // Built for the server's side too, because tonic's own errors do not name the file and come
     // only with the first connection.
-    acceptor(files, &[])?;
+    acceptor(files, &[], Anonymous::Refused)?;
     let identity = Identity::from_pem(read("certificate", &files.cert)?, read("key", &files.key)?);
     let mut config = ClientTlsConfig::new().identity(identity);
     if let Some(ca) = &files.ca {
@@ -235,7 +264,7 @@ mod tests {
         fs::write(path("garbage"), "garbage").unwrap();
         let check = |cert: &str, key: &str, ca: Option<&str>, words: &str| {
             let files = TlsFiles { cert: path(cert), key: path(key), ca: ca.map(path) };
-            let error = acceptor(&files, &[]).err().unwrap().to_string();
+            let error = acceptor(&files, &[], Anonymous::Refused).err().unwrap().to_string();
             assert!(error.contains(words), "{error}");
         };
         check("missing", "own.key", None, "missing");
@@ -245,7 +274,7 @@ mod tests {
         check("own.crt", "own.key", Some("garbage"), "CA");
         let files =
             TlsFiles { cert: path("own.crt"), key: path("own.key"), ca: Some(path("own.crt")) };
-        acceptor(&files, &[b"h2"]).unwrap();
+        acceptor(&files, &[b"h2"], Anonymous::Refused).unwrap();
         PeerTls::load(&files).unwrap();
     }
 }

@@ -19,7 +19,9 @@ use crate::removal::Ground;
 use crate::types::{LogIndex, Term};
 
 use super::error::io;
-use super::files::{Files, UNFINISHED, measure, names, read_if_there, with_end};
+use super::files::{
+    CheckedSide, Files, SnapshotToCheck, UNFINISHED, measure, names, read_if_there, with_end,
+};
 use super::{FilePosition, SnapshotError, SnapshotFile, SnapshotMeta, SnapshotSource};
 
 pub(super) const META: &str = "META";
@@ -120,7 +122,11 @@ impl FileSnapshot {
             files.push(SnapshotFile { name, bytes, crc32c });
         }
         // Later damage shows in the checksums.
-        self.files.check_snapshot(&directory)?;
+        self.files.check_snapshot(SnapshotToCheck {
+            files: &directory,
+            position: self.position,
+            side: CheckedSide::Sender,
+        })?;
         let configuration = self.configuration.clone();
         Ok(SnapshotMeta { position: self.position, configuration, files })
     }

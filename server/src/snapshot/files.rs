@@ -12,6 +12,7 @@ use super::SnapshotError;
 use super::error::io;
 #[cfg(test)]
 use super::fuse::Fuse;
+use crate::log_store::LogPosition;
 use crate::removal::{self, Ground};
 
 /// Ends of names of what is not finished, and of what is being removed. A start removes both.
@@ -30,7 +31,23 @@ pub(super) struct Files {
 #[derive(Clone)]
 pub(super) struct Check(Arc<CheckFn>);
 
-type CheckFn = dyn Fn(&Path) -> Result<(), SnapshotError> + Send + Sync;
+type CheckFn = dyn Fn(SnapshotToCheck<'_>) -> Result<(), SnapshotError> + Send + Sync;
+
+/// The files of a snapshot, and the position that its description names.
+#[derive(Debug, Clone, Copy)]
+#[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "no engine checks files"))]
+pub(crate) struct SnapshotToCheck<'a> {
+    pub(crate) files: &'a Path,
+    pub(crate) position: LogPosition,
+    pub(crate) side: CheckedSide,
+}
+
+/// The side of a transfer that checks a snapshot.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum CheckedSide {
+    Sender,
+    Receiver,
+}
 
 impl fmt::Debug for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -53,7 +70,7 @@ pub(super) enum Step<'a> {
 impl Files {
     #[cfg(feature = "rocksdb")]
     pub(super) fn checking(
-        check: impl Fn(&Path) -> Result<(), SnapshotError> + Send + Sync + 'static,
+        check: impl Fn(SnapshotToCheck<'_>) -> Result<(), SnapshotError> + Send + Sync + 'static,
     ) -> Files {
         Files {
             #[cfg(test)]
@@ -63,8 +80,11 @@ impl Files {
     }
 
     /// Lets the storage engine check the files of a snapshot, if it can.
-    pub(super) fn check_snapshot(&self, directory: &Path) -> Result<(), SnapshotError> {
-        self.check.as_ref().map_or(Ok(()), |check| check.0(directory))
+    pub(super) fn check_snapshot(
+        &self,
+        snapshot: SnapshotToCheck<'_>,
+    ) -> Result<(), SnapshotError> {
+        self.check.as_ref().map_or(Ok(()), |check| check.0(snapshot))
     }
 
     /// Creates a directory that is still there after a power loss.

@@ -130,12 +130,13 @@ impl GroupDirectory {
         GroupDirectory::open_with(Files::default(), path, options)
     }
 
-    /// Like [`Self::open`]. The files of a snapshot must pass `check` before they are first sent.
+    /// Like [`Self::open`]. The files of a snapshot must pass `check` before they are first sent,
+    /// and when they were received.
     #[cfg(feature = "rocksdb")]
     pub(crate) fn open_checked(
         path: &Path,
         options: DirectoryOptions,
-        check: impl Fn(&Path) -> Result<(), SnapshotError> + Send + Sync + 'static,
+        check: impl Fn(super::SnapshotToCheck<'_>) -> Result<(), SnapshotError> + Send + Sync + 'static,
     ) -> Result<GroupDirectory, SnapshotError> {
         GroupDirectory::open_with(Files::checking(check), path, options)
     }
@@ -168,6 +169,12 @@ impl GroupDirectory {
         staging.clear_unless_after(installed)?;
         let kept = Arc::new(Mutex::new(Kept { state: current.directory, snapshots }));
         Ok(GroupDirectory { path: path.to_owned(), files, current, kept, staging })
+    }
+
+    /// The directory of the group.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// The directory of the state. It exists, and is empty at first.

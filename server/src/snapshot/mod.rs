@@ -17,7 +17,8 @@
 //!   ones have replaced it;
 //! - taking a snapshot waits for the checkpoint only. Files are read and checksums computed when
 //!   the description is first requested, on the thread that requests it;
-//! - a snapshot is installed only after the size and the checksum of every file were verified;
+//! - a snapshot reaches Raft only after the size and the checksum of every file were verified, and
+//!   both sides have found the announced position and their own cluster in the files;
 //! - a snapshot that is found damaged is not sent again. It is removed when a new one has passed the
 //!   check; if that fails too, the state is damaged;
 //! - an installation replaces the whole state, so that deleted keys stay deleted;
@@ -42,6 +43,8 @@ mod source;
 mod staging;
 
 pub use error::SnapshotError;
+#[cfg(feature = "rocksdb")]
+pub(crate) use files::{CheckedSide, SnapshotToCheck};
 #[cfg(feature = "rocksdb")]
 pub(crate) use group_directory::FileUse;
 pub use group_directory::{DirectoryOptions, GroupDirectory, OldState, SnapshotTaker};

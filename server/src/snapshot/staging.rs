@@ -23,7 +23,7 @@ use crate::log_store::LogPosition;
 use crate::removal::{self, Ground};
 
 use super::error::io;
-use super::files::{Files, measure, read_if_there};
+use super::files::{CheckedSide, Files, SnapshotToCheck, measure, read_if_there};
 use super::source::{Lease, check_order};
 use super::{FilePosition, ReceivedSnapshot, SnapshotError, SnapshotLimits, SnapshotMeta};
 use super::{SnapshotSink, SnapshotStaging};
@@ -166,7 +166,7 @@ impl FileSink {
         open().map_err(io("open", &path))
     }
 
-    /// Checks whether all files are complete and match their checksums, and makes them durable.
+    /// Checks whether all files match their checksums and hold the announced state, and makes them durable.
     fn verify(&self) -> Result<(), SnapshotError> {
         let files = &self.staging.files;
         for (place, file) in self.meta.files.iter().enumerate() {
@@ -180,7 +180,13 @@ impl FileSink {
             }
             files.sync_file(&path)?;
         }
-        files.sync_directory(&self.staging.content())
+        let content = self.staging.content();
+        files.check_snapshot(SnapshotToCheck {
+            files: &content,
+            position: self.meta.position,
+            side: CheckedSide::Receiver,
+        })?;
+        files.sync_directory(&content)
     }
 }
 

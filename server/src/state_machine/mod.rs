@@ -35,6 +35,7 @@ mod rocksdb;
 mod rocksdb_records;
 #[cfg(feature = "rocksdb")]
 mod rocksdb_stores;
+mod scrub;
 mod sessions;
 mod shards;
 mod size;
@@ -50,6 +51,7 @@ pub use query::{ChangeEvent, KeyRange, LeaseChange, LeaseStatus, Query, QueryRep
 pub use rocksdb::RocksdbStateStore;
 #[cfg(feature = "rocksdb")]
 pub use rocksdb_stores::RocksdbStateStores;
+pub use scrub::{ScrubProgress, ScrubStep, ScrubWork};
 pub use size::{Compacted, CompactionWork, StateSize};
 pub use snapshots::{SnapshotStore, SnapshotWork};
 pub use store::{Changes, Lease, Page, Session, SessionHead, StateStore, StateStoreError};

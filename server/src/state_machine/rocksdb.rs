@@ -7,11 +7,13 @@
 //! `rocksdb_records` has the format of the records.
 
 mod checkpoint;
+mod cluster;
 mod compaction;
 mod copies;
 mod damage;
 mod inspect;
 mod recent_keys;
+mod scrub;
 mod write_buffers;
 
 use std::collections::BTreeMap;
@@ -22,9 +24,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use rocksdb::{BlockBasedOptions, Cache, DB, DBPinnableSlice, Options, ReadOptions};
-use rocksdb::{WriteBatch, WriteOptions};
+use rocksdb::{ChecksumType, DBCompressionType, WriteBatch, WriteOptions};
 
 use self::checkpoint::DIRECTORY;
+pub(super) use self::cluster::OwnCluster;
 use self::damage::{Damage, open_error};
 use self::recent_keys::RecentKeys;
 pub(super) use self::write_buffers::Sharers;
@@ -43,6 +46,12 @@ use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::shard::Sharding;
 use crate::snapshot::GroupDirectory;
+
+/// The format of tables that all releases write. A newer RocksDB may have other defaults, which an
+/// earlier release could not read in a snapshot or after a downgrade.
+const TABLE_FORMAT: i32 = 7;
+const TABLE_CHECKSUM: ChecksumType = ChecksumType::XXH3;
+const TABLE_COMPRESSION: DBCompressionType = DBCompressionType::Lz4;
 
 const ENGINE_LOG_BYTES: usize = 1 << 20;
 
@@ -71,6 +80,8 @@ pub struct RocksdbStateStore {
     deleted_keys: u64,
     recent_keys: RecentKeys,
     write_buffer: WriteBuffer,
+    cluster: OwnCluster,
+    scrub_cursor: scrub::SharedCursor,
 }
 
 /// An open state, and what is kept of it in memory.
@@ -100,7 +111,7 @@ impl RocksdbStateStore {
         config: &RocksdbConfig,
     ) -> Result<RocksdbStateStore, StateStoreError> {
         let cache = Cache::new_lru_cache(config.block_cache_bytes);
-        RocksdbStateStore::open_with(directory, config, &cache)
+        RocksdbStateStore::open_with(directory, config, &cache, OwnCluster::default())
     }
 
     /// Opens the state in this directory of its group, with a block cache that others may share.
@@ -108,21 +119,28 @@ impl RocksdbStateStore {
         directory: &Path,
         config: &RocksdbConfig,
         cache: &Cache,
+        cluster: OwnCluster,
     ) -> Result<RocksdbStateStore, StateStoreError> {
         let mut blocks = BlockBasedOptions::default();
         if config.bloom_bits > 0.0 {
             blocks.set_bloom_filter(config.bloom_bits, false);
         }
         blocks.set_block_cache(cache);
+        blocks.set_format_version(TABLE_FORMAT);
+        blocks.set_checksum_type(TABLE_CHECKSUM);
         let mut options = Options::default();
         options.create_if_missing(true);
+        options.set_compression_type(TABLE_COMPRESSION);
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(config.write_buffer_bytes);
         options.set_max_log_file_size(ENGINE_LOG_BYTES);
         options.set_keep_log_file_num(2);
         let damage = Arc::new(Damage::new(directory));
         let was_damaged = damage.was_noted();
-        let group = GroupDirectory::open_checked(directory, DIRECTORY, damage::check_snapshot)?;
+        let own = cluster.clone();
+        let group = GroupDirectory::open_checked(directory, DIRECTORY, move |snapshot| {
+            damage::check_snapshot(snapshot, &own.id())
+        })?;
         copies::is_created(&group.state())?;
         let Opened { db, applied, configuration, sharding } =
             Opened::open(&options, &group.state())?;
@@ -147,6 +165,8 @@ impl RocksdbStateStore {
             deleted_keys: 0,
             recent_keys: RecentKeys::new(config.write_buffer_bytes / RECENT_KEYS_SHARE),
             write_buffer: WriteBuffer::new(config.write_buffer_bytes),
+            cluster,
+            scrub_cursor: Arc::default(),
         })
     }
 
@@ -345,6 +365,7 @@ impl StateStore for RocksdbStateStore {
         if !batch.is_empty() {
             self.written_bytes += batch.size_in_bytes() as u64;
         }
+        self.cluster.record(&mut batch);
         batch.put(APPLIED, encode_applied(changes.applied));
         let written = self.db.write_opt(batch, &self.write_options);
         let written = written.map_err(|error| engine("write the state", &error));

@@ -4,6 +4,7 @@
 //! 'a'                 applied position: index, term
 //! 'c'                 configuration (protobuf)
 //! 'h'                 the shards that the group serves (protobuf)
+//! 'i'                 identity of the cluster (protobuf)
 //! 'k' key             revision, version, lease, then the value
 //! 'l' lease           lease (protobuf)
 //! 'm' lease key       nothing: the key ends with the lease
@@ -26,6 +27,7 @@ use crate::types::{LogIndex, Term};
 pub(super) const APPLIED: &[u8] = b"a";
 pub(super) const CONFIGURATION: &[u8] = b"c";
 pub(super) const SHARDING: &[u8] = b"h";
+pub(super) const CLUSTER: &[u8] = b"i";
 pub(super) const KIND_KEY: u8 = b'k';
 pub(super) const KIND_LEASE: u8 = b'l';
 pub(super) const KIND_LEASE_KEY: u8 = b'm';

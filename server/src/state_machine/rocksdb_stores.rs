@@ -3,11 +3,13 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rocksdb::Cache;
 
-use super::rocksdb::Sharers;
+use super::rocksdb::{OwnCluster, Sharers};
 use super::{RocksdbStateStore, StateStoreError, StateStores};
+use crate::bootstrap::Founders;
 use crate::config::RocksdbConfig;
 use crate::removal::{self, ASIDE, Aside, Ground};
 use crate::types::{GroupId, LogIndex};
@@ -18,13 +20,25 @@ pub struct RocksdbStateStores {
     config: RocksdbConfig,
     cache: Cache,
     sharers: Sharers,
+    cluster: OwnCluster,
 }
 
 impl RocksdbStateStores {
     /// In subdirectories of this directory, which exists.
     pub fn new(directory: PathBuf, config: RocksdbConfig) -> RocksdbStateStores {
         let cache = Cache::new_lru_cache(config.block_cache_bytes);
-        RocksdbStateStores { directory, config, cache, sharers: Sharers::default() }
+        RocksdbStateStores {
+            directory,
+            config,
+            cache,
+            sharers: Sharers::default(),
+            cluster: OwnCluster::default(),
+        }
+    }
+
+    /// Records this node's cluster in the states, and refuses states and snapshots of other clusters.
+    pub(crate) fn of_cluster(self, founders: Arc<Founders>) -> RocksdbStateStores {
+        RocksdbStateStores { cluster: OwnCluster::of(founders), ..self }
     }
 
     /// The directories of a group that were set aside in this directory of states, oldest first.
@@ -45,7 +59,13 @@ impl StateStores for RocksdbStateStores {
     type Store = RocksdbStateStore;
 
     fn open(&mut self, group: GroupId) -> Result<RocksdbStateStore, StateStoreError> {
-        let mut store = RocksdbStateStore::open_with(&self.of(group), &self.config, &self.cache)?;
+        let mut store = RocksdbStateStore::open_with(
+            &self.of(group),
+            &self.config,
+            &self.cache,
+            self.cluster.clone(),
+        )?;
+        store.check_cluster(&self.cluster.id())?;
         store.share_memory(&self.sharers);
         Ok(store)
     }
@@ -59,7 +79,7 @@ impl StateStores for RocksdbStateStores {
     }
 
     fn examine(&mut self, group: GroupId) -> Result<Option<LogIndex>, StateStoreError> {
-        RocksdbStateStore::examine(&self.of(group)).map(Some)
+        RocksdbStateStore::examine(&self.of(group), &self.cluster.id()).map(Some)
     }
 
     fn set_aside(&mut self, group: GroupId) -> Result<(), StateStoreError> {
@@ -68,7 +88,7 @@ impl StateStores for RocksdbStateStores {
             let aside = aside(&self.directory, group);
             aside.take_directory(&path).map_err(failed("set a state aside", &path))?;
             tracing::warn!("{} is set aside in {}", path.display(), aside.0.display());
-        } else if RocksdbStateStore::examine(&path).is_err() {
+        } else if RocksdbStateStore::examine(&path, &self.cluster.id()).is_err() {
             // An intact empty state stays, with the part of a snapshot that it has received.
             removal::remove(&path, Ground::Unfinished).map_err(failed("delete a state", &path))?;
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::scrub::{ScrubProgress, ScrubStep, ScrubWork};
 use super::size::{Compacted, CompactionWork, StateSize};
 use super::store::{StateStore, StateStoreError};
 use crate::log_store::LogPosition;
@@ -45,6 +46,12 @@ pub trait SnapshotStore: StateStore {
     /// state. The part begins at `from`, or at the start. The disk has `free_bytes` for the work.
     fn begin_compaction(&self, _from: Option<Bytes>, _free_bytes: u64) -> CompactionWork {
         Box::new(|| Compacted::All)
+    }
+
+    /// Returns work for another thread that verifies the next part of the state's and the
+    /// snapshots' files.
+    fn begin_scrub(&self, _step: ScrubStep) -> ScrubWork {
+        Box::new(|| Ok(ScrubProgress::COMPLETE))
     }
 
     /// The snapshots that are kept, newest first.

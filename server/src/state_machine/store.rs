@@ -212,3 +212,13 @@ pub enum StateStoreError {
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
 }
+
+impl StateStoreError {
+    /// Are files damaged or gone? An error of the disk is neither: it may pass.
+    pub(crate) fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            StateStoreError::Corrupt(_) | StateStoreError::Snapshot(SnapshotError::Corrupt(_))
+        )
+    }
+}

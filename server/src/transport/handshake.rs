@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use proto::raft::{Handshake, Standing as WireStanding};
 use tonic::Status;
 
-use crate::bootstrap::{Founders, Greeting, MeetError, Standing};
+use crate::bootstrap::{Direction, Founders, Greeting, MeetError, NotAdmitted, Standing};
 use crate::config::Mode;
 use crate::metrics::{Metrics, Refused};
 use crate::security::{ConnectionHandle, RefusalLog};
@@ -42,6 +42,11 @@ pub struct Introduction {
 }
 
 impl Introduction {
+    /// The header that names this node's cluster.
+    pub(super) fn header(&self) -> MeetHeader {
+        MeetHeader::of(self.founders.cluster_id())
+    }
+
     /// The handshake for a stream to this peer.
     pub(super) fn to(&self, peer: NodeId) -> Handshake {
         let Greeting { node, incarnation, standing } = self.founders.greeting();
@@ -103,15 +108,35 @@ impl HandshakeVerifier {
     pub(super) async fn admit(
         &self,
         first: Option<Handshake>,
+        header: MeetHeader,
         connection: Option<&ConnectionHandle>,
     ) -> Result<Greeting, Status> {
         let Some(handshake) = first else {
             return Err(self.refuse("the stream does not begin with a handshake".to_owned()));
         };
-        self.meet(handshake, MeetHeader::default(), connection).await
+        self.meet(handshake, header, connection).await
     }
 
-    /// Like [`Self::admit`], for a handshake with a header. The header can introduce a node, or an
+    /// Like [`Self::admit`], for the connection of a snapshot. An earlier release does not name its
+    /// cluster there, so it must have been admitted on another connection.
+    pub(super) async fn admit_transfer(
+        &self,
+        first: Option<Handshake>,
+        header: MeetHeader,
+        connection: Option<&ConnectionHandle>,
+    ) -> Result<Greeting, Status> {
+        if let Some(peer) = first.as_ref().and_then(greeting)
+            && !header.cluster_id().is_known()
+            && self.introduction().founders.cluster_id().is_known()
+            && !self.is_current(peer)
+        {
+            let from = peer.node;
+            return Err(self.refuse(format!("node {from} offers a snapshot of an unknown cluster")));
+        }
+        self.admit(first, header, connection).await
+    }
+
+    /// Like [`Self::admit`], for a `Meet` request. Its header can introduce a node, or an
     /// address of it, that this node has not found in its log yet.
     pub(super) async fn meet(
         &self,
@@ -125,14 +150,15 @@ impl HandshakeVerifier {
             return Err(self.refuse(format!("the handshake of node {from} has no incarnation")));
         };
         let founders = Arc::clone(&self.config.introduction.founders);
-        let incarnations = header.founders.clone();
-        let heard = tokio::task::spawn_blocking(move || {
-            founders.hear(peer)?;
-            founders.inherit(&incarnations)
-        });
+        let named = header.cluster_id();
+        let heard =
+            tokio::task::spawn_blocking(move || founders.admit(peer, &named, Direction::Incoming));
         match heard.await {
             Ok(Ok(())) => {}
-            Ok(Err(error @ MeetError::Keep { .. })) => {
+            Ok(Err(error @ NotAdmitted::ClusterUnknown)) => {
+                return Err(Status::unavailable(error.to_string()));
+            }
+            Ok(Err(error @ NotAdmitted::Meet(MeetError::Keep { .. }))) => {
                 tracing::error!("{error}");
                 return Err(Status::internal(error.to_string()));
             }
@@ -173,6 +199,10 @@ impl HandshakeVerifier {
         if self.introduction().mode == Mode::Single {
             return Err(format!("node {from} looks for a peer, and node {to} is in mode single"));
         }
+        // Checked early, because the hints below would be wrong for a node of another cluster.
+        if self.introduction().founders.cluster_id().is_foreign_to(&header.cluster_id()) {
+            return Err(NotAdmitted::OtherCluster { peer: NodeId(*from), node: *node }.to_string());
+        }
         if from == to || !self.is_peer(handshake, header) {
             return Err(format!(
                 "node {from} is not a peer of node {to}\n\
@@ -206,9 +236,9 @@ impl HandshakeVerifier {
             return true;
         }
         let is_member = !header.sender_address.is_empty()
-            && self.introduction().founders.has_any_of(&header.founders);
+            && self.introduction().founders.cluster_id().matches(&header.cluster_id());
         let admitted = self.admitted.read().unwrap_or_else(PoisonError::into_inner);
-        // Streams have no header, and may follow before the core thread has made the peer known.
+        // Streams name no address, and may follow before the core thread has made the peer known.
         admitted.get(&from) == Some(&handshake.incarnation)
             || (is_member && admitted.len() < ADMITTED_MAX)
     }

@@ -4,20 +4,22 @@
 //! that it admits and can answer. If the missed change concerns that leader, the header supplies
 //! both the proof that the leader belongs to this cluster, and its address.
 //!
-//! Older versions neither send nor read the header.
+//! The answer, and the requests that open streams, have the header with the cluster only. Older
+//! versions send it with a `Meet` request at most.
 
 use std::collections::BTreeMap;
 
 use prost::Message;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
+use crate::cluster_id::ClusterId;
+
 const NAME: &str = "breakwater-meet-bin";
 
 /// The sender's knowledge of its cluster.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct MeetHeader {
-    /// The incarnations of the cluster's founders. They are random, so nodes of two clusters have
-    /// none in common, even if the clusters have the same name.
+    /// See [`ClusterId`].
     #[prost(btree_map = "uint64, fixed64", tag = "1")]
     pub(super) founders: BTreeMap<u64, u64>,
     /// The sender's address in the configurations of its groups; empty until a group has added it.
@@ -29,6 +31,15 @@ pub(super) struct MeetHeader {
 }
 
 impl MeetHeader {
+    /// A header without addresses.
+    pub(super) fn of(cluster: ClusterId) -> MeetHeader {
+        MeetHeader { founders: cluster.founders, ..MeetHeader::default() }
+    }
+
+    pub(super) fn cluster_id(&self) -> ClusterId {
+        ClusterId { founders: self.founders.clone() }
+    }
+
     /// The header of a request; an empty one if it is missing or cannot be decoded.
     pub(super) fn read(metadata: &MetadataMap) -> MeetHeader {
         let bytes = metadata.get_bin(NAME).and_then(|value| value.to_bytes().ok());

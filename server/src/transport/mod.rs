@@ -20,7 +20,8 @@
 //!
 //! Invariants:
 //! - messages may be lost, but are never corrupted or accepted from another cluster: the handshake
-//!   names protocol, cluster, sender and receiver, and each message must match it;
+//!   names protocol, cluster, sender and receiver, and each message must match it. Its header has
+//!   the cluster's identity, which both sides compare (`bootstrap/admission.rs`);
 //! - a node that is neither in `--peers` nor in a known configuration is admitted only if it knows
 //!   one of this cluster's founders (`meet_header.rs`);
 //! - a node whose data is not that of the member it claims to be gets no messages, and none are

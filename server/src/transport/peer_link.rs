@@ -14,6 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
+use crate::bootstrap::{Direction, NotAdmitted};
 use crate::driver::message_bytes;
 use crate::metrics::PeerMetrics;
 use crate::types::{GroupId, NodeId};
@@ -69,7 +70,7 @@ impl LinkConfig {
     }
 
     fn meet_header(&self) -> MeetHeader {
-        let founders = self.introduction.founders.incarnations();
+        let founders = self.introduction.founders.cluster_id().founders;
         let configured = self.configured.borrow();
         let address = |node| configured.get(&node).cloned().unwrap_or_default();
         MeetHeader {
@@ -228,6 +229,9 @@ impl LinkTask {
         frames.try_send(first).expect("the channel is new and has room");
         let mut client = PeerClient::new(channel.clone());
         let mut request = Request::new(ReceiverStream::new(outgoing));
+        let header = self.config.introduction.header();
+        header.write(request.metadata_mut());
+        let has_named_cluster = header.cluster_id().is_known();
         self.config.credentials.authorize(&mut request);
         let response = client.stream(request);
         tokio::pin!(response);
@@ -253,6 +257,12 @@ impl LinkTask {
                 }
             };
             let Some(message) = received else { return End::Stopped };
+            if !has_named_cluster && self.config.introduction.founders.cluster_id().is_known() {
+                self.bytes.fetch_sub(message_bytes(&message.1), Ordering::Relaxed);
+                return End::Lost(
+                    "the peer has to check the cluster that this node joined".to_owned(),
+                );
+            }
             self.fill(&mut batch, message);
             slot.send(encode(batch.drain(..)));
         }
@@ -334,18 +344,20 @@ async fn meet(config: &LinkConfig, channel: Channel) -> Result<(), End> {
     config.credentials.authorize(&mut request);
     let mut client = PeerClient::new(channel);
     let answer = match tokio::time::timeout(MEET_TIMEOUT, client.meet(request)).await {
-        Ok(Ok(answer)) => answer.into_inner(),
+        Ok(Ok(answer)) => answer,
         Ok(Err(status)) => return Err(stream_end(Err(status))),
         Err(_) => return Err(End::Lost("the peer does not say who it is".to_owned())),
     };
+    let named = MeetHeader::read(answer.metadata()).cluster_id();
+    let answer = answer.into_inner();
     let peer = greeting(&answer).filter(|peer| peer.node == *to);
     let Some(peer) = peer else {
         return Err(End::Unfit(format!("node {to} says that it is node {}", answer.from)));
     };
     let founders = Arc::clone(&introduction.founders);
     let met = tokio::task::spawn_blocking(move || {
-        founders.hear(peer)?;
-        founders.known_to(peer.node)
+        founders.admit(peer, &named, Direction::Outgoing)?;
+        founders.known_to(peer.node).map_err(NotAdmitted::from)
     });
     match met.await {
         Ok(Ok(())) => Ok(()),

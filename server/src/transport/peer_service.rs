@@ -96,7 +96,10 @@ impl Peer for PeerService {
         self.layers.meet(request.metadata_mut());
         let header = MeetHeader::read(request.metadata());
         let peer = self.verifier.meet(request.into_inner(), header, connection.as_ref()).await?;
-        Ok(Response::new(self.verifier.introduction().to(peer.node)))
+        let introduction = self.verifier.introduction();
+        let mut answer = Response::new(introduction.to(peer.node));
+        introduction.header().write(answer.metadata_mut());
+        Ok(answer)
     }
 
     async fn stream(
@@ -104,13 +107,14 @@ impl Peer for PeerService {
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<StreamEnd>, Status> {
         let connection = request.extensions().get::<ConnectionHandle>().cloned();
+        let header = MeetHeader::read(request.metadata());
         let mut frames = request.into_inner();
         let mut stopping = self.stopping.clone();
         let handshake = match frames.message().await? {
             Some(Frame { frame: Some(frame::Frame::Handshake(handshake)) }) => Some(handshake),
             Some(_) | None => None,
         };
-        let peer = self.verifier.admit(handshake, connection.as_ref()).await?;
+        let peer = self.verifier.admit(handshake, header, connection.as_ref()).await?;
         let from = peer.node;
         if peer.standing == Standing::Bootstrapping {
             return Err(self
@@ -156,7 +160,8 @@ impl Peer for PeerService {
             Some(receiver) => {
                 let connection = request.extensions().get::<ConnectionHandle>().cloned();
                 let receiver = Arc::clone(receiver);
-                Ok(Response::new(receiver.start(request.into_inner(), connection)))
+                let header = MeetHeader::read(request.metadata());
+                Ok(Response::new(receiver.start(request.into_inner(), header, connection)))
             }
             None => Err(Status::unimplemented("this node takes no snapshots")),
         }

@@ -17,6 +17,7 @@ use crate::snapshot::{SnapshotMeta, SnapshotStaging};
 use crate::types::{GroupId, NodeId};
 
 use super::handshake::HandshakeVerifier;
+use super::meet_header::MeetHeader;
 use super::snapshot_offer::{CHUNK_BYTES_MAX, read_offer, to_wire};
 use super::transfer_counts::TransferCounts;
 
@@ -90,6 +91,7 @@ impl SnapshotReceiver {
     pub(super) fn start(
         self: Arc<Self>,
         frames: Streaming<SnapshotFrame>,
+        header: MeetHeader,
         connection: Option<ConnectionHandle>,
     ) -> SnapshotAnswers {
         let (answers, stream) = mpsc::channel(ANSWERS_MAX);
@@ -100,7 +102,7 @@ impl SnapshotReceiver {
                 _ = stopping.wait_for(|stopping| *stopping) => {
                     Err(Status::unavailable("the node is shutting down"))
                 }
-                end = self.receive(frames, connection, &answers) => end,
+                end = self.receive(frames, header, connection, &answers) => end,
             };
             self.counts.count_receive_end(&end);
             let last = end.map(|()| answer(snapshot_answer::Answer::Received(SnapshotReceived {})));
@@ -113,11 +115,12 @@ impl SnapshotReceiver {
     async fn receive(
         &self,
         mut frames: Streaming<SnapshotFrame>,
+        header: MeetHeader,
         connection: Option<ConnectionHandle>,
         answers: &mpsc::Sender<Result<SnapshotAnswer, Status>>,
     ) -> Result<(), Status> {
         let first = handshake(self.next(&mut frames).await?);
-        let from = self.verifier.admit(first, connection.as_ref()).await?.node;
+        let from = self.verifier.admit_transfer(first, header, connection.as_ref()).await?.node;
         let Ok(_permit) = self.incoming.try_acquire() else {
             let reason = format!("{INCOMING_MAX} other snapshots are being received");
             return Err(Status::unavailable(reason));

@@ -148,6 +148,7 @@ impl Shared {
         }
         let mut client = PeerClient::new(channel);
         let mut request = Request::new(ReceiverStream::new(outgoing));
+        self.introduction.header().write(request.metadata_mut());
         self.endpoints.credentials().authorize(&mut request);
         let opened = client.snapshot(request);
         let mut answers = self.in_time("opening a stream", opened).await??.into_inner();

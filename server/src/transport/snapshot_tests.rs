@@ -18,6 +18,7 @@ use tonic::transport::Endpoint;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::handshake::HandshakeVerifier;
+use super::meet_header::MeetHeader;
 use super::snapshot_offer::{CHUNK_BYTES_MAX, offer};
 use super::snapshot_receiver::{SnapshotAnswers, SnapshotReceiver};
 use super::*;
@@ -92,7 +93,11 @@ impl Peer for ReceiverOnly {
         &self,
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<SnapshotAnswers>, Status> {
-        Ok(Response::new(Arc::clone(&self.0).start(request.into_inner(), None)))
+        Ok(Response::new(Arc::clone(&self.0).start(
+            request.into_inner(),
+            MeetHeader::default(),
+            None,
+        )))
     }
 }
 

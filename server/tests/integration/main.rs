@@ -18,6 +18,8 @@ mod counting_load;
 mod ctl;
 #[cfg(feature = "rocksdb")]
 mod damage;
+#[cfg(feature = "rocksdb")]
+mod data_files;
 mod eventually;
 mod example;
 mod failures;
@@ -29,6 +31,8 @@ mod groups;
 mod groups_at_quota;
 mod hostile;
 mod http;
+#[cfg(feature = "rocksdb")]
+mod identity;
 mod load;
 mod loopback;
 mod lost_data;
@@ -42,6 +46,7 @@ mod open_files;
 mod operations;
 mod overload;
 mod pipeline;
+mod probes;
 #[cfg(feature = "rocksdb")]
 mod processes;
 mod proxy;
@@ -49,6 +54,8 @@ mod rebalance;
 mod removed_nodes;
 #[cfg(feature = "rocksdb")]
 mod repair;
+#[cfg(feature = "rocksdb")]
+mod scrub;
 mod security;
 mod sessions;
 mod several_keys;
@@ -60,3 +67,5 @@ mod timeouts;
 mod under_load;
 mod unread;
 mod watches;
+#[cfg(feature = "rocksdb")]
+mod without_data;

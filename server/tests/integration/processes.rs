@@ -16,10 +16,10 @@ use crate::loopback::own_addresses;
 use crate::timeouts::{ELECTION_TICKS, client_options};
 
 /// A node in a process of its own, killed when it is dropped.
-struct Process(Child);
+pub(crate) struct Process(pub(crate) Child);
 
 impl Process {
-    fn start(directory: &Path, node: usize, addresses: &[String]) -> Process {
+    pub(crate) fn start(directory: &Path, node: usize, addresses: &[String]) -> Process {
         Process::start_with(directory, node, addresses, &[])
     }
 
@@ -41,7 +41,7 @@ impl Process {
     }
 
     /// SIGTERM, and wait until it is gone.
-    async fn terminate(mut self) -> ExitStatus {
+    pub(crate) async fn terminate(mut self) -> ExitStatus {
         let id = libc::pid_t::try_from(self.0.id()).unwrap();
         // SAFETY: the call touches no memory, and the id is that of a child that is not reaped yet.
         assert_eq!(unsafe { libc::kill(id, libc::SIGTERM) }, 0);
@@ -68,7 +68,7 @@ fn command() -> Command {
     command
 }
 
-fn client(addresses: &[String]) -> Client {
+pub(crate) fn client(addresses: &[String]) -> Client {
     Client::new(addresses.to_vec(), client_options())
 }
 
@@ -233,7 +233,7 @@ async fn a_log_file_that_was_cut_is_refused() {
     assert_eq!(fs::metadata(segment).unwrap().len(), 100);
 }
 
-fn files_named(directory: &Path, start: &str) -> Vec<PathBuf> {
+pub(crate) fn files_named(directory: &Path, start: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();

@@ -24,7 +24,7 @@ const OLD_KEYS: usize = 30;
 const NEW_KEYS: [&str; 5] = ["new key 1", "new key 2", "new key 3", "new key 4", "new key 5"];
 
 /// Node 1 leads. All have the old keys in a snapshot, and their logs are compacted.
-async fn compacted(nodes: u64) -> Cluster {
+pub(crate) async fn compacted(nodes: u64) -> Cluster {
     let mut cluster = Cluster::start_with(nodes, Kind::Rocksdb, with_short_tail).await;
     cluster.lead(GROUP, 1).await;
     put_old_keys(&mut cluster).await;
@@ -64,7 +64,7 @@ async fn with_node_3_behind() -> Cluster {
     cluster
 }
 
-async fn has(cluster: &Cluster, node: u64, key: &str) {
+pub(crate) async fn has(cluster: &Cluster, node: u64, key: &str) {
     let mut client = cluster.client(node);
     let what = format!("node {node} has {key}");
     eventually(&what, async || client.get_with(key.to_owned(), ReadMode::Local).await.ok()?.found)
@@ -89,7 +89,7 @@ async fn is_repaired(cluster: &mut Cluster) {
     }
 }
 
-fn flip(path: &Path, place: impl Fn(&[u8]) -> Option<usize>) {
+pub(crate) fn flip(path: &Path, place: impl Fn(&[u8]) -> Option<usize>) {
     let mut bytes = fs::read(path).unwrap();
     if let Some(place) = place(&bytes) {
         bytes[place] ^= 1;
@@ -120,7 +120,7 @@ fn damage_record(data: &Path, key: &str) {
 }
 
 /// Runs a command on data directories. Returns its exit code and its output.
-fn offline(command: &str, cluster: &Cluster, nodes: &[u64]) -> (Option<i32>, String) {
+pub(crate) fn offline(command: &str, cluster: &Cluster, nodes: &[u64]) -> (Option<i32>, String) {
     let mut program = Command::new(env!("CARGO_BIN_EXE_server"));
     program.arg(command).args(nodes.iter().map(|node| directory(cluster, *node)));
     let into = tempfile::tempdir().unwrap();

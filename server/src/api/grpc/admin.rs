@@ -15,6 +15,7 @@ use proto::kv::ErrorKind;
 use proto::repairs::respond;
 use tonic::{Request, Response, Status};
 
+use crate::api::NodeDetails;
 use crate::driver::{Administer, Administered};
 use crate::replica::{MemberChange, MemberRole, MemberStatus, Repairs};
 use crate::resharding::{AbortError, AddError, Nodes, RebalanceError};
@@ -72,8 +73,10 @@ impl Admin for AdminService {
             self.0.node.groups().into_iter().filter_map(|group| {
                 Some((u64::from(group.0), self.0.node.repairs(group).own?.name()))
             });
+        let cluster = self.0.connections.founders().cluster_id();
+        let details = NodeDetails::of(&self.0.node, &cluster, config.metrics.command_version.get());
         let Some(replica) = self.0.node.status(group) else {
-            return Ok(respond(about_node, repairs));
+            return Ok(details.add_to(respond(about_node, repairs)));
         };
         let status = StatusResponse {
             role: replica.role.name().to_owned(),
@@ -89,7 +92,7 @@ impl Admin for AdminService {
             snapshot_index: replica.snapshot.map_or(0, |it| it.index.0),
             ..about_node
         };
-        Ok(respond(status, repairs))
+        Ok(details.add_to(respond(status, repairs)))
     }
 
     async fn list_members(

@@ -30,6 +30,8 @@ pub(super) struct Refusal {
     pub(super) excess: Option<Box<Excess>>,
     /// For a watch that starts too early: the first revision that is still in memory.
     pub(super) first_revision: u64,
+    /// Would another attempt on this node only keep the client from trying another node?
+    pub(super) is_final: bool,
 }
 
 /// A limit that was exceeded.
@@ -53,6 +55,7 @@ impl Refusal {
             leader: None,
             excess: None,
             first_revision: 0,
+            is_final: false,
         }
     }
 
@@ -106,6 +109,12 @@ impl Refusal {
             None => "not the leader, and none is known".to_owned(),
         };
         Refusal { leader, ..Refusal::definite(ErrorKind::NotLeader, message) }
+    }
+
+    /// The replica on this node has no state that a local read or a watch could use.
+    pub(super) fn without_state(leader: Option<NodeId>) -> Refusal {
+        let message = "this node does not have the state of the group yet\nhint: ask another node";
+        Refusal { leader, is_final: true, ..Refusal::definite(ErrorKind::NotLeader, message) }
     }
 
     /// There is no connection to the leader. Nothing was sent.
@@ -179,6 +188,7 @@ impl Refusal {
             leader: Some(NodeId(detail.leader_node)).filter(|leader| leader.0 != 0),
             excess,
             first_revision: detail.first_revision,
+            is_final: false,
         }
     }
 
@@ -222,7 +232,7 @@ impl Refusal {
             | ErrorKind::Unauthenticated
             | ErrorKind::PermissionDenied => false,
         };
-        transient && !self.indefinite
+        transient && !self.is_final && !self.indefinite
     }
 
     /// The error as a gRPC status. `address` is the leader's.

@@ -17,6 +17,7 @@ use crate::driver::{Answered, Leadership, NodeError, NodeHandle};
 use crate::layers::{Layers, NoLayers};
 use crate::leader_finder::LeaderFinder;
 use crate::metrics::{GroupMetrics, Metrics};
+use crate::replica::Rejection;
 use crate::resharding::{Resharding, ShardMapCache};
 use crate::shard::Shards;
 use crate::transport::{Directory, PeerConnections};
@@ -80,6 +81,7 @@ pub struct Api {
     /// Counts the replies that clients have not read yet.
     pub(super) unread: Unread,
     pub(super) forwarding: Forwarding,
+    pub(super) connections: PeerConnections,
     pub(super) layers: Arc<dyn Layers>,
     /// One permit for each watch.
     pub(super) watches: Arc<Semaphore>,
@@ -145,7 +147,8 @@ impl Api {
             watches: Arc::new(Semaphore::new(config.limits.watches_max)),
             config: Arc::new(config),
             node,
-            forwarding: Forwarding::new(connections),
+            forwarding: Forwarding::new(connections.clone()),
+            connections,
             layers: Arc::new(NoLayers),
             closing: Arc::new(watch::Sender::new(false)),
             stop_wanted: Arc::new(watch::Sender::new(false)),
@@ -306,7 +309,13 @@ impl Api {
         answer: Result<Answered, NodeError>,
     ) -> Result<AnyResponse, Refusal> {
         let access = operation::access(request);
-        let answered = answer.map_err(|error| Refusal::from_node(access, error))?;
+        let answered = answer.map_err(|error| match (error, operation::served_by(request)) {
+            (
+                NodeError::Rejected(Rejection::NotLeader { leader }),
+                ServedBy::Member | ServedBy::Here,
+            ) => Refusal::without_state(leader),
+            _ => Refusal::from_node(access, error),
+        })?;
         let term = self.node.leadership(group).map_or(Term(0), |replica| replica.term);
         let reply_context = ReplyContext { config: &self.config, group, term };
         operation::reply(request, answered, reply_context)

@@ -12,6 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use crate::consensus::Lack;
 use crate::metrics::Metrics;
 use crate::state_machine::ChangeEvent;
 use crate::watch::{Watch, WatchBatch, WatchError};
@@ -107,6 +108,9 @@ async fn wait_for_leader(api: &Api, group: GroupId) -> Result<(), Refusal> {
             Some(replica) if replica.removed => {
                 let message = format!("this node was removed from group {}", group.0);
                 return Err(Refusal { message, ..Refusal::not_leader(api.leaders.member(group)) });
+            }
+            Some(replica) if api.node.repairs(group).own == Some(Lack::State) => {
+                return Err(Refusal::without_state(replica.leader));
             }
             Some(replica) if replica.leader.is_some() => return Ok(()),
             Some(_) if Instant::now() >= deadline => {

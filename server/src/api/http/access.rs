@@ -1,6 +1,6 @@
 //! Checks the access of each request before its handler runs.
 
-use axum::extract::{Request, State};
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderValue, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -9,7 +9,7 @@ use proto::kv::ErrorKind;
 use proto::kv::kv_server::Kv;
 
 use crate::metrics::Refused;
-use crate::security::{Caller, Port, Route};
+use crate::security::{Caller, ConnectionHandle, Port, Route};
 
 use super::gateway::{Gateway, Shared};
 use super::host::foreign_host;
@@ -35,6 +35,12 @@ fn admit<K, A>(gateway: &Gateway<K, A>, request: &Request) -> Result<Caller, Fai
     let config = &gateway.config;
     let headers = request.headers();
     let route = Route::Http(request.method(), request.uri().path());
+    let connection = request.extensions().get::<ConnectInfo<ConnectionHandle>>();
+    if connection.is_some_and(|connection| connection.lacks_certificate()) && !route.is_public() {
+        config.metrics.refused(Refused::Handshake);
+        let message = "this request needs a client certificate".to_owned();
+        return Err(Failure::of_kind(ErrorKind::Unauthenticated, message));
+    }
     if gateway.is_local
         && !config.has_tls
         && !config.guard.has_tokens()

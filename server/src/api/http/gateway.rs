@@ -18,6 +18,7 @@ use proto::kv::{ErrorKind, RequestContext};
 use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
+use crate::api::NodeDetails;
 use crate::api::grpc::LargeRequests;
 use crate::api::readiness::Readiness;
 use crate::metrics::{Metrics, Operation, classic_text, exposition};
@@ -221,7 +222,9 @@ async fn status<K: Kv, A: Admin>(
     Extension(caller): Extension<Caller>,
 ) -> Result<Response, Failure> {
     // Without a replica of the group, the status of the node is reported.
-    let node = gateway.status(caller, 0).await?.answer;
+    let first = gateway.status(caller, 0).await?;
+    let details = NodeDetails::read(&first);
+    let node = first.answer;
     let mut groups = Vec::new();
     for group in &node.groups {
         groups.push(group_json(&gateway.status(caller, *group).await?));
@@ -229,7 +232,9 @@ async fn status<K: Kv, A: Admin>(
     let body = json!({
         "node": node.node,
         "cluster": node.cluster,
+        "cluster_id": details.cluster_id,
         "version": node.version,
+        "command_version": details.command_version,
         "storage": node.storage,
         "mode": node.mode,
         "groups": groups,
@@ -237,7 +242,8 @@ async fn status<K: Kv, A: Admin>(
     Ok(Json(body).into_response())
 }
 
-fn group_json(WithRepairs { answer: status, repairs, .. }: &WithRepairs<StatusResponse>) -> Value {
+fn group_json(found: &WithRepairs<StatusResponse>) -> Value {
+    let WithRepairs { answer: status, repairs, .. } = found;
     json!({
         "group": status.group,
         "role": status.role,
@@ -251,6 +257,7 @@ fn group_json(WithRepairs { answer: status, repairs, .. }: &WithRepairs<StatusRe
         "snapshot_index": status.snapshot_index,
         "voters": status.voters,
         "learners": status.learners,
+        "removed": NodeDetails::read(found).removed_from.contains(&status.group),
         "repair": repairs.get(&u64::from(status.group)),
     })
 }

@@ -30,9 +30,10 @@ pub(super) async fn refuse_overflow(request: Request, next: Next) -> Response {
     if let Some(connection) = &connection {
         connection.request_started();
     }
-    let is_overflow = overflow.is_some();
+    let is_last =
+        overflow.is_some() || connection.as_ref().is_some_and(ConnectionHandle::lacks_certificate);
     let answer = next.run(request).await;
-    if is_overflow { with_connection_close(answer) } else { answer }
+    if is_last { with_connection_close(answer) } else { answer }
 }
 
 /// Adds a header that closes the connection after this response.

@@ -1,13 +1,17 @@
 //! Commands for the whole cluster: status, snapshot, leadership.
 
+use std::io::Write;
+
 use clap::Args;
 use proto::client::{Client, ClientError, StatusResponse};
 use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
+use super::comparison::{Endpoint, check_one_cluster, warnings};
 use super::connect::ConnectArgs;
 use super::output::{Output, table};
 use super::{Answer, CtlError};
+use crate::api::NodeDetails;
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct StatusArgs {
@@ -33,11 +37,13 @@ pub(super) struct TransferLeaderArgs {
     group: u32,
 }
 
-/// Asks every node, each within its own time; fails if none answers.
+/// Asks every node, each within its own time; fails if none answers, or if they belong to
+/// different clusters.
 pub(super) async fn status(
     connect: &ConnectArgs,
     args: StatusArgs,
     output: &mut Output<'_>,
+    err: &mut dyn Write,
 ) -> Result<Answer, CtlError> {
     let mut asked = Vec::new();
     for (address, mut client) in connect.clients()? {
@@ -51,7 +57,15 @@ pub(super) async fn status(
             answers.push((address, status));
         }
     }
-    let json = json!({ "nodes": answers.iter().map(status_json).collect::<Vec<_>>() });
+    let endpoints = answers.iter().filter_map(|(address, status)| {
+        let status = status.as_ref().ok()?;
+        Some(Endpoint { address, status: &status.answer, details: NodeDetails::read(status) })
+    });
+    let endpoints: Vec<Endpoint<'_>> = endpoints.collect();
+    let one_cluster = check_one_cluster(&endpoints);
+    let warnings = if one_cluster.is_ok() { warnings(&endpoints) } else { Vec::new() };
+    let nodes: Vec<Value> = answers.iter().map(status_json).collect();
+    let json = json!({ "nodes": nodes, "warnings": warnings });
     let names = ["address", "node", "role", "term", "leader", "committed", "applied", "version"];
     let mut rows = vec![names.map(str::to_owned).to_vec()];
     rows.extend(answers.iter().map(status_row));
@@ -63,6 +77,11 @@ pub(super) async fn status(
         }
     }
     output.answer(&json, |out| table(out, &rows))?;
+    one_cluster?;
+    for warning in warnings {
+        // The answer counts even if a warning cannot be printed.
+        let _ = writeln!(err, "warning: {warning}");
+    }
     let is_answered = answers.iter().any(|(_, status)| status.is_ok());
     match answers.into_iter().find_map(|(_, status)| status.err()) {
         Some(error) if !is_answered => Err(error.into()),
@@ -117,11 +136,13 @@ fn describe_repairs(status: &WithRepairs<StatusResponse>) -> String {
 }
 
 fn status_json((address, status): &(String, NodeStatus)) -> Value {
+    let details = status.as_ref().map(NodeDetails::read).unwrap_or_default();
     match status {
         Ok(WithRepairs { answer: status, repairs, .. }) => json!({
             "address": address,
             "node": status.node,
             "cluster": status.cluster,
+            "cluster_id": details.cluster_id,
             "role": status.role,
             "term": status.term,
             "leader": status.leader,
@@ -142,6 +163,8 @@ fn status_json((address, status): &(String, NodeStatus)) -> Value {
             "storage": status.storage,
             "mode": status.mode,
             "version": status.version,
+            "command_version": details.command_version,
+            "removed": details.removed_from.contains(&status.group),
         }),
         Err(error) => json!({"address": address, "error": error.failure().message}),
     }

@@ -1,5 +1,7 @@
 //! Commands for the members of groups.
 
+use std::io::Write;
+
 use clap::{Args, Subcommand};
 use proto::admin::{
     AddMember, DemoteMember, PromoteMember, RemoveMember, ReplaceMember, UpdateMember,
@@ -8,6 +10,7 @@ use proto::client::{Client, ClientError, Group, ListMembersResponse, Member, Mem
 use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
+use super::comparison::name_groups;
 use super::output::{Output, table};
 use super::{Answer, CtlError};
 
@@ -87,6 +90,7 @@ pub(super) async fn member(
     mut client: Client,
     command: MemberCommand,
     output: &mut Output<'_>,
+    err: &mut dyn Write,
 ) -> Result<Answer, CtlError> {
     let (only, change) = match command {
         MemberCommand::List { group } => {
@@ -109,7 +113,7 @@ pub(super) async fn member(
         }
     };
     let changed = match only.group {
-        Some(group) => vec![(group, client.change_members(group, change).await?)],
+        Some(group) => vec![(group, client.change_members(group, change.clone()).await?)],
         None => change_everywhere(&mut client, &change).await?,
     };
     // The members of the first group, as in earlier versions, and of each group.
@@ -127,6 +131,25 @@ pub(super) async fn member(
         }
         Ok(())
     })?;
+    if let MemberChange::Add(AddMember { node, address, .. }) = &change
+        && only.group.is_none()
+        && let Ok(list) = client.list_groups().await
+    {
+        let lacks_node = |group: &&Group| {
+            !group.members.contains(node) && changed.iter().all(|(id, _)| *id != group.id)
+        };
+        let others: Vec<u32> =
+            list.groups.iter().filter(lacks_node).map(|group| group.id).collect();
+        if !others.is_empty() {
+            // The change is done even if the warning cannot be printed.
+            let _ = writeln!(
+                err,
+                "warning: node {node} has no copy of {}\n\
+                 hint: `ctl rebalance --add {node}={address}` gives it its share of all groups",
+                name_groups(&others)
+            );
+        }
+    }
     Ok(Answer::Yes)
 }
 

@@ -14,6 +14,7 @@
 
 mod backup;
 mod cluster;
+mod comparison;
 mod connect;
 mod group;
 mod keys;
@@ -123,6 +124,12 @@ enum CtlError {
         /// The error.
         source: ClientError,
     },
+    /// Two endpoints of `status`, each with its cluster.
+    #[error(
+        "the endpoints belong to different clusters: {one}, and {other}\n\
+         hint: check --endpoints, and whether a node was started with an empty data directory"
+    )]
+    DifferentClusters { one: String, other: String },
     /// An input cannot be read.
     #[error("{what}: {source}")]
     Input {
@@ -177,7 +184,9 @@ pub async fn perform(args: CtlArgs, out: &mut dyn Write, err: &mut dyn Write) ->
             let _ = output.failure(error);
             if error.is_indefinite() { EXIT_INDEFINITE } else { EXIT_FAILURE }
         }
-        CtlError::Input { .. } | CtlError::Backup(_) => EXIT_FAILURE,
+        CtlError::Input { .. } | CtlError::Backup(_) | CtlError::DifferentClusters { .. } => {
+            EXIT_FAILURE
+        }
         CtlError::Output(_) => EXIT_INDEFINITE,
     }
 }
@@ -201,12 +210,14 @@ async fn dispatch(
         CtlCommand::Lease(command) => lease::lease(client()?, command, output).await,
         CtlCommand::Lock(args) => lease::lock(client()?, args, output).await,
         CtlCommand::Unlock(args) => lease::unlock(client()?, args, output).await,
-        CtlCommand::Member(command) => member::member(connect.operator()?, command, output).await,
+        CtlCommand::Member(command) => {
+            member::member(connect.operator()?, command, output, err).await
+        }
         CtlCommand::Group(command) => group::group(connect.operator()?, command, output, err).await,
         CtlCommand::Rebalance(args) => {
             rebalance::rebalance(connect.operator()?, args, output).await
         }
-        CtlCommand::Status(args) => cluster::status(connect, args, output).await,
+        CtlCommand::Status(args) => cluster::status(connect, args, output, err).await,
         CtlCommand::Snapshot(args) => cluster::snapshot(client()?, args, output).await,
         CtlCommand::Backup(args) => backup::backup(connect, args, output).await,
         CtlCommand::TransferLeader(args) => {

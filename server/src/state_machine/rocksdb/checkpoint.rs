@@ -17,6 +17,7 @@ use crate::membership::Configuration;
 use crate::snapshot::{DirectoryOptions, ReceivedSnapshot, SnapshotError, SnapshotLimits};
 use crate::snapshot::{SnapshotMeta, SnapshotSource, SnapshotStaging};
 use crate::state_machine::rocksdb_records::CONFIGURATION;
+use crate::state_machine::scrub::{ScrubStep, ScrubWork};
 use crate::state_machine::size::{CompactionWork, StateSize};
 use crate::state_machine::snapshots::{SnapshotStore, SnapshotWork};
 use crate::state_machine::store::StateStoreError;
@@ -47,6 +48,7 @@ impl SnapshotStore for RocksdbStateStore {
         }
         let (db, options) = (Arc::clone(&self.db), self.options.clone());
         let damage = Arc::clone(&self.damage);
+        let applied = self.applied;
         Ok(Box::new(move || {
             let taken = taker.take(|to| {
                 // This flushes first, because there is no write-ahead log. Entries are applied
@@ -54,6 +56,17 @@ impl SnapshotStore for RocksdbStateStore {
                 let checkpoint = Checkpoint::new(&*db).and_then(|it| it.create_checkpoint(to));
                 checkpoint.map_err(|error| engine("make a checkpoint", &error))?;
                 let found = look_into(&options, to, first);
+                if let Ok((position, _)) = &found
+                    && position.index < applied.index
+                {
+                    let reason = format!(
+                        "its files end at entry {}, before {}",
+                        position.index, applied.index
+                    );
+                    let error = StateStoreError::Corrupt(reason);
+                    damage.note(&error);
+                    return Err(failed_check(&error));
+                }
                 if must_check || found.is_err() {
                     // A checkpoint has the files of the state, so its damage is that of the state.
                     let read = read_whole(to).inspect_err(|error| damage.note(error));
@@ -81,6 +94,10 @@ impl SnapshotStore for RocksdbStateStore {
         Box::new(move || compaction::compact(&db, from.as_deref(), free_bytes))
     }
 
+    fn begin_scrub(&self, step: ScrubStep) -> ScrubWork {
+        self.scrub_work(step)
+    }
+
     fn snapshots(&self) -> Vec<Arc<dyn SnapshotSource>> {
         self.group.snapshots()
     }
@@ -96,6 +113,7 @@ impl SnapshotStore for RocksdbStateStore {
         let (opened, old) = self.group.install(received, open)?;
         let old_db = mem::replace(&mut self.db, Arc::new(opened.db));
         self.recent_keys.clear();
+        self.cluster.is_recorded = false;
         self.applied = opened.applied;
         self.configuration = opened.configuration;
         self.sharding = opened.sharding;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::RocksdbStateStore;
 use super::checkpoint::DIRECTORY;
 use super::damage::Damage;
+use crate::cluster_id::ClusterId;
 use crate::log_store::LogPosition;
 use crate::snapshot::{FileUse, GroupDirectory};
 use crate::state_machine::{StateStore, StateStoreError};
@@ -24,12 +25,16 @@ pub(crate) struct IntactCopy {
 impl RocksdbStateStore {
     /// The last entry in the state of this group's directory. Changes nothing. Reads the whole state
     /// if an earlier process has found damage.
-    pub(crate) fn examine(directory: &Path) -> Result<LogIndex, StateStoreError> {
+    pub(crate) fn examine(
+        directory: &Path,
+        cluster: &ClusterId,
+    ) -> Result<LogIndex, StateStoreError> {
         let Some(files) = GroupDirectory::find_state(directory)? else { return Ok(LogIndex(0)) };
         if !is_created(&files)? {
             return Ok(LogIndex(0));
         }
         let state = RocksdbStateStore::open_read_only(&files)?;
+        state.check_cluster(cluster)?;
         if Damage::new(directory).was_noted() {
             state.verify()?;
         }

@@ -11,10 +11,10 @@ use std::sync::OnceLock;
 
 use rocksdb::{DB, ReadOptions};
 
-use super::copies::read_whole;
-use super::engine;
+use super::{RocksdbStateStore, engine};
+use crate::cluster_id::ClusterId;
 use crate::removal::{self, Ground};
-use crate::snapshot::SnapshotError;
+use crate::snapshot::{CheckedSide, SnapshotError, SnapshotToCheck};
 use crate::state_machine::StateStoreError;
 
 const NOTE: &str = "DAMAGED";
@@ -70,9 +70,24 @@ impl Damage {
     }
 }
 
-/// Reads a checkpoint whole.
-pub(super) fn check_snapshot(checkpoint: &Path) -> Result<(), SnapshotError> {
-    read_whole(checkpoint).map_err(|error| failed_check(&error))
+/// Checks the position and the cluster of a snapshot. The sender also reads every block; the
+/// checksums of the files extend that result to the receiver.
+pub(super) fn check_snapshot(
+    snapshot: SnapshotToCheck<'_>,
+    cluster: &ClusterId,
+) -> Result<(), SnapshotError> {
+    let checked =
+        RocksdbStateStore::open_snapshot(snapshot.files, snapshot.position).and_then(|state| {
+            state.check_cluster(cluster)?;
+            match snapshot.side {
+                CheckedSide::Sender => state.verify().map(drop),
+                CheckedSide::Receiver => Ok(()),
+            }
+        });
+    checked.map_err(|error| match error {
+        StateStoreError::Corrupt(reason) => SnapshotError::Corrupt(reason),
+        other => failed_check(&other),
+    })
 }
 
 /// The error of a snapshot that has failed its check.
@@ -111,7 +126,7 @@ mod tests {
     use crate::config::RocksdbConfig;
     use crate::log_store::LogPosition;
     use crate::membership::Configuration;
-    use crate::state_machine::{Changes, RocksdbStateStore, SnapshotStore, StateStore};
+    use crate::state_machine::{Changes, SnapshotStore, StateStore};
     use crate::types::{LogIndex, Term};
 
     fn open(directory: &Path) -> Result<RocksdbStateStore, StateStoreError> {

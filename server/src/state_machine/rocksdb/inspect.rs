@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use rocksdb::statistics::Ticker;
 use rocksdb::{BlockBasedOptions, Cache, DB, Options, WriteOptions};
 
 use super::checkpoint::DIRECTORY;
@@ -10,6 +11,7 @@ use super::damage::{Damage, open_error};
 use super::recent_keys::RecentKeys;
 use super::{RocksdbStateStore, applied_in, configuration_in, get};
 use crate::command::LockHolder;
+use crate::log_store::LogPosition;
 use crate::shard::Sharding;
 use crate::snapshot::GroupDirectory;
 use crate::state_machine::rocksdb_records::{
@@ -30,13 +32,61 @@ impl RocksdbStateStore {
     /// Opens the RocksDB in this directory. Only the reading methods of
     /// [`crate::state_machine::StateStore`] may be used.
     pub(crate) fn open_read_only(directory: &Path) -> Result<RocksdbStateStore, StateStoreError> {
+        RocksdbStateStore::open_read_only_with(
+            directory,
+            Options::default(),
+            BlockBasedOptions::default(),
+        )
+    }
+
+    /// Opens a snapshot that must be at this position. RocksDB takes a manifest that was cut for the
+    /// manifest of an older state, and reports no error.
+    pub(crate) fn open_snapshot(
+        files: &Path,
+        position: LogPosition,
+    ) -> Result<RocksdbStateStore, StateStoreError> {
+        let state = RocksdbStateStore::open_read_only(files)?;
+        if state.applied != position {
+            return Err(StateStoreError::Corrupt(format!(
+                "it holds the state as of entry {} of term {}, instead of entry {} of term {}",
+                state.applied.index, state.applied.term, position.index, position.term
+            )));
+        }
+        Ok(state)
+    }
+
+    /// Reads the Bloom filters of all tables in this directory. RocksDB goes on without a damaged
+    /// filter, so reads stay right and only its statistics show the damage.
+    pub(crate) fn verify_filters(directory: &Path) -> Result<(), StateStoreError> {
+        let mut options = Options::default();
+        options.enable_statistics();
+        let mut blocks = BlockBasedOptions::default();
+        // Any number of bits lets RocksDB read the filter when it opens a table.
+        blocks.set_bloom_filter(10.0, false);
+        let state = RocksdbStateStore::open_read_only_with(directory, options, blocks)?;
+        let tables = state.db.live_files().map_err(|error| open_error(&error))?;
+        let mut records = state.db.raw_iterator();
+        tables
+            .iter()
+            .filter_map(|table| table.start_key.as_ref())
+            .for_each(|key| records.seek(key));
+        if state.options.get_ticker_count(Ticker::BlockChecksumMismatchCount) > 0 {
+            let reason = "the filter of a table has a wrong checksum; no key is affected";
+            return Err(StateStoreError::Corrupt(reason.to_owned()));
+        }
+        Ok(())
+    }
+
+    fn open_read_only_with(
+        directory: &Path,
+        mut options: Options,
+        mut blocks: BlockBasedOptions,
+    ) -> Result<RocksdbStateStore, StateStoreError> {
         // The crate `rocksdb` would create it.
         if !directory.is_dir() {
             return Err(StateStoreError::Corrupt(format!("{} is missing", directory.display())));
         }
-        let mut blocks = BlockBasedOptions::default();
         blocks.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));
-        let mut options = Options::default();
         options.set_block_based_table_factory(&blocks);
         options.set_max_open_files(OPEN_FILES_MAX);
         options.set_max_file_opening_threads(1);
@@ -60,6 +110,8 @@ impl RocksdbStateStore {
             recent_keys: RecentKeys::new(0),
             write_buffer: super::WriteBuffer::new(0),
             damage: Arc::new(Damage::in_memory()),
+            cluster: super::OwnCluster::default(),
+            scrub_cursor: Arc::default(),
         })
     }
 

@@ -1,0 +1,108 @@
+//! The background scrub, which finds damage in files that nothing else reads, before other nodes
+//! lose their copies too.
+//!
+//! ```text
+//! a pass: small files ──> log ──> state and snapshots of each group ──> pause
+//! ```
+//!
+//! The core thread only starts the steps, one at a time. The log thread performs those of the log,
+//! and the housekeeping thread all others.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::core_thread::Outbox;
+use super::group::{ApplyTask, LogTask};
+use super::hosted::{Hosted, HostedGroups};
+use crate::metrics::Metrics;
+use crate::state_machine::{ScrubProgress, ScrubStep};
+use crate::types::GroupId;
+
+const BYTES_PER_SECOND: f64 = (4 << 20) as f64;
+/// Writes wait during a step of the log.
+const LOG_STEP_BYTES: u64 = 1 << 20;
+const STATE_STEP_BYTES: u64 = 4 << 20;
+/// The time from the start of the node to its first pass.
+const FIRST_PAUSE: Duration = Duration::from_secs(10);
+/// The pause after a pass is this many times as long as the pass, within the two limits.
+const PAUSE_FACTOR: u32 = 10;
+const PAUSE_MIN: Duration = Duration::from_secs(30);
+const PAUSE_MAX: Duration = Duration::from_secs(24 * 3_600);
+
+/// Checks and repairs the small files of the data directory. Returns the number of damaged files.
+pub(crate) type ScrubFiles = Arc<dyn Fn() -> u64 + Send + Sync>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Part {
+    SmallFiles,
+    Log,
+    /// The first hosted group with at least this id.
+    State(GroupId),
+}
+
+/// The schedule of the scrub.
+pub(super) struct Scrubber {
+    part: Part,
+    /// The time of the next step; none while a step runs.
+    due: Option<Instant>,
+    pass_started: Instant,
+    metrics: Arc<Metrics>,
+}
+
+impl Scrubber {
+    pub(super) fn new(now: Instant, metrics: Arc<Metrics>) -> Scrubber {
+        let first = now + FIRST_PAUSE;
+        Scrubber { part: Part::SmallFiles, due: Some(first), pass_started: first, metrics }
+    }
+
+    /// Starts the next step if it is due. Called once per tick.
+    pub(super) fn tick(&mut self, now: Instant, groups: &mut HostedGroups, outbox: &mut Outbox) {
+        if self.due.take_if(|due| *due <= now).is_none() {
+            return;
+        }
+        match self.part {
+            Part::SmallFiles => outbox.change_state(ApplyTask::ScrubFiles),
+            Part::Log => {
+                let has_peers = groups.iter_mut().all(|(_, hosted)| has_peers(hosted));
+                outbox
+                    .change_log(LogTask::Scrub(ScrubStep { bytes_max: LOG_STEP_BYTES, has_peers }));
+            }
+            Part::State(least) => match groups.iter_mut().find(|(group, _)| *group >= least) {
+                Some((group, hosted)) => {
+                    self.part = Part::State(group);
+                    let step =
+                        ScrubStep { bytes_max: STATE_STEP_BYTES, has_peers: has_peers(hosted) };
+                    outbox.change_state(ApplyTask::Scrub { group, step });
+                }
+                None => self.end_pass(now),
+            },
+        }
+    }
+
+    pub(super) fn step_ended(&mut self, now: Instant, progress: ScrubProgress) {
+        self.metrics.scrub.bytes.add(progress.bytes);
+        self.metrics.scrub.damaged.add(progress.damaged);
+        self.due = Some(now + Duration::from_secs_f64(progress.bytes as f64 / BYTES_PER_SECOND));
+        if progress.is_complete {
+            self.part = match self.part {
+                Part::SmallFiles => Part::Log,
+                Part::Log => Part::State(GroupId(0)),
+                Part::State(group) => Part::State(GroupId(group.0.saturating_add(1))),
+            };
+        }
+    }
+
+    fn end_pass(&mut self, now: Instant) {
+        self.metrics.scrub.passes.increment();
+        let pause = now.duration_since(self.pass_started) * PAUSE_FACTOR;
+        self.pass_started = now + pause.clamp(PAUSE_MIN, PAUSE_MAX);
+        self.due = Some(self.pass_started);
+        self.part = Part::SmallFiles;
+    }
+}
+
+/// Is this node not the only voter of the group?
+fn has_peers(hosted: &mut Hosted) -> bool {
+    let status = hosted.replica().status();
+    status.voters != [status.id]
+}

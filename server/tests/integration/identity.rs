@@ -1,0 +1,147 @@
+//! Two clusters with the same name exchange no data, and `ctl status` tells them apart.
+
+use std::fs;
+use std::path::Path;
+
+use proto::admin::AddMember;
+use proto::client::{MemberChange, ReadMode};
+use server::metrics::Refused;
+use server::types::{GroupId, NodeId};
+use server::{Server, ServerConfig};
+
+use crate::cluster::{Cluster, Kind};
+use crate::ctl::ctl;
+use crate::damage::directory;
+use crate::eventually::eventually;
+use crate::loopback::own_listener;
+use crate::repair::{has, offline};
+
+/// A cluster that began with node 1, has grown to this size, and has this key.
+async fn grown(nodes: u64, key: &'static str) -> Cluster {
+    let mut cluster = Cluster::start(1, Kind::Rocksdb).await;
+    cluster.client(1).put(key, "v").await.unwrap();
+    for node in 2..=nodes {
+        cluster.start_new(node).await;
+        let add = AddMember { node, address: cluster.address(node), stay_learner: false };
+        cluster.client(1).change_members(0, MemberChange::Add(add)).await.unwrap();
+    }
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_joined_node_at_a_reused_address_refuses_the_other_cluster() {
+    let (mut own, mut other) = tokio::join!(grown(3, "own"), grown(3, "other"));
+    for node in 1..=3 {
+        own.stop(node).await;
+    }
+    other.lead(GroupId(0), 2).await;
+    // Only a node that joined is left, whose incarnation no peer has recorded.
+    other.stop(1).await;
+    other.stop(3).await;
+    // The copy in the log takes the place of this file.
+    fs::remove_file(directory(&own, 3).join("founders")).unwrap();
+    let listen = other.address(3).parse().unwrap();
+    own.start_joining(3, |config| ServerConfig { listen, ..config }).await;
+    let metrics = own.server(3).metrics();
+    eventually("it refuses node 2", async || (metrics.refusals(Refused::Peer) > 0).then_some(()))
+        .await;
+    let mut client = other.client(3);
+    assert!(client.get_with("own", ReadMode::Local).await.unwrap().found.is_some());
+    assert_eq!(other.server(2).metrics().peer(NodeId(3)).connected.get(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_fails_after_the_only_founder_has_begun_again() {
+    let mut cluster = grown(2, "key").await;
+    let endpoints = format!("{},{}", cluster.address(1), cluster.address(2));
+    let status = ["--endpoints", &endpoints, "--timeout", "30s", "status"];
+    assert_eq!(ctl(&status).await.2, 0);
+    cluster.stop(1).await;
+    cluster.wipe(1);
+    let alone = |mut config: ServerConfig| {
+        config.peers.remove(&NodeId(2));
+        config
+    };
+    cluster.restart_with(1, alone).await;
+    let (_, error, code) = ctl(&status).await;
+    assert!(code == 1 && error.contains("different clusters"), "{code}: {error}");
+}
+
+fn swap(one: &Path, other: &Path) {
+    let between = one.with_extension("swapped");
+    for (from, to) in [(one, &*between), (other, one), (&between, other)] {
+        fs::rename(from, to).unwrap();
+    }
+}
+
+/// Node 1 of `own` must refuse each part of the other node 1, and both must serve afterwards.
+async fn refuses_the_files_of_another_cluster(mut own: Cluster) {
+    let mut other = grown(1, "other").await;
+    own.stop(1).await;
+    other.stop(1).await;
+    for part in ["state", "state/0/1", "log"] {
+        let paths = [&own, &other].map(|cluster| directory(cluster, 1).join(part));
+        swap(&paths[0], &paths[1]);
+        for cluster in [&own, &other] {
+            let started = Server::start_on(cluster.config(1), own_listener()).await;
+            let error = started.err().expect("the node does not start").to_string();
+            assert!(error.contains("another cluster"), "{part}: {error}");
+            for command in ["verify", "recover"] {
+                let (code, text) = offline(command, cluster, &[1]);
+                assert!(
+                    code != Some(0) && text.contains("another cluster"),
+                    "{command} {part}: {text}"
+                );
+            }
+        }
+        swap(&paths[0], &paths[1]);
+    }
+    for (cluster, key) in [(&mut own, "own"), (&mut other, "other")] {
+        cluster.restart(1).await;
+        has(cluster, 1, key).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_or_a_state_of_another_cluster_is_refused_and_left_as_it_is() {
+    refuses_the_files_of_another_cluster(grown(1, "own").await).await;
+}
+
+/// Release dbbe8669 wrote the archive: `serve --node 1 --cluster test`, `put own v`, `snapshot`,
+/// `put later v`, and a kill.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_of_the_last_release_opens_whole_and_gets_its_identity() {
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/one-node-dbbe8669.tar.gz");
+    let mut cluster = Cluster::start(1, Kind::Rocksdb).await;
+    cluster.stop(1).await;
+    cluster.wipe(1);
+    let data = directory(&cluster, 1);
+    fs::create_dir(&data).unwrap();
+    let mut tar = std::process::Command::new("tar");
+    assert!(tar.args(["-xzof", archive, "-C"]).arg(&data).status().unwrap().success());
+    let released_files = || {
+        ["meta.json", "founders", "command-version"].map(|name| fs::read(data.join(name)).unwrap())
+    };
+    let before = released_files();
+    cluster.restart(1).await;
+    for key in ["own", "later"] {
+        assert!(cluster.client(1).get(key).await.unwrap().found.is_some());
+    }
+    assert_eq!(released_files(), before);
+    refuses_the_files_of_another_cluster(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_with_fewer_copies_get_a_warning() {
+    let mut cluster = Cluster::start_sharded(1, Kind::Memory, 3).await;
+    cluster.start_new(2).await;
+    let endpoint = cluster.address(1);
+    let status = ["--endpoints", &endpoint, "--timeout", "30s", "status"];
+    assert_eq!(ctl(&status).await.1, "");
+    let (_, warning, code) =
+        ctl(&["--endpoints", &endpoint, "member", "add", "2", &cluster.address(2)]).await;
+    assert!(code == 0 && warning.contains("node 2 has no copy of groups 1, 2"), "{warning}");
+    let (_, warning, code) = ctl(&status).await;
+    let expected = "groups 1, 2 have fewer copies than those of group 0: 1 instead of 2";
+    assert!(code == 0 && warning.contains(expected), "{warning}");
+}
