@@ -200,7 +200,8 @@ fn a_snapshot_of_another_state_than_it_says_is_refused() {
             let at = sink.position();
             sink.write(at, &source.read(at, 1000).unwrap()).unwrap();
         }
-        let installed = to.install(sink.finish().unwrap());
+        let installed =
+            sink.finish().map_err(StateStoreError::from).and_then(|received| to.install(received));
         let refused = Err(StateStoreError::Snapshot(SnapshotError::Refused(String::new())));
         assert_eq!(std::mem::discriminant(&installed), std::mem::discriminant(&refused));
         assert_eq!((to.applied(), to.installed_position()), (at(1), None));

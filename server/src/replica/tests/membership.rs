@@ -74,10 +74,11 @@ fn a_learner_that_missed_its_removal_does_not_count_as_up_to_date() {
     assert!(cluster.node(3).replica.status().is_up_to_date());
     cluster.isolated.insert(3);
     cluster.change_wholly(1, remove(3));
-    cluster.isolated.clear();
     cluster.tick(2 * ELECTION_TICKS);
     let status = cluster.node(3).replica.status();
     assert!(!status.removed && !status.is_up_to_date(), "{status:?}");
+    cluster.isolated.clear();
+    cluster.until("the leader has told it", |cluster| cluster.node(3).replica.status().removed);
 }
 
 #[test]
