@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use raft::eraftpb::{ConfState, Entry};
 use server::log_store::{
-    Fragments, LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair,
+    Fragments, LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair, Scrubbed,
 };
 use server::types::{GroupId, LogIndex};
 
@@ -91,6 +91,10 @@ impl LogStore for BuggyLog {
 
     fn discard_set_aside(&mut self) {
         self.store.discard_set_aside();
+    }
+
+    fn scrub(&mut self, bytes_max: u64) -> Result<Scrubbed, LogStoreError> {
+        self.store.scrub(bytes_max)
     }
 
     fn kept_bytes_max(&self) -> u64 {

@@ -10,6 +10,8 @@
 
 mod holders;
 mod latest;
+mod rebuild;
+mod route;
 mod survivor;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,8 +24,8 @@ use super::error::{BackupError, damaged};
 use super::export::revision;
 use super::new_cluster::{Made, NewCluster, Origin, Plan};
 use super::target::Target;
-use crate::shard::ShardMap;
-use crate::state_machine::{RocksdbStateStore, StateStore};
+use crate::shard::{SHARDS_MAX, ShardMap};
+use crate::state_machine::StateStore;
 use crate::types::{GroupId, NodeId};
 
 /// The treatment of keys that none of the survivors has.
@@ -46,7 +48,8 @@ pub(crate) struct Recovery {
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) group: GroupId,
-    pub(crate) node: NodeId,
+    /// For example `node 2`.
+    pub(crate) survivor: String,
     pub(crate) revision: u64,
     /// The entries that were applied to a stored state.
     pub(crate) replayed: u64,
@@ -69,20 +72,20 @@ pub(crate) fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Reco
     let mut target = Target::create(&plan.into, plan.peers.keys().copied())?;
     let scratch = target.scratch()?;
     let mut gathered = Gathered::default();
-    gathered.note_unreadable_logs(&survivors);
+    gathered.note_unreadable_files(&survivors);
     gathered.add(&survivors, FIRST, &scratch)?;
-    let Some(first) = gathered.states.get(&FIRST) else {
-        return Err(gathered.refusal(
-            "no directory has a replica of group 0, which lists the groups",
-            "add the directory of one of its members, or restore a backup",
-        ));
-    };
-    let map = shard_map(&survivors, first)?;
     let groups: BTreeSet<GroupId> = survivors.iter().flat_map(Survivor::groups).collect();
+    let map = gathered.shard_map(&survivors, &groups)?;
     for group in groups {
         if group != FIRST && !map.abandoned.contains(&group.0) {
             gathered.add(&survivors, group, &scratch)?;
         }
+    }
+    if gathered.states.is_empty() {
+        return Err(gathered.refusal(
+            "no directory has a replica of group 0, or of another group",
+            "add the directories of other survivors, or restore a backup",
+        ));
     }
     let origin = Origin {
         groups: map.groups.iter().map(|group| GroupId(group.id)).collect(),
@@ -93,7 +96,7 @@ pub(crate) fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Reco
     gathered.gaps.extend(holders.gaps());
     if gaps == Gaps::Refuse && !gathered.gaps.is_empty() {
         return Err(gathered.refusal(
-            &format!("keys would be missing: {}", gathered.gaps.join("; ")),
+            &format!("keys may be missing: {}", gathered.gaps.join("; ")),
             "add the directories of other survivors, restore a backup, or give \
              --accept-missing-keys",
         ));
@@ -109,11 +112,18 @@ pub(crate) fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Reco
 }
 
 impl Gathered {
-    /// Such a log may have had any entry.
-    fn note_unreadable_logs(&mut self, survivors: &[Survivor]) {
-        for Survivor { node, log } in survivors {
-            if let Err(error) = log {
-                self.gaps.push(format!("the log of node {} cannot be read", node.node));
+    fn note_unreadable_files(&mut self, survivors: &[Survivor]) {
+        for survivor in survivors {
+            let name = survivor.name();
+            if let Some(error) = &survivor.meta_error {
+                self.gaps.push(format!(
+                    "{name} has no readable meta.json, so its cluster's name is not checked"
+                ));
+                self.damage.push(error.to_string());
+            }
+            // Such a log may have had any entry.
+            if let Some(error) = &survivor.log_error {
+                self.gaps.push(format!("the log of {name} cannot be read to its end"));
                 self.damage.push(error.to_string());
             }
         }
@@ -127,13 +137,11 @@ impl Gathered {
     ) -> Result<(), BackupError> {
         let mut remains = Remains::of(survivors, group)?;
         let latest = remains.latest(&scratch.join(group.0.to_string()))?;
-        let end = latest.as_ref().map(|latest| latest.state.applied()).unwrap_or_default();
-        self.gaps.extend(remains.gaps(end));
-        self.gaps.extend(survivors.iter().filter_map(|survivor| survivor.unmarked_loss(group)));
+        self.gaps.append(&mut remains.gaps);
         self.damage.extend(remains.damage.iter().map(BackupError::to_string));
-        if let Some(Latest { state, node, replayed }) = latest {
+        if let Some(Latest { state, source, replayed }) = latest {
             let revision = revision(&state);
-            self.sources.insert(group, Source { group, node, revision, replayed });
+            self.sources.insert(group, Source { group, survivor: source, revision, replayed });
             self.states.insert(group, state);
         }
         Ok(())
@@ -146,21 +154,32 @@ impl Gathered {
         }
         BackupError::Survivors(format!("{reason}\n{}\nhint: {hint}", self.damage.join("\n")))
     }
-}
 
-/// The map in the first group's state, or the one that the cluster began with.
-fn shard_map(survivors: &[Survivor], first: &RocksdbStateStore) -> Result<ShardMap, BackupError> {
-    if first.sharding().map_version > 0 {
-        let map = ShardMap::decode_map(&first.sharding().map);
-        return map.map_err(|error| BackupError::Survivors(error.to_string()));
+    /// The map in the first group's state, or else in a file `shards`, or else that of a cluster which
+    /// began with all groups up to the last of `groups`.
+    fn shard_map(
+        &mut self,
+        survivors: &[Survivor],
+        groups: &BTreeSet<GroupId>,
+    ) -> Result<ShardMap, BackupError> {
+        let sharding = self.states.get(&FIRST).map(StateStore::sharding);
+        if let Some(sharding) = sharding.filter(|sharding| sharding.map_version > 0) {
+            let map = ShardMap::decode_map(&sharding.map);
+            return map.map_err(|error| BackupError::Survivors(error.to_string()));
+        }
+        let mut errors = Vec::new();
+        for Survivor { node, .. } in survivors {
+            errors.push(match node.data.read_shards() {
+                Ok(Some(map)) => return Ok(map),
+                Ok(None) => damaged(&node.path, "the file shards is missing").to_string(),
+                Err(error) => error.to_string(),
+            });
+        }
+        self.damage.extend(errors);
+        let count = groups.range(..GroupId(SHARDS_MAX)).next_back().map_or(1, |last| last.0 + 1);
+        self.gaps.push(format!(
+            "no file shards is readable, so there may have been more groups than {count}"
+        ));
+        Ok(ShardMap::first(&[NodeId(1)].into(), count))
     }
-    let mut failure = BackupError::Refused("no directory was given".to_owned());
-    for Survivor { node, .. } in survivors {
-        failure = match node.data.read_shards() {
-            Ok(Some(map)) => return Ok(map),
-            Ok(None) => damaged(&node.path, "the file shards is missing"),
-            Err(error) => error.into(),
-        };
-    }
-    Err(failure)
 }

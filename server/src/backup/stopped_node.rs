@@ -39,6 +39,12 @@ impl StoppedNode {
         Ok(StoppedNode { path: path.to_owned(), cluster, node, data })
     }
 
+    /// Opens a directory whose `meta.json` is unreadable, as node 0 of a cluster without a name.
+    pub(super) fn open_without_meta(path: &Path) -> Result<StoppedNode, BackupError> {
+        let data = DataDir::inspect_without_meta(path)?;
+        Ok(StoppedNode { path: path.to_owned(), cluster: String::new(), node: NodeId(0), data })
+    }
+
     pub(super) fn log(&self) -> Result<InspectedLog, BackupError> {
         if !self.data.log().is_dir() {
             return Err(damaged(&self.path, "its log is missing"));

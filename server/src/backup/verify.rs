@@ -103,7 +103,7 @@ fn describe_remains(
     let mut lines = Vec::new();
     for fragment in log.fragments(group) {
         let first = fragment.base.index.0 + 1;
-        let last = fragment.last_index();
+        let last = fragment.last().index;
         lines.push(format!("group {}: damaged files have the entries {first} to {last}", group.0));
     }
     for folder in node.states_aside(group)? {

@@ -93,13 +93,13 @@ pub(super) fn recover(args: RecoverArgs) -> i32 {
     };
     eprintln!("{RECOVERY_WARNING}");
     for gap in &recovery.gaps {
-        eprintln!("warning: keys are missing: {gap}");
+        eprintln!("warning: keys are missing or in doubt: {gap}");
     }
     let mut lines = Vec::new();
     for source in &recovery.sources {
         lines.push(format!(
-            "group {}: from node {} at revision {}, with {} entries of its log beyond its state",
-            source.group.0, source.node, source.revision, source.replayed
+            "group {}: from {} at revision {}, with {} entries of its log beyond its state",
+            source.group.0, source.survivor, source.revision, source.replayed
         ));
     }
     lines.extend(instructions(&plan, &recovery.made));

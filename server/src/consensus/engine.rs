@@ -196,20 +196,19 @@ impl Engine {
         either!(self, it => it.leave_log_out(bytes))
     }
 
-    /// The first entry of each page that has to be read from the log store for a follower.
+    /// The first entry of each page that has to be read from the log store.
     pub fn start_log_reads(&mut self) -> Vec<LogIndex> {
-        match self {
-            Engine::Raft(raft) => raft.start_log_reads(),
-            Engine::Solo(_) => Vec::new(),
-        }
+        either!(self, it => it.start_log_reads())
     }
 
     /// A page was read.
     pub fn end_log_read(&mut self, first: LogIndex, entries: Vec<Entry>) {
-        match self {
-            Engine::Raft(raft) => raft.end_log_read(first, entries),
-            Engine::Solo(_) => {}
-        }
+        either!(self, it => it.end_log_read(first, entries));
+    }
+
+    /// Tells a new engine that its first entries are placeholders for entries of these sizes.
+    pub(crate) fn set_unloaded(&mut self, sizes: &[u32]) {
+        either!(self, it => it.set_unloaded(sizes));
     }
 
     /// A snapshot was sent, or could not be.

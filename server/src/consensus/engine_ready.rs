@@ -35,6 +35,11 @@ impl RaftEngine {
     /// Returns the output since the last call.
     pub fn take_ready(&mut self) -> EngineReady {
         let mut out = EngineReady { persist: self.persistence.take(), ..EngineReady::default() };
+        // A snapshot that raft-rs has taken replaces the backlog, and its configurations.
+        if self.node.raft.snap().is_none() {
+            let backlog = self.node.mut_store().take_backlog();
+            out.committed.extend(backlog.into_iter().map(|entry| self.hand_out(entry)));
+        }
         while self.node.has_ready() {
             let mut ready = self.node.ready();
             let number = ready.number();
@@ -51,12 +56,14 @@ impl RaftEngine {
                     .into_iter()
                     .map(|state| (state.request_ctx, LogIndex(state.index))),
             );
-            let entries = ready.take_entries();
+            let mut entries = ready.take_entries();
             let mut hard_state = ready.hs().cloned();
             let install = (!ready.snapshot().is_empty()).then(|| install_of(ready.snapshot()));
-            if let Some(install) = &install {
-                self.node.mut_store().reset(install.position);
-            }
+            let is_deferred = committed.first().is_some_and(|first| {
+                self.node.mut_store().defer(first.index..first.index + committed.len() as u64)
+            });
+            let installed = install.as_ref().map(|install| install.position);
+            let cut = installed.map(|at| self.cut_log(at, &mut entries)).unwrap_or_default();
             self.node.mut_store().append(&entries);
             // A replica that forgets the commit of a change returns to the old configuration, and
             // may need the votes of nodes that are gone.
@@ -72,7 +79,6 @@ impl RaftEngine {
             } else if hard_state.is_some() {
                 self.unwritten = hard_state.take();
             }
-            let reset = install.as_ref().map(|install| install.position);
             if has_writes {
                 if let Some(install) = install {
                     self.configuration = install.configuration.clone();
@@ -81,8 +87,7 @@ impl RaftEngine {
                     out.install = Some(install);
                 }
                 hard_state = hard_state.map(|hard_state| self.repair.for_log(hard_state));
-                let persist =
-                    Persist { reset, hard_state, entries, must_sync, ..Persist::default() };
+                let persist = Persist { hard_state, entries, must_sync, ..cut };
                 self.persistence.write(persist);
             }
             let pending = PendingReady {
@@ -91,16 +96,15 @@ impl RaftEngine {
                 has_writes,
                 term,
                 last_entry,
-                reset: reset.map(|position| position.index.0),
+                reset: installed.map(|position| position.index.0),
                 messages,
             };
             if let Some(done) = self.persistence.push(pending) {
                 self.on_done(done);
             }
             out.persist.append(&mut self.persistence.take());
-            for entry in committed {
-                let entry = self.hand_out(entry);
-                out.committed.push(entry);
+            if !is_deferred {
+                out.committed.extend(committed.into_iter().map(|entry| self.hand_out(entry)));
             }
         }
         self.settle_repair();

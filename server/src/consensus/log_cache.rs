@@ -8,18 +8,24 @@
 //!   compacted  | in the log store only | in memory too
 //! ```
 //!
-//! Only followers that are far behind need entries that are not in memory. The engine tells raft-rs
+//! Followers that are far behind need entries that are not in memory. The engine tells raft-rs
 //! that such entries are temporarily unavailable, and raft-rs asks again after a page of them was
 //! read.
+//!
+//! After a start and during a repair, entries that are not applied may be out of memory too. raft-rs
+//! cannot wait for those, but needs only their terms and the changes of the configuration among them.
+//! It gets placeholders without data, and the state machine gets the real entries (`backlog.rs`).
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use prost::Message as _;
 use protobuf::Message as _;
-use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
+use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
 
+use super::backlog::Backlog;
 use super::log_outline::LogOutline;
 use crate::log_store::{LogPosition, RecoveredLog};
 use crate::membership::Configuration;
@@ -36,12 +42,15 @@ const READS_MAX: usize = 4;
 pub(crate) struct LogCache {
     configuration: ConfState,
     /// The recovered hard state, which raft-rs reads once.
-    hard_state: HardState,
+    pub(super) hard_state: HardState,
     outline: LogOutline,
     /// The last ones, without gaps.
     entries: VecDeque<Entry>,
     /// Earlier ones that were read from the log store, each page without gaps.
     pages: VecDeque<VecDeque<Entry>>,
+    /// The changes of the configuration among the entries that are not in memory.
+    changes: BTreeMap<u64, Entry>,
+    backlog: Backlog,
     /// The reads that raft-rs waits for.
     reads: RefCell<Vec<Read>>,
     /// The newest snapshot that can be sent.
@@ -75,6 +84,8 @@ impl LogCache {
             outline: LogOutline::new(recovered.base),
             entries: VecDeque::new(),
             pages: VecDeque::new(),
+            changes: BTreeMap::new(),
+            backlog: Backlog::default(),
             reads: RefCell::default(),
             snapshot,
             snapshot_wanted: Cell::new(false),
@@ -82,6 +93,60 @@ impl LogCache {
         };
         cache.append(&recovered.entries);
         cache
+    }
+
+    /// Drops the first entries of a new cache, which are placeholders for entries of these sizes.
+    pub(crate) fn set_unloaded(&mut self, sizes: &[u32]) {
+        self.outline = LogOutline::new(self.base());
+        for (place, entry) in self.entries.iter().enumerate() {
+            let size = sizes.get(place).map_or(bytes(entry), |size| ENTRY_BYTES + u64::from(*size));
+            self.outline.push(Term(entry.term), size);
+        }
+        self.leave_out(self.base().index.0 + sizes.len() as u64, u64::MAX);
+    }
+
+    /// Adds newly committed entries to the backlog, if they or earlier entries have to be read first.
+    /// Returns whether it did.
+    pub(super) fn defer(&mut self, committed: Range<u64>) -> bool {
+        let must_wait = self.backlog_end().is_some() || committed.start <= self.left_out();
+        if must_wait {
+            self.backlog.extend(committed);
+        }
+        must_wait
+    }
+
+    /// Removes and returns the first entries of the backlog, as far as they are in memory.
+    pub(super) fn take_backlog(&mut self) -> Vec<Entry> {
+        let mut entries = self.backlog.take_page();
+        if self.backlog.indices.start > self.left_out() {
+            let rest = std::mem::take(&mut self.backlog).indices;
+            entries.extend(self.after(rest.start - 1).take(rest.count()).cloned());
+        }
+        entries
+    }
+
+    /// The last entry of the backlog.
+    pub(crate) fn backlog_end(&self) -> Option<u64> {
+        self.backlog.indices.clone().next_back()
+    }
+
+    /// Is one of these entries a change of the configuration that is not in memory?
+    pub(super) fn has_left_out_change(&self, indices: Range<u64>) -> bool {
+        self.changes.keys().any(|index| indices.contains(index))
+    }
+
+    /// The entries from `first` on, with placeholders for those that are not in memory.
+    pub(super) fn with_placeholders(&self, first: u64) -> impl Iterator<Item = Entry> {
+        let placeholder = |index| {
+            let term = self.outline.term(index).unwrap_or_default().0;
+            self.changes.get(&index).cloned().unwrap_or(Entry { index, term, ..Entry::default() })
+        };
+        (first..=self.left_out()).map(placeholder).chain(self.after(first - 1).cloned())
+    }
+
+    /// Does the log have an entry with this index and term?
+    pub(super) fn has(&self, entry: &Entry) -> bool {
+        self.outline.term(entry.index) == Some(Term(entry.term))
     }
 
     /// The last compacted entry.
@@ -121,14 +186,20 @@ impl LogCache {
         self.snapshot.as_ref()
     }
 
-    /// Adds entries. They replace all entries from the first one's index on. Entries that are not
-    /// in memory are applied, and are never replaced.
+    /// Adds entries. They replace all entries from the first one's index on.
     pub(crate) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
-        let kept = first.index.checked_sub(self.left_out() + 1);
-        let kept = kept.filter(|_| first.index <= self.last() + 1).unwrap_or_else(|| {
-            panic!("entry {} cannot follow {}..={}", first.index, self.left_out(), self.last())
-        });
+        let (base, last) = (self.base().index.0, self.last());
+        assert!(
+            (base + 1..=last + 1).contains(&first.index),
+            "entry {} cannot follow {base}..={last}",
+            first.index
+        );
+        if first.index <= self.left_out() {
+            self.pages.clear();
+            self.changes.split_off(&first.index);
+        }
+        let kept = first.index.saturating_sub(self.left_out() + 1);
         self.outline.truncate(first.index - 1);
         self.entries.truncate(kept as usize);
         for entry in entries {
@@ -142,6 +213,8 @@ impl LogCache {
         self.outline = LogOutline::new(position);
         self.entries.clear();
         self.pages.clear();
+        self.changes.clear();
+        self.backlog = Backlog::default();
         self.reads.get_mut().clear();
         // An older one could not be followed by the entries that are left.
         self.snapshot = None;
@@ -175,6 +248,7 @@ impl LogCache {
         let forgotten = index.saturating_sub(self.left_out()) as usize;
         self.entries.drain(..forgotten);
         self.pages.retain(|page| page.back().is_some_and(|last| last.index > index));
+        self.changes.retain(|change, _| *change > index);
         self.outline.compact(index);
         Some(self.base())
     }
@@ -192,18 +266,22 @@ impl LogCache {
             && let Some(entry) = self.entries.pop_front_if(|entry| entry.index <= last)
         {
             free += self.bytes_between(entry.index - 1, entry.index);
+            if entry.get_entry_type() != EntryType::EntryNormal {
+                self.changes.insert(entry.index, entry);
+            }
         }
         self.entries.shrink_to(2 * self.entries.len());
         free
     }
 
     /// The first entry of each page that must be read from the log store and was not requested yet.
-    pub(crate) fn start_reads(&mut self) -> Vec<LogIndex> {
+    pub(crate) fn start_reads(&mut self, applied: u64) -> Vec<LogIndex> {
         let new = self.reads.get_mut().iter_mut().filter(|read| !read.started);
         new.map(|read| {
             read.started = true;
             LogIndex(read.first)
         })
+        .chain(self.backlog.start_read(applied).map(LogIndex))
         .collect()
     }
 
@@ -213,12 +291,15 @@ impl LogCache {
         first: LogIndex,
         mut entries: Vec<Entry>,
     ) -> Option<GetEntriesContext> {
-        let left_out = self.left_out();
+        // Entries may have been replaced during the read, and those in memory still can be.
+        entries.retain(|entry| entry.index <= self.left_out() && self.has(entry));
+        if self.backlog.awaits(first.0) {
+            self.backlog.end_read(entries);
+            return None;
+        }
         let reads = self.reads.get_mut();
         let place = reads.iter().position(|read| read.first == first.0 && read.started)?;
         let read = reads.swap_remove(place);
-        // Those in memory can still be replaced by others.
-        entries.retain(|entry| entry.index <= left_out);
         self.pages.push_back(entries.into());
         if self.pages.len() > READS_MAX {
             self.pages.pop_front();
@@ -227,7 +308,7 @@ impl LogCache {
     }
 
     /// The last entry that is not in memory, or the base.
-    fn left_out(&self) -> u64 {
+    pub(crate) fn left_out(&self) -> u64 {
         self.last() - self.entries.len() as u64
     }
 
@@ -242,10 +323,6 @@ impl LogCache {
 
     /// Remembers that entries are wanted which are not in memory.
     fn want(&self, first: u64, context: GetEntriesContext) -> StorageError {
-        if !context.can_async() {
-            // raft-rs reads entries so that are not applied, and those are in memory.
-            return StorageError::Unavailable;
-        }
         let mut reads = self.reads.borrow_mut();
         if reads.len() < READS_MAX && reads.iter().all(|read| read.first != first) {
             reads.push(Read { first, context, started: false });
@@ -290,11 +367,17 @@ impl raft::Storage for LogCache {
         if low == high {
             return Ok(Vec::new());
         }
+        let max_size = max_size.into().unwrap_or(u64::MAX);
+        if low <= self.left_out() && !context.can_async() {
+            let fits = |entry: &Entry| {
+                entry.index < high && self.bytes_between(low, entry.index) <= max_size
+            };
+            return Ok(self.with_placeholders(low).take_while(fits).collect());
+        }
         let Some(found) = self.from(low) else {
             return Err(raft::Error::Store(self.want(low, context)));
         };
         // At least one entry. The loop stops at the size limit, before it clones another one.
-        let max_size = max_size.into().unwrap_or(u64::MAX);
         let mut size = 0u64;
         let fit = found.take_while(|entry| {
             let first = size == 0;
@@ -343,130 +426,4 @@ impl raft::Storage for LogCache {
 }
 
 #[cfg(test)]
-mod tests {
-    use raft::Storage as _;
-
-    use super::*;
-
-    fn entry(index: u64, term: u64) -> Entry {
-        Entry { index, term, data: vec![7; 10].into(), ..Entry::default() }
-    }
-
-    fn position(index: u64, term: u64) -> LogPosition {
-        LogPosition { index: LogIndex(index), term: Term(term) }
-    }
-
-    fn cache(base: LogPosition, last: u64) -> LogCache {
-        let entries = (base.index.0 + 1..=last).map(|index| entry(index, 2)).collect();
-        let recovered = RecoveredLog { base, entries, ..RecoveredLog::default() };
-        LogCache::new(recovered, ConfState::default(), None)
-    }
-
-    #[test]
-    fn compaction_leaves_the_term_of_the_last_entry_that_it_forgot() {
-        let mut cache = cache(position(0, 0), 10);
-        assert_eq!(cache.compact(4), Some(position(4, 2)));
-        assert_eq!(cache.first_index(), Ok(5));
-        assert_eq!(cache.term(4), Ok(2));
-        assert_eq!(cache.term(3), Err(raft::Error::Store(StorageError::Compacted)));
-        let context = GetEntriesContext::empty(false);
-        assert_eq!(
-            cache.entries(4, 6, None, context),
-            Err(raft::Error::Store(StorageError::Compacted))
-        );
-        assert_eq!(cache.compact(3), None, "nothing is left to forget");
-        assert_eq!(cache.compact(11), None, "entries that are not there cannot be forgotten");
-        cache.append(&[entry(7, 3)]);
-        assert_eq!((cache.last(), cache.term(7)), (7, Ok(3)));
-    }
-
-    #[test]
-    fn bytes_are_counted_through_every_change() {
-        let mut cache = cache(position(0, 0), 10);
-        let one = cache.bytes() / 10;
-        cache.append(&[entry(9, 3), entry(10, 3), entry(11, 3)]);
-        assert_eq!(cache.bytes(), 11 * one);
-        cache.compact(5);
-        assert_eq!(cache.bytes(), 6 * one);
-        assert_eq!(cache.bytes_between(7, 9), 2 * one);
-        assert_eq!(cache.bytes_between(0, 99), 6 * one);
-        cache.reset(position(20, 4));
-        assert_eq!((cache.bytes(), cache.last(), cache.term(20)), (0, 20, Ok(4)));
-    }
-
-    #[test]
-    fn a_page_of_entries_has_at_least_one() {
-        let cache = cache(position(3, 1), 10);
-        let page = |max| {
-            let context = GetEntriesContext::empty(false);
-            cache.entries(4, 11, Some(max), context).map(|entries| entries.len())
-        };
-        assert_eq!(page(0), Ok(1));
-        assert_eq!(page(u64::MAX), Ok(7));
-        let size = u64::from(entry(4, 2).compute_size());
-        assert_eq!(page(3 * size), Ok(3));
-    }
-
-    #[test]
-    fn a_snapshot_is_for_its_members_only() {
-        let mut cache = cache(position(0, 0), 10);
-        assert!(cache.snapshot(0, 1).is_err());
-        assert!(cache.take_snapshot_wanted());
-        let configuration = Configuration { voters: vec![1, 2], ..Configuration::default() };
-        assert!(cache.snapshot_taken((position(8, 2), configuration.clone())));
-        assert!(!cache.snapshot_taken((position(7, 2), configuration)), "an older one");
-        assert_eq!(cache.snapshot(0, 2).map(|it| it.get_metadata().index), Ok(8));
-        assert!(!cache.take_snapshot_wanted());
-        assert!(cache.snapshot(0, 3).is_err());
-        assert!(cache.take_snapshot_wanted());
-    }
-
-    #[test]
-    fn entries_that_are_not_in_memory_are_read_in_pages() {
-        let mut cache = cache(position(0, 0), 10);
-        let one = cache.bytes() / 10;
-        assert_eq!(cache.leave_out(8, 3 * one - 1), 3 * one);
-        assert_eq!(cache.leave_out(6, u64::MAX), 3 * one, "the others are needed");
-        assert_eq!((cache.bytes(), cache.memory_bytes()), (10 * one, 4 * one));
-        assert_eq!((cache.term(3), cache.after(0).len()), (Ok(2), 4));
-
-        let later = || Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
-        let read = |cache: &LogCache, low| {
-            let found = cache.entries(low, 11, None, GetEntriesContext::empty(true));
-            found.map(|entries| entries.iter().map(|entry| entry.index).collect::<Vec<_>>())
-        };
-        assert_eq!(
-            (read(&cache, 2), read(&cache, 2), read(&cache, 7)),
-            (later(), later(), Ok(vec![7, 8, 9, 10]))
-        );
-        assert_eq!(cache.start_reads(), [LogIndex(2)]);
-        assert!(cache.start_reads().is_empty());
-        assert!(cache.end_read(LogIndex(3), vec![entry(3, 2)]).is_none(), "nobody asked for it");
-        assert!(cache.end_read(LogIndex(2), vec![entry(2, 2), entry(3, 2)]).is_some());
-        assert_eq!(
-            (read(&cache, 2), read(&cache, 3), read(&cache, 4)),
-            (Ok(vec![2, 3]), Ok(vec![3]), later())
-        );
-        // Pages are dropped first.
-        assert_eq!(cache.leave_out(10, 1), 2 * one);
-        assert_eq!(cache.compact(8), Some(position(8, 2)));
-        assert_eq!((cache.after(0).len(), read(&cache, 9)), (2, Ok(vec![9, 10])));
-    }
-
-    #[test]
-    fn a_page_has_nothing_that_can_be_replaced() {
-        let mut cache = cache(position(0, 0), 6);
-        cache.leave_out(3, u64::MAX);
-        let all = |cache: &LogCache| {
-            let read = |low| cache.entries(low, 7, None, GetEntriesContext::empty(true)).ok();
-            let found = read(2).into_iter().chain(read(4)).flatten();
-            found.map(|entry| (entry.index, entry.term)).collect::<Vec<_>>()
-        };
-        assert_eq!(all(&cache), [(4, 2), (5, 2), (6, 2)]);
-        assert_eq!(cache.start_reads(), [LogIndex(2)]);
-        // The log store has them all, and gives as many as fit into a page.
-        cache.end_read(LogIndex(2), (2..=6).map(|index| entry(index, 2)).collect());
-        cache.append(&[entry(5, 3), entry(6, 3)]);
-        assert_eq!(all(&cache), [(2, 2), (3, 2), (4, 2), (5, 3), (6, 3)]);
-    }
-}
+mod tests;

@@ -11,6 +11,7 @@
 //! outside, except for the protobuf messages that are sent and stored.
 
 mod admission;
+mod backlog;
 mod engine;
 mod engine_ready;
 mod fingerprint;

@@ -26,6 +26,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use prost::Message as _;
+use protobuf::Message as _;
 
 use super::invariants::Invariants;
 use super::log_cache::LogCache;
@@ -33,7 +34,7 @@ use super::persistence::{Done, Persistence};
 use super::repair::RepairState;
 use super::repair_peers::Search;
 use crate::bug::Bugs;
-use crate::log_store::{LogPosition, RecoveredLog};
+use crate::log_store::{LogPosition, RecoveredLog, context_with_checksum};
 use crate::membership::Configuration;
 use crate::replica::{AppliedState, Persist};
 use crate::types::{LogIndex, NodeId, PersistNumber, Role, Term};
@@ -250,7 +251,7 @@ impl RaftEngine {
         if !self.is_leader() {
             return Err(ProposeError::NotLeader);
         }
-        let result = self.node.propose(Vec::new(), data);
+        let result = self.node.propose(context_with_checksum(&data, &[]), data);
         self.after_call();
         match result {
             Ok(()) => Ok((self.last_index(), self.term())),
@@ -275,7 +276,9 @@ impl RaftEngine {
         if !self.can_change() {
             return Err(ProposeError::Dropped);
         }
-        let proposed = self.node.propose_conf_change(result.encode_to_vec(), change);
+        let data = change.write_to_bytes().map_err(|_| ProposeError::Dropped)?;
+        let context = context_with_checksum(&data, &result.encode_to_vec());
+        let proposed = self.node.propose_conf_change(context, change);
         self.after_call();
         proposed.map_err(|_| ProposeError::Dropped)
     }
@@ -367,15 +370,22 @@ impl RaftEngine {
 
     /// Leaves entries to the log store alone, the oldest first, until so many bytes of memory are
     /// free, or all that are durable and applied are left out. Returns how many bytes are free.
+    /// A replica with a backlog, or whose log is repaired, leaves out unapplied entries too.
     pub fn leave_log_out(&mut self, bytes: u64) -> u64 {
         let log = &self.node.raft.raft_log;
-        let last = log.applied().min(log.persisted);
+        // A leader counts the sizes of its uncommitted entries, so it needs more than placeholders.
+        let last = if self.is_marked() && !self.is_leader() {
+            log.persisted
+        } else {
+            self.log().backlog_end().unwrap_or(log.applied()).min(log.persisted)
+        };
         self.node.mut_store().leave_out(last, bytes)
     }
 
-    /// The first entry of each page that has to be read from the log store for a follower.
+    /// The first entry of each page that has to be read from the log store.
     pub fn start_log_reads(&mut self) -> Vec<LogIndex> {
-        self.node.mut_store().start_reads()
+        let applied = self.node.raft.raft_log.applied();
+        self.node.mut_store().start_reads(applied)
     }
 
     /// A page was read.

@@ -67,6 +67,8 @@ pub(super) struct RepairState {
     question: u64,
     /// The commit index of a log that waits for a state; see `repair_state.rs`.
     pub(super) held_commit: Option<u64>,
+    /// The snapshot that such a log continues, until the next ready.
+    pub(super) continued_snapshot: Option<LogIndex>,
     /// The members that hard states record, and whether the log store lacks a change of them.
     members: Option<Vec<NodeId>>,
     has_new_members: bool,
@@ -81,6 +83,7 @@ impl RepairState {
             matched: (0, 0),
             question: u64::MAX,
             held_commit: None,
+            continued_snapshot: None,
             members: recorded_members(hard_state),
             has_new_members: false,
         }
@@ -151,14 +154,24 @@ impl RaftEngine {
         }
     }
 
-    /// Makes the members in force those that hard states record. A replica under repair may have
-    /// returned to an old configuration, and keeps its record.
+    /// Makes the members in force those that hard states record. A replica that is under repair or
+    /// still reads its log may have returned to an old configuration, and keeps its record.
     pub(super) fn note_members(&mut self) {
-        if self.repair.mark.is_none() && self.repair.held_commit.is_none() {
+        let later = self.configuration_index.0 + 1..self.committed().0 + 1;
+        let is_outdated = self.log().has_left_out_change(later);
+        if self.repair.mark.is_none() && self.repair.held_commit.is_none() && !is_outdated {
             let members = Some(Vec::from_iter(self.configuration.members()));
             self.repair.has_new_members |= members != self.repair.members;
             self.repair.members = members;
         }
+    }
+
+    /// Tells a new engine that its first entries are placeholders for entries of these sizes.
+    pub(super) fn set_unloaded(&mut self, sizes: &[u32]) {
+        self.node.mut_store().set_unloaded(sizes);
+        self.repair.members = recorded_members(&self.log().hard_state);
+        self.repair.has_new_members = false;
+        self.note_members();
     }
 
     /// Adds new members to the last of the batches that leave, so that they are durable before a

@@ -306,7 +306,7 @@ impl RaftEngine {
     fn commit_earlier_changes(&mut self) {
         let log = &mut self.node.raft.raft_log;
         let open = log.entries(log.committed + 1, None, GetEntriesContext::empty(false));
-        let open = open.expect("entries that are not applied are in memory");
+        let open = open.expect("entries that are not in memory have placeholders");
         if let Some(change) = open.iter().rev().filter(|entry| is_change(entry)).nth(1) {
             log.commit_to(change.index);
         }

@@ -12,12 +12,13 @@
 //!
 //! If the log has the last entry of the snapshot, it keeps the entries behind it, so its end and its
 //! votes never change. Otherwise the snapshot has all its entries that can ever be committed (Raft §7).
-//! The state is installed first, and one write then resets the log and repeats those entries.
+//! The state is installed first, and the log is then compacted or reset.
 
 use raft::eraftpb::{Entry, Message, MessageType};
 
 use super::raft_engine::RaftEngine;
 use crate::log_store::LogPosition;
+use crate::replica::Persist;
 use crate::types::{LogIndex, Term};
 
 impl RaftEngine {
@@ -32,7 +33,7 @@ impl RaftEngine {
         self.repair.held_commit.filter(|_| message.get_msg_type() == MessageType::MsgSnapshot)?;
         let metadata = message.get_snapshot().get_metadata();
         let last = LogPosition { index: LogIndex(metadata.index), term: Term(metadata.term) };
-        self.has(last).then(|| self.log().after(last.index.0).cloned().collect())
+        self.has(last).then(|| self.log().with_placeholders(last.index.0 + 1).collect())
     }
 
     /// Puts those entries back, if raft-rs has taken the snapshot and emptied its log.
@@ -42,8 +43,21 @@ impl RaftEngine {
             && let Some(entries) = kept
         {
             let log = &mut self.node.raft.raft_log;
+            self.repair.continued_snapshot = Some(LogIndex(log.committed));
             log.append(&entries);
             log.commit_to(commit);
         }
+    }
+
+    /// Lets the log begin behind a snapshot, and returns that change for the log store. Entries that
+    /// were put back are stored already and may be placeholders, so they are removed from `entries`.
+    pub(super) fn cut_log(&mut self, snapshot: LogPosition, entries: &mut Vec<Entry>) -> Persist {
+        let log = self.node.mut_store();
+        if self.repair.continued_snapshot.take() == Some(snapshot.index) {
+            entries.retain(|entry| !log.has(entry));
+            return Persist { compact: log.compact(snapshot.index.0), ..Persist::default() };
+        }
+        log.reset(snapshot);
+        Persist { reset: Some(snapshot), ..Persist::default() }
     }
 }

@@ -25,7 +25,7 @@ use raft::eraftpb::{Entry, EntryType};
 use super::engine_ready::EngineReady;
 use super::log_cache::LogCache;
 use super::raft_engine::{ProposeError, UNCOMMITTED_BYTES_MAX};
-use crate::log_store::{LogPosition, RecoveredLog};
+use crate::log_store::{Cause, LogPosition, RecoveredLog, Repair, context_with_checksum};
 use crate::membership::Configuration;
 use crate::replica::{AppliedState, CommittedEntry, Persist, ReplicaError};
 use crate::types::{LogIndex, NodeId, PersistNumber, Term};
@@ -54,7 +54,7 @@ pub struct SoloEngine {
     writes: VecDeque<Write>,
     /// The last durable entry.
     committed: u64,
-    /// The last entry that was handed out for application.
+    /// The last entry that was handed out for application, or added to the backlog.
     handed_out: u64,
     applied: u64,
     /// Contexts of reads.
@@ -80,6 +80,12 @@ impl SoloEngine {
         recovered.hard_state.term = term;
         recovered.hard_state.vote = id.0;
         recovered.hard_state.commit = committed;
+        // No peer has a write that was torn here, so there is nothing to wait for.
+        if Repair::of(&recovered.hard_state).is_some_and(|mark| {
+            mark.cause == Cause::Doubt || mark.is_covered_by(recovered.last_position())
+        }) {
+            Repair::unmark(&mut recovered.hard_state);
+        }
         let hard_state = recovered.hard_state.clone();
         let base = recovered.base;
         let snapshot = state.snapshot.clone().filter(|(position, _)| *position >= base);
@@ -116,7 +122,9 @@ impl SoloEngine {
             return Err(ProposeError::Dropped);
         }
         let index = self.last_index().0 + 1;
-        let entry = Entry { index, term: self.term.0, data: data.into(), ..Entry::default() };
+        let context = context_with_checksum(&data, &[]).into();
+        let entry =
+            Entry { index, term: self.term.0, data: data.into(), context, ..Entry::default() };
         self.proposed.push(entry);
         self.uncommitted_bytes += bytes;
         Ok((LogIndex(index), self.term))
@@ -154,7 +162,19 @@ impl SoloEngine {
     }
 
     pub(super) fn leave_log_out(&mut self, bytes: u64) -> u64 {
-        self.log.leave_out(self.applied, bytes)
+        self.log.leave_out(self.log.backlog_end().unwrap_or(self.applied), bytes)
+    }
+
+    pub(super) fn set_unloaded(&mut self, sizes: &[u32]) {
+        self.log.set_unloaded(sizes);
+    }
+
+    pub(super) fn start_log_reads(&mut self) -> Vec<LogIndex> {
+        self.log.start_reads(self.applied)
+    }
+
+    pub(super) fn end_log_read(&mut self, first: LogIndex, entries: Vec<Entry>) {
+        self.log.end_read(first, entries);
     }
 
     pub(super) fn take_ready(&mut self) -> EngineReady {
@@ -174,11 +194,12 @@ impl SoloEngine {
         }
     }
 
-    /// The entries that were committed since the last call. They are not applied, so none is
-    /// compacted.
+    /// The next committed entries that are in memory. They are not applied, so none is compacted.
     fn hand_out(&mut self) -> Vec<CommittedEntry> {
-        let fresh = (self.committed - self.handed_out) as usize;
-        let entries = self.log.after(self.handed_out).take(fresh);
+        let backlog = self.log.take_backlog();
+        let is_deferred = self.log.defer(self.handed_out + 1..self.committed + 1);
+        let fresh = if is_deferred { 0 } else { (self.committed - self.handed_out) as usize };
+        let entries = backlog.iter().chain(self.log.after(self.handed_out).take(fresh));
         self.handed_out = self.committed;
         entries
             .map(|entry| CommittedEntry {

@@ -39,6 +39,16 @@ impl DataDir {
             NodeId(node),
         ))
     }
+
+    /// Like [`Self::inspect`], but does not read `meta.json`. The node and the incarnation are 0.
+    pub(crate) fn inspect_without_meta(path: &Path) -> Result<DataDir, DataDirError> {
+        Ok(DataDir {
+            path: path.to_owned(),
+            node: NodeId(0),
+            incarnation: 0,
+            _lock: super::Lock(share_lock(path)?),
+        })
+    }
 }
 
 fn share_lock(directory: &Path) -> Result<File, DataDirError> {

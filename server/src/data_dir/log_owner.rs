@@ -71,6 +71,11 @@ impl DataDir {
         record.map(|record| record.cluster_id(self.node, self.incarnation)).unwrap_or_default()
     }
 
+    /// The cluster that the log names; unknown if that file cannot be read.
+    pub(crate) fn cluster_of_log(&self) -> ClusterId {
+        self.read_log_owner().ok().flatten().map(|owner| owner.cluster_id()).unwrap_or_default()
+    }
+
     /// Fails if the log belongs to another cluster, or with [`DataDirError::Damaged`] if the file
     /// that says so is damaged.
     pub(crate) fn check_log_owner(&self) -> Result<(), DataDirError> {

@@ -141,6 +141,7 @@ impl Changes {
             | Completion::Installed { .. }
             | Completion::SnapshotTaken { .. }
             | Completion::SnapshotFailed { .. }
+            | Completion::FragmentsRead(_)
             | Completion::SnapshotSent { .. }
             | Completion::Measured(_)
             | Completion::Compacted(_)

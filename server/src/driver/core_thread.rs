@@ -274,6 +274,9 @@ impl CoreThread {
                     hosted.replica().end_log_read(first, entries);
                 }
             }
+            Completion::FragmentsRead(fragments) => {
+                self.repairs.end_read(fragments, &mut self.groups);
+            }
             Completion::LogAdded { .. }
             | Completion::StateAdded { .. }
             | Completion::LogRemoved { .. }
@@ -375,7 +378,8 @@ impl CoreThread {
             self.outbox.change_log(LogTask::Read { group, first });
         }
         self.outbox.persist(group, effects.persist);
-        self.outbox.apply(group, effects.committed, hosted.is_leader());
+        let is_awaited = hosted.is_leader() || hosted.replica().is_replaying();
+        self.outbox.apply(group, effects.committed, is_awaited);
         self.idle_timers.restart(group, hosted.awaits_idle(), Instant::now());
         let installed = effects.install.map(|install| install.position);
         if let Some(received) = hosted.take_received(installed) {
@@ -437,11 +441,11 @@ impl Outbox {
 
     /// On a follower no client waits for the outcomes, so applying is not urgent unless much waits
     /// or the configuration changes.
-    fn apply(&mut self, group: GroupId, entries: Vec<CommittedEntry>, leads: bool) {
+    fn apply(&mut self, group: GroupId, entries: Vec<CommittedEntry>, is_awaited: bool) {
         if !entries.is_empty() {
             let bytes = committed_bytes(&entries);
             self.apply_bytes += bytes;
-            let urgent = leads
+            let urgent = is_awaited
                 || self.apply_bytes > URGENT_APPLY_BYTES
                 || entries.iter().any(|entry| entry.configuration.is_some());
             self.tasks.push(ApplyTask::Entries { group, entries, bytes, urgent });

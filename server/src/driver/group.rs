@@ -8,7 +8,7 @@ use bytes::Bytes;
 use raft::eraftpb::Entry;
 use tokio::sync::oneshot;
 
-use crate::log_store::{LogPosition, LogStoreError, RecoveredLog};
+use crate::log_store::{Fragments, LogPosition, LogStoreError, RecoveredLog};
 use crate::membership::Configuration;
 use crate::replica::{AppliedEntry, AppliedState, CommittedEntry, Persist};
 use crate::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
@@ -81,7 +81,9 @@ pub(super) enum LogTask {
     /// Reads a page of entries that are not in memory.
     Read { group: GroupId, first: LogIndex },
     /// Verifies the next part of the log's files.
-    Scrub(ScrubStep),
+    Scrub { bytes_max: u64 },
+    /// Reads the next entries of these groups from the files that were set aside.
+    ReadFragments(BTreeMap<GroupId, LogIndex>),
     /// Deletes the files of the log that were set aside.
     DiscardSetAside,
 }
@@ -160,6 +162,7 @@ pub(super) enum Completion {
         first: LogIndex,
         entries: Vec<Entry>,
     },
+    FragmentsRead(Fragments),
     LogAdded {
         group: GroupId,
         result: Result<RecoveredLog, LogStoreError>,

@@ -2,8 +2,8 @@
 
 use crate::replica::Replica;
 
-/// Size of the entries in memory, of all groups. Entries that are not applied yet stay in memory in
-/// any case, and have limits of their own.
+/// Size of the entries in memory, of all groups. New entries stay in memory until they are applied,
+/// and have limits of their own.
 const MEMORY_BYTES_MAX: u64 = 128 << 20;
 
 /// The limits for the logs of all groups.
@@ -19,7 +19,7 @@ impl LogBudget {
         LogBudget { memory_bytes_max: MEMORY_BYTES_MAX, kept_bytes_max }
     }
 
-    /// Size of the applied entries that each of `groups` groups may load at the start.
+    /// Size of the entries that each of `groups` groups may load at the start.
     pub(super) fn share_at_start(&self, groups: usize) -> u64 {
         self.memory_bytes_max / 2 / groups.max(1) as u64
     }

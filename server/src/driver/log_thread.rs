@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::log_store::{LogBatch, LogStore, LogStoreError, RecoveredLog};
 use crate::metrics::Metrics;
 use crate::replica::Persist;
-use crate::state_machine::{ScrubProgress, ScrubStep};
+use crate::state_machine::ScrubProgress;
 use crate::types::{GroupId, PersistNumber};
 
 use super::group::{Completion, LogTask, persist_bytes};
@@ -21,6 +21,9 @@ use super::inbox::{Inbox, Urgency};
 const GROUP_COMMIT_BYTES_MAX: usize = 8 << 20;
 /// Size of the entries in one read. Writes wait meanwhile.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
+const PAGE_BYTES_MIN: u64 = 1 << 20;
+/// Size of one page for each group. After a start all groups may read at once.
+const ALL_PAGES_BYTES: u64 = 16 << 20;
 
 /// The time at which the log is synced to disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
@@ -91,7 +94,8 @@ impl LogThread {
                     LogTask::Add { .. }
                     | LogTask::Remove { .. }
                     | LogTask::Read { .. }
-                    | LogTask::Scrub(_)
+                    | LogTask::Scrub { .. }
+                    | LogTask::ReadFragments(_)
                     | LogTask::DiscardSetAside => {
                         self.write(mem::take(&mut commit))?;
                         self.perform(task)?;
@@ -120,9 +124,13 @@ impl LogThread {
         Ok(())
     }
 
-    fn scrub(&mut self, step: ScrubStep) -> Result<ScrubProgress, LogStoreError> {
-        let _ = step;
-        Ok(ScrubProgress::COMPLETE)
+    fn scrub(&mut self, bytes_max: u64) -> Result<ScrubProgress, LogStoreError> {
+        let scrubbed = self.store.scrub(bytes_max)?;
+        Ok(ScrubProgress {
+            bytes: scrubbed.bytes,
+            damaged: scrubbed.found_damage.into(),
+            is_complete: scrubbed.is_pass_complete,
+        })
     }
 
     /// Adds or removes a group, or reads entries. If a group cannot be added, only that request
@@ -141,10 +149,15 @@ impl LogThread {
                 Completion::LogRemoved { group }
             }
             LogTask::Read { group, first } => {
-                let entries = self.store.read(group, first, PAGE_BYTES_MAX)?;
+                let share = ALL_PAGES_BYTES / self.store.groups()?.len().max(1) as u64;
+                let entries =
+                    self.store.read(group, first, share.clamp(PAGE_BYTES_MIN, PAGE_BYTES_MAX))?;
                 Completion::LogRead { group, first, entries }
             }
-            LogTask::Scrub(step) => Completion::Scrubbed(self.scrub(step)?),
+            LogTask::Scrub { bytes_max } => Completion::Scrubbed(self.scrub(bytes_max)?),
+            LogTask::ReadFragments(wanted) => {
+                Completion::FragmentsRead(self.store.fragments(wanted))
+            }
             LogTask::DiscardSetAside => {
                 self.store.discard_set_aside();
                 return Ok(());

@@ -68,4 +68,6 @@ pub use stores::prepare_state;
 pub(crate) use {node::OnDisk, scrub::ScrubFiles};
 
 #[cfg(test)]
+mod start_tests;
+#[cfg(test)]
 mod tests;

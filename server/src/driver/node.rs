@@ -261,11 +261,12 @@ fn recover<S: StateStores>(
     for group in known {
         let (machine, recovered) = stores.open(group, machines_config, log_bytes)?;
         let AddedState { mut state, watches, snapshots, staging } = machine.added()?;
-        complete_configuration(&mut state, &recovered, &config.addresses);
+        complete_configuration(&mut state, &recovered.log, &config.addresses);
         let applied = state.position.index;
-        let (node, entries) = (config.replica.id, recovered.entries.len());
+        let (node, entries) = (config.replica.id, recovered.log.entries.len());
         tracing::info!(node = node.0, group = group.0, entries, applied = applied.0, "recovered");
-        let replica = Replica::new(replica_config(&config.replica, group), recovered, &state)?;
+        let replica_config = replica_config(&config.replica, group);
+        let replica = Replica::with_partly_loaded_log(replica_config, recovered, &state)?;
         let layer = config.layers.replica(group);
         let mut hosted = Hosted::new(group, replica, layer, config.replica.election_ticks);
         hosted.snapshots = snapshots;

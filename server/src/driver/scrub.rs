@@ -62,11 +62,7 @@ impl Scrubber {
         }
         match self.part {
             Part::SmallFiles => outbox.change_state(ApplyTask::ScrubFiles),
-            Part::Log => {
-                let has_peers = groups.iter_mut().all(|(_, hosted)| has_peers(hosted));
-                outbox
-                    .change_log(LogTask::Scrub(ScrubStep { bytes_max: LOG_STEP_BYTES, has_peers }));
-            }
+            Part::Log => outbox.change_log(LogTask::Scrub { bytes_max: LOG_STEP_BYTES }),
             Part::State(least) => match groups.iter_mut().find(|(group, _)| *group >= least) {
                 Some((group, hosted)) => {
                     self.part = Part::State(group);

@@ -10,7 +10,7 @@
 //! The log is never changed. A replica with an empty state replays a log that begins at the first
 //! entry, and otherwise waits for a snapshot (`consensus/repair_state.rs`).
 
-use crate::log_store::{LogStore, OnDamage, RecoveredLog, Repair};
+use crate::log_store::{LogStore, OnDamage, PartlyLoadedLog, RecoveredLog, Repair};
 use crate::replica::ReplicaError;
 use crate::state_machine::{StateMachineError, StateStores};
 use crate::types::{GroupId, LogIndex, NodeId};
@@ -40,13 +40,13 @@ pub(super) struct Stores<'a, S> {
 }
 
 impl<S: StateStores> Stores<'_, S> {
-    /// The state machine of a group, and its log with at most `log_bytes` of applied entries.
+    /// The state machine of a group, and its log with at most `log_bytes` of entries loaded.
     pub(super) fn open(
         &mut self,
         group: GroupId,
         config: &MachinesConfig,
         log_bytes: u64,
-    ) -> Result<(Machine<S>, RecoveredLog), StartError> {
+    ) -> Result<(Machine<S>, PartlyLoadedLog), StartError> {
         let end = self.end_of_log(group)?;
         self.prepare(group, &end)?;
         // Some damage shows only when the state is opened for writing, also in a copy.
@@ -125,7 +125,7 @@ impl<S: StateStores> Stores<'_, S> {
     }
 
     fn base(&mut self, group: GroupId) -> Result<LogIndex, StartError> {
-        Ok(self.log.load_end(group, LogIndex(0), 0)?.base.index)
+        Ok(self.log.load_within(group, LogIndex(0), 0)?.log.base.index)
     }
 
     fn open_as_it_is(
@@ -133,15 +133,16 @@ impl<S: StateStores> Stores<'_, S> {
         group: GroupId,
         config: &MachinesConfig,
         log_bytes: u64,
-    ) -> Result<(Machine<S>, RecoveredLog), StartError> {
+    ) -> Result<(Machine<S>, PartlyLoadedLog), StartError> {
         let machine = Machine::open(self.states, group, config)?;
         let applied = machine.machine().applied().index;
-        let log = self.log.load_end(group, applied, log_bytes)?;
+        let loaded = self.log.load_within(group, applied, log_bytes)?;
+        let log = &loaded.log;
         let waits_for_peers = applied.0 == 0 && self.on_damage.repairs(&log.hard_state);
         if applied < log.base.index && !waits_for_peers {
             return Err(ReplicaError::StateBehindLog { applied, base: log.base.index }.into());
         }
-        Ok((machine, log))
+        Ok((machine, loaded))
     }
 }
 

@@ -90,7 +90,7 @@ impl LogStore for TestLog {
     }
 }
 
-struct NoPeers;
+pub(super) struct NoPeers;
 
 impl PeerSender for NoPeers {
     fn send(&mut self, _group: GroupId, _message: eraftpb::Message) -> bool {
@@ -124,7 +124,7 @@ pub(super) fn replica_config() -> ReplicaConfig {
 }
 
 /// A configuration of nodes 1 to n.
-fn nodes(count: u64) -> Configuration {
+pub(super) fn nodes(count: u64) -> Configuration {
     Configuration::first(&(1..=count).map(|node| (NodeId(node), String::new())).collect())
 }
 
@@ -146,7 +146,7 @@ fn start_layered(log: &TestLog, groups: u32, layers: Arc<dyn Layers>) -> Node {
     Node::start(config, Box::new(log.clone()), MemoryStateStores, Box::new(NoPeers)).unwrap()
 }
 
-async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
+pub(super) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let poll = async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(1)).await;

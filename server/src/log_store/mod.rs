@@ -6,6 +6,7 @@
 //!
 //! [`SegmentLogStore`] is durable, [`MemoryLogStore`] is not. The same tests run on both.
 
+mod checksum;
 mod members;
 mod memory;
 mod repair;
@@ -19,18 +20,19 @@ use raft::eraftpb;
 
 use crate::types::{GroupId, LogIndex, Term};
 
+pub(crate) use checksum::{context_with_checksum, fails_checksum};
 pub(crate) use members::{OnDamage, record_members, recorded_members};
 pub use memory::MemoryLogStore;
 #[doc(hidden)]
 pub use repair::prepare_for_empty_state;
 pub use repair::{Cause, Repair};
-#[cfg(feature = "rocksdb")]
-pub(crate) use segments::InspectedLog;
 pub use segments::SegmentLogStore;
 #[cfg(any(test, fuzzing))]
 pub use segments::fuzz;
 #[doc(hidden)]
 pub use segments::{EntryRecord, LogDamage, SimulatedLog};
+#[cfg(feature = "rocksdb")]
+pub(crate) use segments::{InspectedLog, LogPart};
 
 /// The parts of each group's earlier log that damaged files still have. A part continues any log that
 /// has its base or one of its entries. It has no configuration and no hard state.
@@ -64,6 +66,18 @@ pub trait LogStore: Send {
         Ok(log)
     }
 
+    /// Like [`Self::load_end`], but `bytes_max` limits the entries after `applied` too. A store that
+    /// keeps its log in memory need not implement this.
+    fn load_within(
+        &mut self,
+        group: GroupId,
+        applied: LogIndex,
+        bytes_max: u64,
+    ) -> Result<PartlyLoadedLog, LogStoreError> {
+        let log = self.load_end(group, applied, bytes_max)?;
+        Ok(PartlyLoadedLog { log, unloaded_sizes: Vec::new() })
+    }
+
     /// The group's entries from `first` on, at least one and as many as fit into `bytes_max`; none
     /// if `first` is not in the log.
     fn read(
@@ -94,12 +108,41 @@ pub trait LogStore: Send {
     fn remove(&mut self, group: GroupId) -> Result<(), LogStoreError>;
 
     /// The intact entries of these groups, each from its index on, in the files that were set aside.
+    /// Long fragments are cut. A later call continues behind the entries that the log has by then.
     fn fragments(&mut self, _wanted: BTreeMap<GroupId, LogIndex>) -> Fragments {
         Fragments::new()
     }
 
     /// Deletes the files that were set aside. The logs of all groups must be repaired.
     fn discard_set_aside(&mut self) {}
+
+    /// Verifies about `bytes_max` bytes of the files, from where the last call stopped. Damage is an
+    /// error if the next start can repair it.
+    fn scrub(&mut self, _bytes_max: u64) -> Result<Scrubbed, LogStoreError> {
+        Ok(Scrubbed { is_pass_complete: true, ..Scrubbed::default() })
+    }
+}
+
+/// The result of [`LogStore::scrub`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Scrubbed {
+    /// The number of bytes that were verified.
+    pub bytes: u64,
+    /// Whether the end of the log was reached. The next call starts a new pass.
+    pub is_pass_complete: bool,
+    /// Whether damage was found and logged that does not stop the node.
+    pub found_damage: bool,
+}
+
+/// The result of [`LogStore::load_within`].
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct PartlyLoadedLog {
+    pub(crate) log: RecoveredLog,
+    /// The sizes of the first entries of `log`, which were not loaded. They have only an index and a
+    /// term, unless they change the configuration.
+    pub(crate) unloaded_sizes: Vec<u32>,
 }
 
 /// Changes of one group's log. They are made in the order of the fields.
@@ -193,8 +236,8 @@ pub enum LogStoreError {
     /// The stored log is damaged in a way that no crash explains.
     #[error(
         "the log is damaged in {} at byte {offset}: {reason}\n\
-             hint: check the disk; replace the node by one with an empty data directory, or restore \
-             a backup if it is the only node", path.display()
+             hint: check the disk; a node with peers repairs its log at the next start, or can be \
+             replaced; for the only node, run `recover` on its data directory, or restore a backup", path.display()
     )]
     Damaged {
         /// The file in which it shows.
@@ -207,7 +250,8 @@ pub enum LogStoreError {
     /// Entries that later records count on are in none of the files.
     #[error(
         "entry {index} of group {} is in no file of the log in {}\n\
-             hint: was a file removed? replace the node by one with an empty data directory",
+             hint: was a file removed? put it back, or replace the node; for the only node, run \
+             `recover` on its data directory, or restore a backup",
         group.0, directory.display()
     )]
     Missing {
@@ -280,6 +324,11 @@ impl Extent {
                 )));
             }
             for (entry, index) in batch.entries.iter().zip(first..) {
+                if fails_checksum(entry) {
+                    return Err(LogStoreError::Refused(format!(
+                        "entry {index} has a wrong checksum"
+                    )));
+                }
                 if entry.index != index {
                     let found = entry.index;
                     return Err(LogStoreError::Refused(format!(

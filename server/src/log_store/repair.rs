@@ -50,11 +50,17 @@ impl Repair {
 
     /// Makes this the mark of a hard state.
     pub fn mark(self, hard_state: &mut HardState) {
+        Repair::unmark(hard_state);
         let fields = hard_state.mut_unknown_fields();
-        [TARGET_INDEX, TARGET_TERM, IS_DAMAGE].into_iter().for_each(|field| fields.remove(field));
         fields.add_varint(TARGET_INDEX, self.target.index.0);
         fields.add_varint(TARGET_TERM, self.target.term.0);
         fields.add_varint(IS_DAMAGE, u64::from(self.cause == Cause::Damage));
+    }
+
+    /// Removes the mark of a hard state.
+    pub(crate) fn unmark(hard_state: &mut HardState) {
+        let fields = hard_state.mut_unknown_fields();
+        [TARGET_INDEX, TARGET_TERM, IS_DAMAGE].into_iter().for_each(|field| fields.remove(field));
     }
 
     /// A repair that includes an unfinished one.

@@ -6,7 +6,9 @@
 
 use raft::eraftpb;
 
+use super::config::{AppliedState, ReplicaConfig, ReplicaError};
 use super::core::Replica;
+use crate::log_store::PartlyLoadedLog;
 use crate::types::LogIndex;
 
 /// Size of the entries that are kept for a follower that is down, even if space is short. After a
@@ -14,6 +16,23 @@ use crate::types::LogIndex;
 const DOWN_FOLLOWER_BYTES_MAX: u64 = 4 << 20;
 
 impl Replica {
+    /// Like [`Self::new`]. The entries that are not loaded are read when they are needed.
+    pub(crate) fn with_partly_loaded_log(
+        config: ReplicaConfig,
+        loaded: PartlyLoadedLog,
+        state: &AppliedState,
+    ) -> Result<Replica, ReplicaError> {
+        let mut replica = Replica::new(config, loaded.log, state)?;
+        replica.engine.set_unloaded(&loaded.unloaded_sizes);
+        Ok(replica)
+    }
+
+    /// Are there committed entries that wait for a read of the log store before they are applied?
+    pub(crate) fn is_replaying(&self) -> bool {
+        let log = self.engine.log();
+        self.applied.0 < log.left_out().min(self.committed().0) && log.base().index <= self.applied
+    }
+
     /// Approximate size of the log in bytes, in memory or not.
     pub fn log_bytes(&self) -> u64 {
         self.engine.log().bytes()

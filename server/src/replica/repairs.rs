@@ -70,6 +70,7 @@ impl Replica {
     pub(crate) fn admit_local_read(&self) -> Result<(), Rejection> {
         let is_missing = self.lacks_state || self.configuration().voters.is_empty();
         let is_partial = self.applied < self.start.committed
+            || self.is_replaying()
             || (self.start.applied.0 == 0 && self.is_under_repair())
             || (self.applied.0 == 0 && self.engine.is_installing());
         if is_missing || is_partial {

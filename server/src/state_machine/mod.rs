@@ -50,6 +50,8 @@ pub use query::{ChangeEvent, KeyRange, LeaseChange, LeaseStatus, Query, QueryRep
 #[cfg(feature = "rocksdb")]
 pub use rocksdb::RocksdbStateStore;
 #[cfg(feature = "rocksdb")]
+pub(crate) use rocksdb::{DamagedState, RecordRange};
+#[cfg(feature = "rocksdb")]
 pub use rocksdb_stores::RocksdbStateStores;
 pub use scrub::{ScrubProgress, ScrubStep, ScrubWork};
 pub use size::{Compacted, CompactionWork, StateSize};

@@ -13,6 +13,7 @@ mod copies;
 mod damage;
 mod inspect;
 mod recent_keys;
+mod salvage;
 mod scrub;
 mod write_buffers;
 
@@ -30,6 +31,7 @@ use self::checkpoint::DIRECTORY;
 pub(super) use self::cluster::OwnCluster;
 use self::damage::{Damage, open_error};
 use self::recent_keys::RecentKeys;
+pub(crate) use self::salvage::{DamagedState, RecordRange};
 pub(super) use self::write_buffers::Sharers;
 use self::write_buffers::WriteBuffer;
 use super::query::KeyRange;

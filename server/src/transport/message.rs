@@ -3,9 +3,10 @@
 use protobuf::Message as _;
 use raft::eraftpb;
 
+use crate::log_store::fails_checksum;
 use crate::types::NodeId;
 
-/// Decodes a message, and checks its sender and receiver. The error describes what is wrong.
+/// Decodes a message, and checks its sender, receiver and entries. The error says what is wrong.
 pub(super) fn read_message(
     from: NodeId,
     to: NodeId,
@@ -15,6 +16,9 @@ pub(super) fn read_message(
         eraftpb::Message::parse_from_bytes(bytes).map_err(|error| format!("garbage: {error}"))?;
     if message.from != from.0 || message.to != to.0 {
         return Err(format!("a message from {} to {}", message.from, message.to));
+    }
+    if let Some(entry) = message.entries.iter().find(|entry| fails_checksum(entry)) {
+        return Err(format!("entry {} with a wrong checksum", entry.index));
     }
     Ok(message)
 }
@@ -32,6 +36,23 @@ mod tests {
         assert_eq!(read(3, 1, &bytes).unwrap_err(), "a message from 2 to 1");
         assert_eq!(read(2, 3, &bytes).unwrap_err(), "a message from 2 to 1");
         assert!(read(2, 1, &bytes[..1]).unwrap_err().starts_with("garbage: "));
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_the_data_of_an_entry() {
+        let data = &b"balance=1000"[..];
+        let context = crate::log_store::context_with_checksum(data, &[]).into();
+        let entry = eraftpb::Entry { index: 3, data: data.into(), context, ..Default::default() };
+        let entries = vec![entry].into();
+        let message = eraftpb::Message { from: 2, to: 1, entries, ..Default::default() };
+        let good = message.write_to_bytes().unwrap();
+        assert_eq!(read_message(NodeId(2), NodeId(1), &good), Ok(message));
+        for bit in 0..good.len() * 8 {
+            let mut bytes = good.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            let read = read_message(NodeId(2), NodeId(1), &bytes).unwrap_or_default();
+            assert!(read.entries.iter().all(|entry| entry.data == data), "bit {bit}");
+        }
     }
 
     #[test]

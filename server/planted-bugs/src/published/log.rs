@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft::eraftpb::{ConfState, Entry};
 use server::log_store::{
-    Cause, Fragments, LogBatch, LogStore, LogStoreError, RecoveredLog, Repair,
+    Cause, Fragments, LogBatch, LogStore, LogStoreError, RecoveredLog, Repair, Scrubbed,
 };
 use server::types::{GroupId, LogIndex};
 
@@ -60,6 +60,10 @@ impl LogStore for PublishedLog {
 
     fn discard_set_aside(&mut self) {
         self.store.discard_set_aside();
+    }
+
+    fn scrub(&mut self, bytes_max: u64) -> Result<Scrubbed, LogStoreError> {
+        self.store.scrub(bytes_max)
     }
 
     fn kept_bytes_max(&self) -> u64 {

@@ -6,40 +6,33 @@
 //! result          └────────────────────┘
 //! ```
 //!
-//! Two logs with the same entry are equal up to it (Raft §5.3). So any intact state can be continued
-//! by any log that has its last entry, and that log by another one. The result ends with the most
-//! recent log that can be reached, by the rule of Raft's elections. All its entries are applied, also
-//! those that are not known to be committed: the leader may have acknowledged them.
-//!
+//! The result ends with the most recent log, by the rule of Raft's elections. All its entries are
+//! applied, also those that are not known to be committed: the leader may have acknowledged them.
 //! States that were set aside count too, and so does each intact fragment of a damaged log.
+//!
+//! If no intact state leads to that end, the result is pieced together in the order of the log:
+//! - readable entries are applied, and missing entries are skipped;
+//! - at the position of a damaged state, its readable ranges replace those of the result. So each key
+//!   comes from the newest state that can be read there, and a deleted key stays deleted;
+//! - what no state shows is taken from loose tables: those whose manifest or position is unreadable,
+//!   or which lie below a bad block. They cannot prove that a key was not changed or deleted later.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
-use raft::eraftpb::{Entry, EntryType};
-
+use super::rebuild::{LOST_LEASE_SECONDS, Rebuild};
+use super::route::{Logs, Route};
 use super::survivor::Survivor;
 use crate::backup::error::{BackupError, damaged};
-use crate::config::RocksdbConfig;
-use crate::log_store::{Cause, InspectedLog, LogPosition, LogStoreError, RecoveredLog};
-use crate::replica::CommittedEntry;
-use crate::snapshot::GroupDirectory;
-use crate::state_machine::{RocksdbStateStore, StateMachine, StateMachineConfig, StateStore};
-use crate::types::{GroupId, LogIndex, NodeId, Term};
-
-/// The states of all groups are open at once, so each gets little memory.
-pub(super) const REPLAY_CONFIG: RocksdbConfig = RocksdbConfig {
-    block_cache_bytes: 4 << 20,
-    write_buffer_bytes: 8 << 20,
-    ..RocksdbConfig::STANDARD
-};
+use crate::log_store::{Cause, LogPosition};
+use crate::state_machine::{DamagedState, RecordRange, RocksdbStateStore, StateStore};
+use crate::types::{GroupId, LogIndex};
 
 /// The latest state of a group.
 pub(super) struct Latest {
     pub(super) state: RocksdbStateStore,
-    /// The node that had its last entry.
-    pub(super) node: NodeId,
+    /// The name of the survivor that had its last entry.
+    pub(super) source: String,
     /// The number of entries that were applied to a stored state.
     pub(super) replayed: u64,
 }
@@ -47,229 +40,293 @@ pub(super) struct Latest {
 /// The states and logs that the survivors have of one group.
 pub(super) struct Remains<'a> {
     group: GroupId,
-    states: Vec<StoredState>,
-    logs: Vec<StoredLog<'a>>,
-    /// The errors of the states that cannot be used.
+    survivors: &'a [Survivor],
+    /// The states with a known position, the newest first.
+    states: Vec<StoredState<'a>>,
+    /// The directories of the other states.
+    unplaced: Vec<PathBuf>,
+    logs: Logs<'a>,
+    /// The last entry of the result.
+    end: LogPosition,
+    /// The errors of the damaged states.
     pub(super) damage: Vec<BackupError>,
+    /// The signs of writes that the result lacks, in words.
+    pub(super) gaps: Vec<String>,
 }
 
 /// A state or a snapshot.
-struct StoredState {
-    node: NodeId,
-    /// None for the empty state, which a log from the first entry continues.
-    files: Option<PathBuf>,
+struct StoredState<'a> {
+    survivor: &'a Survivor,
+    files: PathBuf,
     applied: LogPosition,
 }
 
-#[derive(Clone, Copy)]
-struct StoredLog<'a> {
-    node: NodeId,
-    log: &'a InspectedLog,
-    /// The entries, if they are not those of the log but a fragment in its damaged files.
-    fragment: Option<&'a RecoveredLog>,
-    base: LogPosition,
-    last: LogPosition,
+/// A state that contributes to the result.
+struct Layer {
+    files: PathBuf,
+    applied: LogPosition,
+    holes: Vec<RecordRange>,
 }
 
-/// The entries of one log up to a position.
-#[derive(Clone, Copy)]
-struct Leg<'a> {
-    log: StoredLog<'a>,
-    until: LogPosition,
+/// Tables that contribute keys to some ranges of the result.
+struct LooseTables {
+    files: PathBuf,
+    last_entry: LogIndex,
+    ranges: Vec<RecordRange>,
 }
 
 impl<'a> Remains<'a> {
     pub(super) fn of(survivors: &'a [Survivor], group: GroupId) -> Result<Self, BackupError> {
-        let mut remains =
-            Remains { group, states: Vec::new(), logs: Vec::new(), damage: Vec::new() };
+        let mut states = Vec::new();
+        let mut unplaced = Vec::new();
+        let mut damage = Vec::new();
         for survivor in survivors {
-            let node = survivor.node.node;
             let directories = survivor.states(group)?;
-            if let Some(log) = survivor.log_of(group) {
-                let (base, last) = log.extent(group);
-                let whole = StoredLog { node, log, fragment: None, base, last: base };
-                let last = whole.position(group, last)?.unwrap_or(base);
-                remains.logs.push(StoredLog { last, ..whole });
-                remains.logs.extend(log.fragments(group).iter().map(|fragment| StoredLog {
-                    fragment: Some(fragment),
-                    base: fragment.entries.first().map_or(fragment.base, LogPosition::of),
-                    last: fragment.last_position(),
-                    ..whole
-                }));
-                if directories.is_empty() && base.index.0 > 0 {
-                    let path = survivor.node.state_path(group);
-                    remains.damage.push(damaged(&path, "the state is missing"));
-                }
+            if directories.is_empty() && survivor.log.extent(group).0.index.0 > 0 {
+                damage.push(damaged(&survivor.node.state_path(group), "the state is missing"));
             }
             for files in directories {
-                match RocksdbStateStore::open_read_only(&files).map(|state| state.applied()) {
-                    Ok(applied) => {
-                        remains.states.push(StoredState { node, files: Some(files), applied });
+                let opened = RocksdbStateStore::open_read_only(&files);
+                if let Ok(state) = &opened
+                    && let Err(error) = state.check_cluster(&survivor.cluster)
+                    && !error.is_damage()
+                {
+                    return Err(error.into());
+                }
+                match opened.map(|state| state.applied()) {
+                    Ok(applied) if applied.index.0 == 0 => unplaced.push(files),
+                    Ok(applied) => states.push(StoredState { survivor, files, applied }),
+                    Err(error) => {
+                        damage.push(damaged(&files, error.to_string()));
+                        unplaced.push(files);
                     }
-                    Err(error) => remains.damage.push(damaged(&files, error.to_string())),
                 }
             }
         }
-        remains.join_fragments()?;
-        Ok(remains)
+        states.sort_by_key(|state| Reverse(state.applied.index));
+        let logs = Logs::new(survivors.iter().flat_map(|survivor| survivor.parts(group)).collect());
+        let end = logs.end(states.first().map(|state| state.applied).unwrap_or_default());
+        let gaps =
+            survivors.iter().flat_map(|survivor| losses_after(survivor, group, end)).collect();
+        Ok(Remains { group, survivors, states, unplaced, logs, end, damage, gaps })
     }
 
-    /// Lets each fragment begin at its base if a survivor has that. Otherwise the base may be no entry
-    /// at all, and only a log with the first entry of the fragment leads to it.
-    fn join_fragments(&mut self) -> Result<(), BackupError> {
-        for place in 0..self.logs.len() {
-            let Some(RecoveredLog { base, .. }) = self.logs[place].fragment else { continue };
-            let mut exists =
-                base.index.0 == 0 || self.states.iter().any(|state| state.applied == *base);
-            for log in &self.logs {
-                exists = exists || self.has(log, *base)?;
-            }
-            if exists {
-                self.logs[place].base = *base;
-            }
-        }
-        Ok(())
-    }
-
-    /// The latest state, made in `scratch` if entries are applied. None if there is no intact state
-    /// and no log from the first entry.
+    /// The latest state, made in `scratch` unless a survivor has it. None if nothing is readable: a
+    /// replica without any entry waits to be added, and is no copy of its group.
     pub(super) fn latest(&mut self, scratch: &Path) -> Result<Option<Latest>, BackupError> {
-        let empty = StoredState { node: NodeId(0), files: None, applied: LogPosition::default() };
-        let mut options = Vec::new();
-        for state in self.states.iter().chain([&empty]) {
-            let legs = self.best_route(state.applied)?;
-            let end = legs.last().map_or(state.applied, |leg| leg.until);
-            // A replica without any entry waits to be added, and is no copy of its group.
-            if end.index.0 > 0 {
-                options.push((end, state, legs));
-            }
+        // If a log has lost its end, the tables of an unplaced state may have later writes.
+        let has_logs = self.survivors.iter().all(|survivor| survivor.log_error.is_none());
+        let is_end_sure = (has_logs && self.gaps.is_empty())
+            || self
+                .loose_tables(&[], self.end.index, &scratch.with_extension("probe"))
+                .iter()
+                .all(|tables| tables.last_entry <= self.end.index);
+        if is_end_sure
+            && self.end.index.0 > 0
+            && let Some(latest) = self.continue_intact(scratch)?
+        {
+            return Ok(Some(latest));
         }
-        options.sort_by_key(|(end, state, _)| Reverse((recency(*end), state.applied.index)));
-        for (end, state, legs) in options {
-            let stored = match state.files.as_deref().map(open_verified).transpose() {
-                Ok(stored) => stored,
-                Err(error) => {
-                    self.damage.push(error);
-                    continue;
+        self.piece_together(scratch)
+    }
+
+    /// Continues the newest intact state, or the empty state, from which no entry is missing.
+    fn continue_intact(&mut self, scratch: &Path) -> Result<Option<Latest>, BackupError> {
+        for state in self.states.iter().map(Some).chain([None]) {
+            let applied = state.map(|state| state.applied).unwrap_or_default();
+            let route = self.logs.route(applied, self.end);
+            if !route.gaps.is_empty() {
+                continue;
+            }
+            let files = state.map(|state| state.files.as_path());
+            match files.map(open_verified).transpose() {
+                Err(error) => self.damage.push(error),
+                Ok(Some(state)) if route.legs.is_empty() => {
+                    return Ok(Some(Latest { state, source: self.source(), replayed: 0 }));
                 }
-            };
-            return Ok(Some(Latest {
-                node: legs.last().map_or(state.node, |leg| leg.log.node),
-                replayed: end.index.0 - state.applied.index.0,
-                state: match stored {
-                    Some(stored) if legs.is_empty() => stored,
-                    Some(_) | None => replay(self.group, state, &legs, scratch)?,
-                },
-            }));
+                Ok(_) => {
+                    let mut rebuild = Rebuild::begin(files, scratch.to_owned())?;
+                    follow(&mut rebuild, &route, &mut Vec::new())?;
+                    return self.finish(rebuild).map(Some);
+                }
+            }
         }
         Ok(None)
     }
 
-    /// Describes the signs of entries that a state lacks which ends at this position.
-    pub(super) fn gaps(&self, end: LogPosition) -> Vec<String> {
-        let group = self.group.0;
-        let mut gaps = Vec::new();
-        for StoredLog { node, log, fragment, last, .. } in &self.logs {
-            if recency(*last) > recency(end) {
-                gaps.push(format!(
-                    "the log of group {group} on node {node} goes up to entry {}, but continues no \
-                     intact state",
-                    last.index
-                ));
-            }
-            let mark = log.repair(self.group).filter(|_| fragment.is_none());
-            if let Some(mark) = mark.filter(|mark| !mark.is_covered_by(end)) {
-                let verb = match mark.cause {
-                    Cause::Damage => "has lost",
-                    Cause::Doubt => "may have lost",
-                };
-                gaps.push(format!(
-                    "the log of group {group} on node {node} {verb} its last entries"
-                ));
-            }
+    fn piece_together(&mut self, scratch: &Path) -> Result<Option<Latest>, BackupError> {
+        let earlier_gaps = self.gaps.len();
+        let (layers, lost) = self.choose_layers()?;
+        let newest = layers.first().map(|layer| layer.applied).unwrap_or_default();
+        let last_route = self.logs.route(newest, self.end);
+        last_route.gaps.iter().for_each(|gap| self.note(gap));
+        let complete_up_to = last_route.gaps.first().map_or(self.end.index, |gap| gap.after);
+        let mut loose = self.loose_tables(&lost, complete_up_to, &scratch.with_extension("tables"));
+        let last_entry =
+            loose.iter().map(|tables| tables.last_entry).fold(self.end.index, Ord::max);
+        if last_entry.0 == 0 {
+            return Ok(None);
         }
-        let ahead = self.states.iter().filter(|state| state.applied.index > end.index);
-        gaps.extend(ahead.max_by_key(|state| state.applied.index).map(|state| {
-            let StoredState { node, applied, .. } = state;
-            format!(
-                "only a damaged state on node {node} has entry {} of group {group}",
-                applied.index
-            )
-        }));
-        gaps
+
+        let mut rebuild = Rebuild::begin(None, scratch.to_owned())?;
+        rebuild.is_incomplete = self.gaps.len() > earlier_gaps;
+        let mut loose_keys = 0;
+        // The entries before the oldest layer matter only for the ranges that all layers lack.
+        let oldest = layers.last().filter(|_| lost.is_empty());
+        let mut at = oldest.map(|layer| layer.applied).unwrap_or_default();
+        for Layer { files, applied, holes } in layers.iter().rev() {
+            loose_keys += follow(&mut rebuild, &self.logs.route(at, *applied), &mut loose)?;
+            rebuild.replace(files, holes)?;
+            at = *applied;
+        }
+        loose_keys += follow(&mut rebuild, &last_route, &mut loose)?;
+        loose_keys += merge_before(&mut rebuild, u64::MAX, &mut loose)?;
+        rebuild.skip_to(last_entry)?;
+
+        if last_entry > self.end.index {
+            self.note(format!(
+                "only a damaged state has the entries after entry {}",
+                self.end.index
+            ));
+        }
+        if loose_keys > 0 {
+            self.note(format!(
+                "{loose_keys} values come from the tables of a damaged state, and may be outdated"
+            ));
+        }
+        let leases = rebuild.replace_lost_leases()?;
+        if leases > 0 {
+            self.note(format!(
+                "{leases} leases are lost, and their keys expire after {LOST_LEASE_SECONDS} seconds"
+            ));
+        }
+        self.finish(rebuild).map(Some)
     }
 
-    /// The way from a position to the end of the most recent log that it can reach. Empty if no log
-    /// continues it.
-    fn best_route(&self, from: LogPosition) -> Result<Vec<Leg<'a>>, BackupError> {
-        let mut logs = self.logs.clone();
-        logs.retain(|log| log.last.index > from.index);
-        logs.sort_by_key(|log| Reverse(recency(log.last)));
-        for log in logs {
-            if let Some(legs) = self.route(from, log)? {
-                return Ok(legs);
+    /// The states that have a range which all newer states lack, the newest first, and the ranges
+    /// that all states lack.
+    fn choose_layers(&mut self) -> Result<(Vec<Layer>, Vec<RecordRange>), BackupError> {
+        let mut layers: Vec<Layer> = Vec::new();
+        let mut lost = vec![RecordRange::all()];
+        let mut notes = Vec::new();
+        for StoredState { files, applied, .. } in &self.states {
+            if lost.is_empty() {
+                break;
+            }
+            let holes = DamagedState::open(files)?.holes()?;
+            let gained = RecordRange::intersection(&lost, &RecordRange::complement(&holes));
+            if layers.first().is_some_and(|newest| newest.applied != *applied) {
+                notes.extend(gained.iter().map(|range| {
+                    format!("an older state, at entry {}, is the source of {range}", applied.index)
+                }));
+            }
+            if !gained.is_empty() {
+                lost = RecordRange::intersection(&lost, &holes);
+                layers.push(Layer { files: files.clone(), applied: *applied, holes });
             }
         }
-        Ok(Vec::new())
-    }
-
-    /// Goes back from the end of a log, each time to the log that begins earliest.
-    fn route(
-        &self,
-        from: LogPosition,
-        mut log: StoredLog<'a>,
-    ) -> Result<Option<Vec<Leg<'a>>>, BackupError> {
-        let mut legs = vec![Leg { log, until: log.last }];
-        while log.base.index > from.index {
-            let until = log.base;
-            for other in &self.logs {
-                if other.base.index < log.base.index && self.has(other, until)? {
-                    log = *other;
-                }
-            }
-            if log.base == until {
-                return Ok(None);
-            }
-            legs.insert(0, Leg { log, until });
+        if !layers.is_empty() {
+            notes
+                .extend(lost.iter().map(|range| format!("no state has an intact copy of {range}")));
         }
-        Ok(self.has(&log, from)?.then_some(legs))
+        notes.into_iter().for_each(|note| self.note(note));
+        Ok((layers, lost))
     }
 
-    fn has(&self, log: &StoredLog<'_>, entry: LogPosition) -> Result<bool, BackupError> {
-        Ok(log.position(self.group, entry.index)? == Some(entry))
+    /// The tables that may have keys of the `lost` ranges, or the effects of entries after
+    /// `complete_up_to`; the newest first.
+    fn loose_tables(
+        &mut self,
+        lost: &[RecordRange],
+        complete_up_to: LogIndex,
+        scratch: &Path,
+    ) -> Vec<LooseTables> {
+        if self.gaps.is_empty() && self.unplaced.is_empty() {
+            return Vec::new();
+        }
+        let mut directories = self.unplaced.clone();
+        let all = self.states.iter().map(|state| &state.files).chain(&self.unplaced);
+        for (number, files) in all.enumerate() {
+            let linked = scratch.join(number.to_string());
+            match DamagedState::link_intact_tables(files, &linked) {
+                Ok(()) => directories.push(linked),
+                Err(error) => self.damage.push(damaged(files, error.to_string())),
+            }
+        }
+        let mut loose = Vec::new();
+        for files in directories {
+            // The error of a state that cannot be opened is in `damage` already.
+            if let Ok(last_entry) = DamagedState::open(&files).and_then(|state| state.last_entry())
+            {
+                let is_ahead = last_entry > complete_up_to;
+                let ranges = if is_ahead { vec![RecordRange::all()] } else { lost.to_vec() };
+                loose.push(LooseTables { files, last_entry, ranges });
+            }
+        }
+        loose.sort_by_key(|tables| Reverse(tables.last_entry));
+        loose
+    }
+
+    fn note(&mut self, gap: impl std::fmt::Display) {
+        self.gaps.push(format!("group {}: {gap}", self.group.0));
+    }
+
+    fn finish(&self, rebuild: Rebuild) -> Result<Latest, BackupError> {
+        Ok(Latest { source: self.source(), replayed: rebuild.replayed, state: rebuild.finish()? })
+    }
+
+    /// The name of a survivor that has the last entry.
+    fn source(&self) -> String {
+        let state = self.states.iter().find(|state| state.applied == self.end);
+        let has_end =
+            |survivor: &&Survivor| survivor.parts(self.group).any(|part| part.last() == self.end);
+        let source = state.map(|state| state.survivor).or(self.survivors.iter().find(has_end));
+        source.map_or("the tables of a damaged state".to_owned(), Survivor::name)
     }
 }
 
-/// The order of Raft's elections.
-fn recency(position: LogPosition) -> (Term, LogIndex) {
-    (position.term, position.index)
+/// Applies the entries of a route, and merges loose tables at their places among the entries.
+/// Returns the number of keys that the tables gave.
+fn follow(
+    rebuild: &mut Rebuild,
+    route: &Route<'_>,
+    loose: &mut Vec<LooseTables>,
+) -> Result<u64, BackupError> {
+    let mut keys = 0;
+    for entry in route.legs.iter().flat_map(|leg| leg.part.entries(leg.indices.clone())) {
+        let entry = entry?;
+        keys += merge_before(rebuild, entry.index, loose)?;
+        rebuild.apply(entry)?;
+    }
+    Ok(keys)
 }
 
-type Entries<'a> = Box<dyn Iterator<Item = Result<Entry, LogStoreError>> + 'a>;
-
-impl<'a> StoredLog<'a> {
-    /// The position of an entry, or of the base.
-    fn position(
-        &self,
-        group: GroupId,
-        index: LogIndex,
-    ) -> Result<Option<LogPosition>, BackupError> {
-        if index <= self.base.index {
-            return Ok((index == self.base.index).then_some(self.base));
-        }
-        let entry = self.entries_after(group, LogIndex(index.0 - 1)).next().transpose()?;
-        Ok(entry.map(|entry| LogPosition { index, term: Term(entry.term) }))
+/// Merges the tables that end before the entry `index`, and returns the number of keys that they gave.
+fn merge_before(
+    rebuild: &mut Rebuild,
+    index: u64,
+    loose: &mut Vec<LooseTables>,
+) -> Result<u64, BackupError> {
+    let mut keys = 0;
+    while let Some(tables) = loose.pop_if(|tables| tables.last_entry.0 < index) {
+        keys += rebuild.merge(&tables.files, &tables.ranges)?;
     }
+    Ok(keys)
+}
 
-    fn entries_after(&self, group: GroupId, after: LogIndex) -> Entries<'a> {
-        match self.fragment {
-            Some(fragment) => {
-                let skipped = after.0.saturating_sub(fragment.base.index.0) as usize;
-                Box::new(fragment.entries.iter().skip(skipped).cloned().map(Ok))
-            }
-            None => Box::new(self.log.entries_after(group, after)),
-        }
-    }
+/// Describes the signs in a survivor's log of entries after `end`.
+fn losses_after(survivor: &Survivor, group: GroupId, end: LogPosition) -> Vec<String> {
+    let log = format!("the log of group {} on {}", group.0, survivor.name());
+    let ahead =
+        survivor.parts(group).map(|part| part.last()).filter(|last| last.recency() > end.recency());
+    let ahead =
+        ahead.map(|last| format!("{log} goes up to entry {}, but contradicts a state", last.index));
+    let mark = survivor.log.repair(group).filter(|mark| !mark.is_covered_by(end));
+    let lost = mark.map(|mark| match mark.cause {
+        Cause::Damage => format!("{log} has lost its last entries"),
+        Cause::Doubt => format!("{log} may have lost its last entries"),
+    });
+    ahead.chain(lost).chain(survivor.unmarked_loss(group)).collect()
 }
 
 /// Opens a state and reads all of it, because damage in a table shows only then.
@@ -277,34 +334,4 @@ fn open_verified(files: &Path) -> Result<RocksdbStateStore, BackupError> {
     let opened = RocksdbStateStore::open_read_only(files);
     let verified = opened.and_then(|state| state.verify().map(|_| state));
     verified.map_err(|error| damaged(files, error.to_string()))
-}
-
-/// Applies entries to a copy of a state in `scratch`.
-fn replay(
-    group: GroupId,
-    state: &StoredState,
-    legs: &[Leg<'_>],
-    scratch: &Path,
-) -> Result<RocksdbStateStore, BackupError> {
-    if let Some(files) = &state.files {
-        let copied = GroupDirectory::create_from(files, scratch);
-        copied.map_err(|error| BackupError::State(error.into()))?;
-    }
-    let copy = RocksdbStateStore::open(scratch, &REPLAY_CONFIG)?;
-    let mut machine = StateMachine::new(copy, StateMachineConfig::default())?;
-    for Leg { log, until } in legs {
-        let applied = machine.applied().index;
-        let count = until.index.0 - applied.0;
-        for entry in log.entries_after(group, applied).take(count as usize) {
-            let entry = entry?;
-            let is_command = entry.get_entry_type() == EntryType::EntryNormal;
-            machine.apply(&[CommittedEntry {
-                index: LogIndex(entry.index),
-                term: Term(entry.term),
-                data: if is_command { entry.data } else { Bytes::new() },
-                configuration: None,
-            }])?;
-        }
-    }
-    Ok(machine.into_store())
 }

@@ -1,14 +1,15 @@
 //! The data directories that a recovery reads, as far as they are readable.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::backup::error::BackupError;
 use crate::backup::new_cluster::Plan;
 use crate::backup::stopped_node::StoppedNode;
-use crate::bootstrap::Standing;
-use crate::log_store::InspectedLog;
+use crate::cluster_id::ClusterId;
+use crate::data_dir::DataDirError;
+use crate::log_store::{InspectedLog, LogPart};
 use crate::state_machine::{RocksdbStateStore, StateStore};
 use crate::types::GroupId;
 
@@ -18,7 +19,12 @@ const DEPTH_MAX: usize = 4;
 /// A node that survived.
 pub(super) struct Survivor {
     pub(super) node: StoppedNode,
-    pub(super) log: Result<InspectedLog, BackupError>,
+    /// The error of its `meta.json`. With one, its number and its cluster's name are unknown.
+    pub(super) meta_error: Option<BackupError>,
+    pub(super) cluster: ClusterId,
+    pub(super) log: InspectedLog,
+    /// The reason why `log` has only fragments.
+    pub(super) log_error: Option<BackupError>,
 }
 
 impl Survivor {
@@ -26,29 +32,65 @@ impl Survivor {
     pub(super) fn open_all(paths: &[PathBuf], plan: &Plan) -> Result<Vec<Survivor>, BackupError> {
         let mut survivors: Vec<Survivor> = Vec::new();
         for path in paths {
-            let node = StoppedNode::open(path)?;
-            plan.check_name(&node.cluster)?;
-            let mut others = survivors.iter().map(|survivor| &survivor.node);
-            if let Some(other) = others.find(|other| !are_of_one_cluster(other, &node)) {
-                let paths = format!("{} and {}", other.path.display(), path.display());
+            let survivor = Survivor::open(path)?;
+            plan.check_name(&survivor.node.cluster)?;
+            if let Some(other) =
+                survivors.iter().find(|other| !are_of_one_cluster(other, &survivor))
+            {
+                let paths = format!("{} and {}", other.node.path.display(), path.display());
                 return Err(BackupError::Refused(format!("{paths} belong to different clusters")));
             }
-            survivors.push(Survivor { log: node.log(), node });
+            survivors.push(survivor);
         }
         Ok(survivors)
+    }
+
+    fn open(path: &Path) -> Result<Survivor, BackupError> {
+        let (node, meta_error) = match StoppedNode::open(path) {
+            Ok(node) => (node, None),
+            Err(
+                error @ (BackupError::Damaged { .. }
+                | BackupError::DataDir(DataDirError::Damaged { .. })),
+            ) => (StoppedNode::open_without_meta(path)?, Some(error)),
+            Err(error) => return Err(error),
+        };
+        let cluster = if meta_error.is_some() {
+            node.data.cluster_of_log()
+        } else {
+            match node.data.check_log_owner() {
+                Ok(()) | Err(DataDirError::Damaged { .. }) => node.data.cluster_id(),
+                Err(foreign) => return Err(foreign.into()),
+            }
+        };
+        let (log, log_error) = match node.log() {
+            Ok(log) => (log, None),
+            Err(error) => (InspectedLog::open_fragments(&node.data.log()), Some(error)),
+        };
+        Ok(Survivor { node, meta_error, cluster, log, log_error })
+    }
+
+    /// For example `node 2`.
+    pub(super) fn name(&self) -> String {
+        match self.meta_error {
+            None => format!("node {}", self.node.node),
+            Some(_) => format!("the node in {}", self.node.path.display()),
+        }
     }
 
     /// The groups of which it has a log or a state.
     pub(super) fn groups(&self) -> BTreeSet<GroupId> {
         let states = subdirectories(&self.node.data.state());
         let number = |path: &PathBuf| path.file_name()?.to_str()?.parse().ok();
-        let logs = self.log.iter().flat_map(InspectedLog::groups);
+        let logs = match self.log_error {
+            None => self.log.groups(),
+            Some(_) => self.log.groups_with_fragments(),
+        };
         states.iter().filter_map(number).map(GroupId).chain(logs).collect()
     }
 
-    /// Its log, if that is readable and has this group.
-    pub(super) fn log_of(&self, group: GroupId) -> Option<&InspectedLog> {
-        self.log.as_ref().ok().filter(|log| log.groups().contains(&group))
+    /// Its log of a group, and the fragments in its damaged files.
+    pub(super) fn parts(&self, group: GroupId) -> impl Iterator<Item = LogPart<'_>> {
+        self.log.log(group).into_iter().chain(self.log.fragments(group))
     }
 
     /// The RocksDB directories of a group: its state and its snapshots, also those that were set
@@ -61,16 +103,19 @@ impl Survivor {
             level = level.iter().flat_map(|directory| subdirectories(directory)).collect();
             // A snapshot that is being received is incomplete.
             level.retain(|directory| !directory.ends_with("incoming"));
-            found.extend(level.iter().filter(|directory| has_manifest(directory)).cloned());
+            found.extend(level.iter().filter(|directory| is_state(directory)).cloned());
         }
         Ok(found)
     }
 
     /// Describes a log that has lost an unknown number of entries of a group without a mark.
     pub(super) fn unmarked_loss(&self, group: GroupId) -> Option<String> {
-        let log = self.log.as_ref().ok().filter(|log| log.repair(group).is_none())?;
+        let log = &self.log;
+        if self.log_error.is_some() || log.repair(group).is_some() {
+            return None;
+        }
         let path = self.node.state_path(group);
-        let has_lost = if self.log_of(group).is_none() {
+        let has_lost = if log.log(group).is_none() {
             self.states(group).is_ok_and(|states| !states.is_empty())
         } else {
             let directory = RocksdbStateStore::inspect_directory(&path).ok()?;
@@ -78,27 +123,16 @@ impl Survivor {
             // A node may stop between the installation of a snapshot and the reset of its log.
             applied.index > log.extent(group).1 && directory.installed_position() != Some(applied)
         };
-        let node = self.node.node;
-        has_lost
-            .then(|| format!("the log of group {} on node {node} ends before its state", group.0))
+        let node = self.name();
+        has_lost.then(|| format!("the log of group {} on {node} ends before its state", group.0))
     }
 }
 
-/// Compares the names, and the incarnations of the founders, because many clusters have the default
-/// name. A record of founders that cannot be read proves nothing.
-fn are_of_one_cluster(one: &StoppedNode, other: &StoppedNode) -> bool {
-    let founders = |node: &StoppedNode| {
-        let Ok(Some(mut record)) = node.data.read_founders() else { return BTreeMap::new() };
-        if record.standing == Standing::Founder {
-            record.incarnations.insert(node.node.0, node.data.incarnation());
-        }
-        record.incarnations
-    };
-    let known = founders(other);
-    let agrees = |(node, incarnation): (u64, u64)| {
-        known.get(&node).is_none_or(|known| *known == incarnation)
-    };
-    one.cluster == other.cluster && founders(one).into_iter().all(agrees)
+/// Compares the names and the identities, as far as they are readable.
+fn are_of_one_cluster(one: &Survivor, other: &Survivor) -> bool {
+    let has_names = one.meta_error.is_none() && other.meta_error.is_none();
+    (!has_names || one.node.cluster == other.node.cluster)
+        && !one.cluster.is_foreign_to(&other.cluster)
 }
 
 /// The entries of a directory, ascending; none if it cannot be read.
@@ -113,8 +147,8 @@ fn subdirectories(directory: &Path) -> Vec<PathBuf> {
     entries(directory).into_iter().filter(|path| path.is_dir()).collect()
 }
 
-fn has_manifest(directory: &Path) -> bool {
+fn is_state(directory: &Path) -> bool {
     let paths = entries(directory);
     let mut names = paths.iter().filter_map(|path| path.file_name()?.to_str());
-    names.any(|name| name.starts_with("MANIFEST"))
+    names.any(|name| name.starts_with("MANIFEST") || name.ends_with(".sst"))
 }

@@ -8,6 +8,7 @@ use crate::types::GroupId;
 
 use super::groups::{GroupLog, Location, Segments};
 use super::item::{self, Piece};
+use super::label::{self, Label};
 use super::reader::EntryReader;
 
 /// Segments whose entries are moved when a new segment begins. With two, the number of segments
@@ -21,7 +22,7 @@ const SPARSE_PART: u64 = 8;
 pub(super) struct Moves {
     runs: Vec<(GroupId, Range<u64>)>,
     /// Their new places, in order.
-    pieces: Vec<Piece>,
+    pub(super) pieces: Vec<Piece>,
 }
 
 /// The sparse ones of the segments, if there are more than this.
@@ -58,8 +59,8 @@ impl Moves {
                 let pieces = &mut moves.pieces;
                 item::encode_moved(buffer, *group, run.clone(), pieces, |index, buffer| {
                     let bytes = reader.read(segments, log.location(index))?;
-                    buffer.extend_from_slice(bytes);
-                    Ok(())
+                    let label = Label { group: *group, previous_term: log.at(index - 1).term };
+                    Ok(label::encode(buffer, label, |buffer| buffer.extend_from_slice(bytes)))
                 })?;
                 moves.runs.push((*group, run));
             }

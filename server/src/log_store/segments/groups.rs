@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use raft::eraftpb;
 
-use crate::log_store::{Extent, LogBatch, LogPosition, LogStoreError};
+use crate::log_store::{Extent, LogBatch, LogPosition};
+use crate::types::LogIndex;
 
 use super::files::Slot;
 use super::item::Piece;
-use super::reader::EntryReader;
 
 /// The place of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,11 +58,32 @@ impl GroupLog {
     }
 
     /// The position of the last entry, or the base.
-    pub(super) fn last_position(&self, segments: &Segments) -> Result<LogPosition, LogStoreError> {
-        if self.entries.is_empty() {
-            return Ok(self.base);
+    pub(super) fn last_position(&self) -> LogPosition {
+        self.at(self.last())
+    }
+
+    /// The position of the base, or of an entry that is in the log.
+    pub(super) fn at(&self, index: u64) -> LogPosition {
+        if index == self.base.index.0 {
+            return self.base;
         }
-        EntryReader::default().entry(segments, self, self.last()).map(|last| LogPosition::of(&last))
+        LogPosition { index: LogIndex(index), term: self.location(index).piece.term }
+    }
+
+    /// Is this an entry of the log, or its base?
+    pub(super) fn has(&self, entry: LogPosition) -> bool {
+        (self.base.index.0..=self.last()).contains(&entry.index.0)
+            && self.at(entry.index.0) == entry
+    }
+
+    /// The indices from the entry `first` on that fit into `bytes_max`, at least one.
+    pub(super) fn page(&self, first: u64, bytes_max: u64) -> Range<u64> {
+        let mut bytes = 0;
+        let fitting = (first..=self.last()).take_while(|index| {
+            bytes += u64::from(self.location(*index).piece.length);
+            bytes <= bytes_max
+        });
+        first..first + fitting.count().max(1) as u64
     }
 
     pub(super) fn extent(&self) -> Extent {
@@ -147,14 +168,14 @@ impl Segments {
     pub(super) fn need(&mut self, entry: Location) {
         let segment = self.get_mut(entry.segment);
         segment.live_entries += 1;
-        segment.live_bytes += u64::from(entry.piece.length);
+        segment.live_bytes += entry.piece.stored_bytes();
     }
 
     /// An entry there is not needed any more.
     pub(super) fn release(&mut self, entry: Location) {
         let segment = self.get_mut(entry.segment);
         segment.live_entries -= 1;
-        segment.live_bytes -= u64::from(entry.piece.length);
+        segment.live_bytes -= entry.piece.stored_bytes();
     }
 
     /// Removes the files without live data, except for the newest, and returns them.

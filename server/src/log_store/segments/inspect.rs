@@ -3,30 +3,65 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use raft::eraftpb::Entry;
 
-use crate::log_store::{
-    Cause, Fragments, LogPosition, LogStoreError, OnDamage, RecoveredLog, Repair,
-};
+use crate::log_store::{Cause, LogPosition, LogStoreError, OnDamage, Repair};
 use crate::types::{GroupId, LogIndex};
 
 use super::files::{Directory, FileSystem, RawFile};
-use super::fragments::Collector;
+use super::fragments::{Collector, FragmentIndex};
 use super::groups::{GroupLog, Segments};
 use super::promises::{self, Promised};
 use super::reader::EntryReader;
 use super::recovery::Recovered;
-use super::salvage::salvage;
+use super::salvage::{has_returned_files, salvage};
 
 /// A log as the next start of its node would find it.
+#[derive(Default)]
 pub(crate) struct InspectedLog {
     groups: BTreeMap<GroupId, GroupLog>,
     segments: Segments,
-    fragments: Fragments,
+    fragments: FragmentIndex,
     /// Damage that the start of a node with peers would repair.
     pub(crate) damage: Option<LogStoreError>,
+}
+
+/// Consecutive entries of a group on disk: its log, or a fragment in damaged files.
+#[derive(Clone, Copy)]
+pub(crate) struct LogPart<'a> {
+    log: &'a GroupLog,
+    files: &'a Segments,
+    /// The entry before the first.
+    pub(crate) base: LogPosition,
+    /// False if the term of the base is only assumed; see `fragments.rs`.
+    pub(crate) knows_base: bool,
+}
+
+impl LogPart<'_> {
+    /// The last entry, or the base.
+    pub(crate) fn last(&self) -> LogPosition {
+        self.log.last_position()
+    }
+
+    /// The position of one of its entries, or of a base that is known.
+    pub(crate) fn position(&self, index: LogIndex) -> Option<LogPosition> {
+        if index == self.base.index {
+            return self.knows_base.then_some(self.base);
+        }
+        (self.base.index..=self.last().index).contains(&index).then(|| self.log.at(index.0))
+    }
+
+    /// Reads entries that it has.
+    pub(crate) fn entries(
+        &self,
+        indices: RangeInclusive<u64>,
+    ) -> impl Iterator<Item = Result<Entry, LogStoreError>> {
+        let mut reader = EntryReader::default();
+        indices.map(move |index| reader.entry(self.files, self.log, index))
+    }
 }
 
 impl InspectedLog {
@@ -34,12 +69,13 @@ impl InspectedLog {
     pub(crate) fn open(directory: &Path, outside: &Path) -> Result<InspectedLog, LogStoreError> {
         let files = ReadOnlyDirectory(Directory(directory.to_owned()));
         let promised = Promised::read(&ReadOnlyDirectory(Directory(outside.to_owned())))?;
-        let (Recovered { mut groups, segments, .. }, mut damage) =
-            salvage(&files, promised.as_ref(), OnDamage::Repair)?;
+        let (journal, mut damage) = salvage(&files, promised.as_ref(), OnDamage::Repair)?;
+        let has_more_entries = damage.is_some() || has_returned_files(&journal);
+        let Recovered { mut groups, segments, .. } = journal;
         groups.retain(|_, log| log.configuration.is_some());
-        let mut collector = Collector::new(groups.keys().map(|id| (*id, LogIndex(0))).collect());
+        let mut collector = Collector::default();
         collector.read_aside(&files);
-        if damage.is_some() {
+        if has_more_entries {
             collector.read(&files);
         }
         let path = outside.join(promises::FILE);
@@ -50,9 +86,34 @@ impl InspectedLog {
         Ok(InspectedLog { groups, segments, fragments: collector.finish(), damage })
     }
 
+    /// Only the fragments in a directory, for a log that [`Self::open`] refuses.
+    pub(crate) fn open_fragments(directory: &Path) -> InspectedLog {
+        let files = ReadOnlyDirectory(Directory(directory.to_owned()));
+        let mut collector = Collector::default();
+        collector.read_aside(&files);
+        collector.read(&files);
+        InspectedLog { fragments: collector.finish(), ..InspectedLog::default() }
+    }
+
+    /// The log of a group.
+    pub(crate) fn log(&self, group: GroupId) -> Option<LogPart<'_>> {
+        let log = self.groups.get(&group)?;
+        Some(LogPart { log, files: &self.segments, base: log.base, knows_base: true })
+    }
+
     /// The intact entries of a group in damaged files, whether a start has set them aside or not.
-    pub(crate) fn fragments(&self, group: GroupId) -> &[RecoveredLog] {
-        self.fragments.get(&group).map_or(&[], Vec::as_slice)
+    pub(crate) fn fragments(&self, group: GroupId) -> impl Iterator<Item = LogPart<'_>> {
+        self.fragments.groups.get(&group).into_iter().flatten().map(|fragment| LogPart {
+            log: &fragment.log,
+            files: &self.fragments.files,
+            base: fragment.log.base,
+            knows_base: fragment.knows_base,
+        })
+    }
+
+    /// The groups that have fragments, ascending.
+    pub(crate) fn groups_with_fragments(&self) -> Vec<GroupId> {
+        self.fragments.groups.keys().copied().collect()
     }
 
     /// The mark of a group whose log has to be repaired.

@@ -2,7 +2,7 @@
 //!
 //! An item is `kind (1 byte) group (4) length (4) body`, little-endian like everything in the
 //! journal; Raft's messages within are protobuf. A list of entries is `first index (8) count (4)`,
-//! then for each entry `length (4) protobuf`.
+//! then each entry with its label (`label.rs`).
 
 use std::ops::Range;
 
@@ -13,6 +13,7 @@ use crate::log_store::{LogBatch, LogPosition};
 use crate::types::{GroupId, LogIndex, Term};
 
 use super::groups::GroupLog;
+use super::label::{self, Label};
 use super::record::NUMBER_MAX;
 
 const SEGMENT: u8 = 1;
@@ -55,6 +56,8 @@ pub(super) struct Run {
     pub(super) group: GroupId,
     /// Index of the first.
     pub(super) first: u64,
+    /// The term of the entry before the first, unless an earlier version wrote the run.
+    pub(super) previous_term: Option<Term>,
     /// The place of each entry.
     pub(super) pieces: Vec<Piece>,
 }
@@ -64,6 +67,21 @@ pub(super) struct Run {
 pub(super) struct Piece {
     pub(super) offset: u32,
     pub(super) length: u32,
+    /// The CRC-32C of these bytes. Every read compares it.
+    pub(super) checksum: u32,
+    pub(super) term: Term,
+    pub(super) changes_configuration: bool,
+}
+
+impl Piece {
+    pub(super) fn range(self) -> Range<usize> {
+        self.offset as usize..self.offset as usize + self.length as usize
+    }
+
+    /// The size of the entry with a label.
+    pub(super) fn stored_bytes(self) -> u64 {
+        u64::from(self.length) + label::LABEL_BYTES as u64
+    }
 }
 
 /// A payload that no version known to this program has written.
@@ -71,7 +89,13 @@ pub(super) struct Piece {
 pub(super) struct Malformed;
 
 /// Adds the changes of a batch, in the order in which they are made, and where each entry is.
-pub(super) fn encode_batch(buffer: &mut Vec<u8>, batch: &LogBatch, pieces: &mut Vec<Piece>) {
+/// `previous_term` is the term of the entry that its entries follow.
+pub(super) fn encode_batch(
+    buffer: &mut Vec<u8>,
+    batch: &LogBatch,
+    mut previous_term: Term,
+    pieces: &mut Vec<Piece>,
+) {
     let group = batch.group;
     if let Some(base) = batch.reset {
         encode_position(buffer, RESET, group, base);
@@ -84,10 +108,9 @@ pub(super) fn encode_batch(buffer: &mut Vec<u8>, batch: &LogBatch, pieces: &mut 
         buffer.extend_from_slice(&first.index.to_le_bytes());
         buffer.extend_from_slice(&(batch.entries.len() as u32).to_le_bytes());
         for entry in &batch.entries {
-            let start = buffer.len();
-            buffer.extend_from_slice(&[0; 4]);
-            write_message(buffer, entry);
-            pieces.push(set_length(buffer, start));
+            let label = Label { group, previous_term };
+            pieces.push(label::encode(buffer, label, |buffer| write_message(buffer, entry)));
+            previous_term = Term(entry.term);
         }
         set_length(buffer, item);
     }
@@ -144,22 +167,19 @@ pub(super) fn encode_group(buffer: &mut Vec<u8>, group: GroupId, log: &GroupLog)
     set_length(buffer, item);
 }
 
-/// Adds entries of an older segment, and where each is now; `copy` appends the bytes of one.
+/// Adds entries of an older segment, and where each is now; `copy` appends one with its label.
 pub(super) fn encode_moved<E>(
     buffer: &mut Vec<u8>,
     group: GroupId,
     indices: Range<u64>,
     pieces: &mut Vec<Piece>,
-    mut copy: impl FnMut(u64, &mut Vec<u8>) -> Result<(), E>,
+    mut copy: impl FnMut(u64, &mut Vec<u8>) -> Result<Piece, E>,
 ) -> Result<(), E> {
     let item = begin(buffer, MOVED, group);
     buffer.extend_from_slice(&indices.start.to_le_bytes());
     buffer.extend_from_slice(&((indices.end - indices.start) as u32).to_le_bytes());
     for index in indices {
-        let start = buffer.len();
-        buffer.extend_from_slice(&[0; 4]);
-        copy(index, buffer)?;
-        pieces.push(set_length(buffer, start));
+        pieces.push(copy(index, buffer)?);
     }
     set_length(buffer, item);
     Ok(())
@@ -190,12 +210,10 @@ fn begin(buffer: &mut Vec<u8>, kind: u8, group: GroupId) -> usize {
     buffer.len() - 4
 }
 
-/// Writes the length of an item into its four bytes, and returns the place of the item's body. The
-/// store has checked before that the length fits into 32 bits.
-fn set_length(buffer: &mut [u8], place: usize) -> Piece {
+/// Writes the length of an item into its four bytes. The store refuses a write that is too large.
+fn set_length(buffer: &mut [u8], place: usize) {
     let length = (buffer.len() - place - 4) as u32;
     buffer[place..place + 4].copy_from_slice(&length.to_le_bytes());
-    Piece { offset: place as u32 + 4, length }
 }
 
 /// The items of the payload that is here.
@@ -285,13 +303,18 @@ impl Reader<'_> {
         let count = self.integer()?;
         // An entry takes four bytes at least, which limits what a wrong count can ask for.
         let mut pieces = Vec::with_capacity((count as usize).min(self.rest.len() / 4));
+        let mut previous_term = None;
         for _ in 0..count {
             let length = self.integer()?;
             let range = self.skip(length as usize)?;
-            let offset = u32::try_from(range.start).map_err(|_| Malformed)?;
-            pieces.push(Piece { offset, length });
+            u32::try_from(range.start).map_err(|_| Malformed)?;
+            let entry = label::decode(self.bytes, range);
+            if pieces.is_empty() {
+                previous_term = entry.label.map(|label| label.previous_term);
+            }
+            pieces.push(entry.piece);
         }
-        Ok(Run { group, first, pieces })
+        Ok(Run { group, first, previous_term, pieces })
     }
 }
 
@@ -318,7 +341,7 @@ mod tests {
             compact: Some(position(4)),
         };
         let (mut buffer, mut pieces) = (vec![0; 40], Vec::new());
-        encode_batch(&mut buffer, &batch, &mut pieces);
+        encode_batch(&mut buffer, &batch, Term(1), &mut pieces);
         let items: Vec<Item> =
             Items::new(&buffer, 40..buffer.len()).collect::<Result<_, _>>().unwrap();
         let group = GroupId(8);
@@ -327,13 +350,22 @@ mod tests {
             [
                 Item::Reset { group, base: position(3) },
                 Item::HardState { group, hard_state: batch.hard_state.unwrap() },
-                Item::Entries(Run { group, first: 4, pieces: pieces.clone() }),
+                Item::Entries(Run {
+                    group,
+                    first: 4,
+                    previous_term: Some(Term(1)),
+                    pieces: pieces.clone()
+                }),
                 Item::Compact { group, base: position(4) },
             ]
         );
         for (entry, piece) in entries.iter().zip(&pieces) {
             let (start, end) = (piece.offset as usize, (piece.offset + piece.length) as usize);
             assert_eq!(eraftpb::Entry::parse_from_bytes(&buffer[start..end]).unwrap(), *entry);
+            // Earlier versions parse everything behind the length.
+            let body = &buffer[start + 4 - label::LABEL_BYTES..end];
+            let parsed = eraftpb::Entry::parse_from_bytes(body).unwrap();
+            assert_eq!(eraftpb::Entry { unknown_fields: Default::default(), ..parsed }, *entry);
         }
         // No prefix is a valid item.
         for end in 41..buffer.len() {

@@ -21,6 +21,8 @@
 //! - a record is valid if its checksum, its segment's number and its sequence number are right. A
 //!   segment number is never used twice, so stale bytes are never valid, whether they are from an
 //!   earlier use of the file or behind the point at which an earlier crash cut the journal;
+//! - each entry has a checksum of its own (`label.rs`). Every read compares it (`reader.rs`), and a
+//!   damaged record loses only the entries that the damage hits;
 //! - every record contains the last sequence number that was durable when it was written. At the
 //!   start, an invalid record ends the journal, as after a torn write, unless another record proves
 //!   that more was durable: then synced data is missing, which is damage;
@@ -57,6 +59,8 @@ mod groups;
 #[cfg(feature = "rocksdb")]
 mod inspect;
 mod item;
+mod label;
+mod lost_end;
 mod marker;
 mod promises;
 mod reader;
@@ -64,6 +68,7 @@ mod record;
 mod recovery;
 mod replay;
 mod salvage;
+mod scrub;
 mod simulated_disk;
 mod simulated_log;
 mod spares;
@@ -71,7 +76,7 @@ mod store;
 mod trailer;
 
 #[cfg(feature = "rocksdb")]
-pub(crate) use inspect::InspectedLog;
+pub(crate) use inspect::{InspectedLog, LogPart};
 pub use simulated_log::{EntryRecord, LogDamage, SimulatedLog};
 pub use store::SegmentLogStore;
 #[cfg(test)]

@@ -25,6 +25,7 @@ use crate::types::GroupId;
 use super::files::{FileSystem, Slot};
 use super::groups::{GroupLog, Segments};
 use super::item::{self, Item, Items};
+use super::lost_end::{LostEnd, LostEnds};
 use super::record::{self, HEADER_BYTES, Header, Kind};
 
 pub(super) const FILE: &str = "promises";
@@ -45,6 +46,7 @@ pub(super) struct Promised {
     pub(super) live: Vec<u64>,
     /// The first configuration and the hard state of each group, without its commit index.
     pub(super) groups: BTreeMap<GroupId, (ConfState, HardState)>,
+    pub(super) lost_ends: LostEnds,
 }
 
 /// The open file.
@@ -54,6 +56,13 @@ impl PromiseFile {
     /// Opens the file in this directory, and creates it if it is missing.
     pub(super) fn open(directory: &dyn FileSystem) -> Result<PromiseFile, LogStoreError> {
         Slot::open_or_create(directory, FILE).map(PromiseFile)
+    }
+
+    /// Is the second record readable?
+    pub(super) fn is_intact(&self) -> Result<bool, LogStoreError> {
+        let mut bytes = Vec::new();
+        self.0.read_all(&mut bytes)?;
+        Ok(record::decode(&bytes, PAGE_BYTES, self.0.seed).is_some())
     }
 
     /// Records that the journal is synced up to this sequence number.
@@ -71,6 +80,7 @@ impl PromiseFile {
         header: Header,
         segments: &Segments,
         groups: &BTreeMap<GroupId, GroupLog>,
+        lost_ends: &LostEnds,
         sync: bool,
     ) -> Result<(), LogStoreError> {
         let mut buffer = Vec::with_capacity(PAGE_BYTES);
@@ -81,7 +91,10 @@ impl PromiseFile {
         for (group, log) in groups {
             let Some(configuration) = &log.configuration else { continue };
             item::encode_configuration(&mut buffer, *group, configuration);
-            let hard_state = HardState { commit: 0, ..log.hard_state.clone() };
+            let mut hard_state = HardState { commit: 0, ..log.hard_state.clone() };
+            if let Some(lost) = lost_ends.get(group) {
+                lost.add_to(&mut hard_state);
+            }
             item::encode_hard_state(&mut buffer, *group, &hard_state);
         }
         record::finish(&mut buffer, 0, header, self.0.seed);
@@ -100,6 +113,7 @@ impl Promised {
         let noted = record::decode(&bytes, 0, slot.seed).map_or(0, |first| first.header.sequence);
         let Header { number: segment, sequence: freed, durable, kind: _ } = second.header;
         let mut groups: BTreeMap<GroupId, (ConfState, HardState)> = BTreeMap::new();
+        let mut lost_ends = LostEnds::new();
         let mut live = Vec::new();
         for item in Items::new(&bytes, second.payload) {
             match item {
@@ -107,13 +121,14 @@ impl Promised {
                 Ok(Item::Configuration { group, configuration }) => {
                     groups.entry(group).or_default().0 = configuration;
                 }
-                Ok(Item::HardState { group, hard_state }) => {
+                Ok(Item::HardState { group, mut hard_state }) => {
+                    lost_ends.extend(LostEnd::take_from(&mut hard_state).map(|lost| (group, lost)));
                     groups.entry(group).or_default().1 = hard_state;
                 }
                 Ok(_) | Err(_) => return Ok(None),
             }
         }
-        Ok(Some(Promised { segment, durable: durable.max(noted), freed, live, groups }))
+        Ok(Some(Promised { segment, durable: durable.max(noted), freed, live, groups, lost_ends }))
     }
 }
 

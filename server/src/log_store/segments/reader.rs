@@ -1,9 +1,12 @@
-//! Reads entries from segments, many with one system call.
+//! Reads entries from segments, many with one system call, and verifies each.
+
+use std::ops::Range;
 
 use protobuf::Message;
 use raft::eraftpb::Entry;
 
-use crate::log_store::LogStoreError;
+use crate::log_store::{LogPosition, LogStoreError, PartlyLoadedLog, RecoveredLog, fails_checksum};
+use crate::types::LogIndex;
 
 use super::groups::{GroupLog, Location, Segments};
 
@@ -43,7 +46,11 @@ impl EntryReader {
             }
         }
         let start = (offset - self.start) as usize;
-        Ok(&self.window[start..start + length])
+        let bytes = &self.window[start..start + length];
+        if crc32c::crc32c(bytes) != entry.piece.checksum {
+            return Err(damaged(segments, entry, "an entry has a wrong checksum".to_owned()));
+        }
+        Ok(bytes)
     }
 
     /// An entry that the log has.
@@ -54,14 +61,58 @@ impl EntryReader {
         index: u64,
     ) -> Result<Entry, LogStoreError> {
         let location = log.location(index);
-        match Entry::parse_from_bytes(self.read(segments, location)?) {
-            Ok(entry) if entry.index == index => Ok(entry),
-            Ok(_) | Err(_) => {
-                let path = segments.get(location.segment).slot.path.clone();
-                let offset = u64::from(location.piece.offset);
-                let reason = format!("entry {index} should be there, and is not");
-                Err(LogStoreError::Damaged { path, offset, reason })
-            }
-        }
+        let reason = match Entry::parse_from_bytes(self.read(segments, location)?) {
+            Ok(entry) if fails_checksum(&entry) => "was damaged before it was written",
+            Ok(entry) if entry.index == index => return Ok(entry),
+            Ok(_) | Err(_) => "should be there, and is not",
+        };
+        Err(damaged(segments, location, format!("entry {index} {reason}")))
     }
+}
+
+/// Entries that the log has.
+pub(super) fn read_entries(
+    segments: &Segments,
+    log: &GroupLog,
+    indices: Range<u64>,
+) -> Result<Vec<Entry>, LogStoreError> {
+    let mut reader = EntryReader::default();
+    indices.map(|index| reader.entry(segments, log, index)).collect()
+}
+
+/// The entries after `applied`, and `applied_bytes_max` of earlier entries. Of all these, only the
+/// last `loaded_bytes_max` are loaded.
+pub(super) fn load(
+    segments: &Segments,
+    log: &GroupLog,
+    applied: LogIndex,
+    applied_bytes_max: u64,
+    loaded_bytes_max: u64,
+) -> Result<PartlyLoadedLog, LogStoreError> {
+    let bytes = |index| u64::from(log.location(index).piece.length);
+    let base = log.extent().end_base(applied, applied_bytes_max, bytes);
+    let last_unloaded = log.extent().end_base(LogIndex(u64::MAX), loaded_bytes_max, bytes);
+    let mut reader = EntryReader::default();
+    let entries = (base + 1..=log.last()).map(|index| {
+        if index > last_unloaded || log.location(index).piece.changes_configuration {
+            return reader.entry(segments, log, index);
+        }
+        let LogPosition { term, .. } = log.at(index);
+        Ok(Entry { index, term: term.0, ..Entry::default() })
+    });
+    let unloaded = (base + 1..=last_unloaded).map(|index| log.location(index).piece.length);
+    Ok(PartlyLoadedLog {
+        log: RecoveredLog {
+            configuration: log.configuration.clone(),
+            hard_state: log.hard_state.clone(),
+            base: log.at(base),
+            entries: entries.collect::<Result<_, _>>()?,
+        },
+        unloaded_sizes: unloaded.collect(),
+    })
+}
+
+fn damaged(segments: &Segments, entry: Location, reason: String) -> LogStoreError {
+    let path = segments.get(entry.segment).slot.path.clone();
+    LogStoreError::Damaged { path, offset: u64::from(entry.piece.offset), reason }
 }

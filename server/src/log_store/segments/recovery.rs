@@ -9,6 +9,7 @@ use crate::types::GroupId;
 use super::files::{FileSystem, Slot, io_error};
 use super::groups::{GroupLog, Segments};
 use super::item::{Item, Items};
+use super::lost_end::LostEnds;
 use super::marker::Marker;
 use super::record::{self, HEADER_BYTES, Header, Kind, Record};
 use super::replay::Replay;
@@ -37,6 +38,10 @@ pub(super) struct Recovered {
     pub(super) end: (PathBuf, u64),
     /// The greatest sequence number that any record on the disk calls durable.
     pub(super) traced: u64,
+    /// The names of the free files that are segments, but not of this journal.
+    pub(super) unlisted: Vec<String>,
+    /// The logs whose ends are unknown. `salvage.rs` fills this in.
+    pub(super) lost_ends: LostEnds,
 }
 
 /// Reads a journal that has no damage.
@@ -79,12 +84,16 @@ pub(super) fn read(
     let trailer = trailer.flatten().filter(|trailer| trailer.number == number);
     let needs = newest.iter().flat_map(|newest| newest.needs.keys().copied());
     let absent = needs.filter(|number| !found.contains_key(number)).collect();
+    let mut unlisted = Vec::new();
     let mut reading = Reading::default();
     for (number, segment) in found {
         match newest.as_ref().and_then(|newest| newest.needs.get(&number)) {
             Some(end) => reading.finished_segment(segment, *end)?,
-            // The process ended before it made this unused file a spare.
-            None => free.push(segment.slot),
+            // The process ended before it made this unused file a spare, or a lost file is back.
+            None => {
+                unlisted.push(segment.slot.name.clone());
+                free.push(segment.slot);
+            }
         }
     }
     let end = newest.map(|newest| reading.newest_segment(newest)).transpose()?;
@@ -116,6 +125,8 @@ pub(super) fn read(
         trailer,
         end,
         traced: evidence.durable,
+        unlisted,
+        lost_ends: LostEnds::new(),
     };
     Ok((journal, lost_end))
 }
@@ -139,6 +150,8 @@ pub(super) fn without_segments(files: &dyn FileSystem) -> Result<Recovered, LogS
         trailer: trailers.into_iter().max_by_key(|trailer| trailer.number),
         end: (files.directory().to_owned(), 0),
         traced: 0,
+        unlisted: Vec::new(),
+        lost_ends: LostEnds::new(),
     })
 }
 

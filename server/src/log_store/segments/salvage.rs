@@ -9,7 +9,8 @@
 //! ```
 //!
 //! The files of a journal that is kept are used again. So the one with the damage, and any with an
-//! intact record behind the end, are copied aside first.
+//! intact record behind the end, are copied aside first. Segments that come back during a repair are
+//! moved aside, where the repair reads them.
 //!
 //! Terms, votes and members come from the promises. Without promises, or if this node is the only
 //! member of a group, damage is refused and no file is changed.
@@ -23,6 +24,7 @@ use crate::types::{GroupId, Term};
 
 use super::files::{FileSystem, Slot, io_error};
 use super::groups::GroupLog;
+use super::lost_end;
 use super::promises::Promised;
 use super::record;
 use super::recovery::{Recovered, read, without_segments};
@@ -31,6 +33,33 @@ use super::trailer::Ends;
 /// The journal to start from, and the damage that was found. Groups that may have lost entries have
 /// a mark in their hard state.
 pub(super) fn salvage(
+    files: &dyn FileSystem,
+    promised: Option<&Promised>,
+    on_damage: OnDamage,
+) -> Result<(Recovered, Option<LogStoreError>), LogStoreError> {
+    let (mut journal, damage) = keep_and_mark(files, promised, on_damage)?;
+    if let Some(promised) = promised {
+        journal.lost_ends = lost_end::resolve(files, promised, &mut journal.groups)?;
+    }
+    if has_returned_files(&journal) {
+        journal.free.retain(|slot| !journal.unlisted.contains(&slot.name));
+        let moved = files.move_aside(&journal.unlisted);
+        moved.map_err(io_error("set aside the files in", files.directory()))?;
+    }
+    Ok((journal, damage))
+}
+
+/// Are there segments beside the journal while it lacks entries? They may have the last copy.
+pub(super) fn has_returned_files(journal: &Recovered) -> bool {
+    let lacks_entries = |log: &GroupLog| {
+        Repair::of(&log.hard_state).is_some_and(|mark| {
+            mark.cause == Cause::Damage && !mark.is_covered_by(log.last_position())
+        })
+    };
+    !journal.unlisted.is_empty() && journal.groups.values().any(lacks_entries)
+}
+
+fn keep_and_mark(
     files: &dyn FileSystem,
     promised: Option<&Promised>,
     on_damage: OnDamage,
@@ -64,7 +93,7 @@ pub(super) fn salvage(
     }
     let trailer = journal.trailer.take().filter(|trailer| trailer.number >= promised.segment);
     let ends = trailer.map(|trailer| trailer.ends_since(promised.durable));
-    mark(&mut journal, promised, &ends.unwrap_or_default(), cause)?;
+    mark(&mut journal, promised, &ends.unwrap_or_default(), cause);
     // The next head must come after every trace of the lost records.
     journal.sequence = journal.sequence.max(journal.traced).max(promised.durable);
     journal.next_number = journal.next_number.max(promised.segment + 1);
@@ -168,12 +197,7 @@ fn is_aside(files: &dyn FileSystem, name: &str, bytes: &[u8]) -> Result<bool, Lo
 
 /// Gives the journal the groups and the votes of the promises, and marks the logs that do not end
 /// where they ended before.
-fn mark(
-    journal: &mut Recovered,
-    promised: &Promised,
-    ends: &Ends,
-    cause: Cause,
-) -> Result<(), LogStoreError> {
+fn mark(journal: &mut Recovered, promised: &Promised, ends: &Ends, cause: Cause) {
     let groups: &mut BTreeMap<GroupId, GroupLog> = &mut journal.groups;
     // Such a group was removed, or its creation was never completed.
     for (_, log) in groups.iter_mut().filter(|(group, _)| !promised.groups.contains_key(group)) {
@@ -191,7 +215,7 @@ fn mark(
             record_members(&mut log.hard_state, &members);
         }
         let term = Term(log.hard_state.term);
-        let last = log.last_position(&journal.segments)?;
+        let last = log.last_position();
         let new = match ends.get(group) {
             Some(end) if *end == last => None,
             Some(end) => Some(Repair { target: *end, cause }),
@@ -205,5 +229,4 @@ fn mark(
             repair.mark(&mut log.hard_state);
         }
     }
-    Ok(())
 }

@@ -1,29 +1,31 @@
 //! The store, which writes one record per call.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use raft::eraftpb;
 
 use crate::log_store::{
-    Extent, Fragments, LogBatch, LogPosition, LogStore, LogStoreError, OnDamage, RecoveredLog,
-    Repair,
+    Extent, Fragments, LogBatch, LogPosition, LogStore, LogStoreError, OnDamage, PartlyLoadedLog,
+    RecoveredLog, Repair, Scrubbed,
 };
 use crate::types::{GroupId, LogIndex, Term};
 
 use super::compaction::{self, Moves};
 use super::files::{Directory, FileSystem, Slot};
-use super::fragments::Collector;
+use super::fragments::{Collector, FragmentIndex};
 use super::groups::{GroupLog, Location, Segments};
 use super::item::{self, Piece};
+use super::label;
+use super::lost_end::{self, LostEnds};
 use super::marker::MarkerWriter;
 use super::promises::{PromiseFile, Promised, promises_differ};
-use super::reader::EntryReader;
+use super::reader;
 use super::record::{self, Header, Kind};
 use super::recovery::{Recovered, recover};
 use super::salvage::salvage;
+use super::scrub::ScrubCursor;
 use super::spares::Spares;
 use super::trailer::{Ends, SECTOR_BYTES, Trailer};
 
@@ -38,6 +40,8 @@ pub(super) const SPARSE_SEGMENTS_MAX: usize = 4;
 const WRITE_BYTES_MAX: usize = 1 << 30;
 /// Disk space for the sake of followers that catch up. A start reads all of it.
 const KEPT_BYTES_MAX: u64 = 4 << 30;
+/// Size of the entries that a repair gets from damaged files at a time, for all groups.
+const FRAGMENT_BYTES_MAX: u64 = 16 << 20;
 /// The buffer's memory is given back after a write that took more.
 const BUFFER_BYTES_KEPT: usize = 16 << 20;
 
@@ -64,6 +68,12 @@ pub struct SegmentLogStore {
     spares: Spares,
     marker: MarkerWriter,
     promises: Option<PromiseFile>,
+    lost_ends: LostEnds,
+    /// The reaction of the next start to damage.
+    on_damage: OnDamage,
+    /// The entries in the files that are set aside, once a repair has asked for them.
+    fragments: Option<FragmentIndex>,
+    scrub_cursor: ScrubCursor,
     /// Does the file of the promises lack a change?
     has_new_promise: bool,
     /// The newest segment that was synced.
@@ -117,7 +127,7 @@ impl SegmentLogStore {
         options: Options,
     ) -> Result<SegmentLogStore, LogStoreError> {
         let journal = recover(&*files)?;
-        SegmentLogStore::resume(files, options, journal, None)
+        SegmentLogStore::resume(files, options, journal, None, OnDamage::Refuse)
     }
 
     /// Opens the log and its promises on any file systems. `was_used`: a missing log is a lost one.
@@ -138,7 +148,13 @@ impl SegmentLogStore {
             let path = files.directory().to_owned();
             return Err(LogStoreError::Damaged { path, offset: 0, reason });
         }
-        SegmentLogStore::resume(files, options, journal, Some(PromiseFile::open(outside)?))
+        SegmentLogStore::resume(
+            files,
+            options,
+            journal,
+            Some(PromiseFile::open(outside)?),
+            on_damage,
+        )
     }
 
     fn resume(
@@ -146,11 +162,12 @@ impl SegmentLogStore {
         options: Options,
         journal: Recovered,
         promises: Option<PromiseFile>,
+        on_damage: OnDamage,
     ) -> Result<SegmentLogStore, LogStoreError> {
         let Recovered { groups, segments, mut free, sequence, next_number, last_id, .. } = journal;
         let mut ends = Ends::new();
         for (group, log) in groups.iter().filter(|(_, log)| !log.is_removed()) {
-            let last = log.last_position(&segments)?;
+            let last = log.last_position();
             // Until the promises have a new mark, the trailer must not deny it.
             let repair = Repair::of(&log.hard_state).filter(|repair| !repair.is_covered_by(last));
             ends.insert(*group, repair.map_or(last, |repair| repair.target));
@@ -168,6 +185,10 @@ impl SegmentLogStore {
             spares,
             marker,
             promises,
+            lost_ends: journal.lost_ends,
+            on_damage,
+            fragments: None,
+            scrub_cursor: ScrubCursor::default(),
             has_new_promise: true,
             durable_segment: 0,
             freed: sequence,
@@ -213,6 +234,7 @@ impl SegmentLogStore {
         }
         let header = self.header(Kind::Changes, self.newest, self.sequence + 1);
         let segment = self.segments.get_mut(self.newest);
+        label::sign(&mut self.buffer, &self.pieces, segment.slot.seed, self.newest);
         record::finish(&mut self.buffer, 0, header, segment.slot.seed);
         segment.slot.write(&self.buffer, self.place as u64)?;
         self.sequence += 1;
@@ -258,6 +280,7 @@ impl SegmentLogStore {
             buffer.truncate(head_end);
         } else {
             last += 1;
+            label::sign(&mut buffer, &moves.pieces, slot.seed, number);
             record::finish(&mut buffer, moved, self.header(Kind::Changes, number, last), slot.seed);
         }
 
@@ -316,8 +339,9 @@ impl SegmentLogStore {
             && let Some(promises) = &self.promises
         {
             let header = self.header(Kind::Head, self.durable_segment, self.freed);
+            let sync = sync || !free.is_empty();
             let written =
-                promises.write(header, &self.segments, &self.groups, sync || !free.is_empty());
+                promises.write(header, &self.segments, &self.groups, &self.lost_ends, sync);
             self.failed = written.is_err();
             written?;
         }
@@ -332,14 +356,35 @@ impl SegmentLogStore {
         record::begin(&mut self.buffer);
     }
 
-    /// Entries that the log has.
-    fn read_entries(
-        &self,
-        log: &GroupLog,
-        indices: Range<u64>,
-    ) -> Result<Vec<eraftpb::Entry>, LogStoreError> {
-        let mut reader = EntryReader::default();
-        indices.map(|index| reader.entry(&self.segments, log, index)).collect()
+    /// The term of the entry that the entries of `batch` follow, once the `earlier` batches are
+    /// written. The extents must have been checked.
+    fn previous_term(&self, earlier: &[LogBatch], batch: &LogBatch) -> Term {
+        let Some(first) = batch.entries.first() else { return Term(0) };
+        let index = first.index - 1;
+        let latest_first = earlier.iter().chain([batch]).rev();
+        for other in latest_first.filter(|other| other.group == batch.group) {
+            if let Ok(place) = other.entries.binary_search_by_key(&index, |entry| entry.index) {
+                return Term(other.entries[place].term);
+            }
+            if let Some(base) = other.reset {
+                return base.term;
+            }
+        }
+        self.groups.get(&batch.group).map_or(Term(0), |log| log.at(index).term)
+    }
+
+    /// Writes the trailer and the promises again if either is damaged. Returns whether it did.
+    fn mend_trailer_and_promises(&mut self) -> Result<bool, LogStoreError> {
+        let has_bad_trailer = self.durable == self.sequence
+            && Trailer::read(&self.segments.get(self.newest).slot)?.is_none();
+        let has_bad_promises = !self.promises.as_ref().map_or(Ok(true), PromiseFile::is_intact)?;
+        if has_bad_trailer || has_bad_promises {
+            let part = if has_bad_trailer { "the last sector of the log" } else { "`promises`" };
+            tracing::warn!("{part} is damaged, and is written again");
+            self.has_new_promise = true;
+            self.write(&[], true)?;
+        }
+        Ok(has_bad_trailer || has_bad_promises)
     }
 
     fn extents_after(&self, batches: &[LogBatch]) -> Result<(), LogStoreError> {
@@ -366,6 +411,7 @@ impl LogStore for SegmentLogStore {
         self.commit(&[], true)?;
         self.ends.entry(group).and_modify(|end| *end = LogPosition::default());
         self.has_new_promise = true;
+        self.lost_ends.remove(&group);
         let removed = self.groups.insert(group, GroupLog::default());
         for entry in removed.into_iter().flat_map(|log| log.entries) {
             self.segments.release(entry);
@@ -384,20 +430,17 @@ impl LogStore for SegmentLogStore {
         bytes_max: u64,
     ) -> Result<RecoveredLog, LogStoreError> {
         let Some(log) = self.groups.get(&group) else { return Ok(RecoveredLog::default()) };
-        let bytes = |index| u64::from(log.location(index).piece.length);
-        let mut base = log.base;
-        let index = log.extent().end_base(applied, bytes_max, bytes);
-        if index > base.index.0 {
-            let last_left_out = self.read_entries(log, index..index + 1)?;
-            let term = Term(last_left_out.first().map_or(0, |entry| entry.term));
-            base = LogPosition { index: LogIndex(index), term };
-        }
-        Ok(RecoveredLog {
-            configuration: log.configuration.clone(),
-            hard_state: log.hard_state.clone(),
-            base,
-            entries: self.read_entries(log, base.index.0 + 1..log.last() + 1)?,
-        })
+        Ok(reader::load(&self.segments, log, applied, bytes_max, u64::MAX)?.log)
+    }
+
+    fn load_within(
+        &mut self,
+        group: GroupId,
+        applied: LogIndex,
+        bytes_max: u64,
+    ) -> Result<PartlyLoadedLog, LogStoreError> {
+        let Some(log) = self.groups.get(&group) else { return Ok(PartlyLoadedLog::default()) };
+        reader::load(&self.segments, log, applied, bytes_max, bytes_max)
     }
 
     fn read(
@@ -410,24 +453,41 @@ impl LogStore for SegmentLogStore {
         if first <= log.base.index || first.0 > log.last() {
             return Ok(Vec::new());
         }
-        let (mut end, mut left) = (first.0 + 1, bytes_max);
-        while end <= log.last()
-            && let Some(rest) = left.checked_sub(u64::from(log.location(end).piece.length))
-        {
-            left = rest;
-            end += 1;
-        }
-        self.read_entries(log, first.0..end)
+        reader::read_entries(&self.segments, log, log.page(first.0, bytes_max))
     }
 
     fn fragments(&mut self, wanted: BTreeMap<GroupId, LogIndex>) -> Fragments {
-        let mut collector = Collector::new(wanted);
-        collector.read_aside(&*self.files);
-        collector.finish()
+        let index = self.fragments.get_or_insert_with(|| {
+            let mut collector = Collector::default();
+            collector.read_aside(&*self.files);
+            collector.finish()
+        });
+        index.next_pages(&wanted, &self.groups, FRAGMENT_BYTES_MAX)
     }
 
     fn discard_set_aside(&mut self) {
+        self.fragments = None;
         self.files.discard_aside();
+    }
+
+    fn scrub(&mut self, bytes_max: u64) -> Result<Scrubbed, LogStoreError> {
+        let mut logs = self.groups.values().filter(|log| !log.is_removed());
+        let can_repair = logs.all(|log| self.on_damage.repairs(&log.hard_state));
+        match self.scrub_cursor.advance(&self.segments, bytes_max) {
+            Ok(scrubbed) if scrubbed.is_pass_complete => {
+                Ok(Scrubbed { found_damage: self.mend_trailer_and_promises()?, ..scrubbed })
+            }
+            // The running process may have the last intact copy.
+            Err(error @ LogStoreError::Damaged { .. }) if !can_repair => {
+                let text = error.to_string();
+                let cause = text.lines().next().unwrap_or_default();
+                tracing::error!(
+                    "{cause}; no peer can repair it, so take a backup before a restart"
+                );
+                Ok(Scrubbed { found_damage: true, ..Scrubbed::default() })
+            }
+            other => other,
+        }
     }
 
     fn kept_bytes_max(&self) -> u64 {
@@ -454,8 +514,9 @@ impl LogStore for SegmentLogStore {
     fn write(&mut self, batches: &[LogBatch], sync: bool) -> Result<(), LogStoreError> {
         self.extents_after(batches)?;
         self.begin_record();
-        for batch in batches {
-            item::encode_batch(&mut self.buffer, batch, &mut self.pieces);
+        for (place, batch) in batches.iter().enumerate() {
+            let previous_term = self.previous_term(&batches[..place], batch);
+            item::encode_batch(&mut self.buffer, batch, previous_term, &mut self.pieces);
         }
         if self.buffer.len() > WRITE_BYTES_MAX {
             let size = self.buffer.len();
@@ -469,13 +530,14 @@ impl LogStore for SegmentLogStore {
             let pieces = pieces.by_ref().take(batch.entries.len());
             let locations = pieces.map(|piece| Location {
                 segment: self.newest,
-                piece: Piece { offset: place + piece.offset, length: piece.length },
+                piece: Piece { offset: place + piece.offset, ..*piece },
             });
             let log = self.groups.entry(batch.group).or_default();
             let hard_state = batch.hard_state.as_ref();
             self.has_new_promise |=
                 hard_state.is_some_and(|hard_state| promises_differ(hard_state, &log.hard_state));
             log.apply(batch, locations, &mut self.segments);
+            self.has_new_promise |= lost_end::note_write(&mut self.lost_ends, batch.group, log);
         }
         self.conclude(sync)
     }

@@ -75,7 +75,8 @@ impl Trailer {
 
     /// The trailer of a file, if its last sector is valid. It may be from an earlier use of the file.
     pub(super) fn read(slot: &Slot) -> Result<Option<Trailer>, LogStoreError> {
-        let size = slot.size()?;
+        // A file that was cut in its last sector may have lost only zeros.
+        let size = slot.size()?.next_multiple_of(SECTOR_BYTES as u64);
         let mut bytes = vec![0; size.min((SECTORS_MAX * SECTOR_BYTES) as u64) as usize];
         let offset = size - bytes.len() as u64;
         slot.read(&mut bytes, offset)?;

@@ -20,8 +20,8 @@ use crate::state_machine::rocksdb_records::{
 use crate::state_machine::{Lease, Session, StateStoreError};
 
 /// A state that is read once from end to end needs few blocks and files at a time.
-const BLOCK_CACHE_BYTES: usize = 4 << 20;
-const OPEN_FILES_MAX: i32 = 32;
+const BLOCK_CACHE_BYTES: usize = 1 << 20;
+pub(super) const OPEN_FILES_MAX: i32 = 32;
 
 impl RocksdbStateStore {
     /// The directory of a group whose state is closed.

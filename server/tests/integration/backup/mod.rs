@@ -3,6 +3,7 @@
 mod damage;
 mod recover;
 mod restore;
+mod salvage;
 mod survivors;
 mod upgrade;
 mod verify;

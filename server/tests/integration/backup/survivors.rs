@@ -120,7 +120,7 @@ async fn entries_that_any_survivor_has_lost_need_consent_unless_another_has_them
     let [one, two, three] = with_node_3_behind(directory).await;
     damage_the_new_key(&two);
     // Node 3 comes first, and its log is as recent as the rest of the other.
-    is_refused(&recover(&[&three, &two]), directory, 1, "on node 2 has lost its last entries");
+    is_refused(&recover(&[&three, &two]), directory, 1, "is in no readable log");
     assert!(has_new_key(&recover(&[&three, &two, &one]), &directory.join("a")).await);
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::backup::new_cluster::{Origin, Plan};
-use crate::backup::recover::latest::REPLAY_CONFIG;
+use crate::backup::recover::rebuild::REPLAY_CONFIG;
 use crate::backup::stopped_node::StoppedNode;
 use crate::backup::target::Target;
 use crate::command::Versioned;

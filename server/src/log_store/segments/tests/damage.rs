@@ -74,10 +74,10 @@ fn a_cut_is_refused_in_a_file_that_was_no_spare() {
     let mut store = open(&disk).unwrap();
     // The first segment stays less than half full, so no spare is made before the large write.
     store.write(&[append(GROUP, 1..=10)], true).unwrap();
-    store.write(&[append(GROUP, 11..=36)], true).unwrap();
-    store.write(&[append(GROUP, 37..=37)], true).unwrap();
+    store.write(&[append(GROUP, 11..=30)], true).unwrap();
+    store.write(&[append(GROUP, 31..=31)], true).unwrap();
     drop(store);
-    let (name, place) = place_of(&disk, 37);
+    let (name, place) = place_of(&disk, 31);
     assert_eq!(name, place_of(&disk, 11).0);
     disk.damage(&name, |bytes| bytes.truncate(place));
     is_refused_for(&disk, &name);

@@ -1,8 +1,10 @@
 //! Tests beyond the common ones of all log stores: crashes, damage, failing disks, files.
 
 mod damage;
+mod entries;
 mod failing_disk;
 mod files;
+mod lost_end;
 mod power_loss;
 mod salvage;
 

@@ -16,7 +16,7 @@ fn voters() -> eraftpb::ConfState {
 }
 
 /// Entry `index` in a term of its own, with a vote in that term. Old entries are compacted.
-fn in_new_term(index: u64) -> LogBatch {
+pub(super) fn in_new_term(index: u64) -> LogBatch {
     let hard_state = eraftpb::HardState { term: index, vote: index % 3 + 1, ..Default::default() };
     let compact = index.checked_sub(20).filter(|base| base % 15 == 0).map(position);
     let entries = vec![entry(index, index, 100)];
@@ -24,11 +24,11 @@ fn in_new_term(index: u64) -> LogBatch {
     LogBatch { group: GROUP, hard_state, entries, compact, reset: None }
 }
 
-fn position(index: u64) -> LogPosition {
+pub(super) fn position(index: u64) -> LogPosition {
     LogPosition { index: LogIndex(index), term: Term(index) }
 }
 
-fn written(last: u64) -> SimulatedLog {
+pub(super) fn written(last: u64) -> SimulatedLog {
     let log = SimulatedLog::default();
     let mut store = log.open().unwrap();
     store.bootstrap(GROUP, &voters()).unwrap();
@@ -38,7 +38,7 @@ fn written(last: u64) -> SimulatedLog {
 
 /// Checks that the log has the vote of term `last`, and that entry or a mark that covers it.
 #[track_caller]
-fn remembers(log: &SimulatedLog, last: u64, case: &str) -> Option<Repair> {
+pub(super) fn remembers(log: &SimulatedLog, last: u64, case: &str) -> Option<Repair> {
     let found = log.open().unwrap_or_else(|error| panic!("{case}: {error}")).load(GROUP).unwrap();
     let eraftpb::HardState { term, vote, .. } = found.hard_state;
     assert!(term > last || (term, vote) == (last, last % 3 + 1), "{case}: {term}, {vote}");
@@ -134,7 +134,7 @@ fn a_removed_group_does_not_come_back_with_a_repair() {
     assert_eq!(log.open().unwrap().groups().unwrap(), []);
 }
 
-fn fragments(store: &mut SegmentLogStore) -> Vec<RecoveredLog> {
+pub(super) fn fragments(store: &mut SegmentLogStore) -> Vec<RecoveredLog> {
     store.fragments(BTreeMap::from([(GROUP, LogIndex(0))])).remove(&GROUP).unwrap_or_default()
 }
 
