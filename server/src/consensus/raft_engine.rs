@@ -370,11 +370,11 @@ impl RaftEngine {
 
     /// Leaves entries to the log store alone, the oldest first, until so many bytes of memory are
     /// free, or all that are durable and applied are left out. Returns how many bytes are free.
-    /// A replica with a backlog, or whose log is repaired, leaves out unapplied entries too.
+    /// A replica with a backlog, or under repair, leaves out unapplied entries too.
     pub fn leave_log_out(&mut self, bytes: u64) -> u64 {
         let log = &self.node.raft.raft_log;
         // A leader counts the sizes of its uncommitted entries, so it needs more than placeholders.
-        let last = if self.is_marked() && !self.is_leader() {
+        let last = if (self.is_marked() || self.has_lost_state()) && !self.is_leader() {
             log.persisted
         } else {
             self.log().backlog_end().unwrap_or(log.applied()).min(log.persisted)

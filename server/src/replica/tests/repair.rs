@@ -198,6 +198,18 @@ fn the_logs_of_two_nodes_without_states_continue_the_state_of_the_third() {
 }
 
 #[test]
+fn a_log_that_is_not_in_memory_continues_the_snapshot_of_a_peer() {
+    let mut cluster = compacted_with_node_3_behind();
+    cluster.memory_is_small = true;
+    cluster.stopped(1).state = Default::default();
+    start(&mut cluster, &[1]);
+    cluster.tick(1);
+    assert_eq!(cluster.node(1).replica.log_memory_bytes(), 0);
+    start(&mut cluster, &[3]);
+    is_repaired(&mut cluster, "new");
+}
+
+#[test]
 fn a_log_is_kept_through_a_crash_in_the_installation_of_its_state() {
     let mut cluster = compacted_with_node_3_behind();
     cluster.stopped(1).state = Default::default();

@@ -159,7 +159,7 @@ fn a_corrupt_middle_is_refused_with_its_place() {
         let LogStoreError::Damaged { path, offset, .. } = &error else { panic!("{error}") };
         assert!(path.ends_with(&place.0), "{error}");
         assert!((place.1 as u64 - 100..place.1 as u64).contains(offset), "{error}, not {place:?}");
-        assert!(error.to_string().contains("hint: "));
+        assert!(error.to_string().contains("run `recover`"));
     }
 }
 
