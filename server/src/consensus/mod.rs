@@ -11,6 +11,7 @@
 //! outside, except for the protobuf messages that are sent and stored.
 
 mod admission;
+mod backlog;
 mod engine;
 mod engine_ready;
 mod fingerprint;
@@ -19,6 +20,7 @@ mod log_cache;
 mod log_outline;
 mod persistence;
 mod raft_engine;
+mod removal;
 mod repair;
 mod repair_peers;
 mod repair_state;

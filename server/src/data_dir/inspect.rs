@@ -29,10 +29,25 @@ impl DataDir {
         let Owner { cluster, node } = serde_json::from_slice(&bytes).unwrap_or_default();
         let incarnation = check_meta(path, &meta_path, &bytes, &cluster, NodeId(node))?;
         Ok((
-            DataDir { path: path.to_owned(), incarnation, _lock: super::Lock(lock) },
+            DataDir {
+                path: path.to_owned(),
+                node: NodeId(node),
+                incarnation,
+                _lock: super::Lock(lock),
+            },
             cluster,
             NodeId(node),
         ))
+    }
+
+    /// Like [`Self::inspect`], but does not read `meta.json`. The node and the incarnation are 0.
+    pub(crate) fn inspect_without_meta(path: &Path) -> Result<DataDir, DataDirError> {
+        Ok(DataDir {
+            path: path.to_owned(),
+            node: NodeId(0),
+            incarnation: 0,
+            _lock: super::Lock(share_lock(path)?),
+        })
     }
 }
 

@@ -141,9 +141,11 @@ impl Changes {
             | Completion::Installed { .. }
             | Completion::SnapshotTaken { .. }
             | Completion::SnapshotFailed { .. }
+            | Completion::FragmentsRead(_)
             | Completion::SnapshotSent { .. }
             | Completion::Measured(_)
             | Completion::Compacted(_)
+            | Completion::Scrubbed(_)
             | Completion::LogRead { .. } => {
                 unreachable!("they are completions of replicas, not of changes")
             }

@@ -31,6 +31,7 @@ use super::messages::NodeError;
 use super::reclaimer::Parts;
 use super::repairs::RepairKeeper;
 use super::reply_to::WakeList;
+use super::scrub::Scrubber;
 use super::snapshot_io::{OutgoingSnapshot, SentSnapshot};
 use super::space_keeper::SpaceKeeper;
 use super::ticker::Ticker;
@@ -77,6 +78,8 @@ pub(super) struct CoreThread {
     pub(super) repairs: RepairKeeper,
     /// None if the node has no disk.
     pub(super) space: Option<SpaceKeeper>,
+    /// None if the node has no disk.
+    pub(super) scrubber: Option<Scrubber>,
     pub(super) request_ids: RequestIds,
     pub(super) metrics: Arc<Metrics>,
 }
@@ -180,6 +183,9 @@ impl CoreThread {
             if let Some(space) = &mut self.space {
                 space.tick(now, &mut self.groups, &mut self.outbox, &mut self.request_ids);
             }
+            if let Some(scrubber) = &mut self.scrubber {
+                scrubber.tick(now, &mut self.groups, &mut self.outbox);
+            }
             self.measure();
         }
     }
@@ -258,10 +264,18 @@ impl CoreThread {
                     space.reclaimer.compacted(Instant::now(), compacted, parts);
                 }
             }
+            Completion::Scrubbed(progress) => {
+                if let Some(scrubber) = &mut self.scrubber {
+                    scrubber.step_ended(Instant::now(), progress);
+                }
+            }
             Completion::LogRead { group, first, entries } => {
                 if let Some(hosted) = self.groups.touch(group) {
                     hosted.replica().end_log_read(first, entries);
                 }
+            }
+            Completion::FragmentsRead(fragments) => {
+                self.repairs.end_read(fragments, &mut self.groups);
             }
             Completion::LogAdded { .. }
             | Completion::StateAdded { .. }
@@ -310,7 +324,10 @@ impl CoreThread {
                     hosted.pending.read(request, read);
                     hosted.step(Input::Read { request });
                 }
-                Request::LocalRead(read) => local_reads.push(read),
+                Request::LocalRead(read) => match hosted.replica().admit_local_read() {
+                    Ok(()) => local_reads.push(read),
+                    Err(rejection) => read.reply.send(Err(rejection.into()), &mut wake_list),
+                },
                 Request::KeepAlive { lease, reply } => {
                     let request = self.request_ids.next();
                     hosted.pending.keep_alive(request, reply);
@@ -361,7 +378,8 @@ impl CoreThread {
             self.outbox.change_log(LogTask::Read { group, first });
         }
         self.outbox.persist(group, effects.persist);
-        self.outbox.apply(group, effects.committed, hosted.is_leader());
+        let is_awaited = hosted.is_leader() || hosted.replica().is_replaying();
+        self.outbox.apply(group, effects.committed, is_awaited);
         self.idle_timers.restart(group, hosted.awaits_idle(), Instant::now());
         let installed = effects.install.map(|install| install.position);
         if let Some(received) = hosted.take_received(installed) {
@@ -423,11 +441,11 @@ impl Outbox {
 
     /// On a follower no client waits for the outcomes, so applying is not urgent unless much waits
     /// or the configuration changes.
-    fn apply(&mut self, group: GroupId, entries: Vec<CommittedEntry>, leads: bool) {
+    fn apply(&mut self, group: GroupId, entries: Vec<CommittedEntry>, is_awaited: bool) {
         if !entries.is_empty() {
             let bytes = committed_bytes(&entries);
             self.apply_bytes += bytes;
-            let urgent = leads
+            let urgent = is_awaited
                 || self.apply_bytes > URGENT_APPLY_BYTES
                 || entries.iter().any(|entry| entry.configuration.is_some());
             self.tasks.push(ApplyTask::Entries { group, entries, bytes, urgent });
