@@ -132,7 +132,9 @@ fn verify_replica(
     }
     let path = node.state_path(group);
     let replica = node.replica(log, group).map_err(|error| match error {
-        BackupError::State(error) => damaged(&path, error.to_string()),
+        BackupError::State(error) if !error.is_of_other_cluster() => {
+            damaged(&path, error.to_string())
+        }
         other => other,
     });
     let replica = replica?;
@@ -149,7 +151,6 @@ fn verify_replica(
     };
     let keys = replica.state.verify().map_err(|error| damaged(&path, error.to_string()))?;
     let cluster = node.data.cluster_id();
-    replica.state.check_cluster(&cluster)?;
     RocksdbStateStore::verify_filters(&replica.directory.state())
         .map_err(|error| damaged(&path, error.to_string()))?;
     let snapshots = replica.directory.verify_snapshots();

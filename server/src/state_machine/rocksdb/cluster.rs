@@ -11,6 +11,9 @@ use crate::cluster_id::ClusterId;
 use crate::state_machine::StateStoreError;
 use crate::state_machine::rocksdb_records::{CLUSTER, decode};
 
+/// The operation that the error for a state of another cluster names.
+const OTHER_CLUSTER: &str = "use a state";
+
 /// The cluster of the node that has a state open. A new node learns it only after its start.
 #[derive(Debug, Clone, Default)]
 pub(in crate::state_machine) struct OwnCluster {
@@ -53,6 +56,13 @@ impl RocksdbStateStore {
             "{} belongs to another cluster, {found}\nhint: is the right volume mounted there?",
             self.db.path().display()
         );
-        Err(StateStoreError::Engine { what: "use a state", reason })
+        Err(StateStoreError::Engine { what: OTHER_CLUSTER, reason })
+    }
+}
+
+impl StateStoreError {
+    /// Is this the refusal of [`RocksdbStateStore::check_cluster`]?
+    pub(crate) fn is_of_other_cluster(&self) -> bool {
+        matches!(self, StateStoreError::Engine { what: OTHER_CLUSTER, .. })
     }
 }
