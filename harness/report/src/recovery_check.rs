@@ -58,7 +58,7 @@ pub(crate) fn judge(
     }
     let since = served_since(last.map_or(probed_from, |last| last.start), operations);
     let summary = match last {
-        None => format!("the system served {took}; {since}"),
+        None => format!("the final probes passed {took}; {since}"),
         Some(last) if last.time > limit => format!(
             "recovered between {} and {took}: the load was too sparse to tell; {since}",
             words::duration(last.at_least)

@@ -96,6 +96,7 @@ fn a_frozen_server_serves_nothing() {
 fn recovery_counts_from_the_heal() {
     let options = "--rate=100; --time-limit=7s; --recovery-limit=2s; --step=1s for 1s: kill all";
     let figures = figures(&run("slow-start", options, 3));
+    assert!(row(&figures, Operations::Writes).availability() < 0.4, "it was down for 5 of 7 s");
     assert_near(seconds(figures.longest_recovery().map(|outage| outage.time)), 4.0);
     assert_near(seconds(figures.longest_failover().map(|outage| outage.time)), 5.0);
 }

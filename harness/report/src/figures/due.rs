@@ -1,6 +1,7 @@
 //! The operations that were due: those of the history, and those that clients dropped.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 use record::refusal;
 use serde::{Deserialize, Serialize};
@@ -15,8 +16,9 @@ use crate::results::RunInfo;
 
 /// Most entries for dropped operations. Beyond that, one entry stands for several operations.
 const DROPPED_ENTRIES_MAX: u64 = 200_000;
-/// The usual names of reads in custom workloads.
-const CUSTOM_READS: [&str; 3] = ["get", "peek", "size"];
+/// Further functions that change nothing: the usual names in custom workloads, and `status` of the
+/// workload `revisions`.
+const OTHER_READS: [&str; 4] = ["get", "peek", "size", "status"];
 
 /// The end of an operation, as its client saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -56,6 +58,8 @@ pub struct DueOperation<'a> {
     pub count: u64,
     /// The time from `due` to `end`, without the delays of the harness.
     pub(crate) waited: u64,
+    /// The part of `waited` that more clients might have saved; see `client_load`.
+    pub(super) queued: u64,
     /// The time of its invocation; `due` if it was dropped.
     pub(crate) sent: u64,
     pub(crate) f: &'a str,
@@ -86,8 +90,13 @@ pub(super) struct Due<'a> {
 }
 
 pub(super) fn operations<'a>(recording: Recording<'a>, load: &LoadRecord) -> Due<'a> {
-    let mut operations = sent(recording, load);
-    operations.extend(dropped(&operations, load));
+    let mut operations = with_unsent(&sent(recording, load), load);
+    // Nothing is due from a client that the harness has stopped on purpose.
+    let pauses = client_pauses(recording);
+    operations.retain(|operation| {
+        let meets = |pause: &Range<u64>| pause.start <= operation.end && operation.due < pause.end;
+        pauses.get(&operation.client).is_none_or(|pauses| !pauses.iter().any(meets))
+    });
     let mut left_out = 0;
     operations.retain(|operation| {
         let DueOperation { due, end, count, .. } = *operation;
@@ -101,6 +110,22 @@ pub(super) fn operations<'a>(recording: Recording<'a>, load: &LoadRecord) -> Due
         remove_late_starts(&mut operations);
     }
     Due { operations, left_out }
+}
+
+/// The times of the fault `client-pause`, by client.
+fn client_pauses(recording: Recording<'_>) -> BTreeMap<usize, Vec<Range<u64>>> {
+    let mut pauses: BTreeMap<usize, Vec<Range<u64>>> = BTreeMap::new();
+    for fault in recording.faults.iter().filter(|fault| fault.kind == "client-pause") {
+        let Some(start) = fault.installed_time else { continue };
+        let clients = fault.parameters["clients"].as_array().into_iter().flatten();
+        for client in clients.filter_map(serde_json::Value::as_u64) {
+            pauses
+                .entry(client as usize)
+                .or_default()
+                .push(start..fault.healed_time.unwrap_or(u64::MAX));
+        }
+    }
+    pauses
 }
 
 fn sent<'a>(recording: Recording<'a>, load: &LoadRecord) -> Vec<DueOperation<'a>> {
@@ -127,10 +152,11 @@ fn sent<'a>(recording: Recording<'a>, load: &LoadRecord) -> Vec<DueOperation<'a>
             },
             count: 1,
             waited: end - due,
+            queued: 0,
             sent: *sent,
             f,
             workload: workloads.get(client).copied(),
-            is_write: !only_reads(f, value) && !CUSTOM_READS.contains(&f.as_str()),
+            is_write: !only_reads(f, value) && !OTHER_READS.contains(&f.as_str()),
             node: operation.node(),
             error,
             client,
@@ -182,23 +208,50 @@ pub(super) fn without_numbers(error: &str) -> String {
     error.replace(|sign: char| sign.is_ascii_digit(), "")
 }
 
-/// A dropped operation was never generated. So the dropped operations of a client repeat the
-/// functions of the operations that it sent, and go to the node that it was waiting for.
-fn dropped<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation<'a>> {
-    #[derive(Default)]
-    struct Client<'s, 'a> {
-        sent: Vec<&'s DueOperation<'a>>,
-        repeated: usize,
+/// Names the operations that were due but never generated. They repeat, for each client, the
+/// functions that the workload gave that client.
+struct Mix<'s, 'a> {
+    of_clients: BTreeMap<usize, VecDeque<&'s DueOperation<'a>>>,
+}
+
+impl<'a> Mix<'_, 'a> {
+    /// This operation with the next function of its client.
+    fn rename(&mut self, operation: &DueOperation<'a>) -> DueOperation<'a> {
+        let Some(mix) = self.of_clients.get_mut(&operation.client) else {
+            return operation.clone();
+        };
+        mix.rotate_left(1);
+        DueOperation { f: mix[0].f, is_write: mix[0].is_write, ..*operation }
     }
-    let mut clients: BTreeMap<usize, Client<'_, 'a>> = BTreeMap::new();
+}
+
+/// Adds the dropped operations. A read that replaced an operation after an outage of all nodes, and
+/// was not served, counts as that operation: otherwise no write would be due while all nodes are down.
+fn with_unsent<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation<'a>> {
+    let first_reads = BTreeSet::from_iter(&load.first_reads);
+    let mut mix = Mix { of_clients: BTreeMap::new() };
+    for generated in sent.iter().filter(|operation| !first_reads.contains(&operation.due)) {
+        mix.of_clients.entry(generated.client).or_default().push_back(generated);
+    }
+    let mut all = Vec::from_iter(sent.iter().map(|operation| {
+        let is_replaced = !operation.outcome.is_served() && first_reads.contains(&operation.due);
+        if is_replaced { mix.rename(operation) } else { operation.clone() }
+    }));
+    all.extend(dropped(sent, load).iter().map(|operation| mix.rename(operation)));
+    all
+}
+
+/// Each dropped operation, with the function and the node of the operation that it waited for.
+fn dropped<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation<'a>> {
+    let mut clients: BTreeMap<usize, Vec<&DueOperation<'a>>> = BTreeMap::new();
     for operation in sent {
-        clients.entry(operation.client).or_default().sent.push(operation);
+        clients.entry(operation.client).or_default().push(operation);
     }
     let total = load.dropped.iter().map(|backlog| backlog.count).fold(0, u64::saturating_add);
     let step = total.div_ceil(DROPPED_ENTRIES_MAX).max(1);
     let mut dropped = Vec::new();
     for backlog in &load.dropped {
-        let Some(Client { sent, repeated }) = clients.get_mut(&backlog.client) else { continue };
+        let Some(sent) = clients.get(&backlog.client) else { continue };
         let before = sent.partition_point(|operation| operation.due <= backlog.due.start);
         let gap = backlog.due.end.saturating_sub(backlog.due.start) as f64 / backlog.count as f64;
         for position in (0..backlog.count).step_by(step as usize) {
@@ -210,12 +263,10 @@ fn dropped<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation
                 waited: 0,
                 outcome: Outcome::Dropped,
                 count: step.min(backlog.count - position),
-                node: sent[before.saturating_sub(1)].node,
                 error: None,
                 is_presumed: false,
-                ..*sent[*repeated % sent.len()]
+                ..*sent[before.saturating_sub(1)]
             });
-            *repeated += 1;
         }
     }
     dropped

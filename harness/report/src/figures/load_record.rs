@@ -56,6 +56,9 @@ pub struct LoadRecord {
     pub end: u64,
     /// The operations that were due and never sent.
     pub dropped: Vec<Backlog>,
+    /// The due times of the operations that a read replaced, because all nodes were or had been down.
+    #[serde(default)]
+    pub first_reads: Vec<u64>,
     /// The times in which the harness itself did not run although it had work, in order.
     pub stalls: Vec<Range<u64>>,
     /// The planned start of each episode; empty without `--episodes`.

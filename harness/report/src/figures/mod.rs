@@ -17,6 +17,7 @@
 //!
 //! `docs/figures.md` has the definitions for users. Times are nanoseconds.
 
+mod client_load;
 mod due;
 pub(crate) mod interval_log;
 mod limits;
@@ -94,8 +95,8 @@ pub struct Measurement<'a> {
     /// Indexed by `DueOperation::situation`.
     situations: Vec<Situation>,
     pub(crate) load: LoadRecord,
-    /// Whether the clients were too few for the rate even without a fault.
-    lacks_clients: bool,
+    /// The share of their time for which usual answers keep the clients busy.
+    client_load: f64,
 }
 
 /// The recorded data from which figures are made.
@@ -142,8 +143,8 @@ impl<'a> Measurement<'a> {
             faults,
             notes: Vec::new(),
         };
-        let lacks_clients = notes::lacks_clients(&operations, &situations, &load);
-        let mut measurement = Measurement { figures, operations, situations, load, lacks_clients };
+        let client_load = client_load::assess(&mut operations, &situations, &load);
+        let mut measurement = Measurement { figures, operations, situations, load, client_load };
         measurement.figures.notes = notes::notes(&measurement, left_out, dropped_sometime);
         measurement
     }

@@ -1,31 +1,12 @@
 //! Says where the harness, and not the system, has shaped the figures.
 
-use super::phases::Situation;
-use super::{DueOperation, LoadRecord, Measurement, Outcome, Pacing};
+use super::{Measurement, Pacing};
 use crate::words;
 
 /// Longest error in a note, in characters.
 const ERROR_MAX: usize = 80;
-
-/// Whether the usual answer without a fault took longer than the time between two operations of a
-/// client. A client has one open operation, so the clients then cannot send the rate to any system.
-pub(super) fn lacks_clients(
-    operations: &[DueOperation<'_>],
-    situations: &[Situation],
-    load: &LoadRecord,
-) -> bool {
-    let is_usual = |operation: &&DueOperation<'_>| {
-        operation.outcome.is_served() && situations[operation.situation] == Situation::Quiet
-    };
-    let mut answers = Vec::from_iter(operations.iter().filter(is_usual).map(|it| it.end - it.sent));
-    if answers.is_empty() || operations.iter().all(|it| it.outcome != Outcome::Dropped) {
-        return false;
-    }
-    let middle = answers.len() / 2;
-    let median = *answers.select_nth_unstable(middle).1;
-    let due: u64 = operations.iter().map(|operation| operation.count).sum();
-    median as f64 * due as f64 > load.end as f64 * load.clients as f64
-}
+/// The share of their time from which busy clients make about one operation in six wait.
+const CLIENT_LOAD_NOTED: f64 = 0.3;
 
 pub(super) fn notes(
     measurement: &Measurement<'_>,
@@ -42,10 +23,11 @@ pub(super) fn notes(
             words::counted(left_out, "operation"),
         ));
     }
-    if measurement.lacks_clients {
+    if measurement.client_load >= CLIENT_LOAD_NOTED {
         notes.push(format!(
-            "the harness could not keep up: even without a fault, {} cannot send this rate, so the \
-             figures show the queue in the harness; raise --concurrency or lower --rate",
+            "the harness could not keep up: even without a fault, this rate needs {:.0} % of the time \
+             of {}, so operations queue in the harness; raise --concurrency or lower --rate",
+            100.0 * measurement.client_load,
             words::counted(load.clients as u64, "client"),
         ));
     }

@@ -1,4 +1,4 @@
-//! The time from a heal until the system serves as it did before the first fault.
+//! The time from a heal until the system serves again.
 //!
 //! The evidence is in the operations of the load and in the samples of roles. If the load ends
 //! first, the probes at the end of the run give the rest.
@@ -170,16 +170,24 @@ fn of_service(attempts: &[&DueOperation<'_>], span: &Range<u64>) -> Evidence {
     let served = attempts.iter().filter(|it| it.outcome.is_served() && it.end <= span.end);
     let first = served.min_by_key(|it| it.end);
     let until = first.map_or(span.end, |first| first.end);
-    // An operation that was sent before the heal may have been lost to the fault itself.
-    let failures = attempts.iter().filter(|it| (span.start..until).contains(&it.sent));
-    let failures = failures.filter(|it| !it.outcome.is_served());
-    let failed_until = failures.map(|it| it.end.min(until)).max();
-    let from = failed_until.unwrap_or(span.start);
+    // An operation that was sent before the heal may have been lost to the fault itself. The first
+    // failure of a client after it may come from a connection that the fault broke, so it proves
+    // only its own duration.
+    let mut failed_until = span.start;
+    let mut last_failure = span.start;
+    let mut clients = BTreeSet::new();
+    let since_heal = attempts.iter().filter(|it| (span.start..until).contains(&it.sent));
+    for failure in since_heal.filter(|it| !it.outcome.is_served()) {
+        let end = failure.end.min(until);
+        let idle = if clients.insert(failure.client) { failure.sent - span.start } else { 0 };
+        failed_until = failed_until.max(end - idle);
+        last_failure = last_failure.max(end);
+    }
     let awaited = attempts.iter().filter(|it| it.outcome.is_served()).map(|it| it.sent).min();
-    let waited = awaited.map_or(0, |sent| until.saturating_sub(sent.max(from)));
+    failed_until += awaited.map_or(0, |sent| until.saturating_sub(sent.max(last_failure)));
     let was_asked_in_vain = attempts.iter().any(|it| it.sent < until && !it.outcome.is_served());
     Evidence {
-        failed_until: from + waited,
-        held_by: first.map(|first| if was_asked_in_vain { first.end } else { from + waited }),
+        failed_until,
+        held_by: first.map(|first| if was_asked_in_vain { first.end } else { failed_until }),
     }
 }

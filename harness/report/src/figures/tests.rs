@@ -186,7 +186,7 @@ fn a_limit_without_enough_samples_is_unknown() {
     let run = paced(500, 0, &["read"], |_| QUICK);
     assert_eq!(run.whole().latency.get(Percentile::P99), None);
     assert_eq!(run.limit("p90 under 1s"), Valid);
-    for figure in ["p99", "cas p50", "p50 during kill", "failover", "recovery", "write outage"] {
+    for figure in ["p99", "p50 of cas", "p50 during kill", "failover", "recovery", "write outage"] {
         assert_eq!(run.limit(&format!("{figure} under 1s")), Unknown, "{figure}");
     }
     assert_eq!(run.limit("write availability over 1%"), Unknown);
@@ -328,6 +328,49 @@ fn too_few_clients_do_not_blame_the_system() {
 }
 
 #[test]
+fn a_queue_that_usual_answers_cause_misses_no_limit() {
+    let run = paced(1_000, 0, &["read"], |_| Answer { after: 1_100, error: None });
+    assert_eq!(run.whole().latency.get(Percentile::MAX), served(2_000));
+    assert_eq!(run.limit("max under 1.2s"), Unknown);
+    assert_eq!(run.limit("max under 1s"), Invalid);
+}
+
+#[test]
+fn writes_are_due_while_reads_replace_them() {
+    let outage = 2_000..8_000;
+    let mut run = down_if(|it| outage.contains(&it.due)).kill(outage.clone());
+    for event in run.events.iter_mut().filter(|it| outage.contains(&(it.time / MS))) {
+        event.f = "read".into();
+    }
+    run.load.first_reads.extend(outage.step_by(10).map(|due| due * MS));
+    assert_eq!(run.row(Phase::All, Operations::Writes).availability(), 0.4);
+    assert_eq!(run.limit("failover under 5s"), Invalid);
+}
+
+#[test]
+fn a_paused_client_does_not_blame_the_system() {
+    let after = |it: Request| if it.node == 1 && it.due == 3_000 { 900 } else { 1 };
+    let mut run = run(|it| Answer { after: after(it), error: None }).kill(3_000..3_900);
+    assert_eq!(run.limit("max under 10ms"), Invalid);
+    run.faults[0].kind = "client-pause".to_owned();
+    run.faults[0].parameters = serde_json::json!({ "clients": [0] });
+    assert_eq!(run.limit("max under 10ms"), Valid);
+}
+
+#[test]
+fn a_broken_connection_proves_no_late_recovery() {
+    let run = paced(3_000, 0, &["read"], |it| if it.due == 3_000 { DOWN } else { QUICK });
+    assert_eq!(run.kill(100..200).recovery().outcome, RecoveryOutcome::Recovered);
+}
+
+#[test]
+fn a_closed_loop_meets_no_limit_on_latency() {
+    let mut run = run(|_| QUICK);
+    run.load.pacing = Pacing::ClosedLoop;
+    assert_eq!(run.limit("p99 under 1s"), Unknown);
+}
+
+#[test]
 fn a_run_without_a_load_record_says_what_it_lacks() {
     let mut run = run(|_| QUICK);
     run.facts.shed_starts = 2_000;
@@ -365,6 +408,7 @@ fn a_limit_that_cannot_be_understood_is_refused() {
         "failover over 2s",
         "failover under 2s, p99 under 1s",
         "p95 under 1s",
+        "quite p99 under 1s",
         "quiet p99 during kill under 1s",
         "availability under 90%",
         "availability over 0.9",

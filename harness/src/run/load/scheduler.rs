@@ -127,6 +127,8 @@ pub struct Scheduler {
     /// The time from which no operation of the load is due. Those of a recovery come later.
     load_end: Duration,
     dropped: Vec<Backlog>,
+    /// The due times of the operations that a first read replaced, in nanoseconds.
+    replaced: Vec<u64>,
 }
 
 impl Scheduler {
@@ -178,6 +180,7 @@ impl Scheduler {
             rng,
             phase: Phase::Main,
             dropped: Vec::new(),
+            replaced: Vec::new(),
         }
     }
 
@@ -312,6 +315,7 @@ impl Scheduler {
         record.clients = self.workers.len();
         record.end = self.load_end.as_nanos() as u64;
         record.dropped.clone_from(&self.dropped);
+        record.first_reads.clone_from(&self.replaced);
         record
     }
 
@@ -374,6 +378,7 @@ impl Scheduler {
         let state = &mut self.workers[worker];
         let Source { generator, workers, first_reads, gap } = &mut self.sources[state.source];
         let first_read = first_reads.next(worker, now);
+        self.replaced.extend(first_read.is_some().then_some(scheduled.as_nanos() as u64));
         let invocation = first_read.unwrap_or_else(|| generator.next(worker - workers.start));
         // Uniform over [0, 2 gap): irregular, but with the requested rate.
         let gap = gap.mul_f64(self.rng.random_range(0.0..2.0));

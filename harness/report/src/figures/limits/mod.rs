@@ -7,7 +7,7 @@ use std::fmt;
 use workloads::checker::{Check, Verdict};
 
 use super::{DueOperation, FaultFigures, Latency, Measurement, Outage, Outcome};
-use super::{Percentile, Phase, Scope};
+use super::{Pacing, Percentile, Phase, Scope};
 use crate::results::RunInfo;
 use crate::words;
 
@@ -167,12 +167,13 @@ impl Measurement<'_> {
 fn count(measurement: &Measurement<'_>, scope: &Scope, reading: Reading) -> Counted {
     let mut counted = Counted::default();
     for operation in measurement.in_scope(scope) {
-        let DueOperation { due, sent, end, outcome, .. } = *operation;
-        let stalled = measurement.load.stalled(due..end);
+        let DueOperation { due, end, queued, outcome, .. } = *operation;
+        let of_harness = queued + measurement.load.stalled(due..end);
         let latency = match reading {
-            Reading::Best if measurement.lacks_clients && outcome == Outcome::Dropped => continue,
-            Reading::Best if measurement.lacks_clients => operation.latency().map(|_| end - sent),
-            Reading::Best => operation.latency().map(|latency| latency.saturating_sub(stalled)),
+            Reading::Best if measurement.client_load >= 1.0 && outcome == Outcome::Dropped => {
+                continue;
+            }
+            Reading::Best => operation.latency().map(|latency| latency.saturating_sub(of_harness)),
             Reading::Reported => operation.latency(),
             Reading::Worst => operation.latency().filter(|_| !operation.is_presumed),
         };
@@ -190,14 +191,19 @@ fn of_operations(
     summary: String,
     is_met: impl Fn(&Counted) -> Option<bool>,
 ) -> Judgement {
+    let knows_all_due =
+        measurement.load.clients > 0 && measurement.load.pacing != Pacing::ClosedLoop;
     let readings = [Reading::Best, Reading::Reported, Reading::Worst];
     let verdict = match readings.map(|reading| is_met(&count(measurement, scope, reading))) {
         [Some(false), Some(false), _] => Verdict::Invalid,
-        // Without its record of the load, a run lacks the dropped operations.
-        [_, Some(true), Some(true)] if measurement.load.clients > 0 => Verdict::Valid,
+        [_, Some(true), Some(true)] if knows_all_due => Verdict::Valid,
         _ => Verdict::Unknown,
     };
-    let reason = (verdict == Verdict::Unknown).then(|| measurement.figures.notes.join("; "));
+    let reason =
+        (verdict == Verdict::Unknown).then(|| match measurement.figures.notes.as_slice() {
+            [] => "only waits in the harness exceed the limit; raise --concurrency".to_owned(),
+            notes => notes.join("; "),
+        });
     Judgement { verdict, summary, reason }
 }
 

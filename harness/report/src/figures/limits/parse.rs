@@ -6,8 +6,8 @@ use super::{Limit, Rule};
 use crate::figures::{Operations, Percentile, Phase, Scope};
 
 const EXAMPLES: &str = "write a limit such as 'failover under 2s', 'recovery after kill under 5s', \
-    'write outage under 3s', 'quiet read p99 under 50ms' or 'write availability during partition \
-    over 90%'";
+    'write outage under 3s', 'quiet read p99 under 50ms', 'p50 of cas under 9ms' or \
+    'write availability during partition over 90%'";
 
 impl FromStr for Limit {
     type Err = String;
@@ -39,18 +39,15 @@ fn rule(words: &[&str]) -> Result<Rule, String> {
     }
 }
 
-/// `figure` is `[served] [OPERATION] NAME`.
+/// `figure` is `[served] [read|write] NAME [of FUNCTION]`.
 fn of_operations(figure: &[&str], phase: Phase, bound: &[&str]) -> Result<Rule, String> {
     let unknown = || format!("there is no figure {:?}", figure.join(" "));
     let of_served = figure.strip_prefix(&["served"]);
-    let (name, operation) = of_served.unwrap_or(figure).split_last().ok_or_else(unknown)?;
-    let operations = match operation {
-        [] => Operations::All,
-        ["read" | "reads"] => Operations::Reads,
-        ["write" | "writes"] => Operations::Writes,
-        [f] if !["quiet", "served", "latency"].contains(f) => {
-            Operations::Function { workload: None, f: (*f).to_owned() }
-        }
+    let (name, operations) = match of_served.unwrap_or(figure) {
+        [name] => (name, Operations::All),
+        ["read" | "reads", name] | [name, "of", "reads"] => (name, Operations::Reads),
+        ["write" | "writes", name] | [name, "of", "writes"] => (name, Operations::Writes),
+        [name, "of", f] => (name, Operations::Function { workload: None, f: (*f).to_owned() }),
         _ => return Err(unknown()),
     };
     let scope = Scope::new(phase, operations);
