@@ -20,7 +20,7 @@ const SLICES: usize = 12;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CaseFigures {
     pub(crate) inputs: Inputs,
-    seeds: BTreeSet<u64>,
+    pub(crate) seeds: BTreeSet<u64>,
     /// A hash of the planned faults of each run.
     pub(crate) plans: BTreeSet<u64>,
     /// By phase, such as `quiet`.
@@ -80,6 +80,11 @@ impl CaseFigures {
         }
     }
 
+    /// See `Conditions::runs_with_other_seeds`.
+    pub(crate) fn runs_with_other_seeds(&self, baseline: &BTreeSet<u64>) -> Option<usize> {
+        (self.seeds != *baseline).then_some(self.seeds.len().min(baseline.len()))
+    }
+
     fn add_quiet_time(&mut self, measurement: &Measurement<'_>) {
         let quiet = |operations| {
             let scope = Scope::new(Phase::Quiet, operations);
@@ -88,14 +93,27 @@ impl CaseFigures {
         // The median of a mix of fast reads and slow writes would jump between the two.
         for (class, operations) in [("read", Operations::Reads), ("write", Operations::Writes)] {
             for slice in slices(&quiet(operations), Percentile::P50) {
-                self.add_latency(format!("quiet {class} latency p50"), Percentile::P50, slice);
+                self.add_latency(
+                    format!("quiet {class} latency p50"),
+                    Kind::Latency,
+                    Percentile::P50,
+                    slice,
+                );
                 self.add_availability(format!("quiet {class} availability"), slice);
             }
         }
         let all = quiet(Operations::All);
+        for slice in slices(&all, Percentile::P50) {
+            self.add_availability("quiet availability".to_owned(), slice);
+        }
         for percentile in [Percentile::P90, Percentile::P99] {
             for slice in slices(&all, percentile) {
-                self.add_latency(format!("quiet latency {percentile}"), percentile, slice);
+                self.add_latency(
+                    format!("quiet latency {percentile}"),
+                    Kind::TailLatency,
+                    percentile,
+                    slice,
+                );
             }
         }
     }
@@ -108,7 +126,12 @@ impl CaseFigures {
         let later = &operations[operations.partition_point(|it| it.due < fault.start)..];
         let during = Vec::from_iter(later.iter().take_while(|it| it.due < fault.end));
         self.add_availability(format!("availability during {name}"), &during);
-        self.add_latency(format!("latency p50 during {name}"), Percentile::P50, &during);
+        self.add_latency(
+            format!("latency p50 during {name}"),
+            Kind::FaultLatency,
+            Percentile::P50,
+            &during,
+        );
     }
 
     fn series(&mut self, name: String, kind: Kind) -> &mut Series {
@@ -125,11 +148,17 @@ impl CaseFigures {
         }
     }
 
-    fn add_latency(&mut self, name: String, percentile: Percentile, slice: &[&DueOperation<'_>]) {
+    fn add_latency(
+        &mut self,
+        name: String,
+        kind: Kind,
+        percentile: Percentile,
+        slice: &[&DueOperation<'_>],
+    ) {
         let mut served = Vec::from_iter(slice.iter().filter_map(|it| it.latency()));
         served.sort_unstable();
         if let Some(latency) = percentile.of(&served, slice.iter().map(|it| it.count).sum()) {
-            self.series(name, Kind::Latency).samples.push(latency.time().unwrap_or(NOT_SERVED));
+            self.series(name, kind).samples.push(latency.time().unwrap_or(NOT_SERVED));
         }
     }
 

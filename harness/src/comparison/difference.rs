@@ -20,6 +20,9 @@ const REPETITIONS_MIN: usize = 1_000;
 /// Computation steps for each measure; with much data they limit the repetitions.
 const STEPS_MAX: usize = 60_000_000;
 
+/// The caveat of a loss of availability that the runs neither prove nor rule out.
+const MAY_SERVE_LESS: &str = "only more runs can tell how much less B serves";
+
 /// The comparison of two groups of runs.
 #[derive(Debug, Clone, Serialize)]
 pub struct Comparison {
@@ -46,6 +49,11 @@ impl Comparison {
     /// Number of measures in which B is worse by enough to fail `--fail-on-regression`.
     pub(crate) fn regressions(&self) -> usize {
         self.rows.iter().filter(|row| row.is_regression).count()
+    }
+
+    /// Whether B served clearly less than A, in too few blocks to call that a regression.
+    pub(crate) fn may_serve_less(&self) -> bool {
+        self.rows.iter().any(|row| row.caveat == Some(MAY_SERVE_LESS))
     }
 
     /// Whether both groups have operations, and at least one measure could be compared.
@@ -103,6 +111,15 @@ impl Row {
         }
     }
 
+    /// Whether B served less by the size of a regression, be it by chance or not.
+    fn has_served_less(&self) -> bool {
+        self.a.zip(self.b).is_some_and(|(a, b)| match self.unit {
+            Unit::Served => a.value - b.value > SHARE_MIN,
+            Unit::Lost => b.value - a.value > SHARE_MIN,
+            Unit::Nanoseconds | Unit::PerSecond => false,
+        })
+    }
+
     /// Whether the whole interval of the change is beyond the size that a regression must have.
     fn is_much_worse(&self) -> bool {
         self.change.is_some_and(|Estimate { low, high, .. }| match self.unit {
@@ -116,7 +133,8 @@ impl Row {
 
 /// A system that turns operations away has more time for the others.
 pub(super) fn withhold_praise_if_less_served(rows: &mut [Row]) {
-    if rows.iter().any(|row| row.unit == Unit::Served && row.difference == Difference::Worse) {
+    let is_proven = |row: &Row| row.unit == Unit::Served && row.difference == Difference::Worse;
+    if rows.iter().any(|row| is_proven(row) || row.has_served_less()) {
         rows.iter_mut().for_each(|row| row.withhold(Difference::Better, "B served less"));
     }
 }
@@ -166,8 +184,8 @@ impl Difference {
 
 /// Compares B to A.
 pub fn compare_groups(a: &Group, b: &Group) -> Comparison {
-    let mut rows: Vec<Row> =
-        Measure::with_data([a, b]).iter().map(|measure| row(measure, a, b)).collect();
+    let measures = Measure::with_data([a, b]);
+    let mut rows: Vec<Row> = measures.iter().map(|measure| row(measure, a, b)).collect();
     let chances: Vec<f64> = rows.iter().filter_map(|row| row.chance).collect();
     let measured = rows.iter_mut().filter(|row| row.chance.is_some());
     for (row, is_seen) in measured.zip(bootstrap::discoveries(&chances, 1.0 - CONFIDENCE)) {
@@ -181,6 +199,12 @@ pub fn compare_groups(a: &Group, b: &Group) -> Comparison {
             row.withhold(Difference::Better, "B was cut short");
         }
         row.is_regression = row.difference == Difference::Worse && row.is_much_worse();
+    }
+    for (row, measure) in rows.iter_mut().zip(&measures) {
+        if measure.is_share_of_whole_run() && row.has_served_less() && !row.is_regression {
+            row.withhold(Difference::NotSeen, MAY_SERVE_LESS);
+            row.caveat = Some(MAY_SERVE_LESS);
+        }
     }
     withhold_praise_if_less_served(&mut rows);
     withhold_praise_if_invalid(&mut rows, &side(a), &side(b));
@@ -247,7 +271,11 @@ fn row(measure: &Measure, a: &Group, b: &Group) -> Row {
             .filter(|_| sides[0].2 && sides[1].2)
     });
     let chance = change.map(|_| bootstrap::chance(unchanged(unit), changes()));
-    let difference = change.map_or(Difference::NotMeasured, |change| difference(unit, change));
+    let difference = match change.map(|change| difference(unit, change)) {
+        Some(Difference::Worse) if measure.differs_by_idle_time(b, a) => Difference::NotSeen,
+        Some(Difference::Better) if measure.differs_by_idle_time(a, b) => Difference::NotSeen,
+        seen => seen.unwrap_or(Difference::NotMeasured),
+    };
     Row {
         name: measure.name(),
         unit,

@@ -129,6 +129,28 @@ impl Measure {
             .any(|it| it.is_lower_bound())
     }
 
+    /// Whether the outages of `longer` exceed those of `shorter` only by time in which no operation
+    /// waited, such as the random pause between two writes.
+    pub(super) fn differs_by_idle_time(&self, longer: &Group, shorter: &Group) -> bool {
+        let mean = |group: &Group, time: fn(&Outage) -> u64| {
+            let all =
+                Vec::from_iter(group.runs.iter().filter_map(|run| self.outages(run)).flatten());
+            all.iter().map(time).sum::<u64>().checked_div(all.len() as u64)
+        };
+        let proven = mean(longer, |outage| outage.at_least);
+        proven.is_some() && proven <= mean(shorter, |outage| outage.time)
+    }
+
+    /// Whether this is a share of the operations of all phases.
+    pub(super) fn is_share_of_whole_run(&self) -> bool {
+        matches!(
+            self,
+            Measure::Unanswered
+                | Measure::Availability(LatencyScope::All)
+                | Measure::AvailabilityOf(_)
+        )
+    }
+
     /// Number of units of each run that can be drawn.
     pub(super) fn units(&self, group: &Group) -> Vec<usize> {
         let of_run = |run: &Sample| self.outages(run).map_or(run.blocks.len(), |all| all.len());

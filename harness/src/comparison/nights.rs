@@ -72,7 +72,12 @@ pub(crate) fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
 
 fn rows_of_case(case: &str, a: &CaseFigures, b: &CaseFigures, figures: usize) -> Vec<Row> {
     let is_sealed = a.inputs.is_sealed() && b.inputs.is_sealed();
-    let conditions = Conditions { is_sealed, has_same_plans: a.plans == b.plans, figures };
+    let conditions = Conditions {
+        is_sealed,
+        has_same_plans: a.plans == b.plans,
+        runs_with_other_seeds: b.runs_with_other_seeds(&a.seeds),
+        figures,
+    };
     let mut rows = Vec::new();
     for (figure, in_b) in &b.series {
         let Some(in_a) = a.series.get(figure) else { continue };

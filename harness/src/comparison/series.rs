@@ -17,6 +17,13 @@ pub(super) const SHARE_MIN: f64 = 0.02;
 /// The time between two status requests, which is the precision of a recovery. A real failover gets
 /// the same allowance for a busy machine.
 const OUTAGE_ALLOWANCE: u64 = 250_000_000;
+/// The share by which the seed alone can move a median of one run. All samples of a run have the same
+/// disks, and a restarted node of the store repeats its election timeouts, so no rank test sees this.
+/// The medians of seven runs of the store were up to 48 % apart in failover.
+const SEED_EFFECT: f64 = 0.7;
+/// The slowest typical sync and the longest stall that a sealed world draws.
+const SEALED_SYNC: u64 = 2_000_000;
+const SEALED_STALL: u64 = 50_000_000;
 /// The probability that the rank tests of a whole night report a change that is chance.
 const FALSE_ALARMS: f64 = 0.01;
 /// Fewest samples on each side from which anything is concluded.
@@ -32,6 +39,10 @@ pub(crate) enum Kind {
     Recovery,
     /// Nanoseconds, or [`NOT_SERVED`].
     Latency,
+    /// The same for p90 and p99.
+    TailLatency,
+    /// The same during a fault.
+    FaultLatency,
     /// The operations that were not served, per million. People see the availability.
     Unserved,
 }
@@ -62,6 +73,8 @@ pub(crate) struct Conditions {
     pub(crate) is_sealed: bool,
     /// Whether both sides had the same faults at the same times.
     pub(crate) has_same_plans: bool,
+    /// The number of runs on the smaller side. None if both sides had the same seeds.
+    pub(crate) runs_with_other_seeds: Option<usize>,
     /// The number of figures that are compared together.
     pub(crate) figures: usize,
 }
@@ -137,14 +150,21 @@ impl Series {
 
     /// The greatest median that is no regression from this baseline.
     fn tolerated(&self, conditions: Conditions) -> u64 {
+        // The effects of several seeds average out.
+        let seed_weight =
+            conditions.runs_with_other_seeds.map_or(0.0, |runs| 1.0 / (runs.max(1) as f64).sqrt());
+        let by_seed = |time: u64| (time as f64 * seed_weight) as u64;
+        let factor = FACTOR_MIN.max(1.0 + SEED_EFFECT * seed_weight);
         let allowance = match self.kind {
-            Kind::Latency => 0,
+            Kind::Latency => by_seed(SEALED_SYNC),
+            Kind::TailLatency => by_seed(SEALED_STALL),
+            Kind::FaultLatency => by_seed(OUTAGE_ALLOWANCE),
             Kind::Failover if conditions.is_sealed => 0,
             Kind::Failover | Kind::Recovery => OUTAGE_ALLOWANCE,
             Kind::Unserved => (SHARE_MIN * MILLION as f64) as u64,
         };
         let usual = median(&self.at_worst());
-        usual.saturating_add(allowance).max((usual as f64 * FACTOR_MIN) as u64)
+        usual.saturating_add(allowance).max((usual as f64 * factor) as u64)
     }
 }
 
@@ -159,7 +179,12 @@ mod tests {
 
     use super::*;
 
-    const SCRIPTED: Conditions = Conditions { is_sealed: true, has_same_plans: true, figures: 10 };
+    const SCRIPTED: Conditions = Conditions {
+        is_sealed: true,
+        has_same_plans: true,
+        runs_with_other_seeds: None,
+        figures: 10,
+    };
 
     fn failovers(ms: impl IntoIterator<Item = u64>) -> Series {
         Series::new(Kind::Failover, ms.into_iter().map(|ms| ms * MS).collect())
@@ -188,6 +213,17 @@ mod tests {
             !failovers(650..658)
                 .is_worse_than(&before, Conditions { is_sealed: false, ..SCRIPTED })
         );
+    }
+
+    #[test]
+    fn few_runs_with_other_seeds_need_a_larger_change() {
+        let with = |runs| Conditions { runs_with_other_seeds: Some(runs), ..SCRIPTED };
+        let before = failovers(560..584);
+        assert!(!failovers(830..854).is_worse_than(&before, with(1)));
+        assert!(failovers(830..854).is_worse_than(&before, with(8)));
+        let p90 = |ms| Series { kind: Kind::TailLatency, ..failovers([ms; 12]) };
+        assert!(!p90(17).is_worse_than(&p90(3), with(1)));
+        assert!(p90(17).is_worse_than(&p90(3), SCRIPTED));
     }
 
     #[test]

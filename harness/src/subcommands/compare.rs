@@ -57,5 +57,6 @@ pub(crate) fn run(CompareSpec { args, fail_on_regression }: &CompareSpec) -> any
     if *fail_on_regression && comparison.regressions() > 0 {
         return Ok(Tally::from(Exit::Invalid));
     }
-    Ok(if comparison.has_evidence() { Tally::done() } else { Tally::planned(1) })
+    let is_undecided = *fail_on_regression && comparison.may_serve_less();
+    Ok(if comparison.has_evidence() && !is_undecided { Tally::done() } else { Tally::planned(1) })
 }

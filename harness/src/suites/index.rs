@@ -112,8 +112,9 @@ fn regressions(record: &Record) -> Markup {
                 h2 { "Worse than in earlier nights" }
                 @for change in record.changes.regressions.iter().take(FAILURES_MAX) {
                     article.failure.invalid {
-                        h3 { (change.title()) }
-                        p { (change.details()) " " a href=(trends::link(&change.case)) { "Trend" } }
+                        h3 { (change.amount()) }
+                        p { code { (change.case) } }
+                        p.note { (change.details()) " " a href=(trends::link(&change.case)) { "Trend" } }
                     }
                 }
             }

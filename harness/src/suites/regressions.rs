@@ -3,6 +3,8 @@
 //! A regression carries its baseline from night to night. So it stays until the figure is back or
 //! the user begins a new baseline, even after `prune` has removed the last good night.
 
+use std::collections::BTreeSet;
+
 use report::words;
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +50,8 @@ pub(super) struct Change {
     pub(super) figure: String,
     baseline: Series,
     now: Series,
+    /// As in the [`Conditions`] of the first night with the change.
+    runs_with_other_seeds: Option<usize>,
     /// The first night with the change, and its commit.
     since: String,
     /// The newest night of the baseline, and its commit.
@@ -59,12 +63,14 @@ pub(super) struct Change {
 impl Change {
     /// Such as `register kill: failover after kill went from 600 ms to 1.8 s (x 3.00)`.
     pub(super) fn title(&self) -> String {
-        let Change { case, figure, baseline, now, .. } = self;
-        let mut text = format!(
-            "{case}: {figure} went from {} to {}",
-            baseline.median_text(),
-            now.median_text()
-        );
+        format!("{}: {}", self.case, self.amount())
+    }
+
+    /// The title without the case.
+    pub(super) fn amount(&self) -> String {
+        let Change { figure, baseline, now, .. } = self;
+        let mut text =
+            format!("{figure} went from {} to {}", baseline.median_text(), now.median_text());
         if now.kind != Kind::Unserved && baseline.median() > 0 && now.median() < NOT_SERVED {
             text += &format!(" (x {:.2})", now.median() as f64 / baseline.median() as f64);
         }
@@ -126,12 +132,18 @@ impl Changes {
         self.compared += 1;
         let good = measured.filter(|it| it.night.record.changes.regression(case, figure).is_none());
         let good = Vec::from_iter(good.take(BASELINE_NIGHTS));
+        let seeds =
+            BTreeSet::from_iter(good.iter().flat_map(|it| it.figures.seeds.iter().copied()));
         let conditions = Conditions {
             is_sealed: tonight.inputs.is_sealed(),
             has_same_plans: last.figures.plans == tonight.plans,
+            runs_with_other_seeds: tonight.runs_with_other_seeds(&seeds),
             figures,
         };
         if let Some(open) = last.night.record.changes.regression(case, figure) {
+            // A night with fewer runs must not end a regression by its wider margin.
+            let conditions =
+                Conditions { runs_with_other_seeds: open.runs_with_other_seeds, ..conditions };
             if now.is_back_at(&open.baseline, conditions) {
                 self.ended.push(format!("{case}: {figure} is {}", now.median_text()));
             } else {
@@ -158,6 +170,7 @@ impl Changes {
             figure: figure.to_owned(),
             baseline,
             now,
+            runs_with_other_seeds: conditions.runs_with_other_seeds,
             since: night,
             last_good: last.night.record.label(&last.night.name),
             inputs: changed_inputs(last.figures, tonight),

@@ -20,7 +20,7 @@ pub(crate) const FILE: &str = "trends.html";
 /// Most nights in a chart.
 const NIGHTS_MAX: usize = 30;
 /// Most trend charts of a case. A case with all faults has more than a hundred figures.
-const CHARTS_MAX: usize = 11;
+const CHARTS_MAX: usize = 14;
 /// So many cases are unfolded.
 const OPEN_CASES: usize = 3;
 
@@ -142,7 +142,7 @@ impl<'a> Case<'a> {
         html! {
             figure {
                 figcaption {
-                    "latency histogram of " (self.nights[0].name)
+                    "latency histogram"
                     @if let Some((name, _)) = before { "; dashed: " (name) }
                 }
                 (charts::histogram(now, before.map(|(_, distribution)| distribution)))
