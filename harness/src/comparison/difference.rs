@@ -462,6 +462,28 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn one_long_outage_is_neither_passed_nor_praised() {
+        let mut down = group("b", &[5], "250");
+        down.runs[0].blocks.truncate(2);
+        down.runs[0].blocks[1].served.insert(LatencyScope::All, (0, 201));
+        down.runs[0].blocks[1].latencies.clear();
+        let comparison = compare_groups(&group("a", &[10], "250"), &down);
+        assert!(comparison.may_serve_less());
+        assert!(comparison.rows.iter().all(|row| row.difference != Difference::Better));
+    }
+
+    #[test]
+    fn a_longer_pause_between_writes_is_no_outage() {
+        let mut idle = group("b", &[10, 10], "250");
+        for outage in idle.runs.iter_mut().filter_map(|run| run.write_outage.as_mut()) {
+            outage.time *= 2;
+            outage.at_least = 0;
+        }
+        let gap = row(&Measure::LongestGap, &group("a", &[10, 10], "250"), &idle);
+        assert_eq!(gap.difference, Difference::NotSeen);
+    }
+
+    #[test]
     fn options_that_differ_are_told() {
         let comparison = compare_groups(&group("a", &[10], "250"), &group("b", &[10], "500"));
         assert_eq!(comparison.unlike, ["rate: 250 in A, 500 in B"]);

@@ -7,10 +7,12 @@ use std::f64::consts::TAU;
 const EXACT_PAIRS_MAX: usize = 3_600;
 
 /// The probability that so many pairs have the greater value in `now`, if both ascending lists come
-/// from one distribution. Equal values count as not greater.
+/// from one distribution. A pair of equal values counts half.
 pub(super) fn chance(before: &[u64], now: &[u64]) -> f64 {
     let pairs = before.len() * now.len();
-    let greater: usize = now.iter().map(|now| before.partition_point(|it| it < now)).sum();
+    let halves =
+        |now: &u64| before.partition_point(|it| it < now) + before.partition_point(|it| it <= now);
+    let greater = now.iter().map(halves).sum::<usize>() / 2;
     if pairs <= EXACT_PAIRS_MAX {
         let orders = orders(before.len().min(now.len()), before.len().max(now.len()));
         return orders[greater..].iter().sum::<i128>() as f64 / orders.iter().sum::<i128>() as f64;
@@ -46,7 +48,8 @@ mod tests {
         assert_eq!(orders(3, 3), [1, 1, 2, 3, 3, 3, 3, 2, 1, 1]);
         assert_eq!(chance(&[1, 2, 3], &[4, 5, 6]), 0.05);
         assert_eq!(chance(&[1, 2, 4], &[3, 5, 6]), 0.1);
-        assert_eq!(chance(&[7; 20], &[7; 20]), 1.0);
+        assert!(chance(&[7; 20], &[7; 20]) > 0.5);
+        assert!(chance(&[0; 12], &[0, 0, 5, 5, 5, 5, 9, 9, 9, 9, 9, 9]) < 0.0005);
     }
 
     #[test]
