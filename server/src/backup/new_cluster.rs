@@ -18,6 +18,7 @@ use super::error::{BackupError, damaged};
 use super::record::{Counts, Page};
 use super::target::Target;
 use crate::bootstrap::{FoundersRecord, Standing};
+use crate::cluster_id::ClusterId;
 use crate::command::{COMMAND_VERSION, LockHolder, Versioned};
 use crate::config::RocksdbConfig;
 use crate::data_dir::{DataDir, new_incarnation};
@@ -125,6 +126,8 @@ impl NewCluster {
         };
         let path = self.state_path(group, group.members[0]);
         let state = RocksdbStateStore::open(&path, &RocksdbConfig::STANDARD)?;
+        let founders = self.directories.iter().map(|(node, data)| (node.0, data.incarnation()));
+        state.set_owner(&ClusterId { founders: founders.collect() }, id)?;
         Ok(NewGroup { group: group.clone(), state, leases: BTreeMap::new() })
     }
 

@@ -75,7 +75,7 @@ impl StoppedNode {
         }
         let directory = RocksdbStateStore::inspect_directory(&path)?;
         let state = RocksdbStateStore::open_read_only(&directory.state())?;
-        state.check_cluster(&self.data.cluster_id())?;
+        state.check_owner(&self.data.cluster_id(), group)?;
         let applied = state.applied();
         let position = |index: LogIndex| -> Result<LogPosition, BackupError> {
             if index <= base.index {

@@ -158,7 +158,7 @@ fn verify_replica(
     for (position, files) in &snapshots {
         let applied = RocksdbStateStore::open_read_only(files)
             .and_then(|snapshot| {
-                snapshot.check_cluster(&cluster)?;
+                snapshot.check_owner(&cluster, group)?;
                 snapshot.verify()?;
                 RocksdbStateStore::verify_filters(files)?;
                 Ok(snapshot.applied())

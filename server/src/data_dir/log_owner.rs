@@ -60,14 +60,20 @@ impl DataDir {
 
 #[cfg(feature = "rocksdb")]
 impl DataDir {
-    /// The record in `founders`, or its copy if that file is missing.
+    /// The record in `founders`, or its copy if that file is missing or names no cluster. A start
+    /// without both files leaves such a record, and the log may come back afterwards.
     pub(crate) fn founders_or_copy(&self) -> Result<Option<FoundersRecord>, DataDirError> {
-        Ok(self.read_founders()?.or_else(|| self.copy_of_founders()))
+        Ok(match self.read_founders()? {
+            Some(record) if record.cluster_id(self.node, self.incarnation).is_known() => {
+                Some(record)
+            }
+            record => self.copy_of_founders().or(record),
+        })
     }
 
     /// The cluster of this directory; unknown if no record of the founders can be read.
     pub(crate) fn cluster_id(&self) -> ClusterId {
-        let record = self.read_founders().ok().flatten().or_else(|| self.copy_of_founders());
+        let record = self.founders_or_copy().unwrap_or_else(|_| self.copy_of_founders());
         record.map(|record| record.cluster_id(self.node, self.incarnation)).unwrap_or_default()
     }
 

@@ -81,6 +81,11 @@ impl<S: StateStores> Machine<S> {
         &self.machine
     }
 
+    /// See [`SnapshotStore::persist_owner`].
+    pub(super) fn persist_owner(&self) -> Result<(), StateMachineError> {
+        Ok(self.machine.store().persist_owner()?)
+    }
+
     /// The hub at which watches start.
     pub fn watches(&self) -> WatchHub {
         self.feed.hub()

@@ -156,6 +156,10 @@ impl Node {
         let mut stores = Stores { log: &mut *log, states: &mut states, on_damage };
         let recovered = recover(&config, &machines_config, log_budget, groups, &mut stores)?;
         let Recovered { mut groups, machines, directory } = recovered;
+        // Only now, because a state that does not fit its log may belong to another cluster.
+        for machine in machines.values() {
+            machine.persist_owner()?;
+        }
         let command_version = on_disk.as_ref().map_or(COMMAND_VERSION, |disk| disk.command_version);
         groups.allow_command_version(command_version);
         config.metrics.command_version.set(command_version.into());

@@ -3,6 +3,7 @@
 //! ```text
 //! 'a'                 applied position: index, term
 //! 'c'                 configuration (protobuf)
+//! 'g'                 number of the group
 //! 'h'                 the shards that the group serves (protobuf)
 //! 'i'                 identity of the cluster (protobuf)
 //! 'k' key             revision, version, lease, then the value
@@ -26,6 +27,7 @@ use crate::types::{LogIndex, Term};
 
 pub(super) const APPLIED: &[u8] = b"a";
 pub(super) const CONFIGURATION: &[u8] = b"c";
+pub(super) const GROUP: &[u8] = b"g";
 pub(super) const SHARDING: &[u8] = b"h";
 pub(super) const CLUSTER: &[u8] = b"i";
 pub(super) const KIND_KEY: u8 = b'k';

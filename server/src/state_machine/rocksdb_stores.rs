@@ -63,9 +63,9 @@ impl StateStores for RocksdbStateStores {
             &self.of(group),
             &self.config,
             &self.cache,
-            self.cluster.clone(),
+            self.cluster.for_group(group),
         )?;
-        store.check_cluster(&self.cluster.id())?;
+        store.check_owner(&self.cluster.id(), group)?;
         store.share_memory(&self.sharers);
         Ok(store)
     }
@@ -79,7 +79,7 @@ impl StateStores for RocksdbStateStores {
     }
 
     fn examine(&mut self, group: GroupId) -> Result<Option<LogIndex>, StateStoreError> {
-        RocksdbStateStore::examine(&self.of(group), &self.cluster.id()).map(Some)
+        RocksdbStateStore::examine(&self.of(group), &self.cluster.id(), group).map(Some)
     }
 
     fn set_aside(&mut self, group: GroupId) -> Result<(), StateStoreError> {
@@ -88,7 +88,7 @@ impl StateStores for RocksdbStateStores {
             let aside = aside(&self.directory, group);
             aside.take_directory(&path).map_err(failed("set a state aside", &path))?;
             tracing::warn!("{} is set aside in {}", path.display(), aside.0.display());
-        } else if RocksdbStateStore::examine(&path, &self.cluster.id()).is_err() {
+        } else if RocksdbStateStore::examine(&path, &self.cluster.id(), group).is_err() {
             // An intact empty state stays, with the part of a snapshot that it has received.
             removal::remove(&path, Ground::Unfinished).map_err(failed("delete a state", &path))?;
         }

@@ -54,6 +54,11 @@ pub trait SnapshotStore: StateStore {
         Box::new(|| Ok(ScrubProgress::COMPLETE))
     }
 
+    /// Records durably which cluster and group the state belongs to, if the state does not say so.
+    fn persist_owner(&self) -> Result<(), StateStoreError> {
+        Ok(())
+    }
+
     /// The snapshots that are kept, newest first.
     fn snapshots(&self) -> Vec<Arc<dyn SnapshotSource>>;
 

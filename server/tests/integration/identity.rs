@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use proto::admin::AddMember;
 use proto::client::{MemberChange, ReadMode};
@@ -83,16 +84,7 @@ async fn refuses_the_files_of_another_cluster(mut own: Cluster) {
         let paths = [&own, &other].map(|cluster| directory(cluster, 1).join(part));
         swap(&paths[0], &paths[1]);
         for cluster in [&own, &other] {
-            let started = Server::start_on(cluster.config(1), own_listener()).await;
-            let error = started.err().expect("the node does not start").to_string();
-            assert!(error.contains("another cluster"), "{part}: {error}");
-            for command in ["verify", "recover"] {
-                let (code, text) = offline(command, cluster, &[1]);
-                assert!(
-                    code != Some(0) && text.contains("another cluster"),
-                    "{command} {part}: {text}"
-                );
-            }
+            is_refused(cluster, "another cluster").await;
         }
         swap(&paths[0], &paths[1]);
     }
@@ -107,6 +99,72 @@ async fn a_log_or_a_state_of_another_cluster_is_refused_and_left_as_it_is() {
     refuses_the_files_of_another_cluster(grown(1, "own").await).await;
 }
 
+/// A node of a new cluster must refuse a copy of this `state/`.
+async fn refuses_a_copy_of(state: &Path) {
+    let mut other = grown(1, "other").await;
+    other.stop(1).await;
+    let target = directory(&other, 1).join("state");
+    fs::remove_dir_all(&target).unwrap();
+    assert!(Command::new("cp").arg("-a").arg(state).arg(&target).status().unwrap().success());
+    is_refused(&other, "another cluster").await;
+}
+
+/// The start of node 1, `verify` and `recover` must fail with these words.
+async fn is_refused(cluster: &Cluster, words: &str) {
+    let started = Server::start_on(cluster.config(1), own_listener()).await;
+    let error = started.err().expect("the node does not start").to_string();
+    assert!(error.contains(words), "{error}");
+    for command in ["verify", "recover"] {
+        let (code, text) = offline(command, cluster, &[1]);
+        assert!(code != Some(0) && text.contains(words), "{command}: {text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovered_state_has_its_identity_before_its_first_start() {
+    let mut cluster = grown(1, "key").await;
+    cluster.stop(1).await;
+    let into = tempfile::tempdir().unwrap();
+    let mut program = Command::new(env!("CARGO_BIN_EXE_server"));
+    program.arg("recover").arg(directory(&cluster, 1));
+    program.args(["--peers", "1=127.0.0.1:1", "--into"]).arg(into.path());
+    let output = program.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    refuses_a_copy_of(&into.path().join("1/state")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_state_of_another_group_is_refused() {
+    let mut cluster = Cluster::start_sharded(1, Kind::Rocksdb, 2).await;
+    for number in 0..16 {
+        cluster.client(1).put(format!("key {number}"), "v").await.unwrap();
+    }
+    cluster.stop(1).await;
+    let state = directory(&cluster, 1).join("state");
+    swap(&state.join("0"), &state.join("1"));
+    is_refused(&cluster, "another group").await;
+    swap(&state.join("0"), &state.join("1"));
+    cluster.restart(1).await;
+    has(&cluster, 1, "key 0").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_joined_node_that_lost_its_founders_returns_with_its_log() {
+    let mut cluster = grown(3, "key").await;
+    cluster.stop(3).await;
+    let data = directory(&cluster, 3);
+    let (log, volume) = (data.join("log"), data.with_extension("volume"));
+    fs::remove_file(data.join("founders")).unwrap();
+    fs::rename(&log, &volume).unwrap();
+    cluster.restart(3).await;
+    cluster.stop(3).await;
+    fs::remove_dir_all(&log).unwrap();
+    fs::rename(&volume, &log).unwrap();
+    cluster.restart(3).await;
+    cluster.client(1).put("later", "v").await.unwrap();
+    has(&cluster, 3, "later").await;
+}
+
 /// Release dbbe8669 wrote the archive: `serve --node 1 --cluster test`, `put own v`, `snapshot`,
 /// `put later v`, and a kill.
 #[tokio::test(flavor = "multi_thread")]
@@ -117,7 +175,7 @@ async fn a_directory_of_the_last_release_opens_whole_and_gets_its_identity() {
     cluster.wipe(1);
     let data = directory(&cluster, 1);
     fs::create_dir(&data).unwrap();
-    let mut tar = std::process::Command::new("tar");
+    let mut tar = Command::new("tar");
     assert!(tar.args(["-xzof", archive, "-C"]).arg(&data).status().unwrap().success());
     let released_files = || {
         ["meta.json", "founders", "command-version"].map(|name| fs::read(data.join(name)).unwrap())
@@ -128,6 +186,8 @@ async fn a_directory_of_the_last_release_opens_whole_and_gets_its_identity() {
         assert!(cluster.client(1).get(key).await.unwrap().found.is_some());
     }
     assert_eq!(released_files(), before);
+    // The files of a running node are what a kill would leave.
+    refuses_a_copy_of(&data.join("state")).await;
     refuses_the_files_of_another_cluster(cluster).await;
 }
 

@@ -88,7 +88,7 @@ impl<'a> Remains<'a> {
             for files in directories {
                 let opened = RocksdbStateStore::open_read_only(&files);
                 if let Ok(state) = &opened
-                    && let Err(error) = state.check_cluster(&survivor.cluster)
+                    && let Err(error) = state.check_owner(&survivor.cluster, group)
                     && !error.is_damage()
                 {
                     return Err(error.into());
@@ -170,6 +170,7 @@ impl<'a> Remains<'a> {
 
         let mut rebuild = Rebuild::begin(None, scratch.to_owned())?;
         rebuild.is_incomplete = self.gaps.len() > earlier_gaps;
+        self.note_unplaced_holes(&loose, complete_up_to);
         let mut loose_keys = 0;
         // The entries before the oldest layer matter only for the ranges that all layers lack.
         let oldest = layers.last().filter(|_| lost.is_empty());
@@ -265,6 +266,21 @@ impl<'a> Remains<'a> {
         }
         loose.sort_by_key(|tables| Reverse(tables.last_entry));
         loose
+    }
+
+    /// Names the ranges that are unreadable in all unplaced states with entries after
+    /// `complete_up_to`.
+    fn note_unplaced_holes(&mut self, loose: &[LooseTables], complete_up_to: LogIndex) {
+        let holes = loose
+            .iter()
+            .filter(|tables| {
+                tables.last_entry > complete_up_to && self.unplaced.contains(&tables.files)
+            })
+            .filter_map(|tables| DamagedState::open(&tables.files).ok()?.holes().ok())
+            .reduce(|one, other| RecordRange::intersection(&one, &other));
+        for range in holes.unwrap_or_default() {
+            self.note(format!("a damaged state has no intact copy of {range}"));
+        }
     }
 
     fn note(&mut self, gap: impl std::fmt::Display) {

@@ -94,6 +94,14 @@ impl SnapshotStore for RocksdbStateStore {
         Box::new(move || compaction::compact(&db, from.as_deref(), free_bytes))
     }
 
+    fn persist_owner(&self) -> Result<(), StateStoreError> {
+        // An empty state needs no flush, because its first batch has the records.
+        if self.applied.index.0 == 0 {
+            return Ok(());
+        }
+        self.cluster.record_if_missing(&self.db)
+    }
+
     fn begin_scrub(&self, step: ScrubStep) -> ScrubWork {
         self.scrub_work(step)
     }
@@ -109,7 +117,12 @@ impl SnapshotStore for RocksdbStateStore {
     fn install(&mut self, received: ReceivedSnapshot) -> Result<(), StateStoreError> {
         let meta = received.meta().clone();
         let options = &self.options;
-        let open = |directory: &Path| open_received(options, directory, &meta);
+        let cluster = &self.cluster;
+        let open = |directory: &Path| -> Result<Opened, StateStoreError> {
+            let opened = open_received(options, directory, &meta)?;
+            cluster.record_if_missing(&opened.db)?;
+            Ok(opened)
+        };
         let (opened, old) = self.group.install(received, open)?;
         let old_db = mem::replace(&mut self.db, Arc::new(opened.db));
         self.recent_keys.clear();

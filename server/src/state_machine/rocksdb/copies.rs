@@ -11,7 +11,7 @@ use crate::cluster_id::ClusterId;
 use crate::log_store::LogPosition;
 use crate::snapshot::{FileUse, GroupDirectory};
 use crate::state_machine::{StateStore, StateStoreError};
-use crate::types::LogIndex;
+use crate::types::{GroupId, LogIndex};
 
 const TABLE: &str = ".sst";
 
@@ -28,13 +28,14 @@ impl RocksdbStateStore {
     pub(crate) fn examine(
         directory: &Path,
         cluster: &ClusterId,
+        group: GroupId,
     ) -> Result<LogIndex, StateStoreError> {
         let Some(files) = GroupDirectory::find_state(directory)? else { return Ok(LogIndex(0)) };
         if !is_created(&files)? {
             return Ok(LogIndex(0));
         }
         let state = RocksdbStateStore::open_read_only(&files)?;
-        state.check_cluster(cluster)?;
+        state.check_owner(cluster, group)?;
         if Damage::new(directory).was_noted() {
             state.verify()?;
         }

@@ -157,7 +157,7 @@ async fn tables_are_read_without_their_first_block_or_their_manifest() {
     member.compact().await;
     let [one, two] = ["a", "b"].map(|name| member.copy(name));
     flip_values(&one.join("state"), &[0]);
-    drops(&[&one], &[0], "the tables of a damaged state");
+    drops(&[&one], &[0], r#"no intact copy of the keys up to "key00""#);
     let is_manifest = |path: &PathBuf| path.to_string_lossy().contains("MANIFEST");
     tree(&two).into_keys().filter(is_manifest).for_each(|path| fs::remove_file(path).unwrap());
     drops(&[&two], &[], "the tables of a damaged state");
