@@ -50,6 +50,13 @@ pub(crate) fn resize(file: &File, size: u64, ground: Ground) -> io::Result<()> {
     file.set_len(size)
 }
 
+/// Writes a new manifest for the tables in a directory, and moves damaged tables out of it.
+#[cfg(feature = "rocksdb")]
+pub(crate) fn rebuild_manifest(directory: &Path, ground: Ground) -> Result<(), rocksdb::Error> {
+    tracing::trace!(?ground, "rebuild the manifest in {}", directory.display());
+    rocksdb::DB::repair(&rocksdb::Options::default(), directory)
+}
+
 /// Puts a file that the caller has synced in the place of its earlier version, if there is one.
 pub(crate) fn replace(synced: &Path, path: &Path) -> io::Result<()> {
     fs::rename(synced, path)

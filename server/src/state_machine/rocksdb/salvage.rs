@@ -9,6 +9,7 @@ use rocksdb::{DB, Options, ReadOptions};
 use super::damage::open_error;
 use super::inspect::OPEN_FILES_MAX;
 use super::{RecentKeys, RocksdbStateStore, engine, get};
+use crate::removal::{self, Ground};
 use crate::shard::Sharding;
 use crate::state_machine::rocksdb_records::{
     APPLIED, KIND_KEY, SHARDING, decode, decode_applied, split_versioned, versioned,
@@ -105,7 +106,7 @@ impl DamagedState {
         };
         let what = "list the intact tables";
         link().map_err(|error| StateStoreError::Engine { what, reason: error.to_string() })?;
-        DB::repair(&Options::default(), scratch).map_err(|error| engine(what, &error))
+        removal::rebuild_manifest(scratch, Ground::Unfinished).map_err(|error| engine(what, &error))
     }
 
     /// The ranges that cannot be read, ascending.
