@@ -501,7 +501,7 @@ mod tests {
         let facts = RunFacts { recovery: None, ..fixtures::facts() };
         let results = steady(&fixtures::run(&["partition"]), &facts, &[]);
         assert_eq!((results.verdict, results.exit()), (Verdict::Unknown, Exit::NotRecovered));
-        let start = "Not recovered 10 s after the last heal. The check `faults` is unknown: ";
+        let start = "Not recovered 10 s after the end of the load. The check `faults` is unknown: ";
         assert!(results.summary.starts_with(start), "{}", results.summary);
         assert_eq!(results.summary.matches("recovered").count(), 1);
     }

@@ -302,19 +302,24 @@ mod tests {
             &fixtures::facts(),
             expect![[r#"
 
-            verdict     Valid (exit code 0)
-            checks      Valid    linearizable: the register is linearizable
-                        Valid    faults: partition: 1 installed
-                        Valid    exercised-under-fault: 20 operations ran while a fault was in force, 16 of them succeeded before it was healed (1 fault in force for 2 s)
-                        Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
-            operations  100 (96 ok, 0 fail, 4 info)
-            faults      1 installed, 0 skipped, 0 indeterminate
-            latency     quiet p50 10 ms, p99 10 ms; under fault p50 50 ms, p99 50 ms
-            recovery    recovered 300 ms after the last heal (limit 10 s); since then 40 read succeeded, on n1
-            seed        42
-            repeat      harness --workload register --faults partition --seed 42
-            report      results/latest/report.html
-        "#]],
+                verdict     Valid (exit code 0)
+                checks      Valid    linearizable: the register is linearizable
+                            Valid    faults: partition: 1 installed
+                            Valid    exercised-under-fault: 20 operations ran while a fault was in force, 16 of them succeeded before it was healed (1 fault in force for 2 s)
+                            Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
+                operations  100 (96 ok, 0 fail, 4 info)
+                faults      1 installed, 0 skipped, 0 indeterminate
+                available   reads 96.0 %
+                latency     whole run: p50 10 ms, p90 50 ms, p99 not served (served operations: p50 10 ms, p90 50 ms)
+                            quiet: p50 10 ms, p90 10 ms
+                            during faults: p50 50 ms, p90 not served (served operations: p50 50 ms, p90 50 ms)
+                            during recovery: too few operations (1)
+                recovery    recovered 10 ms after the last heal (limit 10 s); since then 40 read succeeded, on n1
+                note        this run did not record the delays of the harness, or when operations were dropped
+                seed        42
+                repeat      harness --workload register --faults partition --seed 42
+                report      results/latest/report.html
+            "#]],
         );
     }
 
@@ -326,27 +331,32 @@ mod tests {
             &facts,
             expect![[r#"
 
-            Counterexample of `linearizable`
-            A minimal set of operations that no order explains:
-              A  write 1                      process 0 on n1, 4.000 s to 4.050 s
-              B  write <script>2</script>     process 1 on n1, 4.060 s to never surely
-              C  read -> nothing              process 2 on n1, 4.100 s to 4.150 s
-              1. A wrote 1 and ended before C began.
-              2. But C read nothing.
+                Counterexample of `linearizable`
+                A minimal set of operations that no order explains:
+                  A  write 1                      process 0 on n1, 4.000 s to 4.050 s
+                  B  write <script>2</script>     process 1 on n1, 4.060 s to never surely
+                  C  read -> nothing              process 2 on n1, 4.100 s to 4.150 s
+                  1. A wrote 1 and ended before C began.
+                  2. But C read nothing.
 
-            verdict     Invalid, did not recover (exit code 1)
-            checks      Invalid  linearizable: a read was stale
-                        Valid    faults: partition: 1 installed
-                        Valid    exercised-under-fault: 20 operations ran while a fault was in force, 16 of them succeeded before it was healed (1 fault in force for 2 s)
-                        Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
-            operations  100 (96 ok, 0 fail, 4 info)
-            faults      1 installed, 0 skipped, 0 indeterminate
-            latency     quiet p50 10 ms, p99 10 ms; under fault p50 50 ms, p99 50 ms
-            recovery    not recovered 10 s after the last heal
-            seed        42
-            repeat      harness --workload register --faults partition --seed 42
-            report      results/latest/report.html
-        "#]],
+                verdict     Invalid, did not recover (exit code 1)
+                checks      Invalid  linearizable: a read was stale
+                            Valid    faults: partition: 1 installed
+                            Valid    exercised-under-fault: 20 operations ran while a fault was in force, 16 of them succeeded before it was healed (1 fault in force for 2 s)
+                            Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
+                operations  100 (96 ok, 0 fail, 4 info)
+                faults      1 installed, 0 skipped, 0 indeterminate
+                available   reads 96.0 %
+                latency     whole run: p50 10 ms, p90 50 ms, p99 not served (served operations: p50 10 ms, p90 50 ms)
+                            quiet: p50 10 ms, p90 10 ms
+                            during faults: p50 50 ms, p90 not served (served operations: p50 50 ms, p90 50 ms)
+                            during recovery: p50 10 ms, p90 10 ms
+                recovery    not recovered 10 s after the last heal
+                note        this run did not record the delays of the harness, or when operations were dropped
+                seed        42
+                repeat      harness --workload register --faults partition --seed 42
+                report      results/latest/report.html
+            "#]],
         );
     }
 

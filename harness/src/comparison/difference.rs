@@ -438,6 +438,7 @@ pub(super) mod tests {
     }
 
     #[test]
+    #[ignore = "ci tier: add `-- --ignored`"]
     fn an_outage_that_was_cut_short_can_be_worse_but_not_better() {
         let exact = group("a", &[10], "250");
         let cut_at = |ms| {

@@ -345,9 +345,12 @@ mod tests {
                 figures.plans.insert(number);
                 night.figures.insert(case.to_string(), figures);
             }
-            night.changes = Changes::of("night", &night, &nights, FAILING);
+            night.changes = Changes::of(&number.to_string(), &night, &nights, FAILING);
             nights.insert(0, NightRecord { name: number.to_string(), record: night });
         }
-        assert!(nights.iter().filter(|night| night.record.changes.fails()).count() <= 1);
+        // A regression is repeated until its figure is back, so the nights of its start count.
+        let regressions = nights.iter().flat_map(|night| &night.record.changes.regressions);
+        let starts = std::collections::BTreeSet::from_iter(regressions.map(|change| &change.since));
+        assert!(starts.len() <= 1, "{starts:?}");
     }
 }

@@ -67,7 +67,6 @@ pub use self::description::{
 };
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
-pub use workloads::generator::only_reads;
 pub use self::registry::{
     COMPARED, MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, description, description_text, system,
 };
@@ -75,6 +74,7 @@ pub use self::replica::{MemberList, ReplicaState};
 pub use self::settings::{Setting, Settings, SettingsError};
 use crate::setup::Setup;
 pub use platform::short_command;
+pub use workloads::generator::only_reads;
 
 pub use record::ReadMode;
 

@@ -35,7 +35,7 @@ fn run(script: &str, options: &str, code: i32) -> TestFolder {
     );
     fs::write(dir.path().join("scripted.toml"), description).expect("the folder is ours");
     fs::write(dir.path().join("scripted.py"), include_str!("scripted.py")).expect("it is ours");
-    let usual = "--adapter=scripted.toml --world=sealed --nodes=1 --concurrency=4 --keys=1 --faults=none --seed=1";
+    let usual = "--adapter=scripted.toml --world=sealed --nodes=1 --concurrency=5 --keys=1 --faults=none --seed=1";
     dir.expect_run(code, &Vec::from_iter(usual.split(' ').chain(options.split("; "))));
     dir
 }
@@ -94,9 +94,9 @@ fn a_frozen_server_serves_nothing() {
 }
 
 fn recovery_counts_from_the_heal() {
-    let options = "--rate=100; --time-limit=7s; --recovery-limit=2s; --step=1s for 1s: kill all";
+    let options = "--rate=60; --time-limit=15s; --recovery-limit=2s; --step=1s for 1s: kill all";
     let figures = figures(&run("slow-start", options, 3));
-    assert!(row(&figures, Operations::Writes).availability() < 0.4, "it was down for 5 of 7 s");
-    assert_near(seconds(figures.longest_recovery().map(|outage| outage.time)), 4.0);
-    assert_near(seconds(figures.longest_failover().map(|outage| outage.time)), 5.0);
+    assert!(row(&figures, Operations::Writes).availability() < 0.2, "it was down for 13 of 15 s");
+    assert_near(seconds(figures.longest_recovery().map(|outage| outage.time)), 12.0);
+    assert_near(seconds(figures.longest_failover().map(|outage| outage.time)), 13.0);
 }

@@ -3,7 +3,7 @@
 Usage: scripted.py IP PORT DATA SCRIPT
   delays       three of four requests take 100 ms, and the fourth takes 200 ms
   writes-down  writes are turned away from 1 s to 7 s after the first request
-  slow-start   after a restart, everything is turned away for 4 s
+  slow-start   after a restart, everything is turned away for 12 s
 """
 
 import itertools
@@ -25,7 +25,7 @@ class Registers:
     def __init__(self, data: str, script: str) -> None:
         path = f"{data}/writes"
         is_slow = script == "slow-start" and os.path.exists(path)
-        self.serves_from = time.monotonic() + (4 if is_slow else 0)
+        self.serves_from = time.monotonic() + (12 if is_slow else 0)
         self.log = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
         with open(path) as writes:
             self.values: dict[int, int] = dict(map(json.loads, writes))

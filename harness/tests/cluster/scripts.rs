@@ -54,7 +54,8 @@ fn a_failed_night_goes_on_and_is_packed() {
     script(&dir, &[".ci/nightly", "export"], &[]).assert_code(0);
     assert_eq!(
         text("calls"),
-        "suite nightly --fresh --budget 120s --bug=x\nhunt --from-latest --budget 1200s --bug=x\n\
+        "suite nightly --fresh --budget 120s --bug=x --fail-on-regression\n\
+         hunt --from-latest --budget 1200s --bug=x\n\
          sealed-check --pairs 5\nprune --keep-valid 0\nsite\n"
     );
     assert_eq!(text("page"), "**harness suite failed with exit code 1.**\n\n");
@@ -79,7 +80,8 @@ fn shards_travel_as_archives() {
     let calls = fs::read_to_string(path("calls")).expect("the script wrote it");
     assert_eq!(calls.matches("--shard=2/2 --earlier=results --out=shard\n").count(), 2, "{calls}");
     assert!(
-        calls.matches("sealed-check").count() == 1 && calls.ends_with("merge shard\n"),
+        calls.matches("sealed-check").count() == 1
+            && calls.ends_with("merge shard --fail-on-regression\n"),
         "{calls}"
     );
 }
