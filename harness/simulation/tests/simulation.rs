@@ -63,13 +63,15 @@ test_tiers::in_tiers!(damaged_files_and_torn_writes_are_repaired, quick: 4, ci: 
 #[test]
 #[ignore = "ci tier: add `-- --ignored`"]
 fn a_peer_without_memory_for_its_log_answers_a_repair() {
-    for seed in [2273, 2943, 2976] {
-        let setup = "damage=2".parse().expect("it is a setup");
+    let without_memory = "plain,nodes=3,damage=2,log-memory=0";
+    for (seed, setup) in [(0, without_memory), (2943, "damage=2"), (2976, "damage=2")] {
+        let setup = setup.parse().expect("it is a setup");
         let standard = SimulationOptions::standard(seed);
         let report = run(&SimulationOptions { setup, trace: TraceMode::Text, ..standard });
         assert_eq!(report.violation, None, "seed {seed}");
         let trace = report.trace.expect("the trace was asked for");
         assert!(trace.contains("has a bad record, with others"), "seed {seed}");
+        assert!(trace.contains("MsgReadIndexResp"), "with seed {seed} no peer sent entries");
     }
 }
 
