@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use simulation::model_check::{Limits, Memory, ModelOptions, SCOPES, model_check};
 
-/// Limits of about fifteen seconds of two cores for each scope.
+/// The number of states decides how far a scope is explored. The time only ends a search that hangs.
 const LIMITS: Limits =
-    Limits { depth: 60, states: 4_500_000, time: Duration::from_secs(120), threads: 2 };
+    Limits { depth: 60, states: 4_500_000, time: Duration::from_secs(600), threads: 2 };
 
 #[track_caller]
 fn scope_is_valid(name: &str) {

@@ -72,7 +72,7 @@ fn a_night_passes_only_with_every_shard() {
     let reports = reachable(&night.join("index.html"))
         .into_iter()
         .filter(|file| file.ends_with("report.html"));
-    assert_eq!(reports.count(), 4);
+    assert_eq!(reports.count(), 5, "four runs, and the copy that outlives them");
     for _ in 0..2 {
         assert!(
             expect(&dir, 2, "merge a b").stdout.contains("no shard has run since the last merge")
