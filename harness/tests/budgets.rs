@@ -314,7 +314,7 @@ fn hard_histories_end_within_the_time_budget(clock: Clock) {
 test_tiers::in_tiers!(hard_histories_end_within_the_time_budget, ci: Clock::Cpu, full: Clock::Wall);
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn hard_histories_end_within_the_memory_budget() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let path = folder.path().join("hard.jsonl");

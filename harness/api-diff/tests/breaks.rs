@@ -52,7 +52,7 @@ fn breaks_after_move(replacements: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn hidden_re_exports_and_additions_are_no_break() {
     let provided_method = ("start(&self);", "start(&self); fn stop(&self) {}");
     assert_eq!(breaks_after_move(&[provided_method, ("Clone", "Clone, Debug")]), [""; 0]);

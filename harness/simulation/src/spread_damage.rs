@@ -209,7 +209,7 @@ mod tests {
 
     /// Earlier versions emptied the log of a damaged state, and deleted the state.
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn starts_that_destroy_the_last_state_or_the_last_logs_are_found() {
         let setup = "plain,nodes=3,damage=2".parse().unwrap();
         let standard = SimulationOptions::standard(0);

@@ -85,37 +85,37 @@ mod planted {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn local_reads_break_linearizability() {
         breaks(Bug::LocalReads, "leader-change", "linearizable");
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn early_ack_breaks_linearizability() {
         breaks(Bug::EarlyAck, "everything", "linearizable");
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn lease_reads_break_linearizability() {
         breaks(Bug::LeaseReads, "everything", "linearizable");
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn a_reused_read_context_breaks_linearizability() {
         breaks(Bug::ReusedReadContext, "everything", "linearizable");
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn an_ignored_snapshot_breaks_linearizability() {
         breaks(Bug::SnapshotIgnored, "snapshot", "linearizable");
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn a_missing_fsync_makes_a_restarted_replica_panic() {
         breaks(Bug::MissingFsync, "power-loss", "no replica panics");
     }

@@ -61,7 +61,7 @@ test_tiers::in_tiers!(damaged_files_and_torn_writes_are_repaired, quick: 4, ci: 
 
 /// In these runs the only copy of an entry is on a node that keeps no log in memory.
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn a_peer_without_memory_for_its_log_answers_a_repair() {
     let without_memory = "plain,nodes=3,damage=2,log-memory=0";
     for (seed, setup) in [(0, without_memory), (2943, "damage=2"), (2976, "damage=2")] {
@@ -76,7 +76,7 @@ fn a_peer_without_memory_for_its_log_answers_a_repair() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn damage_on_several_nodes_loses_no_write_that_has_a_copy() {
     let setup = "plain,nodes=3,damage=2".parse().expect("it is a setup");
     let options = SimulationOptions { setup, trace: TraceMode::Text, ..with_damage(0) };
@@ -217,7 +217,7 @@ mod planted {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn trust_in_a_damaged_or_missing_log_is_found_in_the_history() {
         for bug in [Bug::TrustLogEnd, Bug::TrustMissingLog] {
             let options = |seed| SimulationOptions {
@@ -233,49 +233,49 @@ mod planted {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn snapshot_ignored_is_found_in_the_history() {
         is_found(Bug::SnapshotIgnored, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn restore_without_clear_is_found_in_the_states() {
         breaks(Bug::RestoreWithoutClear, "equal-states", 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn unconfirmed_keep_alives_are_found_by_the_holders_of_leases() {
         breaks(Bug::KeepAliveUnconfirmed, "lease-kept", 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn self_double_count_is_found_in_the_history() {
         is_found(Bug::SelfDoubleCount, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn log_key_order_is_found_in_the_history() {
         is_found(Bug::LogKeyOrder, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn double_vote_is_found_in_the_history() {
         is_found(Bug::DoubleVote, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn double_vote_is_found_in_the_votes() {
         breaks(Bug::DoubleVote, "one-vote-a-term", 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn unchecked_error_is_found_in_the_history() {
         is_found(Bug::UncheckedError, 300);
     }
@@ -286,43 +286,43 @@ mod planted {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn early_ack_is_found_in_the_history() {
         is_found(Bug::EarlyAck, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn volatile_log_is_found_in_the_history() {
         is_found(Bug::VolatileLog, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn missing_fsync_is_found_in_the_history() {
         is_found(Bug::MissingFsync, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn retry_twice_is_found_in_the_history() {
         is_found(Bug::RetryTwice, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn reused_read_context_is_found_in_the_history() {
         is_found(Bug::ReusedReadContext, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn lease_reads_is_found_in_the_history() {
         is_found(Bug::LeaseReads, 300);
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn read_before_apply_is_found_in_the_history() {
         is_found(Bug::ReadBeforeApply, 300);
     }

@@ -406,7 +406,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn twice_the_latency_is_seen_and_the_same_is_not() {
         let a = group("a", &[10, 11, 10], "250");
         let b = group("b", &[20, 21, 22], "250");
@@ -422,7 +422,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn a_system_that_serves_less_or_wrongly_is_never_better() {
         let a = group("a", &[10, 10], "250");
         let mut refusing = group("b", &[5, 5], "250");
@@ -438,7 +438,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn an_outage_that_was_cut_short_can_be_worse_but_not_better() {
         let exact = group("a", &[10], "250");
         let cut_at = |ms| {
@@ -454,7 +454,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn a_small_difference_is_no_regression() {
         let to = |ms| compare_groups(&group("a", &[10], "250"), &group("b", &[ms], "250"));
         let small = to(11);
@@ -506,7 +506,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn a_group_without_operations_is_no_evidence() {
         let full = group("a", &[10], "250");
         assert!(compare_groups(&full, &full).has_evidence());

@@ -23,7 +23,7 @@ macro_rules! in_tiers {
             )?
             $(
                 #[test]
-                #[ignore = "ci tier: add `-- --ignored`"]
+                #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
                 fn ci() {
                     $function($ci);
                 }

@@ -98,31 +98,31 @@ async fn a_flipped_bit_in_the_last_record_is_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn zeros_up_to_the_end_of_the_file_are_repaired() {
     is_survived(|data| change_log_end(data, |bytes, place| bytes[place - 200..].fill(0))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_log_without_its_head_is_set_aside_and_repaired() {
     is_survived(|data| change_log_end(data, |bytes, _| bytes[20] ^= 1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_missing_log_is_repaired() {
     is_survived(|data| fs::remove_dir_all(data.join("log")).unwrap()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_missing_state_is_repaired() {
     is_survived(|data| fs::remove_dir_all(data.join("state")).unwrap()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_state_without_its_tables_is_repaired() {
     is_survived(|data| {
         let tables = files_ending(&data.join("state/0/1"), ".sst");
@@ -132,7 +132,7 @@ async fn a_state_without_its_tables_is_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_state_without_its_manifest_is_repaired() {
     is_survived(|data| {
         let state = data.join("state/0/1");
@@ -144,7 +144,7 @@ async fn a_state_without_its_manifest_is_repaired() {
 
 /// A directory of an earlier release has no promises either.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn missing_promises_and_a_missing_map_are_written_again() {
     is_survived(|data| {
         ["promises", "shards"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
@@ -169,7 +169,7 @@ async fn a_node_without_peers_refuses_a_damaged_last_record() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn verify_names_a_damaged_last_record_and_recover_asks_before_it_is_lost() {
     let mut cluster = Cluster::start(1, Kind::Rocksdb).await;
     cluster.client(1).put("key", "old").await.unwrap();

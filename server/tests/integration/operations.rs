@@ -82,14 +82,14 @@ async fn keys_mean_nothing_to_the_store(storage: Kind) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn no_key_means_anything_to_the_store() {
     keys_mean_nothing_to_the_store(Kind::Memory).await;
 }
 
 #[cfg(feature = "rocksdb")]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn no_key_means_anything_to_rocksdb() {
     keys_mean_nothing_to_the_store(Kind::Rocksdb).await;
 }

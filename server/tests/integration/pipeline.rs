@@ -69,7 +69,7 @@ async fn requests_of_one_stream_are_applied_in_their_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn thousands_in_flight_from_many_clients_all_end_well() {
     many_clients_write_and_read(3).await;
 }

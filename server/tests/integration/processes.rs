@@ -113,7 +113,7 @@ async fn acknowledged_writes_survive_kills() {
 
 /// The log is read again after a kill, and must mean what it meant.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn another_limit_of_sessions_changes_no_history() {
     for (before, after) in [(3, 30), (30, 3)] {
         let directory = tempfile::tempdir().unwrap();

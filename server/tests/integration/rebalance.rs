@@ -22,7 +22,7 @@ async fn replicas_become(cluster: &Cluster, expected: &[usize]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn nodes_come_and_go_under_load() {
     add_and_remove_nodes_under_load(PAUSE).await;
 }
@@ -58,7 +58,7 @@ async fn add_and_remove_nodes_under_load(pause: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_new_node_takes_its_share_from_the_others() {
     let mut cluster = Cluster::start_sharded(6, Kind::Memory, 6).await;
     replicas_become(&cluster, &[5; 6]).await;

@@ -147,7 +147,7 @@ async fn start_and_stop(cluster: &mut Cluster, nodes: &[u64]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn the_last_member_refuses_damage_and_keeps_its_files_whatever_its_peers_option_says() {
     let mut cluster = compacted(3).await;
     for node in [3, 2] {
@@ -180,7 +180,7 @@ async fn the_last_member_refuses_damage_and_keeps_its_files_whatever_its_peers_o
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn members_of_a_cluster_that_began_with_one_node_are_repaired() {
     let mut cluster = Cluster::start_with(1, Kind::Rocksdb, with_short_tail).await;
     for node in [2, 3] {
@@ -208,7 +208,7 @@ async fn members_of_a_cluster_that_began_with_one_node_are_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn intact_logs_continue_the_state_of_a_node_that_is_behind() {
     let mut cluster = with_node_3_behind().await;
     [1, 2].iter().for_each(|node| damage_tables(&directory(&cluster, *node)));
@@ -220,7 +220,7 @@ async fn intact_logs_continue_the_state_of_a_node_that_is_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn logs_with_different_bad_records_repair_each_other() {
     let mut cluster = with_node_3_behind().await;
     damage_record(&directory(&cluster, 1), NEW_KEYS[1]);
@@ -234,7 +234,7 @@ async fn logs_with_different_bad_records_repair_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn the_intact_parts_of_damaged_files_are_used_again() {
     let mut cluster = with_node_3_behind().await;
     for node in 1..=3 {
@@ -246,7 +246,7 @@ async fn the_intact_parts_of_damaged_files_are_used_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_state_that_is_set_aside_is_recovered_when_its_damage_has_passed() {
     let mut cluster = with_node_3_behind().await;
     let data = directory(&cluster, 1);
@@ -261,7 +261,7 @@ async fn a_state_that_is_set_aside_is_recovered_when_its_damage_has_passed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_snapshot_that_is_damaged_after_its_first_transfer_is_replaced() {
     let mut cluster = compacted(3).await;
     for is_damaged in [false, true] {
@@ -281,7 +281,7 @@ async fn a_snapshot_that_is_damaged_after_its_first_transfer_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_repair_shows_in_the_status_the_members_the_metrics_and_the_readiness() {
     let mut cluster = with_node_3_behind().await;
     let state = directory(&cluster, 2).join("state");

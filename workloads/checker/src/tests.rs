@@ -37,7 +37,7 @@ fn generated_histories_are_valid(seeds: u64) {
 test_tiers::in_tiers!(generated_histories_are_valid, quick: 4, ci: 40);
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn planted_violations_are_found() {
     for model in SYNTHETIC {
         for violation in model.violations {

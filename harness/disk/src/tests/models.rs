@@ -97,7 +97,7 @@ fn check(operations: impl Fn(&mut Disk), of_ext4: &[&str], only_of_posix: &[&str
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn an_append_leaves_zeros_or_garbage_only_under_posix() {
     let append = |disk: &mut Disk| disk.write("log", 0, &[b'a'; 600]);
     let only = ["log=0*600", "log=?", "log=a*512", "log=0*512,a*88"];
@@ -105,7 +105,7 @@ fn an_append_leaves_zeros_or_garbage_only_under_posix() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn a_small_append_is_torn_at_a_page_border() {
     let append = |disk: &mut Disk| {
         disk.write("log", 0, &[b'a'; PAGE - 6]);
@@ -116,7 +116,7 @@ fn a_small_append_is_torn_at_a_page_border() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn overwritten_pages_survive_in_any_order() {
     let overwrite = |disk: &mut Disk| {
         disk.write("log", 0, &[b'a'; 2 * PAGE]);
@@ -148,7 +148,7 @@ fn a_new_file_needs_a_sync_of_its_directory_only_under_posix() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn names_keep_their_order_only_on_ext4() {
     let replace = |disk: &mut Disk| {
         disk.write("new", 0, b"");
@@ -158,7 +158,7 @@ fn names_keep_their_order_only_on_ext4() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn ext4_writes_a_file_before_it_replaces_another() {
     let replace = |disk: &mut Disk| {
         disk.write("log", 0, b"o");
@@ -196,7 +196,7 @@ fn ext4_writes_a_truncated_file_after_it_is_closed() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn ext4_writes_names_and_data_with_age() {
     let after = |seconds| {
         move |disk: &mut Disk| {
@@ -212,7 +212,7 @@ fn ext4_writes_names_and_data_with_age() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn the_retry_of_a_failed_sync_saves_nothing() {
     let retry = |disk: &mut Disk| {
         disk.write("log", 0, &[b'a'; PAGE + 2]);

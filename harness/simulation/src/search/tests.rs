@@ -29,7 +29,7 @@ fn a_search_finds_no_violation_and_meets_every_event_and_condition_at_full_size(
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn the_same_seed_gives_the_same_search() {
     let after_some_runs = |seed| {
         let mut search = Search::new(seed, None);
@@ -51,7 +51,7 @@ fn a_plan_comes_back_from_its_file() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn a_branch_repeats_its_parent_up_to_its_fault() {
     let mut rng = stream(5, "test");
     let mut parent = draw::plan(&mut rng);

@@ -89,7 +89,7 @@ fn has(job: &Job, argument: &str) -> bool {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn the_first_runs_have_every_kind_of_fault() {
     for seed in 0..50 {
         let space = built_in("store");
@@ -168,7 +168,7 @@ fn only_the_store_is_searched_with_local_reads() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn both_worlds_have_faults_of_packets() {
     let mut search = search(None, 1);
     let mut corpus = Corpus::default();
@@ -253,7 +253,7 @@ fn a_sealed_world_that_has_worked_is_given_up_after_three_failures_in_a_row() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn a_copy_of_a_built_in_description_gives_the_same_runs() {
     let copy = described(systems::description_text("store").unwrap(), "").unwrap();
     assert_eq!(jobs(copy), jobs(built_in("store")));
@@ -294,7 +294,7 @@ const SETTINGS: &str = "[settings.w]\nabout = 'w'\nvalues = ['all', '1', '0']\nh
     [[refuse]]\nif = \"settings.w == 'all' and nodes == 1\"\nreason = 'it needs a second node'\n";
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn settings_are_drawn_from_their_values_for_a_search_unless_they_are_fixed() {
     let drawn =
         |fixed| values(&jobs(described(&mine(SETTINGS), fixed).unwrap()), "settings").join(" ");

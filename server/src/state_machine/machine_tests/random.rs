@@ -191,7 +191,7 @@ proptest! {
     #![proptest_config(config(20))]
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn rocksdb_does_what_memory_does(log in log(), runs in runs()) {
         let few_restarts: Vec<(usize, bool)> = (0..)
             .zip(runs)

@@ -14,7 +14,7 @@ use crate::eventually::eventually;
 use crate::timeouts::client_options;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn one_survivor_of_three_keeps_its_log_and_old_members_stay_out() {
     let directory = tempfile::tempdir().unwrap();
     let mut old = Nodes::found(directory.path(), &[1, 2, 3], 1);
@@ -60,7 +60,7 @@ async fn one_survivor_of_three_keeps_its_log_and_old_members_stay_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn groups_come_from_several_survivors_and_a_missing_one_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let mut old = Cluster::start_sharded(7, Kind::Rocksdb, 2).await;

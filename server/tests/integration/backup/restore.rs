@@ -135,7 +135,7 @@ async fn a_restored_lease_runs_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn groups_are_read_from_nodes_that_the_command_line_does_not_name() {
     let directory = tempfile::tempdir().unwrap();
     let old = Cluster::start_sharded(8, Kind::Memory, 3).await;
@@ -150,7 +150,7 @@ async fn groups_are_read_from_nodes_that_the_command_line_does_not_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_backup_waits_for_the_addition_of_a_group_and_the_restored_cluster_grows() {
     let directory = tempfile::tempdir().unwrap();
     let old = Nodes::found(directory.path(), &[1], 1);

@@ -87,7 +87,7 @@ async fn has_new_key(command: &str, into: &Path) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn the_log_of_one_survivor_continues_the_state_of_another() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
@@ -100,7 +100,7 @@ async fn the_log_of_one_survivor_continues_the_state_of_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_snapshot_replaces_a_lost_state_and_a_lost_log_needs_consent() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
@@ -116,7 +116,7 @@ async fn a_snapshot_replaces_a_lost_state_and_a_lost_log_needs_consent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn entries_that_any_survivor_has_lost_need_consent_unless_another_has_them() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();

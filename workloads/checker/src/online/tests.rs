@@ -105,7 +105,7 @@ fn history(rng: &mut ChaCha8Rng, length: usize) -> Vec<Event> {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn random_histories_are_judged_as_their_prefixes_are() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let (mut violations, mut late) = (0, 0);
@@ -377,7 +377,7 @@ fn an_operation_that_never_ends_does_not_make_memory_grow() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn an_object_with_too_many_states_is_left_to_the_checker() {
     let late: String = (1..40).map(|element| format!("{element} add {element} ? ; ")).collect();
     let mut watcher = Watcher::new("set", None, &CheckOptions::default()).unwrap();

@@ -92,7 +92,7 @@ fn stateright(operations: &[Operation]) -> bool {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn random_histories_agree_with_all_interleavings_and_with_stateright() {
     let mut rng = ChaCha8Rng::seed_from_u64(6);
     let mut seen = [0; 2];

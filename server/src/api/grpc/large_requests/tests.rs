@@ -86,7 +86,7 @@ fn run(clients: usize, mib_per_second: u32) -> Counts {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn goodput_with_512_clients_is_at_least_half_of_that_with_8() {
     for speed in [20, 60, 400] {
         let few = run(8, speed);

@@ -51,7 +51,7 @@ pub(super) fn remembers(log: &SimulatedLog, last: u64, case: &str) -> Option<Rep
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn no_damage_hides_a_synced_entry_or_a_vote() {
     for (damage, last) in
         LogDamage::ALL.iter().flat_map(|kind| (1..70).map(move |last| (*kind, last)))

@@ -87,7 +87,7 @@ const SNAPSHOTS: [(Level, Keep); 3] = [
 ];
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn orders_of_transactions_on_lists_agree_with_their_definition() {
     for (level, keep) in SERIAL {
         let truth = |history: &[Operation]| serializable(history, keep);
@@ -96,7 +96,7 @@ fn orders_of_transactions_on_lists_agree_with_their_definition() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn snapshots_of_lists_agree_with_their_definition() {
     for (level, keep) in SNAPSHOTS {
         let truth = |history: &[Operation]| snapshot_isolation(history, keep);
@@ -105,7 +105,7 @@ fn snapshots_of_lists_agree_with_their_definition() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn orders_of_transactions_on_registers_agree_with_their_definition() {
     for (level, keep) in &SERIAL[..2] {
         let (level, truth) = (*level, |history: &[Operation]| serializable(history, *keep));
@@ -114,7 +114,7 @@ fn orders_of_transactions_on_registers_agree_with_their_definition() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn snapshots_of_registers_agree_with_their_definition() {
     for (level, keep) in &SNAPSHOTS[..2] {
         let (level, truth) = (*level, |history: &[Operation]| snapshot_isolation(history, *keep));
@@ -123,7 +123,7 @@ fn snapshots_of_registers_agree_with_their_definition() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn inferred_orders_of_registers_are_never_wrong() {
     let truth = |history: &[Operation]| serializable(history, Keep::RealTime);
     compare(Level::StrictSerializable, small(false, 3_000, 5), registers, truth, |_| false);

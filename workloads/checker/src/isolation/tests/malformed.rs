@@ -57,7 +57,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    #[ignore = "ci tier: add `-- --ignored`"]
+    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
     fn no_history_makes_a_checker_panic(
         parts in prop::collection::vec((transaction(), transaction(), 0u8..3, 0u64..3, any::<bool>()), 0..8),
         fit in any::<bool>(),

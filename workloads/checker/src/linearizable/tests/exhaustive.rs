@@ -124,7 +124,7 @@ fn all_histories_of_up_to_three_operations_agree() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn all_histories_of_three_operations_agree_with_an_unknown_initial_value() {
     compare_all("any", &all_ops(), 3, [16_104, 23_117]);
 }

@@ -32,7 +32,7 @@ fn stateright(operations: &[Operation]) -> bool {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn random_histories_agree_with_stateright() {
     let mut rng = ChaCha8Rng::seed_from_u64(8);
     let mut seen = [0; 2];

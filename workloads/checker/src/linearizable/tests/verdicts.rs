@@ -74,7 +74,7 @@ fn a_hard_search_ends_with_its_budget() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn an_impossible_history_of_many_clients_and_few_values_takes_few_steps() {
     let simulation =
         Simulation { seed: 5, clients: 30, operations: 2_000, crashes: 0, values: Some(5) };

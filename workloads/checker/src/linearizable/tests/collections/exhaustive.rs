@@ -155,7 +155,7 @@ fn three_elements_and_a_crashed_removal_agree_at_full_size() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn repeated_values_and_peeks_agree() {
     let ops = [insert(1), insert(1), remove(1), remove(1), CollectionOp::Peek(1), insert(2)];
     compare_each(
@@ -207,7 +207,7 @@ fn one_member_agrees_at_full_size() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn two_members_and_reads_agree() {
     let ops = [
         SetOp::Add(1, None),
@@ -230,7 +230,7 @@ fn two_members_and_reads_agree() {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored`"]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn logs_agree() {
     let operations: Vec<Operation> = (0..4).map(|value| invoked("append", value)).collect();
     let operations: Vec<&Operation> = operations.iter().collect();
