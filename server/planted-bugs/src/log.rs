@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raft::eraftpb::{ConfState, Entry};
+use raft::eraftpb::{ConfState, Entry, EntryType};
 use server::log_store::{
     Fragments, LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair, Scrubbed,
 };
@@ -152,6 +152,10 @@ impl Drop for BuggyLog {
 fn in_order_of_text(mut log: RecoveredLog) -> RecoveredLog {
     log.entries.sort_by_key(|entry| entry.index.to_string());
     for (entry, index) in log.entries.iter_mut().zip(log.base.index.0 + 1..) {
+        if entry.index != index && entry.get_entry_type() == EntryType::EntryNormal {
+            // Such a store has no checksum that covers the index.
+            entry.context.clear();
+        }
         entry.index = index;
     }
     log

@@ -251,12 +251,18 @@ impl RaftEngine {
         if !self.is_leader() {
             return Err(ProposeError::NotLeader);
         }
-        let result = self.node.propose(context_with_checksum(&data, &[]), data);
+        let context = context_with_checksum(self.next_position(), &data, &[]);
+        let result = self.node.propose(context, data);
         self.after_call();
         match result {
             Ok(()) => Ok((self.last_index(), self.term())),
             Err(_) => Err(ProposeError::Dropped),
         }
+    }
+
+    /// The position that raft-rs gives to the next proposal.
+    fn next_position(&self) -> LogPosition {
+        LogPosition { index: LogIndex(self.last_index().0 + 1), term: self.term() }
     }
 
     /// Can a change of the configuration be proposed? If not, raft-rs would silently replace it by
@@ -277,7 +283,7 @@ impl RaftEngine {
             return Err(ProposeError::Dropped);
         }
         let data = change.write_to_bytes().map_err(|_| ProposeError::Dropped)?;
-        let context = context_with_checksum(&data, &result.encode_to_vec());
+        let context = context_with_checksum(self.next_position(), &data, &result.encode_to_vec());
         let proposed = self.node.propose_conf_change(context, change);
         self.after_call();
         proposed.map_err(|_| ProposeError::Dropped)

@@ -122,7 +122,8 @@ impl SoloEngine {
             return Err(ProposeError::Dropped);
         }
         let index = self.last_index().0 + 1;
-        let context = context_with_checksum(&data, &[]).into();
+        let position = LogPosition { index: LogIndex(index), term: self.term };
+        let context = context_with_checksum(position, &data, &[]).into();
         let entry =
             Entry { index, term: self.term.0, data: data.into(), context, ..Entry::default() };
         self.proposed.push(entry);

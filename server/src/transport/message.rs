@@ -26,6 +26,8 @@ pub(super) fn read_message(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log_store::{LogPosition, context_with_checksum};
+    use crate::types::{LogIndex, Term};
 
     #[test]
     fn a_message_is_taken_from_its_sender_only() {
@@ -41,8 +43,10 @@ mod tests {
     #[test]
     fn no_flipped_bit_changes_the_data_of_an_entry() {
         let data = &b"balance=1000"[..];
-        let context = crate::log_store::context_with_checksum(data, &[]).into();
-        let entry = eraftpb::Entry { index: 3, data: data.into(), context, ..Default::default() };
+        let position = LogPosition { index: LogIndex(3), term: Term(2) };
+        let context = context_with_checksum(position, data, &[]).into();
+        let entry =
+            eraftpb::Entry { index: 3, term: 2, data: data.into(), context, ..Default::default() };
         let entries = vec![entry].into();
         let message = eraftpb::Message { from: 2, to: 1, entries, ..Default::default() };
         let good = message.write_to_bytes().unwrap();
@@ -51,7 +55,9 @@ mod tests {
             let mut bytes = good.clone();
             bytes[bit / 8] ^= 1 << (bit % 8);
             let read = read_message(NodeId(2), NodeId(1), &bytes).unwrap_or_default();
-            assert!(read.entries.iter().all(|entry| entry.data == data), "bit {bit}");
+            for entry in read.entries.iter() {
+                assert_eq!((entry.index, entry.term, &entry.data[..]), (3, 2, data), "bit {bit}");
+            }
         }
     }
 

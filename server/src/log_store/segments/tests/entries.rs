@@ -83,7 +83,8 @@ fn an_entry_without_a_label_is_read_and_verified() {
 #[test]
 fn an_entry_that_changed_since_its_proposal_is_not_written() {
     let mut batch = append(GROUP, 1..=1);
-    batch.entries[0].context = context_with_checksum(b"other data", &[]).into();
+    let proposed = LogPosition { index: LogIndex(1), term: Term(batch.entries[0].term) };
+    batch.entries[0].context = context_with_checksum(proposed, b"other data", &[]).into();
     let written = open(&SimulatedDisk::default()).unwrap().write(&[batch], true);
     assert!(matches!(written, Err(LogStoreError::Refused(_))), "{written:?}");
 }
