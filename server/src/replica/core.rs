@@ -88,7 +88,7 @@ impl Replica {
         let mut replica = Replica {
             lacks_state: matches!(&engine, Engine::Raft(raft) if raft.has_lost_state()),
             reports: Reports::default(),
-            start: Start { applied: state.position.index, committed: engine.committed() },
+            start: Start::new(state.position.index, &engine),
             engine,
             proposals: Proposals::default(),
             reads: Reads::new(config.boot),
@@ -118,6 +118,7 @@ impl Replica {
                 self.versions.hear(&message);
                 self.reports.hear(&message, self.ticks);
                 self.engine.message(message);
+                self.start.limit_to(self.engine.last_index());
             }
             Input::Write { request, mut command } => {
                 self.add_leader_decisions(&mut command);

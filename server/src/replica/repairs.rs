@@ -19,11 +19,25 @@ pub(crate) struct Repairs {
     pub(crate) followers: BTreeMap<NodeId, Lack>,
 }
 
-/// The position of the state and the commit index with which a replica started.
+/// The position of the state with which a replica started, and the entries that it must apply again.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Start {
-    pub(super) applied: LogIndex,
-    pub(super) committed: LogIndex,
+    applied: LogIndex,
+    /// Local reads are refused until this entry is applied.
+    readable_from: LogIndex,
+}
+
+impl Start {
+    /// The stored commit index may be behind, so a lost state may have had any entry of the log.
+    pub(super) fn new(applied: LogIndex, engine: &Engine) -> Start {
+        let readable_from = if applied.0 == 0 { engine.last_index() } else { engine.committed() };
+        Start { applied, readable_from }
+    }
+
+    /// Stops waiting for entries that a leader has removed from the log: no state had them.
+    pub(super) fn limit_to(&mut self, last: LogIndex) {
+        self.readable_from = self.readable_from.min(last);
+    }
 }
 
 /// The last report of each follower under repair. A follower repeats it for each heartbeat.
@@ -69,7 +83,7 @@ impl Replica {
     /// building again from its log.
     pub(crate) fn admit_local_read(&self) -> Result<(), Rejection> {
         let is_missing = self.lacks_state || self.configuration().voters.is_empty();
-        let is_partial = self.applied < self.start.committed
+        let is_partial = self.applied < self.start.readable_from
             || self.is_replaying()
             || (self.start.applied.0 == 0 && self.is_under_repair())
             || (self.applied.0 == 0 && self.engine.is_installing());

@@ -303,3 +303,37 @@ fn an_added_voter_that_lost_its_log_and_its_state_gets_a_snapshot() {
     start(&mut cluster, &[3]);
     is_repaired(&mut cluster, "new");
 }
+
+#[test]
+fn a_rebuilt_state_is_not_read_before_it_has_all_entries_of_the_lost_state() {
+    let mut cluster = Cluster::led(3);
+    put(&mut cluster, 1, "old");
+    put(&mut cluster, 1, "new");
+    cluster.tick(10);
+    cluster.stop(1);
+    cluster.stop(2);
+    let disk = cluster.stop(3);
+    disk.log.hard_state.commit = disk.log.last_index().0 - 1;
+    disk.state = Default::default();
+    start(&mut cluster, &[3]);
+    cluster.tick(10);
+    assert!(cluster.node(3).replica.admit_local_read().is_err());
+    start(&mut cluster, &[1]);
+    cluster.until("node 3 reads", |cluster| cluster.nodes[&3].replica.admit_local_read().is_ok());
+}
+
+#[test]
+fn a_rebuilt_state_does_not_wait_for_entries_that_were_never_committed() {
+    let mut cluster = Cluster::led(3);
+    put(&mut cluster, 1, "old");
+    cluster.stop(2);
+    cluster.stop(3);
+    for _ in 0..5 {
+        cluster.put(1, "key", "never committed");
+    }
+    cluster.stop(1).state = Default::default();
+    start(&mut cluster, &[2, 3]);
+    cluster.until("another node leads", |cluster| cluster.leader().is_some());
+    start(&mut cluster, &[1]);
+    cluster.until("node 1 reads", |cluster| cluster.nodes[&1].replica.admit_local_read().is_ok());
+}
