@@ -11,7 +11,9 @@
 //! that record in a snapshot   by sender and receiver         the snapshot is not used
 //! ```
 //!
-//! Earlier releases ignore the file and the record.
+//! Earlier releases ignore the file and the record, and create logs and states without them. So a
+//! node adopts such files while it may still be downgraded. In a new data directory, and after
+//! `finish-upgrade`, it refuses them.
 
 use std::collections::BTreeMap;
 use std::fmt;

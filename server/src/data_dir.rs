@@ -6,7 +6,7 @@
 //! DIR/command-version  the newest commands that the node admits, see `command_version.rs`
 //! DIR/lock        locked while a process uses the directory
 //! DIR/log/        the Raft log: NUMBER-SEED.segment and a marker, see `log_store/segments`
-//! DIR/log/cluster the cluster that the log belongs to, see `log_owner.rs`
+//! DIR/log/cluster the cluster that the log belongs to, with a copy, see `log_owner.rs`
 //! DIR/log/damaged/<number>/            files of the log that were set aside, see `removal`
 //! DIR/promises    a second copy of the votes, and the durable end of the log
 //! DIR/shards      the shard map; written when all groups of the first start exist

@@ -45,6 +45,8 @@ mod space;
 pub mod state_machine;
 pub mod transport;
 pub mod types;
+#[cfg(feature = "rocksdb")]
+mod upgrade;
 pub mod watch;
 
 pub use config::{ConfigError, Limits, ServerConfig, Settings, SnapshotConfig, Storage};

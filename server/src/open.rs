@@ -96,12 +96,13 @@ pub(crate) fn open(
                 Mode::Single => OnDamage::Refuse,
             };
             let was_used = known.is_some();
-            let log =
-                SegmentLogStore::open_with_promises(&data.log(), data.path(), on_damage, was_used)?;
-            founders.with_record(|record| data.log_owner_file().write(record))?;
+            let log = data.open_log(founders, || {
+                SegmentLogStore::open_with_promises(&data.log(), data.path(), on_damage, was_used)
+                    .map_err(ServerError::from)
+            })?;
             let states =
                 crate::state_machine::RocksdbStateStores::new(data.state(), config.rocksdb.clone())
-                    .of_cluster(Arc::clone(founders));
+                    .of_cluster(Arc::clone(founders), data.requires_identity());
             let groups = match &known {
                 Some(map) => {
                     refuse_other_shards(config, map)?;

@@ -61,6 +61,14 @@ impl StoppedNode {
         Ok(RocksdbStateStores::set_aside_in(&self.data.state(), group)?)
     }
 
+    /// Fails if the state of a group lacks a required identity.
+    pub(super) fn check_identity(&self, group: GroupId) -> Result<(), BackupError> {
+        if self.data.requires_identity() {
+            RocksdbStateStore::require_identity(&self.state_path(group))?;
+        }
+        Ok(())
+    }
+
     /// Opens the state of a group, and compares it with the log as a start does. None if the node
     /// stopped before the replica had a state or entries.
     pub(super) fn replica(
@@ -73,6 +81,7 @@ impl StoppedNode {
         if last == LogIndex(0) && !path.exists() {
             return Ok(None);
         }
+        self.check_identity(group)?;
         let directory = RocksdbStateStore::inspect_directory(&path)?;
         let state = RocksdbStateStore::open_read_only(&directory.state())?;
         state.check_owner(&self.data.cluster_id(), group)?;

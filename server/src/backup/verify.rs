@@ -12,7 +12,7 @@ use super::stopped_node::StoppedNode;
 use crate::command::LogCommand;
 use crate::data_dir::DataDirError;
 use crate::log_store::{InspectedLog, LogPosition};
-use crate::state_machine::{RocksdbStateStore, StateMachineError, StateStore};
+use crate::state_machine::{RocksdbStateStore, StateMachineError, StateStore, StateStoreError};
 use crate::types::{GroupId, LogIndex, NodeId};
 
 /// The result of checking a data directory.
@@ -47,7 +47,8 @@ pub(crate) fn verify_file(path: &Path) -> Result<Summary, BackupError> {
     read_backup(path, |_| Ok(()))
 }
 
-/// Reads all files of a stopped node. Fails if the directory cannot be opened at all.
+/// Reads all files of a stopped node. Fails if the directory cannot be opened at all, or if its log
+/// is foreign.
 pub(crate) fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
     let node = StoppedNode::open(path)?;
     let mut damage = Vec::new();
@@ -64,7 +65,12 @@ pub(crate) fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
             Err(error) => damage.push(error.into()),
         }
     }
-    for checked in [node.data.check_command_version(), node.data.check_log_owner()] {
+    let log_owner = match node.data.check_log_owner() {
+        // A foreign log fits neither the promises nor the states, which would look like damage.
+        Err(error @ DataDirError::Io { .. }) => return Err(error.into()),
+        checked => checked,
+    };
+    for checked in [node.data.check_command_version(), log_owner] {
         damage.extend(checked.err().map(|error| match error {
             DataDirError::Damaged { path, source } => {
                 damaged(&path, format!("{source}; the next start writes it again"))
@@ -132,9 +138,7 @@ fn verify_replica(
     }
     let path = node.state_path(group);
     let replica = node.replica(log, group).map_err(|error| match error {
-        BackupError::State(error) if !error.is_of_other_cluster() => {
-            damaged(&path, error.to_string())
-        }
+        BackupError::State(error) => state_error(&path, error),
         other => other,
     });
     let replica = replica?;
@@ -163,7 +167,7 @@ fn verify_replica(
                 RocksdbStateStore::verify_filters(files)?;
                 Ok(snapshot.applied())
             })
-            .map_err(|error| damaged(files, error.to_string()))?;
+            .map_err(|error| state_error(files, error))?;
         if applied != *position {
             return Err(damaged(files, format!("it has the state at entry {}", applied.index)));
         }
@@ -175,4 +179,9 @@ fn verify_replica(
         keys,
         snapshots: snapshots.len(),
     })
+}
+
+/// Any error of a state is damage, except that the state is foreign.
+fn state_error(path: &Path, error: StateStoreError) -> BackupError {
+    if error.is_of_other_cluster() { error.into() } else { damaged(path, error.to_string()) }
 }

@@ -11,9 +11,8 @@ use super::{EXIT_FAILURE, EXIT_OK, fail};
 use crate::backup::{self, BackupError, Gaps, Made, Plan};
 use crate::command::COMMAND_VERSION;
 use crate::config::{Peers, parse_peers};
-use crate::data_dir::DataDir;
 use crate::driver::EXIT_STORAGE;
-use crate::types::NodeId;
+use crate::upgrade;
 
 const RECOVERY_WARNING: &str = "\
 warning: acknowledged writes that only the lost nodes had are lost, and writes that were never \
@@ -113,12 +112,7 @@ pub(super) fn verify(args: &VerifyArgs) -> i32 {
 }
 
 pub(super) fn finish_upgrade(args: &FinishUpgradeArgs) -> i32 {
-    let allow = || -> Result<NodeId, BackupError> {
-        let (_, cluster, node) = DataDir::inspect(&args.data)?;
-        DataDir::open(&args.data, &cluster, node)?.allow_command_version(COMMAND_VERSION)?;
-        Ok(node)
-    };
-    match allow() {
+    match upgrade::finish(&args.data) {
         Ok(node) => print(&[format!("node {node} allows command version {COMMAND_VERSION}")]),
         Err(error) => fail(&error, exit_code(&error)),
     }

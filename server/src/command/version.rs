@@ -12,8 +12,9 @@ use super::{Command, LogCommand, ShardCommand, ShardStep};
 ///
 /// - 0: everything up to [`Command::Shards`];
 /// - 1: [`Command::KeepSession`], [`Command::CloseSession`];
-/// - 2: silent sessions are expired before all others.
-pub const COMMAND_VERSION: u32 = 2;
+/// - 2: silent sessions are expired before all others;
+/// - 3: no new command, but the node refuses a log or a state without an identity (`cluster_id.rs`).
+pub const COMMAND_VERSION: u32 = 3;
 
 impl LogCommand {
     /// The least [`COMMAND_VERSION`] of a build that understands all of it.

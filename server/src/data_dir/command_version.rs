@@ -13,6 +13,9 @@ use crate::command::COMMAND_VERSION;
 const FILE: &str = "command-version";
 const COPY: &str = "command-version.copy";
 
+/// From this version on, the log and all states of a directory have an identity.
+const IDENTITY_VERSION: u32 = 3;
+
 #[derive(Serialize, Deserialize)]
 struct Allowed {
     version: u32,
@@ -23,20 +26,35 @@ impl DataDir {
     /// opened. A damaged file is written again from its copy, or else with the lowest version,
     /// because a guess that is too high would close the way back.
     pub(crate) fn command_version(&self) -> Result<u32, DataDirError> {
-        let copy = self.read_version(COPY).ok().flatten();
-        let version = match self.read_version(FILE) {
-            Ok(Some(version)) => version,
-            Ok(None) => self.version_of_last_program().min(copy.unwrap_or(COMMAND_VERSION)),
-            Err(DataDirError::Damaged { path, source }) => {
-                tracing::warn!("{} is written again: {source}", path.display());
-                copy.unwrap_or(0)
-            }
-            Err(error) => return Err(error),
-        };
+        if let Err(DataDirError::Damaged { path, source }) = self.read_version(FILE) {
+            tracing::warn!("{} is written again: {source}", path.display());
+        }
+        let version = self.find_version()?;
         for name in [FILE, COPY] {
             write_if_changed(&self.path, name, &checked::encode_json(&Allowed { version }))?;
         }
         Ok(version.min(COMMAND_VERSION))
+    }
+
+    /// Is a log or a state without an identity foreign to this directory?
+    pub(crate) fn requires_identity(&self) -> bool {
+        self.find_version().is_ok_and(|version| version >= IDENTITY_VERSION)
+    }
+
+    fn find_version(&self) -> Result<u32, DataDirError> {
+        let copy = self.read_version(COPY).ok().flatten();
+        match self.read_version(FILE) {
+            Ok(Some(version)) => Ok(version),
+            Ok(None) => Ok(self.version_of_last_program().min(copy.unwrap_or(COMMAND_VERSION))),
+            Err(DataDirError::Damaged { .. }) => Ok(copy.unwrap_or(0)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Does `log/` have a file with this extension?
+    pub(super) fn has_log_file(&self, extension: &str) -> bool {
+        let mut files = fs::read_dir(self.log()).into_iter().flatten().flatten();
+        files.any(|file| file.path().extension().is_some_and(|found| found == extension))
     }
 
     /// Fails if the file or its copy is damaged.
@@ -57,12 +75,11 @@ impl DataDir {
     /// The releases that do not write the file differ in the other files that they write. A new
     /// directory has no version to go back to.
     fn version_of_last_program(&self) -> u32 {
-        let mut log_files = fs::read_dir(self.log()).into_iter().flatten().flatten();
         if self.path.join("promises").exists() {
             2
-        } else if log_files.any(|file| file.path().extension().is_some_and(|end| end == "newest")) {
+        } else if self.has_log_file("newest") {
             1
-        } else if self.path.join(SHARDS_FILE).exists() {
+        } else if self.path.join(SHARDS_FILE).exists() || self.has_log_file("segment") {
             0
         } else {
             COMMAND_VERSION

@@ -2,6 +2,7 @@
 //!
 //! The log may be on a volume of its own, which can be mounted in the wrong place. The file is also
 //! a second copy of `founders`, so that a node that loses that file still knows its cluster.
+//! With `log/cluster.copy`, a log that loses one file still differs from a log of an earlier release.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ use crate::bootstrap::FoundersRecord;
 use crate::cluster_id::ClusterId;
 use crate::types::NodeId;
 
-const FILE: &str = "cluster";
+const FILES: [&str; 2] = ["cluster", "cluster.copy"];
 
 #[derive(Serialize, Deserialize)]
 struct LogOwner {
@@ -36,19 +37,28 @@ pub(crate) struct LogOwnerFile {
 }
 
 impl LogOwnerFile {
-    /// Writes the file once the cluster is known and the log exists. An empty `log/` stays empty,
-    /// because it may be the mount point of a missing volume.
+    /// Writes the files if the log exists. An empty `log/` stays empty, because it may be the mount
+    /// point of a missing volume. A record that names no cluster replaces no other record.
     pub(crate) fn write(&self, founders: &FoundersRecord) -> Result<(), DataDirError> {
-        let owner = LogOwner {
+        let has_log = fs::read_dir(&self.log).is_ok_and(|mut files| files.next().is_some());
+        let is_known = founders.cluster_id(self.node, self.incarnation).is_known();
+        if has_log && (is_known || !self.exists()) {
+            self.write_files(founders)?;
+        }
+        Ok(())
+    }
+
+    fn write_files(&self, founders: &FoundersRecord) -> Result<(), DataDirError> {
+        let content = checked::encode_json(&LogOwner {
             node: self.node.0,
             incarnation: self.incarnation,
             founders: founders.clone(),
-        };
-        let has_log = fs::read_dir(&self.log).is_ok_and(|mut files| files.next().is_some());
-        if has_log && owner.cluster_id().is_known() {
-            write_if_changed(&self.log, FILE, &checked::encode_json(&owner))?;
-        }
-        Ok(())
+        });
+        FILES.iter().try_for_each(|name| write_if_changed(&self.log, name, &content))
+    }
+
+    fn exists(&self) -> bool {
+        FILES.iter().any(|name| self.log.join(name).exists())
     }
 }
 
@@ -60,6 +70,31 @@ impl DataDir {
 
 #[cfg(feature = "rocksdb")]
 impl DataDir {
+    /// Calls `open`, and gives the log its identity. A new log gets it first, so that no crash leaves
+    /// segments without an identity.
+    pub(crate) fn open_log<T, E: From<DataDirError>>(
+        &self,
+        founders: &crate::bootstrap::Founders,
+        open: impl FnOnce() -> Result<T, E>,
+    ) -> Result<T, E> {
+        use crate::removal::{self, Ground};
+
+        let owner = self.log_owner_file();
+        let is_new = !owner.exists() && !self.has_log_file("segment");
+        if is_new {
+            founders.with_record(|record| owner.write_files(record))?;
+        }
+        let opened = open();
+        if opened.is_ok() {
+            founders.with_record(|record| owner.write(record))?;
+        } else if is_new && !self.has_log_file("segment") {
+            for path in FILES.map(|name| self.log().join(name)) {
+                removal::remove(&path, Ground::Unfinished).map_err(super::io("delete", &path))?;
+            }
+        }
+        opened
+    }
+
     /// The record in `founders`, or its copy if that file is missing or names no cluster. A start
     /// without both files leaves such a record, and the log may come back afterwards.
     pub(crate) fn founders_or_copy(&self) -> Result<Option<FoundersRecord>, DataDirError> {
@@ -79,30 +114,48 @@ impl DataDir {
 
     /// The cluster that the log names; unknown if that file cannot be read.
     pub(crate) fn cluster_of_log(&self) -> ClusterId {
-        self.read_log_owner().ok().flatten().map(|owner| owner.cluster_id()).unwrap_or_default()
+        self.read_log_owner().map(|owner| owner.cluster_id()).unwrap_or_default()
     }
 
-    /// Fails if the log belongs to another cluster, or with [`DataDirError::Damaged`] if the file
-    /// that says so is damaged.
+    /// Fails if the log belongs to another cluster or lacks a required identity, or else with
+    /// [`DataDirError::Damaged`] if a file with the identity is damaged.
     pub(crate) fn check_log_owner(&self) -> Result<(), DataDirError> {
-        let Some(owner) = self.read_log_owner()? else { return Ok(()) };
-        if owner.incarnation == self.incarnation || owner.cluster_id().matches(&self.cluster_id()) {
-            return Ok(());
+        let refuse = |reason: &str| {
+            let reason = format!("{reason}\nhint: is the right volume mounted there?");
+            Err(super::io("use the log", &self.log())(std::io::Error::other(reason)))
+        };
+        if let Some(owner) = self.read_log_owner()
+            && owner.incarnation != self.incarnation
+            && !owner.cluster_id().matches(&self.cluster_id())
+        {
+            let cluster = owner.cluster_id();
+            return refuse(&if cluster.is_known() {
+                format!("it belongs to node {} of another cluster, {cluster}", owner.node)
+            } else {
+                format!("it belongs to another data directory, of node {}", owner.node)
+            });
         }
-        let reason = format!(
-            "it belongs to node {} of another cluster, {}\nhint: is the right volume mounted there?",
-            owner.node,
-            owner.cluster_id()
-        );
-        Err(super::io("use the log", &self.log())(std::io::Error::other(reason)))
+        if !self.log_owner_file().exists()
+            && self.has_log_file("segment")
+            && self.requires_identity()
+        {
+            return refuse(
+                "it has no identity, so it may belong to another cluster of an earlier release",
+            );
+        }
+        FILES.iter().try_for_each(|name| self.read_owner_file(name).map(drop))
     }
 
     fn copy_of_founders(&self) -> Option<FoundersRecord> {
-        let owner = self.read_log_owner().ok()??;
+        let owner = self.read_log_owner().filter(|owner| owner.cluster_id().is_known())?;
         (owner.incarnation == self.incarnation).then_some(owner.founders)
     }
 
-    fn read_log_owner(&self) -> Result<Option<LogOwner>, DataDirError> {
-        super::read_json(&self.log().join(FILE))
+    fn read_log_owner(&self) -> Option<LogOwner> {
+        FILES.iter().find_map(|name| self.read_owner_file(name).ok().flatten())
+    }
+
+    fn read_owner_file(&self, name: &str) -> Result<Option<LogOwner>, DataDirError> {
+        super::read_json(&self.log().join(name))
     }
 }

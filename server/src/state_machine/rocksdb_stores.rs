@@ -21,6 +21,8 @@ pub struct RocksdbStateStores {
     cache: Cache,
     sharers: Sharers,
     cluster: OwnCluster,
+    /// Is a state without an identity refused? Otherwise it is adopted.
+    requires_identity: bool,
 }
 
 impl RocksdbStateStores {
@@ -33,12 +35,17 @@ impl RocksdbStateStores {
             cache,
             sharers: Sharers::default(),
             cluster: OwnCluster::default(),
+            requires_identity: false,
         }
     }
 
     /// Records this node's cluster in the states, and refuses states and snapshots of other clusters.
-    pub(crate) fn of_cluster(self, founders: Arc<Founders>) -> RocksdbStateStores {
-        RocksdbStateStores { cluster: OwnCluster::of(founders), ..self }
+    pub(crate) fn of_cluster(
+        self,
+        founders: Arc<Founders>,
+        requires_identity: bool,
+    ) -> RocksdbStateStores {
+        RocksdbStateStores { cluster: OwnCluster::of(founders), requires_identity, ..self }
     }
 
     /// The directories of a group that were set aside in this directory of states, oldest first.
@@ -50,6 +57,13 @@ impl RocksdbStateStores {
         aside.folders().map_err(failed("list damaged states", &aside.0))
     }
 
+    fn check_identity(&self, group: GroupId) -> Result<(), StateStoreError> {
+        if self.requires_identity {
+            RocksdbStateStore::require_identity(&self.of(group))?;
+        }
+        Ok(())
+    }
+
     fn of(&self, group: GroupId) -> PathBuf {
         self.directory.join(group.0.to_string())
     }
@@ -59,6 +73,7 @@ impl StateStores for RocksdbStateStores {
     type Store = RocksdbStateStore;
 
     fn open(&mut self, group: GroupId) -> Result<RocksdbStateStore, StateStoreError> {
+        self.check_identity(group)?;
         let mut store = RocksdbStateStore::open_with(
             &self.of(group),
             &self.config,
@@ -79,6 +94,7 @@ impl StateStores for RocksdbStateStores {
     }
 
     fn examine(&mut self, group: GroupId) -> Result<Option<LogIndex>, StateStoreError> {
+        self.check_identity(group)?;
         RocksdbStateStore::examine(&self.of(group), &self.cluster.id(), group).map(Some)
     }
 
@@ -98,6 +114,9 @@ impl StateStores for RocksdbStateStores {
     fn bring_back(&mut self, group: GroupId, least: LogIndex) -> Result<(), StateStoreError> {
         let folders = RocksdbStateStores::set_aside_in(&self.directory, group)?;
         let Some(copy) = RocksdbStateStore::intact_copy(&folders, least)? else { return Ok(()) };
+        if self.requires_identity && copy.lacks_identity() {
+            return Ok(());
+        }
         let path = self.of(group);
         let new = path.with_extension("new");
         removal::remove(&new, Ground::Unfinished).map_err(failed("delete a state", &new))?;

@@ -78,6 +78,7 @@ fn swap(one: &Path, other: &Path) {
 /// Node 1 of `own` must refuse each part of the other node 1, and both must serve afterwards.
 async fn refuses_the_files_of_another_cluster(mut own: Cluster) {
     let mut other = grown(1, "other").await;
+    other.client(1).put("ahead of the own log", "v").await.unwrap();
     own.stop(1).await;
     other.stop(1).await;
     for part in ["state", "state/0/1", "log"] {
@@ -117,6 +118,7 @@ async fn is_refused(cluster: &Cluster, words: &str) {
     for command in ["verify", "recover"] {
         let (code, text) = offline(command, cluster, &[1]);
         assert!(code != Some(0) && text.contains(words), "{command}: {text}");
+        assert!(!text.contains("damaged"), "{command}: {text}");
     }
 }
 
@@ -167,8 +169,7 @@ async fn a_joined_node_that_lost_its_founders_returns_with_its_log() {
 
 /// Release dbbe8669 wrote the archive: `serve --node 1 --cluster test`, `put own v`, `snapshot`,
 /// `put later v`, and a kill.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_directory_of_the_last_release_opens_whole_and_gets_its_identity() {
+async fn stopped_node_of_the_last_release() -> Cluster {
     let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/one-node-dbbe8669.tar.gz");
     let mut cluster = Cluster::start(1, Kind::Rocksdb).await;
     cluster.stop(1).await;
@@ -177,6 +178,70 @@ async fn a_directory_of_the_last_release_opens_whole_and_gets_its_identity() {
     fs::create_dir(&data).unwrap();
     let mut tar = Command::new("tar");
     assert!(tar.args(["-xzof", archive, "-C"]).arg(&data).status().unwrap().success());
+    cluster
+}
+
+/// The stopped node 1 must refuse the log and the state of the last release, and not change them.
+async fn refuses_files_without_an_identity(mut own: Cluster) {
+    let mut old = stopped_node_of_the_last_release().await;
+    for part in ["state", "log"] {
+        let paths = [&own, &old].map(|cluster| directory(cluster, 1).join(part));
+        swap(&paths[0], &paths[1]);
+        is_refused(&own, "has no identity").await;
+        assert_eq!(offline("finish-upgrade", &own, &[1]).0, Some(0));
+        is_refused(&own, "has no identity").await;
+        swap(&paths[0], &paths[1]);
+    }
+    for cluster in [&mut own, &mut old] {
+        cluster.restart(1).await;
+        has(cluster, 1, "own").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_refuses_the_files_of_an_earlier_release() {
+    let mut cluster = grown(1, "own").await;
+    cluster.stop(1).await;
+    refuses_files_without_an_identity(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_finished_upgrade_keeps_all_keys_and_requires_an_identity() {
+    for was_started in [false, true] {
+        let mut cluster = stopped_node_of_the_last_release().await;
+        if was_started {
+            cluster.restart(1).await;
+            cluster.stop(1).await;
+        }
+        for command in ["finish-upgrade", "verify"] {
+            let (code, text) = offline(command, &cluster, &[1]);
+            assert_eq!(code, Some(0), "{command}: {text}");
+        }
+        let (code, text) = offline("recover", &cluster, &[1]);
+        assert!(code == Some(0) && text.contains("with 2 keys"), "{text}");
+        refuses_files_without_an_identity(cluster).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_identity_of_the_own_log_is_written_again() {
+    let mut cluster = grown(1, "own").await;
+    let data = directory(&cluster, 1);
+    // Without both copies, the operator consents by deleting the version.
+    let all = ["log/cluster", "log/cluster.copy", "command-version"];
+    for lost in [&all[..1], &all[1..2], &all[..]] {
+        cluster.stop(1).await;
+        lost.iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
+        cluster.restart(1).await;
+        has(&cluster, 1, "own").await;
+        assert!(all.iter().all(|name| data.join(name).exists()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_of_the_last_release_opens_whole_and_gets_its_identity() {
+    let mut cluster = stopped_node_of_the_last_release().await;
+    let data = directory(&cluster, 1);
     let released_files = || {
         ["meta.json", "founders", "command-version"].map(|name| fs::read(data.join(name)).unwrap())
     };

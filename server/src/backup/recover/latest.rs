@@ -18,6 +18,7 @@
 //!   or which lie below a bad block. They cannot prove that a key was not changed or deleted later.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::rebuild::{LOST_LEASE_SECONDS, Rebuild};
@@ -45,6 +46,8 @@ pub(super) struct Remains<'a> {
     states: Vec<StoredState<'a>>,
     /// The directories of the other states.
     unplaced: Vec<PathBuf>,
+    /// The damaged tables of which no block can be read.
+    lost_tables: BTreeSet<PathBuf>,
     logs: Logs<'a>,
     /// The last entry of the result.
     end: LogPosition,
@@ -81,6 +84,7 @@ impl<'a> Remains<'a> {
         let mut unplaced = Vec::new();
         let mut damage = Vec::new();
         for survivor in survivors {
+            survivor.node.check_identity(group)?;
             let directories = survivor.states(group)?;
             if directories.is_empty() && survivor.log.extent(group).0.index.0 > 0 {
                 damage.push(damaged(&survivor.node.state_path(group), "the state is missing"));
@@ -108,7 +112,17 @@ impl<'a> Remains<'a> {
         let end = logs.end(states.first().map(|state| state.applied).unwrap_or_default());
         let gaps =
             survivors.iter().flat_map(|survivor| losses_after(survivor, group, end)).collect();
-        Ok(Remains { group, survivors, states, unplaced, logs, end, damage, gaps })
+        Ok(Remains {
+            group,
+            survivors,
+            states,
+            unplaced,
+            lost_tables: BTreeSet::new(),
+            logs,
+            end,
+            damage,
+            gaps,
+        })
     }
 
     /// The latest state, made in `scratch` unless a survivor has it. None if nothing is readable: a
@@ -165,6 +179,7 @@ impl<'a> Remains<'a> {
         let last_entry =
             loose.iter().map(|tables| tables.last_entry).fold(self.end.index, Ord::max);
         if last_entry.0 == 0 {
+            self.note_lost_tables();
             return Ok(None);
         }
 
@@ -201,6 +216,7 @@ impl<'a> Remains<'a> {
                 "{leases} leases are lost, and their keys expire after {LOST_LEASE_SECONDS} seconds"
             ));
         }
+        self.note_lost_tables();
         self.finish(rebuild).map(Some)
     }
 
@@ -250,7 +266,12 @@ impl<'a> Remains<'a> {
         for (number, files) in all.enumerate() {
             let linked = scratch.join(number.to_string());
             match DamagedState::link_intact_tables(files, &linked) {
-                Ok(()) => directories.push(linked),
+                Ok(left_out) => {
+                    directories.push(linked);
+                    if !left_out.is_empty() && !has_readable_entries(files) {
+                        self.lost_tables.extend(left_out);
+                    }
+                }
                 Err(error) => self.damage.push(damaged(files, error.to_string())),
             }
         }
@@ -280,6 +301,19 @@ impl<'a> Remains<'a> {
             .reduce(|one, other| RecordRange::intersection(&one, &other));
         for range in holes.unwrap_or_default() {
             self.note(format!("a damaged state has no intact copy of {range}"));
+        }
+    }
+
+    /// Names the lost tables, unless other files have replaced them for certain.
+    fn note_lost_tables(&mut self) {
+        if self.gaps.is_empty() && self.end.index.0 > 0 {
+            return;
+        }
+        for table in std::mem::take(&mut self.lost_tables) {
+            self.note(format!(
+                "the damaged table {} is dropped whole, with all keys that no other file has",
+                table.display()
+            ));
         }
     }
 
@@ -343,6 +377,11 @@ fn losses_after(survivor: &Survivor, group: GroupId, end: LogPosition) -> Vec<St
         Cause::Doubt => format!("{log} may have lost its last entries"),
     });
     ahead.chain(lost).chain(survivor.unmarked_loss(group)).collect()
+}
+
+/// Can the position or a key of this state be read through its own manifest?
+fn has_readable_entries(files: &Path) -> bool {
+    DamagedState::open(files).and_then(|state| state.last_entry()).is_ok_and(|last| last.0 > 0)
 }
 
 /// Opens a state and reads all of it, because damage in a table shows only then.

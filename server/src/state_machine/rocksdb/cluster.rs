@@ -1,5 +1,6 @@
 //! The records that name the cluster and the group of a state, and so of its snapshots.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use prost::Message;
@@ -8,6 +9,8 @@ use rocksdb::{DB, WriteBatch, WriteOptions};
 use super::{RocksdbStateStore, engine, get};
 use crate::bootstrap::Founders;
 use crate::cluster_id::ClusterId;
+use crate::config::RocksdbConfig;
+use crate::snapshot::GroupDirectory;
 use crate::state_machine::StateStoreError;
 use crate::state_machine::rocksdb_records::{CLUSTER, GROUP, decode, number};
 use crate::types::GroupId;
@@ -38,15 +41,14 @@ impl OwnCluster {
         self.founders.as_ref().map(|founders| founders.cluster_id()).unwrap_or_default()
     }
 
-    /// Adds the records to the first batch for which the cluster is known.
+    /// Adds the records to each batch, up to the first batch for which the cluster is known.
     pub(super) fn record(&mut self, batch: &mut WriteBatch) {
         if !self.is_recorded
             && let Some(group) = self.group
-            && let id = self.id()
-            && id.is_known()
         {
+            let id = self.id();
             put_owner(batch, &id, group);
-            self.is_recorded = true;
+            self.is_recorded = id.is_known();
         }
     }
 
@@ -54,7 +56,7 @@ impl OwnCluster {
     pub(super) fn record_if_missing(&self, db: &DB) -> Result<(), StateStoreError> {
         let Some(group) = self.group else { return Ok(()) };
         let id = self.id();
-        if !id.is_known() || get(db, GROUP)?.is_some() {
+        if get(db, GROUP)?.is_some() && (!id.is_known() || get(db, CLUSTER)?.is_some()) {
             return Ok(());
         }
         write_owner(db, &id, group)?;
@@ -62,8 +64,11 @@ impl OwnCluster {
     }
 }
 
+/// A node that does not know its cluster yet records only the group.
 fn put_owner(batch: &mut WriteBatch, cluster: &ClusterId, group: GroupId) {
-    batch.put(CLUSTER, cluster.encode_to_vec());
+    if cluster.is_known() {
+        batch.put(CLUSTER, cluster.encode_to_vec());
+    }
     batch.put(GROUP, u64::from(group.0).to_be_bytes());
 }
 
@@ -75,6 +80,12 @@ fn write_owner(db: &DB, cluster: &ClusterId, group: GroupId) -> Result<(), State
     db.write_opt(batch, &options).map_err(|error| engine("write the state", &error))
 }
 
+/// Is this a readable RocksDB with entries, which only earlier releases have written?
+pub(super) fn lacks_identity(files: &Path) -> bool {
+    RocksdbStateStore::open_read_only(files)
+        .is_ok_and(|state| state.applied.index.0 > 0 && matches!(get(&state.db, GROUP), Ok(None)))
+}
+
 impl RocksdbStateStore {
     /// Names the owner of a new state. The records become durable with the state's first data.
     pub(crate) fn set_owner(
@@ -83,6 +94,36 @@ impl RocksdbStateStore {
         group: GroupId,
     ) -> Result<(), StateStoreError> {
         write_owner(&self.db, cluster, group)
+    }
+
+    /// Adds the records durably to the closed state in the directory of a group, if it lacks them.
+    pub(crate) fn adopt(
+        directory: &Path,
+        cluster: &ClusterId,
+        group: GroupId,
+    ) -> Result<(), StateStoreError> {
+        if RocksdbStateStore::require_identity(directory).is_ok() {
+            return Ok(());
+        }
+        let state = RocksdbStateStore::open(directory, &RocksdbConfig::STANDARD)?;
+        state.set_owner(cluster, group)?;
+        state.flush()
+    }
+
+    /// Fails if the closed state in the directory of a group has entries, but no identity. It reports
+    /// no damage.
+    pub(crate) fn require_identity(directory: &Path) -> Result<(), StateStoreError> {
+        match GroupDirectory::find_state(directory) {
+            Ok(Some(files)) if lacks_identity(&files) => {
+                let reason = format!(
+                    "{} has no identity, so it may belong to another cluster of an earlier \
+                     release\nhint: is the right volume mounted there?",
+                    files.display()
+                );
+                Err(StateStoreError::Engine { what: OTHER_CLUSTER, reason })
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Fails if the state belongs to another cluster or to another group.

@@ -67,6 +67,10 @@ impl RocksdbStateStore {
 }
 
 impl IntactCopy {
+    pub(crate) fn lacks_identity(&self) -> bool {
+        super::cluster::lacks_identity(&self.files)
+    }
+
     /// Creates the directory of a group with this state.
     pub(crate) fn create_directory(&self, to: &Path) -> Result<(), StateStoreError> {
         let use_of = |name: &str| match name {

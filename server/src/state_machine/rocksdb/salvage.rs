@@ -1,7 +1,7 @@
 //! Reads the intact records of a damaged state, and copies them into another state.
 
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
 use rocksdb::{DB, Options, ReadOptions};
@@ -92,21 +92,31 @@ impl DamagedState {
     }
 
     /// Makes a state in the new directory `scratch` from links to the intact tables in `files`,
-    /// whatever their manifest says. It may show values that a missing table had replaced.
-    pub(crate) fn link_intact_tables(files: &Path, scratch: &Path) -> Result<(), StateStoreError> {
-        let link = || -> io::Result<()> {
+    /// whatever their manifest says. It may show values that a missing table had replaced. Returns the
+    /// damaged tables, which are left out.
+    pub(crate) fn link_intact_tables(
+        files: &Path,
+        scratch: &Path,
+    ) -> Result<Vec<PathBuf>, StateStoreError> {
+        let mut names = Vec::new();
+        let mut link = || -> io::Result<()> {
             fs::create_dir_all(scratch)?;
             for file in fs::read_dir(files.canonicalize()?)? {
                 let file = file?;
                 if file.path().extension().is_some_and(|extension| extension == "sst") {
                     symlink(file.path(), scratch.join(file.file_name()))?;
+                    names.push(file.file_name());
                 }
             }
             Ok(())
         };
         let what = "list the intact tables";
         link().map_err(|error| StateStoreError::Engine { what, reason: error.to_string() })?;
-        removal::rebuild_manifest(scratch, Ground::Unfinished).map_err(|error| engine(what, &error))
+        removal::rebuild_manifest(scratch, Ground::Unfinished)
+            .map_err(|error| engine(what, &error))?;
+        names.retain(|name| !scratch.join(name).exists());
+        names.sort();
+        Ok(names.iter().map(|name| files.join(name)).collect())
     }
 
     /// The ranges that cannot be read, ascending.

@@ -164,6 +164,17 @@ async fn tables_are_read_without_their_first_block_or_their_manifest() {
 }
 
 #[tokio::test]
+async fn a_table_that_cannot_be_opened_is_named() {
+    let mut member = Member::start().await;
+    member.compact().await;
+    let [one, intact] = ["a", "b"].map(|name| member.copy(name));
+    // The name of a property in the Properties block.
+    flip(&one.join("state"), b"rocksdb.block.based.table");
+    drops(&[&one], &Vec::from_iter(0..KEYS), ".sst is dropped whole");
+    assert_eq!(recover(&[&one, &intact], "").unwrap().missing, [0; 0]);
+}
+
+#[tokio::test]
 async fn lost_records_of_a_lease_and_a_session_lose_no_key() {
     let mut member = Member::start().await;
     let lease = member.client.grant_lease(Duration::from_secs(600)).await.unwrap().id;
