@@ -13,13 +13,100 @@ const LAYERS: &[&[&str]] = &[
     &["subcommands"],
     &["search", "suites"],
     &["explain", "comparison"],
+    &["findings"],
     &["campaign"],
     &["run"],
     &["scenario"],
+    &["failure"],
     &["bundled", "host", "planted", "usage"],
 ];
+/// The layers inside a folder, from the top. The modules of one layer may import each other.
+struct Inner {
+    /// The folder with the root of its crate.
+    source: &'static str,
+    /// Its path in that crate.
+    parent: &'static [&'static str],
+    layers: &'static [&'static [&'static str]],
+}
+
+const INNER: [Inner; 3] = [
+    Inner {
+        source: "src",
+        parent: &["run"],
+        layers: &[
+            &["failures", "judging", "finished"],
+            &["phases", "watchers", "load", "nodes"],
+            &["prepare", "process", "records", "sealed_world", "spec"],
+            &["combined", "fail_fast", "logs", "read_only"],
+        ],
+    },
+    Inner {
+        source: "src",
+        parent: &["search"],
+        layers: &[
+            &["start", "confirm", "merge", "spec"],
+            &["driver"],
+            &["benchmark", "explain", "hunted", "intake", "simulated"],
+            &["archive", "triage"],
+            &["junit", "page", "summary", "terminal"],
+            &["bug_report", "status", "untried"],
+            &["state"],
+            &["acceptance", "controls", "goals", "test_commands", "unjudged"],
+            &["corpus", "draw", "preflight", "strategy"],
+            &["findings"],
+            &["finding"],
+            &["chain", "coverage", "load", "plan", "sites", "steering", "sweep"],
+            &["space", "trial"],
+            &["behaviour", "function_coverage", "occurrences"],
+            &["maps"],
+        ],
+    },
+    Inner {
+        source: "systems/src",
+        parent: &[],
+        layers: &[
+            &["plain_etcd"],
+            &["registry"],
+            &["command", "described", "description", "own_load"],
+            &[
+                "consul",
+                "etcd",
+                "galera",
+                "nats",
+                "omnipaxos",
+                "postgres",
+                "protocol",
+                "rabbitmq",
+                "redis",
+                "replies",
+                "store",
+                "zookeeper",
+            ],
+            &["other_server", "setup", "watching"],
+            &[
+                "access",
+                "admin",
+                "background_clients",
+                "http",
+                "http_date",
+                "installed",
+                "ordinary_user",
+                "outcome",
+                "replica",
+                "seed",
+                "service",
+                "settings",
+            ],
+        ],
+    },
+];
 /// The lines that export released items at their paths. They use none.
-const EXPORTS: [&str; 2] = ["pub use crate::compat::cli::*;", "pub use crate::compat::run::*;"];
+const EXPORTS: [&str; 4] = [
+    "pub use crate::plain_etcd::{EtcdNodes, version};",
+    "pub use crate::compat::commands::findings::*;",
+    "pub use crate::compat::cli::*;",
+    "pub use crate::compat::run::*;",
+];
 /// Crates that the root exports.
 const CRATES: [&str; 2] = ["simulation", "worlds"];
 
@@ -124,6 +211,35 @@ fn no_import_points_upwards() {
         }
     }
     assert!(checked > 100 && found.is_empty(), "{checked} files:\n{}", found.join("\n"));
+}
+
+#[test]
+fn no_import_inside_run_search_and_systems_points_upwards() {
+    let mut found = Vec::new();
+    for Inner { source, parent, layers } in INNER {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(source);
+        let layer = |path: &[String]| {
+            let name = path.get(parent.len()).filter(|_| path[..parent.len()] == *parent)?;
+            layers.iter().position(|modules| modules.contains(&name.as_str()))
+        };
+        for file in files_below(&root.join(parent.join("/")), usize::MAX).unwrap() {
+            let module = module_of(file.strip_prefix(&root).unwrap());
+            let is_exempt =
+                module == parent || module.iter().any(|part| part == "lib" || part == "tests");
+            if is_exempt || file.extension().is_none_or(|extension| extension != "rs") {
+                continue;
+            }
+            let own = layer(&module).unwrap_or_else(|| panic!("{module:?} is missing in INNER"));
+            let mut imports = paths(&module, &std::fs::read_to_string(&file).unwrap());
+            imports.retain(|path| layer(path).is_some_and(|other| other < own));
+            found.extend(
+                imports
+                    .iter()
+                    .map(|path| format!("{} imports {}", module.join("::"), path.join("::"))),
+            );
+        }
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]

@@ -44,6 +44,9 @@ mod compat;
 #[cfg(all(test, feature = "store"))]
 mod documents;
 mod explain;
+mod failure;
+#[doc(hidden)]
+pub mod findings;
 #[doc(hidden)]
 pub mod host;
 #[cfg(test)]

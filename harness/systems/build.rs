@@ -47,7 +47,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         entries.push(entry(name, &text, &file));
         texts.push((name, text));
     }
-    entries.extend(["crate::command::ENTRY", "crate::external::ENTRY"].map(str::to_owned));
+    entries.extend(
+        ["crate::command::ENTRY", "crate::described::running_cluster::ENTRY"].map(str::to_owned),
+    );
 
     let out = env::var("OUT_DIR")?;
     let write = |name: &str, code: String| fs::write(Path::new(&out).join(name), code);

@@ -95,8 +95,9 @@ impl Part {
 
 /// The workloads of a recorded run; at least one.
 pub fn parts_of_run(folder: &Path, info: &RunInfo) -> anyhow::Result<Vec<Part>> {
+    let left_out = info.options["without_operations"].as_str();
     let Some(recorded) = info.options.get(PARTS) else {
-        let workload = recorded_run::workload(folder, info)?;
+        let workload = without_operations(recorded_run::workload(folder, info)?, left_out);
         let promise = Promise::of_run(info, workload)?;
         return Ok(vec![Part { workload, promise, clients: Clients::all(1) }]);
     };
@@ -109,12 +110,23 @@ pub fn parts_of_run(folder: &Path, info: &RunInfo) -> anyhow::Result<Vec<Part>> 
     );
     let mut parts = Vec::new();
     for (part, clients) in recorded.into_iter().zip(Clients::divide(&counts)) {
-        let workload = recorded_run::part(folder, &part.name)?;
+        let workload = without_operations(recorded_run::part(folder, &part.name)?, left_out);
         let mut alone = info.clone();
         alone.options["property"] = part.property.into();
         parts.push(Part { workload, promise: Promise::of_run(&alone, workload)?, clients });
     }
     Ok(parts)
+}
+
+/// The workload for a run that leaves out these operations, which then need not succeed. A changed
+/// workload is leaked, like the workloads of descriptions.
+pub fn without_operations(workload: &'static Workload, names: Option<&str>) -> &'static Workload {
+    let is_kept = |f: &&str| names.unwrap_or_default().split(',').all(|name| name.trim() != *f);
+    let required = Vec::from_iter(workload.required.iter().copied().filter(is_kept));
+    if required == workload.required {
+        return workload;
+    }
+    Box::leak(Box::new(Workload { required: required.leak(), ..*workload }))
 }
 
 /// The expected properties of a recorded run, in the order of its checks.

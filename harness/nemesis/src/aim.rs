@@ -17,6 +17,7 @@ use crate::fault::{ClusterShape, Fault, FaultKind};
 use crate::footprint::Footprint;
 use crate::plan::PlannedFault;
 use crate::record::FaultRecord;
+use crate::spec::FaultSpec;
 
 /// The beginning of the last part of a variant that names its service: `leader, in db`.
 const IN: &str = ", in ";
@@ -156,6 +157,19 @@ impl Aim {
             all.filter(|node| availability(*node) != Availability::Finished).collect()
         };
         let everyone = nodes_of(&|_| true);
+        let spec = FaultSpec::parse(planned.kind, Some(variant))?;
+        if !spec.named_nodes().is_empty() || spec.amount.is_some() {
+            let nodes = nodes_of(&|service| {
+                named.is_none_or(|name| service.group == name || service.name == name)
+            });
+            return match spec.named_nodes().iter().find(|node| !nodes.contains(node)) {
+                Some(node) => Err(format!("{node} cannot get this fault")),
+                None if nodes.len() < planned.kind.nodes_min.into() => {
+                    Err("too few nodes can get this fault".to_owned())
+                }
+                None => Ok(Aim { nodes, others: Vec::new(), group: named.map(str::to_owned) }),
+            };
+        }
         let is_for_everyone = reach(planned.kind) != Reach::Group
             || ["all", "same"].contains(&variant.split(", ").next().unwrap_or_default());
         let group = named.or_else(|| {

@@ -18,6 +18,7 @@ use super::network::Network;
 use crate::pausable::PausableClients;
 use crate::plan::PlannedFault;
 use crate::sequence::Sequence;
+use crate::spec::Amount;
 
 /// Timeout of network probes.
 pub(super) const PROBE_PATIENCE: Duration = Duration::from_millis(250);
@@ -233,6 +234,10 @@ pub struct FaultContext<'a> {
     pub(super) nodes: &'a [NodeId],
     /// Its place among several services; none if the system has only one.
     pub(super) aim: Option<&'a Aim>,
+    /// The nodes that its step names, in ascending order; empty if the fault chooses them.
+    pub(super) named: &'a [NodeId],
+    /// The strength that its step names.
+    pub(super) amount: Option<Amount>,
     pub(super) holds: &'a Holds,
     /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
     pub(super) behind: &'a Mutex<BTreeSet<NodeId>>,

@@ -13,6 +13,7 @@ use std::time::Duration;
 use platform::NodeId;
 use rand_chacha::ChaCha8Rng;
 
+use super::FaultClass;
 use super::context::{FaultContext, Installed, Observation, Skipped};
 use super::faults::{
     BANDWIDTH, CLIENT_PAUSE, CLOCK_DRIFT, CLOCK_JUMP, CLOCK_STROBE, COMMAND, CORRUPT, CORRUPT_FILE,
@@ -23,43 +24,66 @@ use super::faults::{
 use super::footprint::Footprint;
 use super::record::FaultRecord;
 
-/// All kinds of fault.
-pub const FAULTS: &[&FaultKind] = &[
-    &PARTITION,
-    &KILL,
-    &PAUSE,
-    &CRASH_LOOP,
-    &RESTART,
-    &ROLLING_RESTART,
-    &PAUSE_KILL,
-    &SLOW,
-    &WIPE,
-    &MEMBERSHIP,
-    &TRANSFER,
-    &SNAPSHOT,
-    &PARTIAL,
-    &FLAPPING,
-    &SWIZZLE,
-    &DELAY,
-    &LOSS,
-    &DUPLICATE,
-    &REORDER,
-    &CORRUPT,
-    &BANDWIDTH,
-    &RESET,
-    &HALF_OPEN,
-    &POWER_LOSS,
-    &DISK_FULL,
-    &DISK_ERROR,
-    &SLOW_DISK,
-    &STUCK_DISK,
-    &CORRUPT_FILE,
-    &CLOCK_JUMP,
-    &CLOCK_DRIFT,
-    &CLOCK_STROBE,
-    &CLIENT_PAUSE,
-    &COMMAND,
-];
+/// A row is `KIND: FaultClass, Naming;`. These are no fields of [`FaultKind`], because programs
+/// may construct that type.
+macro_rules! kinds {
+    ($($kind:ident: $class:ident, $naming:ident;)*) => {
+        /// All kinds of fault.
+        pub const FAULTS: &[&FaultKind] = &[$(&$kind),*];
+        pub(crate) const CLASSES: &[FaultClass] = &[$(FaultClass::$class),*];
+        const NAMINGS: &[Naming] = &[$(Naming::$naming),*];
+    };
+}
+
+kinds! {
+    PARTITION: Outage, Groups;
+    KILL: Restart, Nodes;
+    PAUSE: Outage, Nodes;
+    CRASH_LOOP: Restart, Nodes;
+    RESTART: Shutdown, Nodes;
+    ROLLING_RESTART: Shutdown, None;
+    PAUSE_KILL: Restart, Nodes;
+    SLOW: Outage, Nodes;
+    WIPE: Membership, OneNode;
+    MEMBERSHIP: Membership, None;
+    TRANSFER: Transfer, None;
+    SNAPSHOT: Snapshot, None;
+    PARTIAL: Outage, None;
+    FLAPPING: Outage, None;
+    SWIZZLE: Outage, None;
+    DELAY: Outage, Links;
+    LOSS: Outage, Links;
+    DUPLICATE: Outage, Links;
+    REORDER: Outage, Links;
+    CORRUPT: Outage, Links;
+    BANDWIDTH: Outage, Links;
+    RESET: Outage, Links;
+    HALF_OPEN: Outage, Links;
+    POWER_LOSS: PowerLoss, Nodes;
+    DISK_FULL: DiskFull, Nodes;
+    DISK_ERROR: DiskError, Nodes;
+    SLOW_DISK: Outage, Nodes;
+    STUCK_DISK: Outage, Nodes;
+    CORRUPT_FILE: DamagedFile, OneNode;
+    CLOCK_JUMP: Clock, Nodes;
+    CLOCK_DRIFT: Clock, Nodes;
+    CLOCK_STROBE: Clock, Nodes;
+    CLIENT_PAUSE: ClientPause, None;
+    COMMAND: Command, None;
+}
+
+/// The meaning of the nodes that a step names.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Naming {
+    /// The kind always chooses its nodes itself.
+    None,
+    OneNode,
+    Nodes,
+    /// All links of these nodes.
+    Links,
+    /// The sides of a partition.
+    Groups,
+}
 
 /// A kind of fault: one line of the table [`FAULTS`].
 pub struct FaultKind {
@@ -140,6 +164,10 @@ pub trait ActiveFault: Send {
 }
 
 impl FaultKind {
+    pub(crate) fn naming(&self) -> Naming {
+        FAULTS.iter().position(|kind| *kind == self).map_or(Naming::None, |row| NAMINGS[row])
+    }
+
     /// Whether the fault needs commands from an adapter file.
     pub fn needs_adapter(&self) -> bool {
         self.requirements.contains(&Requirement::Commands)

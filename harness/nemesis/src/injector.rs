@@ -230,6 +230,8 @@ impl Injector {
         let aim = self.aims.get(index).and_then(OnceLock::get);
         FaultContext {
             aim,
+            named: &[],
+            amount: None,
             platform: &self.platform,
             network: &self.network,
             control: &self.control,

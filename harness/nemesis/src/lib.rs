@@ -10,6 +10,7 @@
 //! Dropping the [`Injector`] heals everything.
 
 pub mod aim;
+mod class;
 mod context;
 #[cfg(test)]
 mod fake;
@@ -23,8 +24,10 @@ pub mod pausable;
 pub mod plan;
 pub mod sequence;
 mod side_by_side;
+pub mod spec;
 mod strikes;
 
+pub use class::FaultClass;
 pub use context::NodeControl;
 pub use injector::{Action, Injector};
 pub use record;

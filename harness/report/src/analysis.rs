@@ -97,7 +97,7 @@ pub fn judge<'a>(
     let assertions = folder.map(Assertions::read).unwrap_or_default();
     checks.extend(assertions.check());
     checks.push(run_checks::faults(run, &fault_counts, faults));
-    checks.extend(run_checks::exercised_under_fault(run, faults, &windows, &operations));
+    checks.extend(run_checks::exercised_under_fault(run, &windows, &operations));
     checks.extend(run_checks::crash(run, facts, folder.map(node_log::counts)));
     checks.extend(measurement.limit_checks(run));
 
@@ -419,34 +419,20 @@ mod tests {
     }
 
     #[test]
-    fn a_long_fault_alone_under_which_nothing_succeeded_is_unknown() {
-        let window = |index, kind: &str, installed, healed| {
-            let mut fault = fixtures::fault(kind, FaultOutcome::Installed);
-            (fault.index, fault.installed_time, fault.healed_time) =
-                (index, Some(installed * SECOND), Some(healed * SECOND));
-            fault
-        };
+    fn a_system_may_refuse_everything_until_the_heal() {
+        let mut long = fixtures::fault("partition", FaultOutcome::Installed);
+        long.installed_time = Some(3 * SECOND);
+        long.healed_time = Some(9 * SECOND);
         let ops = [(1500, EventKind::Ok), (4500, EventKind::Info), (9500, EventKind::Ok)]
             .map(|(start, outcome)| Op { process: start, f: "read", start, latency: 10, outcome });
-        let judge = |kinds: &[&str], faults: &[FaultRecord]| {
-            let events = fixtures::history(&ops);
-            let run = fixtures::run(kinds);
-            let results = analyze(&run, &fixtures::facts(), &events, faults, Vec::new());
-            named(&results, "exercised-under-fault").clone()
-        };
-        let long = window(0, "partition", 3, 9);
-        let nothing = judge(&["partition"], std::slice::from_ref(&long));
-        assert_eq!(
-            nothing.reason.as_deref(),
-            Some(
-                "no operation succeeded while `partition` was in force, so its effect was not tested"
-            )
+        let results = analyze(
+            &fixtures::run(&["partition"]),
+            &fixtures::facts(),
+            &fixtures::history(&ops),
+            &[long],
+            Vec::new(),
         );
-        // The two faults together may have left no quorum.
-        let both = [long, window(1, "pause", 4, 7)];
-        assert_eq!(judge(&["partition", "pause"], &both).verdict, Verdict::Valid);
-        // Too short for an election.
-        assert_eq!(judge(&["partition"], &[window(0, "partition", 3, 6)]).verdict, Verdict::Valid);
+        assert_eq!(named(&results, "exercised-under-fault").verdict, Verdict::Valid);
     }
 
     #[test]

@@ -10,9 +10,9 @@
 //! | 3 | a cluster did not recover |
 //! | 254 | input was refused |
 //! | 130 | a run was abandoned |
-//! | 255 | a run could not be made; in a search, none could |
+//! | 255 | a run could not be made |
 //! | 2 | the work was stopped, a planned part or some input is missing, or nothing was valid |
-//! | 2 | a run is undecided; in a search, more than a tenth have no verdict |
+//! | 2 | a run is undecided |
 //! | 0 | otherwise |
 //!
 //! `git bisect run` takes every code below 125 for a bad commit. So work that is made for it has
@@ -38,7 +38,7 @@ pub const UNTESTABLE: i32 = 125;
 /// The second Ctrl-C: the run was abandoned at once. Also a shard that was stopped.
 pub const INTERRUPTED_TWICE: i32 = 130;
 
-/// A search passes if at most one of so many runs has no verdict.
+/// [`Tally::search`] passes if at most one of so many runs has no verdict.
 const SEARCH_TOLERANCE: u64 = 10;
 
 /// The meaning of an exit code. It is also the result of one piece of work in a [`Tally`].
@@ -161,7 +161,9 @@ impl Tally {
         Tally { planned: pieces, ..Tally::default() }
     }
 
-    /// An empty tally of a search. Its random runs may leave a few undecided.
+    /// An empty tally in which a tenth of the pieces may have no verdict. Searches of earlier
+    /// releases were judged so.
+    #[doc(hidden)]
     pub fn search() -> Tally {
         Tally { is_search: true, ..Tally::default() }
     }

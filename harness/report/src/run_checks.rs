@@ -130,11 +130,10 @@ fn why_never(kind: &str, records: &[FaultRecord]) -> String {
     }
 }
 
-/// The check `exercised-under-fault`: unknown if no operation ran, or none succeeded, under some
-/// requested kind of fault.
+/// The check `exercised-under-fault`: unknown if no operation ran under some requested kind of
+/// fault, or none succeeded from then on.
 pub(crate) fn exercised_under_fault(
     run: &RunInfo,
-    faults: &[FaultRecord],
     windows: &[FaultWindow],
     operations: &[TimedOperation<'_>],
 ) -> Option<Check> {
@@ -158,10 +157,8 @@ pub(crate) fn exercised_under_fault(
     for &window in &windows {
         by_kind.entry(if all { "all" } else { &window.kind }).or_default().push(window);
     }
-    let gaps: Vec<String> = by_kind
-        .iter()
-        .filter_map(|(kind, of_kind)| gap(kind, of_kind, &windows, faults, operations))
-        .collect();
+    let gaps: Vec<String> =
+        by_kind.iter().filter_map(|(kind, of_kind)| gap(kind, of_kind, operations)).collect();
     let (ran, succeeded) = met(&windows, operations);
     let summary = format!(
         "{} ran while a fault was in force, {} of them succeeded before it was healed ({} in force for {})",
@@ -177,42 +174,17 @@ pub(crate) fn exercised_under_fault(
     })
 }
 
-/// Time in nanoseconds that a cluster without its leader may need for an election alone.
-const ELECTION: u64 = 5_000_000_000;
-
 /// Explains why a kind of fault was not really tested; none if it was.
-fn gap(
-    kind: &str,
-    windows: &[&FaultWindow],
-    all_windows: &[&FaultWindow],
-    faults: &[FaultRecord],
-    operations: &[TimedOperation<'_>],
-) -> Option<String> {
+fn gap(kind: &str, windows: &[&FaultWindow], operations: &[TimedOperation<'_>]) -> Option<String> {
     match met(windows, operations) {
         (0, _) => Some(format!("no operation ran while `{kind}` was in force")),
-        (_, 0) if windows.iter().any(|window| could_serve(window, all_windows, faults)) => {
-            Some(format!(
-                "no operation succeeded while `{kind}` was in force, so its effect was not tested"
-            ))
-        }
-        // Without a quorum or a leader no operation can succeed before the heal; acknowledged
+        // A correct system may refuse everything until the heal; acknowledged
         // writes must still be there afterwards.
         (_, 0) if !succeeded_after(windows, operations) => Some(format!(
             "no operation succeeded during `{kind}` or after it, so its effect was not observed"
         )),
         _ => None,
     }
-}
-
-/// Whether a correct cluster can serve clients in this time: it has a quorum and time for an
-/// election, and no other fault is in force, since two faults together may leave no quorum.
-fn could_serve(window: &FaultWindow, all: &[&FaultWindow], faults: &[FaultRecord]) -> bool {
-    let alone = all.iter().all(|other| {
-        other.index == window.index || other.end <= window.start || window.end <= other.start
-    });
-    let record = faults.iter().find(|fault| fault.index == window.index);
-    let quorum = record.is_none_or(|fault| fault.parameters["quorum_left"] != false);
-    alone && quorum && window.end.saturating_sub(window.start) >= ELECTION
 }
 
 /// Number of operations while one of the faults was in force, and of those that succeeded in that

@@ -89,11 +89,31 @@ fn block(text: &str) -> String {
     format!("    {}\n\n", text.replace(['\r', '\n'], "\n    "))
 }
 
-/// The text as one line without markup.
+/// The text as one line without markup. GitHub makes a link of a bare address, backslashes included, so
+/// an address becomes an autolink, in which nothing has a meaning.
 fn escaped(text: &str) -> String {
+    let text = words::shorten(text.trim(), CHARACTERS_MAX);
+    let mut rest = &text[..];
     let mut line = String::new();
-    for character in words::shorten(text.trim(), CHARACTERS_MAX).chars() {
-        let starts_list = "-+.)".contains(character) && line.chars().all(char::is_numeric);
+    while let Some(start) =
+        ["https://", "http://"].iter().filter_map(|scheme| rest.find(scheme)).min()
+    {
+        let word = rest[start..]
+            .split(|sign: char| !sign.is_ascii_graphic() || "<>`\\\"".contains(sign))
+            .next();
+        let address = word.unwrap_or_default().trim_end_matches([')', ':', ';', ',', '.', '\'']);
+        line += &format!("{}<{address}>", without_markup(&rest[..start], line.is_empty()));
+        rest = &rest[start + address.len()..];
+    }
+    let end = without_markup(rest, line.is_empty());
+    line + &end
+}
+
+fn without_markup(text: &str, starts_line: bool) -> String {
+    let mut line = String::new();
+    for character in text.chars() {
+        let starts_list =
+            starts_line && "-+.)".contains(character) && line.chars().all(char::is_numeric);
         if starts_list || "\\`*_[]<>&|~#$".contains(character) {
             line.push('\\');
         }
@@ -119,6 +139,14 @@ mod tests {
             summary.text(),
             "## \\<b\\>\n\n### New (1)\n\n#### !\\[x\\](y)\n\n1\\. lost \\# \\`key\\`\n\n    \
              echo '\n    ```\n    <i>'\n\n"
+        );
+    }
+
+    #[test]
+    fn a_link_stays_whole() {
+        assert_eq!(
+            escaped("a_b (https://a.example/my_db#1): http://b><i>"),
+            "a\\_b (<https://a.example/my_db#1>): <http://b>\\>\\<i\\>"
         );
     }
 

@@ -14,6 +14,7 @@ use super::folder::{RUNS, now};
 use super::overruns::Overruns;
 use super::pool::{ChildRun, Pool, Request};
 use super::run_record::RunRecord;
+use crate::failure::Evidence;
 use crate::run::RunSpec;
 
 /// Duration of a run besides its time limit: start, last operations, judging.
@@ -82,6 +83,9 @@ impl Limits {
 pub(crate) struct EndedJob {
     pub(crate) run: ChildRun,
     pub(crate) record: RunRecord,
+    pub(crate) evidence: Evidence,
+    /// Whether it was stopped because the budget was used up.
+    pub(crate) is_late: bool,
 }
 
 struct Running {
@@ -171,7 +175,8 @@ fn signal_late_runs(pool: &mut Pool<'_, Running>, late: LateSignal) {
 }
 
 fn finish(root: &Path, running: Running, run: ChildRun) -> EndedJob {
-    let mut record = RunRecord::new(root, &running.job, running.started, &run);
+    let evidence = run.evidence();
+    let mut record = RunRecord::new(root, &running.job, running.started, &run, &evidence);
     if (running.signals > 0 || running.is_late) && run.results.is_none() {
         let reason = match running.is_late {
             true => "when the budget and its --grace were used up",
@@ -183,7 +188,7 @@ fn finish(root: &Path, running: Running, run: ChildRun) -> EndedJob {
             running.out.display()
         );
     }
-    EndedJob { run, record }
+    EndedJob { run, record, evidence, is_late: running.is_late }
 }
 
 impl Job {

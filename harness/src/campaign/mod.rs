@@ -2,7 +2,7 @@
 //! a run share.
 //!
 //! ```text
-//! Job (a RunSpec) ── jobs: limits ── pool ── child_runs ──> ChildRun ──> Outcome ──> Tally
+//! Job (a RunSpec) ── jobs: limits ── pool ── child_runs ──> ChildRun ──> Evidence, Outcome
 //!                                                              └──> RunRecord ──> folder, page, summary
 //! ```
 //!
@@ -12,6 +12,7 @@
 pub(crate) mod archive;
 pub(crate) mod child_runs;
 pub(crate) mod controls;
+pub(crate) mod evidence;
 pub(crate) mod file_tree;
 pub(crate) mod folder;
 pub(crate) mod job_summary;

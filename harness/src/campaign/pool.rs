@@ -331,3 +331,8 @@ impl<T> Drop for Pool<'_, T> {
 pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
+
+/// The signal for a run that is no longer needed. A real run must heal its faults first.
+pub(crate) fn cancel_signal(spec: &RunSpec) -> Signal {
+    if spec.is_sealed() { Signal::SIGKILL } else { Signal::SIGTERM }
+}

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use super::jobs::Job;
 use super::key_figures::KeyFigures;
-use super::outcome::{Faults, Outcome};
 use super::pool::ChildRun;
+use crate::failure::{Evidence, Faults, Signature};
 
 /// Most lines and bytes of the end of stderr that are kept for a run without results.
 const STDERR_LINES: usize = 3;
@@ -56,17 +56,32 @@ pub(crate) struct RunRecord {
     /// Combinations of fault, operation and node.
     #[serde(default)]
     pub(crate) coverage: Vec<CoverageCell>,
-    /// The kind of its first violation, as a search tells findings apart.
+    /// The first of `remaining`, in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) violation: Option<String>,
-    /// The accepted finding that it has failed by, with its link.
+    /// The first of `struck_by`, if no failure remains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accepted: Option<String>,
+    /// None for a valid run, and in the records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) evidence: Option<Evidence>,
+    /// Its failures that are not accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) remaining: Vec<Signature>,
+    /// The entries that have struck its other failures, with their links.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) struck_by: Vec<String>,
 }
 
 impl RunRecord {
     /// The record of a run below `root`, which began at `started`.
-    pub(super) fn new(root: &Path, job: &Job, started: String, run: &ChildRun) -> RunRecord {
+    pub(super) fn new(
+        root: &Path,
+        job: &Job,
+        started: String,
+        run: &ChildRun,
+        evidence: &Evidence,
+    ) -> RunRecord {
         let outcome = run.outcome(Faults::Required);
         let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
         let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
@@ -89,10 +104,10 @@ impl RunRecord {
             faults_installed: 0,
             coverage: Vec::new(),
             accepted: None,
-            violation: match &outcome {
-                Outcome::Invalid(violations) => violations.first().map(|first| first.kind()),
-                _ => None,
-            },
+            violation: None,
+            evidence: (outcome.exit() != Exit::Valid).then(|| evidence.clone()),
+            remaining: evidence.failures.clone(),
+            struck_by: Vec::new(),
         };
         match &run.results {
             Some(results) => record.add_figures(results),
@@ -121,6 +136,15 @@ impl RunRecord {
 
     pub(crate) fn exit(&self) -> Exit {
         Exit::from_code(self.exit_code)
+    }
+
+    /// Its summary, after its remaining failures if the summary may be about an accepted failure.
+    pub(crate) fn explanation(&self) -> String {
+        let remaining = self.remaining.iter().filter(|_| !self.struck_by.is_empty());
+        remaining
+            .map(|failure| format!("Not accepted: {failure}. "))
+            .chain([self.summary.clone()])
+            .collect()
     }
 
     /// Such as `invalid: register kill, seed 5`.

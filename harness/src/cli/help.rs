@@ -82,6 +82,7 @@ const RUN_OPTIONS: &[Group] = &[
             "keys",
             "read_only_nodes",
             "vary_load",
+            "without_operations",
             "bursts",
             "operation_timeout",
         ],

@@ -7,9 +7,7 @@ pub use ::report::{exit_code, latency};
 pub use ::systems::seed;
 pub use ::workloads::plural;
 
-pub use self::commands::{
-    bench, checker_bench, compare, exec, findings, replay, serve, shrink, suite,
-};
+pub use self::commands::{bench, checker_bench, compare, exec, replay, serve, shrink, suite};
 pub use super::run::{
     cluster, command_line as repeat, options, progress, recorder, runner, scheduler,
 };

@@ -34,7 +34,7 @@ pub mod memory_watch {
 }
 
 pub mod progress {
-    pub use crate::run::load::progress::*;
+    pub use crate::run::process::progress::*;
 }
 
 pub mod recorder {

@@ -4,23 +4,15 @@
 //! | module | question |
 //! |---|---|
 //! | `replay` | does it end the same way again? |
-//! | `sighting` | which violations does it have, where and when? |
-//! | `isolate` | is its failure a known finding, or one of those that are `accepted`? |
-//! | `seeds` | how often does its `kept_test` fail with other seeds? |
 //! | `shrink` | which faults and how much load does its failure need? |
 //! | `why` | from which moment on was its violation certain? |
 //! | `trace` | what did the nodes do around its faults and its violation? |
 //! | `crash_points` | would a crash at any moment have lost data? |
 
-pub(crate) mod accepted;
 pub(crate) mod crash_points;
-pub(crate) mod isolate;
-pub(crate) mod kept_test;
 pub(crate) mod replay;
 pub(crate) mod rerun;
-pub(crate) mod seeds;
 pub(crate) mod shrink;
-pub(crate) mod sighting;
 pub(crate) mod trace;
 pub(crate) mod why;
 

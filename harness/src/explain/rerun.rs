@@ -3,13 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use nix::sys::signal::Signal;
+
 use platform::output;
 use report::recorded_run;
 use report::results::RunInfo;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::pool::cores;
+use crate::findings::accepted::{Accepted, AcceptedFile};
+use crate::findings::kept_test;
 use crate::run::RunSpec;
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
@@ -85,14 +87,14 @@ impl RerunOptions {
     }
 }
 
+/// The accepted findings that `shrink` and `why` pass over in the run in this folder.
+pub(super) fn accepted(run: &Path) -> Result<Accepted, crate::usage::BadUsage> {
+    AcceptedFile::default().or_beside(kept_test::description_of(run).as_deref()).read()
+}
+
 /// The run in this folder, from its own scenario file, with the paths that its files have now.
 pub(crate) fn unchanged(run: &Path) -> Result<RunSpec, crate::usage::BadUsage> {
     RunSpec::from_scenario(run.join(crate::scenario::FILE)).map(moved::followed)
-}
-
-/// The signal for a run that is no longer needed. A real run must heal its faults first.
-pub(super) fn cancel_signal(spec: &RunSpec) -> Signal {
-    if spec.is_sealed() { Signal::SIGKILL } else { Signal::SIGTERM }
 }
 
 #[cfg(test)]

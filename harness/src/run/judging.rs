@@ -21,6 +21,9 @@ pub(crate) fn checks(
         let events = part.clients.events(events);
         let mut checks = promise::checks(part.workload, part.promise, &events, budget);
         exercised::tighten(&mut checks, part.workload, &events, faults, facts);
+        if parts.len() > 1 {
+            checks.extend(exercised::beside_others(&events, faults, facts));
+        }
         all.extend(checks.into_iter().map(|check| part.labelled(check)));
     }
     all

@@ -16,6 +16,8 @@
 //! `records` has the folders of runs. Nothing here knows of several runs: that is `campaign`.
 
 pub(crate) mod combined;
+mod fail_fast;
+pub(crate) mod failures;
 mod finished;
 pub(crate) mod judging;
 pub(crate) mod load;
@@ -24,6 +26,7 @@ pub(crate) mod nodes;
 pub(crate) mod phases;
 pub(crate) mod prepare;
 pub(crate) mod process;
+pub(crate) mod read_only;
 pub(crate) mod records;
 pub(crate) mod sealed_world;
 pub(crate) mod spec;
@@ -56,12 +59,12 @@ pub(crate) use self::spec::World;
 
 pub use self::finished::Finished;
 pub(crate) use self::finished::tally_of;
-use self::load::progress::ProgressPrinter;
 use self::load::runner::RunnerError;
 pub(crate) use self::phases::recording::Recorded;
 use self::phases::recording::{Setting, record};
 use self::prepare::resolved::ResolvedRun;
 use self::prepare::{upgrade, warnings};
+use self::process::progress::ProgressPrinter;
 
 use self::process::stop::Stop;
 use self::records::live_run::LiveRun;
@@ -104,6 +107,8 @@ pub enum RunError {
 
 /// The description that stands for the compose file of a run, in its folder.
 pub(crate) const TRANSLATION: &str = "compose.toml";
+/// The entry of [`DESCRIPTION`] with all settings of a run, defaults included.
+pub(crate) const SETTINGS: &str = "settings";
 /// Time for removing the data of a run from a cluster that the harness does not run.
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
 
@@ -237,6 +242,7 @@ pub(crate) async fn operate(
     if let Err(error) = started {
         release(options, &system, &cluster).await;
         cluster.stop();
+        failures::write_of_nodes(&run_folder.path(), cluster.start_failure(&error).as_slice())?;
         return Err(error.into());
     }
     let live_run = announce(chosen, run_folder, &cluster)?;
@@ -252,14 +258,18 @@ pub(crate) async fn operate(
     }
     drop(live_run);
     release(options, &system, &cluster).await;
-    let findings = tokio::task::spawn_blocking({
+    let crashes = tokio::task::spawn_blocking({
         let cluster = cluster.clone();
-        move || cluster.stop()
+        move || cluster.stop_with_failures()
     })
     .await
-    .unwrap_or_else(|_| vec!["the harness panicked while it stopped the nodes".to_owned()]);
+    .unwrap_or_else(|_| {
+        vec![logs::crashes::reported("the harness panicked while it stopped the nodes".to_owned())]
+    });
     let mut recorded = recorded?;
-    recorded.facts.node_findings.extend(findings);
+    recorded.facts.node_findings.extend(crate::failure::sentences(&crashes));
+    recorded.node_failures.extend(crashes);
+    failures::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;
     files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
     if !recorded.node_checks.is_empty() {
         files::write_json(&run_folder.file(recorded_run::NODE_CHECKS), &recorded.node_checks)?;
@@ -280,7 +290,10 @@ async fn conclude(
 
 /// Writes and prints the results.
 fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder) -> Finished {
-    if let Err(error) = files::write_judged(&run_folder.path(), &judged) {
+    let folder = run_folder.path();
+    if let Err(error) = files::write_judged(&folder, &judged)
+        .and_then(|_| failures::write(&folder, &judged.results))
+    {
         let reason = output::chain(&error);
         output::note(&format!("error: {reason}"));
         let results = &mut judged.results;
@@ -395,6 +408,8 @@ fn run_info(
         "version": description.version().unwrap_or_default(),
         "ignores": warnings::ignored(&description),
     });
+    let settings = options.settings.iter().map(|(name, value)| format!("{name}={value}"));
+    recorded[DESCRIPTION][SETTINGS] = Vec::from_iter(settings).join(",").into();
     let remarks = description.remarks();
     platform_notes.extend(remarks.clone());
     if let Some(legend) = description.legend() {

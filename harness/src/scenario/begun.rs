@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use record::FaultRecord;
-use sealed::triggers::{Scope, Trigger};
 
 use super::step::Step;
 use super::triggered_at;
@@ -36,28 +35,11 @@ impl BegunStep {
 
     /// A step with the same kind of fault that waits neither for an event nor for another step.
     pub(crate) fn timed(&self) -> Step {
-        let variant = self.step.variant.as_deref().unwrap_or_default();
-        let variant = match variant.parse::<Trigger>() {
-            Ok(trigger) => {
-                let target = match trigger.scope {
-                    Scope::All => "all",
-                    Scope::Majority | Scope::Others => "majority",
-                    _ => "one",
-                };
-                variant_for(&self.step.fault, target)
+        match self.step.spec() {
+            Ok(fault) if fault.independent() != fault => {
+                Step { at: self.time, seed: None, ..self.step.with_fault(&fault.independent()) }
             }
-            Err(_) if variant.starts_with("same") => variant.replacen("same", "one", 1),
-            Err(_) => return Step { at: self.time, ..self.step.clone() },
-        };
-        Step { at: self.time, variant: Some(variant), seed: None, ..self.step.clone() }
-    }
-}
-
-/// The variant of a kind that hits these nodes.
-pub(crate) fn variant_for(kind: &str, target: &str) -> String {
-    match (kind, target) {
-        ("partition", "one" | "leader") => format!("{target}, both"),
-        ("partition", _) => "halves, both".to_owned(),
-        _ => target.to_owned(),
+            _ => Step { at: self.time, ..self.step.clone() },
+        }
     }
 }

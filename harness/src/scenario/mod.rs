@@ -30,10 +30,10 @@ mod order;
 mod plan;
 mod step;
 
-pub(crate) use begun::{BegunStep, variant_for};
+pub(crate) use begun::BegunStep;
 pub use expand::expand;
 pub use file::{Scenario, ScenarioError};
-pub(crate) use identity::{Damage, FaultClass, Identity, Needs, Rate, Symptom};
+pub(crate) use identity::{Damage, Identity, Rate, Symptom};
 pub(crate) use options::{INTERNAL, LIMIT, table_arguments};
 pub use options::{Options, of_run};
 pub(crate) use order::{possible, sort, with_steps_before};

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nemesis::aim::{in_service, split_service};
 use nemesis::fault::{ClusterShape, Fault, FaultKind, UnknownFault, fault_kind};
-use nemesis::faults::{at_moment, named_command, names_same, on_same_node, step_variants, strike};
+use nemesis::faults::{names_same, strike};
 use nemesis::plan::PlannedFault;
+use nemesis::spec::{FaultSpec, known_variants};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -84,7 +84,7 @@ pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, S
         let kind = fault_kind(&step.fault).map_err(|source| StepError::Kind { number, source })?;
         let overlaps = |other: &PlannedFault| {
             let has_fixed_time = strike(other).is_none() && !names_same(&other.fault.variant());
-            other.kind == kind && other.stop > step.at && has_fixed_time
+            other.kind == kind && other.stop > step.at && has_fixed_time && !are_apart(step, other)
         };
         if step.length.is_zero() {
             return Err(StepError::Empty { number });
@@ -114,39 +114,22 @@ fn variant(
     cluster: ClusterShape,
     drawn: u64,
 ) -> Result<Arc<dyn Fault>, StepError> {
-    let Some(wanted) = &step.variant else {
-        let variants = (kind.variants)(cluster);
-        let position = (drawn % variants.len().max(1) as u64) as usize;
-        return variants.get(position).cloned().ok_or_else(|| StepError::Variant {
-            number,
-            fault: step.fault.clone(),
-            variant: "any".to_owned(),
-            known: "none".to_owned(),
-        });
-    };
-    if let (plain, Some(service)) = split_service(wanted)
-        && !kind.needs_adapter()
-    {
-        let plain = Step { variant: Some(plain.to_owned()), ..step.clone() };
-        return Ok(in_service(variant(number, kind, &plain, cluster, drawn)?, service));
-    }
-    let variants = step_variants(kind, cluster);
-    let found = variants.iter().find(|variant| variant.variant() == *wanted);
-    let of_steps = || {
-        let fault = at_moment(kind, wanted, cluster.nodes).or(on_same_node(kind, wanted, cluster));
-        fault.filter(|_| number > 1 || !step.names_same())
-    };
-    found.cloned().or_else(|| named_command(kind, wanted)).or_else(of_steps).ok_or_else(|| {
-        let mut known: Vec<String> =
-            variants.iter().map(|it| format!("{:?}", it.variant())).collect();
-        known.dedup();
-        StepError::Variant {
-            number,
-            fault: step.fault.clone(),
-            variant: wanted.clone(),
-            known: known.join(", "),
-        }
+    let fault = step.spec().and_then(|spec| spec.fault(cluster, drawn)).ok();
+    fault.filter(|_| number > 1 || !step.names_same()).ok_or_else(|| StepError::Variant {
+        number,
+        fault: step.fault.clone(),
+        variant: step.variant.clone().unwrap_or_else(|| "any".to_owned()),
+        known: known_variants(kind, cluster),
     })
+}
+
+/// Whether both steps name their nodes, and have none in common.
+fn are_apart(step: &Step, other: &PlannedFault) -> bool {
+    let nodes =
+        |spec: Result<FaultSpec, String>| spec.map(|spec| spec.named_nodes()).unwrap_or_default();
+    let own = nodes(step.spec());
+    let others = nodes(FaultSpec::parse(other.kind, Some(&other.fault.variant())));
+    !own.is_empty() && !others.is_empty() && own.iter().all(|node| !others.contains(node))
 }
 
 /// Converts planned faults to steps that repeat them.

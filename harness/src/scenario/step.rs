@@ -4,6 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use nemesis::FaultClass;
+use nemesis::fault::fault_kind;
+use nemesis::spec::FaultSpec;
 use record::FaultRecord;
 use sealed::triggers::Trigger;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -34,6 +37,28 @@ impl Step {
         self.at + self.length
     }
 
+    /// Its fault as a value. The error is the mistake in its text.
+    pub(crate) fn spec(&self) -> Result<FaultSpec, String> {
+        FaultSpec::parse(
+            fault_kind(&self.fault).map_err(|error| error.to_string())?,
+            self.variant.as_deref(),
+        )
+    }
+
+    /// The same step with another fault.
+    pub(crate) fn with_fault(&self, fault: &FaultSpec) -> Step {
+        Step { fault: fault.kind.name.to_owned(), variant: fault.variant(), ..self.clone() }
+    }
+
+    pub(crate) fn class(&self) -> Option<FaultClass> {
+        FaultClass::of(&self.fault)
+    }
+
+    /// The event at which it begins, if it waits for an event.
+    pub(crate) fn trigger(&self) -> Option<Trigger> {
+        self.spec().ok()?.trigger().cloned()
+    }
+
     /// Whether it waits for an event from `at` on, and lasts for its length from there.
     pub(crate) fn is_at_event(&self) -> bool {
         self.variant.as_deref().is_some_and(Trigger::is_meant)
@@ -46,8 +71,7 @@ impl Step {
 
     /// Whether it names a node that is known only during the run: `same`, or the leader in a trigger.
     pub(crate) fn is_dependent(&self) -> bool {
-        let trigger = self.variant.as_deref().and_then(|variant| variant.parse::<Trigger>().ok());
-        self.names_same() || trigger.is_some_and(|trigger| trigger.whose.is_some())
+        self.names_same() || self.trigger().is_some_and(|trigger| trigger.whose.is_some())
     }
 }
 

@@ -1,24 +1,22 @@
-//! The accepted findings in the state of a search: which occurred, and how many runs they cost. Pure.
+//! The accepted findings in the state of a search: which occurred, and how many runs they cost.
+
+use std::path::Path;
 
 use report::words;
 use serde::{Deserialize, Serialize};
 
+use super::finding::Finding;
 use super::findings::Findings;
-use crate::explain::accepted::{Accepted, Entry, Label};
+use super::occurrences::Occurrence;
+use crate::failure::Evidence;
+use crate::findings::accepted::{Accepted, Label};
+use crate::findings::expected::EntryReport;
 
-/// The entries that apply to a search.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Acceptance {
-    entries: Vec<Tried>,
-    /// Number of runs that ended in one of them, tried one, or showed that a failure is one.
+    pub(super) entries: Vec<EntryReport>,
+    /// Number of runs that an accepted failure spoiled.
     pub(super) lost_runs: u64,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-struct Tried {
-    label: Label,
-    /// Number of runs of its scenario that had a verdict.
-    runs: u32,
 }
 
 /// An entry with the result of the search about it.
@@ -29,67 +27,63 @@ pub(super) struct Standing<'a> {
     pub(super) words: String,
 }
 
+/// Applies entries to the runs of the findings that are not accepted yet, in the search in `root`.
+/// Returns the runs whose failures it has struck.
+pub(super) fn strike(findings: &mut Findings, accepted: &Accepted, root: &Path) -> Vec<Evidence> {
+    let is_struck = |run: &Occurrence| run.struck_by(accepted).is_some();
+    let split = |finding: &mut Finding| {
+        let of_example =
+            finding.occurrences.iter().any(|run| run.folder == finding.folder && is_struck(run));
+        finding.split_off(root, |run| is_struck(run) != of_example)
+    };
+    let parts = Vec::from_iter(
+        findings.0.iter_mut().filter(|finding| finding.accepted.is_none()).filter_map(split),
+    );
+    findings.0.extend(parts);
+    let mut struck = Vec::new();
+    for finding in findings.0.iter_mut().filter(|finding| finding.accepted.is_none()) {
+        let runs = &finding.occurrences;
+        if runs.times() == finding.times && runs.iter().all(is_struck) {
+            finding.accepted = runs.iter().find_map(|run| run.struck_by(accepted));
+            struck.extend(runs.iter().map(|seen| seen.run.clone()));
+        }
+    }
+    struck
+}
+
+/// Takes the acceptance from each finding that these entries no longer strike.
+pub(super) fn withdraw(findings: &mut Findings, accepted: &Accepted) {
+    for finding in &mut findings.0 {
+        let is_struck = finding.occurrences.iter().all(|run| run.struck_by(accepted).is_some());
+        finding.accepted.take_if(|label| {
+            !is_struck || accepted.entries.iter().all(|entry| entry.label() != *label)
+        });
+    }
+}
+
 impl Acceptance {
-    /// Takes the entries that the file has now, and marks the findings that they accept.
-    pub(super) fn update(&mut self, accepted: &Accepted, findings: &mut Findings) {
-        self.entries
-            .retain(|tried| accepted.entries.iter().any(|entry| entry.label() == tried.label));
-        for finding in &mut findings.0 {
-            finding
-                .accepted
-                .take_if(|label| accepted.entries.iter().all(|entry| entry.label() != *label));
-        }
-        self.add(accepted, findings);
-    }
-
-    /// The same without dropping the entries and marks that it has.
-    pub(super) fn add(&mut self, accepted: &Accepted, findings: &mut Findings) {
-        for entry in &accepted.entries {
-            self.count_runs(&entry.label(), 0);
-        }
-        // A violation that is a finding of its own needs an entry of its own.
-        let own: Vec<_> = findings.0.iter().map(|finding| finding.symptom.clone()).collect();
-        for finding in findings.0.iter_mut().filter(|finding| finding.accepted.is_none()) {
-            let forms: Vec<_> = finding.forms().cloned().collect();
-            let covers_all = |entry: &&Entry| {
-                let mut companions = finding.companions.iter();
-                companions.all(|further| {
-                    entry.finding.covers_beside(&finding.symptom, further)
-                        || own.iter().any(|symptom| symptom.is_like(further))
-                })
-            };
-            let entry = accepted.entry(&forms, finding.needs.as_ref());
-            finding.accepted = entry.filter(covers_all).map(Entry::label);
-        }
-    }
-
-    /// Counts runs of the scenario of an entry.
-    pub(super) fn count_runs(&mut self, label: &Label, runs: u32) {
-        match self.entries.iter_mut().find(|tried| tried.label == *label) {
-            Some(tried) => tried.runs += runs,
-            None => self.entries.push(Tried { label: label.clone(), runs }),
-        }
-    }
-
-    /// The number of those runs.
-    pub(super) fn runs_of(&self, label: &Label) -> u32 {
-        self.entries.iter().find(|tried| tried.label == *label).map_or(0, |tried| tried.runs)
-    }
-
     /// Adds another shard.
     pub(super) fn join(&mut self, other: Acceptance) {
         self.lost_runs += other.lost_runs;
-        other.entries.iter().for_each(|tried| self.count_runs(&tried.label, tried.runs));
+        other.entries.into_iter().for_each(|report| report.add_to(&mut self.entries));
     }
 
     /// All entries, those that occurred first.
-    pub(super) fn standings(&self, findings: &Findings) -> Vec<Standing<'_>> {
-        let mut all: Vec<_> = self.entries.iter().map(|tried| tried.standing(findings)).collect();
+    pub(super) fn standings<'a>(&'a self, findings: &Findings) -> Vec<Standing<'a>> {
+        let standing = |report: &'a EntryReport| {
+            let own = findings
+                .0
+                .iter()
+                .filter(|finding| finding.accepted.as_ref() == Some(&report.label));
+            let times: u64 = own.map(|finding| finding.times).sum();
+            Standing { label: &report.label, has_occurred: times > 0, words: report.words(times) }
+        };
+        let mut all = Vec::from_iter(self.entries.iter().map(standing));
         all.sort_by_key(|standing| !standing.has_occurred);
         all
     }
 
-    /// Such as `2 of 3 occurred, and cost 8 % of the runs`; none without entries.
+    /// Such as `2 of 3 occurred; they cost 8 % of the runs`; none without entries.
     pub(super) fn totals(&self, findings: &Findings, all_runs: u64) -> Option<String> {
         let occurred =
             self.standings(findings).iter().filter(|standing| standing.has_occurred).count();
@@ -100,25 +94,31 @@ impl Acceptance {
     }
 }
 
-impl Tried {
-    fn standing(&self, findings: &Findings) -> Standing<'_> {
-        let own =
-            findings.0.iter().filter(|finding| finding.accepted.as_ref() == Some(&self.label));
-        let times: u64 = own.map(|finding| finding.times).sum();
-        let words = match self.runs {
-            _ if times > 0 => format!("occurred in {}", words::counted(times, "run")),
-            0 => "not seen, and not tried".to_owned(),
-            runs => format!(
-                "no longer occurs in {} of its scenario; `confirm` tells whether it is repaired",
-                words::counted(runs, "run")
-            ),
-        };
-        Standing { label: &self.label, has_occurred: times > 0, words }
-    }
-}
-
 impl std::fmt::Display for Standing<'_> {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(formatter, "{}: {}", self.label, self.words)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::findings::accepted::Entry;
+
+    const LOST: &str = "check = 'set', anomaly = 'lost-element'";
+
+    #[test]
+    fn a_later_entry_accepts_a_finding_only_if_it_strikes_every_run() {
+        let mut findings = Findings::default();
+        for kind in ["kill", "pause"] {
+            findings.add(Finding::example(kind, &[kind], &[LOST]), 1.0);
+        }
+        let mut red_with = |needs| {
+            let accepted = Accepted { entries: vec![Entry::example(&[needs], &[LOST])] };
+            withdraw(&mut findings, &accepted);
+            strike(&mut findings, &accepted, Path::new("/nowhere"));
+            findings.counting().count()
+        };
+        assert_eq!(["kill", "pause", "kill"].map(&mut red_with), [1, 0, 1]);
     }
 }

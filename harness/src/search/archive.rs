@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::driver::SKIPPED;
 use super::page::FUNCTIONS;
-use super::state::{self, FINDINGS, State};
+use super::state::{self, FINDINGS, SKIPPED, State};
 use super::{GROUP, bug_report};
 use crate::campaign::archive::{ExportedNight, Pruned, Retention};
 use crate::campaign::file_tree::{copy_file, entries};

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use report::recorded_run::RecordedRun;
 
-use crate::campaign::outcome::pattern;
+use crate::run::logs::pattern::pattern;
 
 /// Most bytes that are read from the log of a node.
 const LOG_MAX: u64 = 4 << 20;

@@ -35,7 +35,7 @@ impl Controls {
             return Ok(None);
         }
         let spec = |workload: &&Workload| {
-            let trial = preflight::trial(plan, workload.name, World::Real);
+            let trial = preflight::trial(plan, workload.name, plan.world.unwrap_or(World::Real));
             let mut spec = preflight::spec(plan, &trial).seed(1).out(folder);
             spec.bug = None;
             spec
@@ -127,7 +127,7 @@ mod tests {
             whole.join(of(second));
             assert_eq!(whole.failures(), ["the control of set was not made: no start"]);
             let mut state = State::new("store".to_owned(), None, 1);
-            state.runs = 20;
+            state.ledger().add("set", &crate::findings::green::Standing::Valid);
             assert_eq!(state.tally().exit_code(), 0);
             state.controls = whole;
             assert_eq!(state.tally().exit_code(), 2);

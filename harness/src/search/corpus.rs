@@ -14,7 +14,7 @@ use super::chain::Survey;
 use super::coverage::Coverage;
 use super::function_coverage::FunctionCoverage;
 use super::load::turn_cost;
-use super::merge::join_maps;
+use super::maps::join_maps;
 use super::sites::{Sites, Source};
 use super::space::Space;
 use super::strategy::Started;

@@ -8,7 +8,7 @@ use platform::NodeId;
 use report::results::{RoleSample, elections};
 use serde::{Deserialize, Serialize};
 
-use super::merge::join_maps;
+use super::maps::join_maps;
 use super::sites::Window;
 use crate::run::combined;
 

@@ -1,51 +1,42 @@
 //! Makes the runs and the simulations of a search, and records their results.
 
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use platform::output;
-use report::assertions::Assertions;
 use report::exit_code::{Exit, Tally};
-use report::recorded_run::RecordedRun;
-use report::{files, node_log};
+use report::files;
 
-use super::behaviour::behaviour;
 use super::explain::explain;
-use super::finding::{Finding, JudgedRun};
-
-use super::corpus::{REACHED, with_setup_of};
+use super::finding::Finding;
 use super::hunted::Hunted;
+use super::intake::Intake;
 use super::plan::Plan;
-use super::state::State;
+use super::state::{SKIPPED, State};
 use super::status::{self, Status};
-use super::steering::Steering;
 use super::strategy::{Search, Started};
-use super::triage::{Deadlines, Triage};
-use super::{bug_report, junit, page, summary, terminal};
+use super::triage::Deadlines;
+use super::{acceptance, bug_report, junit, page, summary, terminal};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::{INDEX, JUNIT};
 use crate::campaign::jobs::{EndedJob, Job, Limits, execute, expected};
-use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::pool::cores;
-use crate::campaign::run_record::RunRecord;
 use crate::campaign::shards::ShardRun;
-use crate::explain::accepted::Accepted;
+use crate::findings::accepted::Accepted;
+use crate::findings::expected::Stage;
+use crate::findings::green::RETRIES_MAX;
 use crate::run::World;
-use crate::run::sealed_world::{self, repetition};
 
-/// The search ends after so many runs in a row that could not be made.
-const FAILURES_MAX: u32 = 8;
+/// Experiments and repetitions get one of so many parts of the budget.
+const PARTS_OF_BUDGET: u32 = 5;
 /// Least time after which the files of the search are written again, also in times that it took.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 const SAVE_FACTOR: u32 = 50;
 /// Time after the search for the runs on which its exit code depends, in runs and at least.
 const DECIDING_RUNS: u32 = 8;
 const DECIDING_MIN: Duration = Duration::from_secs(300);
-/// The functions that sealed runs need not watch.
-pub(super) const SKIPPED: &str = "ordinary-functions.json";
-
 /// The limits of a search.
 #[derive(Clone, Copy)]
 pub(super) struct Budget {
@@ -60,20 +51,6 @@ pub(super) struct Budget {
     pub(super) findings: Option<usize>,
 }
 
-/// The parts of a search that its simulation shares with its runs.
-struct Shared {
-    state: State,
-    search: Search,
-    triage: Triage,
-}
-
-impl Shared {
-    /// Takes the violations of a run. Returns whether its folder is needed.
-    fn admit(&mut self, found: Vec<Finding>) -> bool {
-        self.triage.admit(&mut self.state, &mut self.search.steering, found)
-    }
-}
-
 /// A search that is running.
 pub(super) struct Hunt {
     folder: PathBuf,
@@ -82,12 +59,10 @@ pub(super) struct Hunt {
     earlier: f64,
     /// CPU time of this command before the search.
     cpu_before: Duration,
-    shared: Mutex<Shared>,
+    shared: Mutex<Intake>,
     has_ended: AtomicBool,
     /// Whether the simulation ended with an error, so that a part of the search is missing.
     has_lost_simulation: AtomicBool,
-    /// Number of the latest runs that could not be made.
-    failures: AtomicU32,
     shard: Option<ShardRun>,
     /// The folder of the search from which it started.
     #[cfg_attr(
@@ -110,31 +85,31 @@ impl Hunt {
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
         state.test_commands.expect(&plan.space);
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
-        state.acceptance.update(&accepted, &mut state.findings);
-        let mut search = Search::new(plan);
-        search.steering = Steering::new(&accepted);
-        let is_tried_here = |entry| shard.as_ref().is_none_or(|shard| shard.shard().has(entry));
-        let triage = Triage::new(folder.clone(), &search.plan, &state, accepted, is_tried_here);
+        acceptance::withdraw(&mut state.findings, &accepted);
+        state.strike(&accepted, &folder);
+        let earlier = state.seconds;
+        let intake =
+            Intake::new(folder.clone(), state, Search::new(plan), accepted, shard.is_some());
         Hunt {
             shard,
             origin,
             folder,
             began: Instant::now(),
-            earlier: state.seconds,
+            earlier,
             cpu_before: crate::host::cpu_time(),
-            shared: Mutex::new(Shared { state, search, triage }),
+            shared: Mutex::new(intake),
             has_ended: AtomicBool::new(false),
             has_lost_simulation: AtomicBool::new(false),
-            failures: AtomicU32::new(0),
         }
     }
 
     /// Searches until the budget is used up or there are enough findings, and explains those. `found`
-    /// are the violations of the preflight.
+    /// are the findings of the preflight, and `entries` the positions of the entries that apply.
     pub(super) fn run(
         self,
         runs: &ChildRuns,
         found: Vec<Finding>,
+        entries: &[usize],
         budget: Budget,
     ) -> anyhow::Result<Hunted> {
         let known = {
@@ -144,7 +119,15 @@ impl Hunt {
         let runs_before = self.lock().state.runs;
         let was_unfinished = std::mem::replace(&mut self.lock().state.is_unfinished, true);
         self.lock().admit(found);
+        // The programs may have changed since the last command. A shard only finishes its own night.
+        if self.shard.is_none() && !budget.search.is_zero() {
+            self.lock().state.ledger().begin_anew();
+        }
         self.search(runs, budget)?;
+        if !budget.search.is_zero() && budget.cpu.is_none() {
+            self.make_up_for_misses(runs, budget)?;
+            self.try_entries(runs, entries)?;
+        }
         let explained_by = Instant::now() + budget.explaining;
         self.finish_triage(runs, budget)?;
 
@@ -158,12 +141,12 @@ impl Hunt {
         let stays_unfinished =
             self.shard.is_none() && is_idle && runs_before > 0 && (needs_runs || was_unfinished);
         shared.state.is_unfinished = runs.is_stopped()
-            || self.has_given_up()
+            || shared.has_given_up()
             || self.has_lost_simulation.load(Ordering::Relaxed)
             || stays_unfinished;
         self.save(shared, false)?;
         let jobs = shared.search.plan.jobs.min(cores());
-        explain(runs, &self.folder, &mut shared.state, explained_by, jobs)?;
+        explain(runs, &self.folder, &mut shared.state, &shared.accepted, explained_by, jobs)?;
         self.save(shared, true)?;
 
         let state = &shared.state;
@@ -172,7 +155,7 @@ impl Hunt {
         let mut tally = state.tally();
         match &self.shard {
             // It stays unfinished, and a scheduler may try another machine.
-            Some(_) if self.has_given_up() => {
+            Some(_) if shared.has_given_up() => {
                 tally = [tally.exit(), Exit::HarnessFailure].into_iter().collect::<Tally>()
             }
             Some(shard) => shard.end(runs, &mut tally)?,
@@ -194,13 +177,7 @@ impl Hunt {
         let mut next_save = Instant::now();
         let mut saved_findings = 0;
         let done = |ended: EndedJob| {
-            let is_experiment = {
-                let Shared { state, search, triage } = &mut *self.lock();
-                triage.end(state, search, &ended)
-            };
-            if !is_experiment {
-                self.learn(&ended)?;
-            }
+            self.take(ended)?;
             let shared = &mut *self.lock();
             if Instant::now() >= next_save || shared.state.findings.0.len() > saved_findings {
                 let began = Instant::now();
@@ -239,37 +216,99 @@ impl Hunt {
         made
     }
 
-    /// Makes the experiments that the search has left, and files the runs for which no time remains.
-    /// They take half of the time for explaining at most; sealed ones get the grace time in any case.
+    /// Time after the search for the runs on which its exit code depends.
+    fn deciding_limits(&self, budget: Budget) -> Limits {
+        let Intake { state, search, .. } = &*self.lock();
+        let trials = state.findings.0.iter().filter_map(Finding::trial);
+        let longest =
+            trials.map(|trial| expected(&search.plan.common.run(trial))).max().unwrap_or_default();
+        let deadline = Some(Instant::now() + (longest * DECIDING_RUNS).max(DECIDING_MIN));
+        Limits { jobs: search.plan.jobs, deadline, grace: Some(budget.grace), reruns: 0 }
+    }
+
+    /// Gives each workload that has only missed, and each cluster that did not start, a few more attempts.
+    fn make_up_for_misses(&self, runs: &ChildRuns, budget: Budget) -> anyhow::Result<()> {
+        let limits = self.deciding_limits(budget);
+        for _ in 0..RETRIES_MAX {
+            let mut intake = self.lock();
+            if runs.is_stopped()
+                || intake.has_given_up()
+                || intake.state.findings.0.iter().any(|finding| finding.accepted.is_none())
+            {
+                break;
+            }
+            let Intake { state, search, unstarted, .. } = &mut *intake;
+            let open = state.ledger().open();
+            let further =
+                open.iter().filter_map(|workload| search.next_with(&mut state.corpus, workload));
+            let jobs = unstarted.drain(..).chain(further).collect();
+            drop(intake);
+            execute(runs, &self.folder, jobs, limits, Vec::new, |ended| self.take(ended))?;
+        }
+        Ok(())
+    }
+
+    /// Runs the scenario of each of these entries that is for this shard.
+    fn try_entries(&self, runs: &ChildRuns, positions: &[usize]) -> anyhow::Result<()> {
+        let intake = &mut *self.lock();
+        for &position in positions.iter().filter(|position| self.is_for_this_shard(**position)) {
+            let Intake { state, search, accepted, .. } = intake;
+            let label = accepted.entries[position].label();
+            let report = state
+                .acceptance
+                .entries
+                .iter_mut()
+                .find(|report| report.label == label && report.runs == 0);
+            let Some((report, subject)) = report.zip(search.plan.common.subject.as_ref()) else {
+                continue;
+            };
+            let stage =
+                Stage { runs, night: &self.folder, subject, bug: state.bug.as_deref(), accepted };
+            let failed = report.try_scenario(position, &stage)?;
+            state.experiments += u64::from(report.runs);
+
+            for ended in failed {
+                intake.admit(intake.findings_of(&ended));
+            }
+        }
+        Ok(())
+    }
+
+    /// The part of the budget that experiments and repetitions may still take.
+    fn left_for_findings(intake: &Intake, budget: Budget) -> Duration {
+        (budget.search / PARTS_OF_BUDGET)
+            .saturating_sub(intake.on_findings / intake.search.plan.jobs as u32)
+    }
+
+    /// Makes the experiments that the search has left, in half of the time for explaining. A search that
+    /// ended early may use the rest of their part of its budget, up to the grace time.
     fn finish_triage(&self, runs: &ChildRuns, budget: Budget) -> anyhow::Result<()> {
-        let now = Instant::now();
-        let mut shared = self.lock();
-        shared.triage.forget_running();
-        let trials = shared.state.filed_or_not().filter_map(Finding::trial);
-        let longest = trials.map(|trial| expected(&shared.search.plan.common.run(trial))).max();
-        let jobs = shared.search.plan.jobs;
-        drop(shared);
+        self.lock().triage.forget_running();
+        let unused = Hunt::left_for_findings(&self.lock(), budget).min(budget.grace);
+        let experiments = Instant::now() + unused.max(budget.explaining / 2);
+        let limits = self.deciding_limits(budget);
         let deadlines = Deadlines {
-            sealed: now + (budget.explaining / 2).max(budget.grace),
-            real: now + budget.explaining / 2,
-            deciding: now + (longest.unwrap_or_default() * DECIDING_RUNS).max(DECIDING_MIN),
-            retries: false,
+            experiments,
+            suspects: limits.deadline.unwrap_or(experiments).max(experiments),
         };
-        let deadline = Some(deadlines.deciding.max(deadlines.sealed));
-        let limits = Limits { jobs, deadline, grace: Some(budget.grace), reruns: 0 };
         let more = || {
-            let Shared { state, search, triage } = &mut *self.shared.lock();
-            triage.next(state, search, deadlines).into_iter().collect()
+            let Intake { state, triage, .. } = &mut *self.shared.lock();
+            triage.next(state, deadlines).into_iter().collect()
         };
-        execute(runs, &self.folder, Vec::new(), limits, more, |ended| {
-            let Shared { state, search, triage } = &mut *self.shared.lock();
-            triage.end(state, search, &ended);
-            Ok(state.write(&self.folder)?)
-        })?;
-        let Shared { state, search, triage } = &mut *self.shared.lock();
-        triage.forget_running();
-        triage.advance(state, &mut search.steering);
-        triage.give_up(state, &mut search.steering);
+        execute(
+            runs,
+            &self.folder,
+            Vec::new(),
+            Limits { deadline: Some(deadlines.suspects), ..limits },
+            more,
+            |ended| {
+                self.take(ended)?;
+                Ok(self.shared.lock().state.write(&self.folder)?)
+            },
+        )?;
+        let Intake { state, triage, .. } = &mut *self.shared.lock();
+        triage.finish(&mut state.findings);
+        state.findings.mark_suspects(&state.harmless_refusals);
         Ok(())
     }
 
@@ -278,190 +317,103 @@ impl Hunt {
         crate::host::cpu_time().saturating_sub(self.cpu_before)
     }
 
-    /// Whether too many runs in a row could not be made.
-    fn has_given_up(&self) -> bool {
-        self.failures.load(Ordering::Relaxed) >= FAILURES_MAX
-    }
-
-    /// Whether the finding of the origin with this number is tried again here, and not by another shard.
-    fn retries_finding(&self, number: usize) -> bool {
+    /// Whether the entry or the earlier finding with this number is tried here, and not by another shard.
+    fn is_for_this_shard(&self, number: usize) -> bool {
         self.shard.as_ref().is_none_or(|shard| shard.shard().has(number))
     }
 
     /// The runs of the origin's findings, with which a new search begins.
     fn retries(&self) -> Vec<Job> {
-        let Shared { state, search, triage } = &mut *self.lock();
+        let Intake { state, search, accepted, .. } = &mut *self.lock();
         let findings =
             if state.runs == 0 { state.inherited_findings().to_vec() } else { Vec::new() };
-        // The scenario of its entry stands for an accepted one.
+        // The scenario of its entry stands for an accepted finding.
+        let is_accepted = |finding: &Finding| {
+            finding.occurrences.iter().next().is_some_and(|run| run.struck_by(accepted).is_some())
+        };
         let own = (0..)
             .zip(&findings)
-            .filter(|(number, finding)| self.retries_finding(*number) && !triage.accepts(finding));
+            .filter(|(number, finding)| self.is_for_this_shard(*number) && !is_accepted(finding));
         own.filter_map(|(_, finding)| search.retry(&mut state.corpus, finding)).collect()
     }
 
     /// The state, with the time brought up to date, and the search.
-    fn lock(&self) -> MutexGuard<'_, Shared> {
+    fn lock(&self) -> MutexGuard<'_, Intake> {
         let mut shared = self.shared.lock();
         shared.state.seconds = self.earlier + self.began.elapsed().as_secs_f64();
         shared
     }
 
     fn next(&self, budget: Budget) -> Option<Job> {
-        if self.has_given_up() || budget.cpu.is_some_and(|cpu| self.cpu() >= cpu) {
+        let intake = &mut *self.lock();
+        if intake.has_given_up() || budget.cpu.is_some_and(|cpu| self.cpu() >= cpu) {
             return None;
         }
-        let Shared { state, search, triage } = &mut *self.lock();
+        let end = self.began + budget.search;
+        let left = Hunt::left_for_findings(intake, budget);
+        let Intake { state, search, triage, unstarted, .. } = intake;
         let wants_more =
             budget.findings.is_none_or(|enough| state.findings.counting().count() < enough);
-        let end = self.began + budget.search;
-        let deadlines = Deadlines { sealed: end, real: end, deciding: end, retries: true };
-        if let Some(job) = wants_more.then(|| triage.next(state, search, deadlines)).flatten() {
+        let deadlines = Deadlines { experiments: end.min(Instant::now() + left), suspects: end };
+        let repetition =
+            (!left.is_zero()).then(|| search.next_repetition(&state.corpus, &mut state.findings));
+        if let Some(job) = repetition.flatten() {
             return Some(job);
         }
-        let wants_more = wants_more && !triage.is_congested(state, search.plan.jobs);
-        let State { corpus, findings, .. } = state;
-        let repetition = search.next_repetition(corpus, findings);
-        let job = repetition.or_else(|| wants_more.then(|| search.next(corpus, findings)))?;
+        if !wants_more {
+            return None;
+        }
+        let fits = |job: &mut Job| Instant::now() + expected(&job.spec) + budget.grace <= end;
+        if let Some(job) = unstarted.pop_front_if(fits).or_else(|| triage.next(state, deadlines)) {
+            return Some(job);
+        }
+        let job = search.next(&mut state.corpus, &state.findings);
         let Some(start) = search.plan.space.slow_start else { return Some(job) };
         (self.began.elapsed() + start + expected(&job.spec) <= budget.search).then_some(job)
     }
 
-    /// Learns from a run, and removes its folder unless a person will want to read it.
-    fn learn(&self, EndedJob { run: child, record: run }: &EndedJob) -> anyhow::Result<()> {
-        let folder = run.folder.as_ref().map(|folder| self.folder.join(folder));
-        let started = self.lock().search.ended(&run.case).unwrap_or_default();
-        // In the runs of earlier releases a fault at an event may prevent the other faults.
-        let spec = &started.trial.spec;
-        let faults = if spec.steps.is_empty() || spec.episodes {
-            Faults::Required
-        } else {
-            Faults::Optional
-        };
-        let outcome = child.outcome(faults);
-        let judged = run.folder.as_deref().zip(child.results.as_ref());
-        let found = judged.map_or_else(Vec::new, |(folder, results)| {
-            let run = JudgedRun {
-                root: &self.folder,
-                folder,
-                results,
-                command: &run.command,
-                seed: run.seed,
-            };
-            Finding::from_run(&run)
-        });
-        self.count(run, &started, &outcome, &found);
-        if let Some(folder) = folder.as_ref().filter(|_| outcome == Outcome::Valid) {
-            self.lock().state.harmless_refusals.extend(repetition::refused_calls(folder));
-        }
-        for counts in child.results.iter().flat_map(|results| &results.operations) {
-            let state = &mut self.lock().state;
-            state.operations += counts.invoked;
-            state.succeeded += counts.ok;
-        }
-        #[cfg(all(debug_assertions, feature = "planted-bugs"))]
-        if let Some(folder) = folder.as_ref().filter(|_| !run.repetition && !outcome.is_not_made())
-            && self.lock().state.bug.as_deref().is_some_and(super::benchmark::is_observing)
-        {
-            let has_failed = !found.is_empty() || outcome == Outcome::NotRecovered;
-            let trial = &started.trial;
-            super::benchmark::record(
-                &self.folder,
-                folder,
-                trial,
-                run.seed,
-                self.cpu(),
-                has_failed,
-            )?;
-        }
-        let is_needed = match &folder {
-            _ if run.repetition => {
-                self.lock().state.findings.add_repetition(&started.trial, run.seed, &found);
-                false
-            }
-            Some(folder) if !outcome.is_not_made() => {
-                let is_unexplained = found.is_empty() && outcome == Outcome::NotRecovered;
-                self.learn_from_trial(folder, &started, found) || is_unexplained
-            }
-            _ => true,
-        };
-        if let Some(folder) = folder.filter(|_| !is_needed) {
-            // The user may delete a folder that is left.
-            let _ = std::fs::remove_dir_all(folder);
-        }
+    fn take(&self, mut ended: EndedJob) -> anyhow::Result<()> {
+        let mut intake = self.lock();
+        let bug = intake.state.bug.clone();
+        intake.take(&mut ended, |started, ended| {
+            self.record_for_benchmark(bug.as_deref(), started, ended)
+        })
+    }
+
+    #[cfg(all(debug_assertions, feature = "planted-bugs"))]
+    fn record_for_benchmark(
+        &self,
+        bug: Option<&str>,
+        started: &Started,
+        ended: &EndedJob,
+    ) -> anyhow::Result<()> {
+        let is_observed =
+            bug.is_some_and(super::benchmark::is_observing) && ended.run.results.is_some();
+        let Some(folder) = ended.run.folder.as_ref().filter(|_| is_observed) else { return Ok(()) };
+        super::benchmark::record(
+            &self.folder,
+            folder,
+            &started.trial,
+            ended.record.seed,
+            self.cpu(),
+            !ended.evidence.failures.is_empty(),
+        )
+    }
+
+    #[cfg(not(all(debug_assertions, feature = "planted-bugs")))]
+    fn record_for_benchmark(
+        &self,
+        _: Option<&str>,
+        _: &Started,
+        _: &EndedJob,
+    ) -> anyhow::Result<()> {
         Ok(())
-    }
-
-    fn count(&self, run: &RunRecord, started: &Started, outcome: &Outcome, found: &[Finding]) {
-        let Shared { state, search, .. } = &mut *self.lock();
-        state.runs += 1;
-        state.valid += u64::from(*outcome == Outcome::Valid);
-        search.steering.add_run(&started.trial);
-        if *outcome != Outcome::Valid && found.is_empty() {
-            state.unjudged.add(outcome, run);
-        }
-        if outcome.is_not_made() {
-            state.failed += 1;
-
-            status::clear();
-            output::note(&format!("the run {} could not be made: {}", run.case, run.summary));
-            if self.failures.fetch_add(1, Ordering::Relaxed) + 1 == FAILURES_MAX {
-                output::note(&format!("the search ends: {FAILURES_MAX} runs in a row failed"));
-            }
-        } else {
-            state.unknown += u64::from(*outcome != Outcome::Valid && found.is_empty());
-            self.failures.store(0, Ordering::Relaxed);
-        }
-        // A shard must not pass with less than it was asked for.
-        if !run.repetition
-            && self.shard.is_none()
-            && search.gives_up_sealed_world(&started.trial, outcome.is_not_made())
-        {
-            output::note("sealed runs fail; all further runs are real");
-        }
-    }
-
-    /// Records the violations and the behaviour of a run. Returns whether its folder is needed.
-    fn learn_from_trial(&self, folder: &Path, started: &Started, found: Vec<Finding>) -> bool {
-        let Ok(read) = RecordedRun::read(folder) else {
-            // Its violations count, although the search cannot learn from it.
-            let found = found.into_iter().map(|one| one.with_trial(started.trial.clone(), false));
-            self.lock().admit(found.collect());
-            return true;
-        };
-        let mut seen = behaviour(folder, &read);
-        seen.extend(
-            found.iter().flat_map(Finding::symptoms).map(|symptom| format!("violation {symptom}")),
-        );
-        let assertions = Assertions::read(folder);
-        let installed = node_log::snapshots_installed(folder, &read.facts);
-        let observed = sealed_world::observed(folder).ok();
-
-        let shared = &mut *self.lock();
-        let Shared { state, search, .. } = shared;
-        let space = &search.plan.space;
-        let further =
-            state.corpus.learn_faults(started, &read, observed.as_ref(), space, !found.is_empty());
-        state.test_commands.add(&read.events);
-        seen.extend(state.goals.add(&assertions).iter().map(|name| format!("{REACHED}{name}")));
-        state.corpus.coverage.add(
-            &started.trial.spec.workload,
-            &read.faults,
-            &read.facts.roles,
-            &installed,
-        );
-        let new =
-            further + state.corpus.learn_behaviour(with_setup_of(&started.trial, &read), seen);
-        state.novelties.extend((new > 0).then_some((state.seconds, new)));
-        let with_trial =
-            |found: Finding| found.with_trial(started.trial.clone(), !installed.is_empty());
-        shared.admit(found.into_iter().map(with_trial).collect())
     }
 
     /// Writes the files of the search, so that an interrupted one loses only its last runs.
     fn save(
         &self,
-        Shared { state, search, .. }: &mut Shared,
+        Intake { state, search, .. }: &mut Intake,
         has_ended: bool,
     ) -> anyhow::Result<()> {
         bug_report::write_all(&self.folder, state)?;
@@ -495,7 +447,7 @@ impl Hunt {
         let mut retries = match self
             .origin
             .as_ref()
-            .filter(|_| state.simulated == 0 && self.retries_finding(0))
+            .filter(|_| state.simulated == 0 && self.is_for_this_shard(0))
         {
             Some(origin) => super::archive::plans(origin)?,
             None => Vec::new(),
@@ -516,15 +468,11 @@ impl Hunt {
             };
             self.lock().state.simulated += 1;
             let Some(found) = found else { continue };
-            let earlier = |finding: &Finding| self.lock().state.findings.runs_like(finding);
+            let earlier = |finding: &Finding| {
+                self.lock().state.findings.page_for(finding).map_or(0, |known| known.times)
+            };
             let finding = Finding::simulated(found, &self.folder, earlier);
-            let state = &mut self.lock().state;
-            if let super::findings::Novelty::Finding(text) =
-                state.findings.add(finding, state.seconds)
-            {
-                status::clear();
-                output::result(&text);
-            }
+            self.lock().admit(vec![finding]);
         }
         Ok(())
     }

@@ -12,11 +12,14 @@ use super::finding::{Finding, Stage};
 use super::state::State;
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::file_tree::remove_folder;
-use crate::explain::seeds::{Seeds, is_measured};
 use crate::explain::shrink::{self, Goal, ShrinkSpec};
 use crate::explain::why::{self, WhySpec};
-use crate::explain::{Progress, kept_test, trace};
-use crate::run::RunSpec;
+use crate::explain::{Progress, trace};
+use crate::failure::Faults;
+use crate::findings::accepted::Accepted;
+use crate::findings::kept_test::KeptTest;
+use crate::findings::oracle::Oracle;
+use crate::findings::seeds::{Seeds, is_measured};
 
 /// One kind of work on all findings.
 struct Pass {
@@ -77,6 +80,7 @@ const BISECTING: f64 = 0.6;
 struct Explainer<'a> {
     runs: &'a ChildRuns,
     root: &'a Path,
+    accepted: &'a Accepted,
     jobs: u16,
 }
 
@@ -90,7 +94,11 @@ impl Explainer<'_> {
         let mut spec = ShrinkSpec { budget, tries: 2, ..ShrinkSpec::new(&run) };
         spec.rerun.jobs = self.jobs;
         let needs = finding.needs.clone().unwrap_or_default();
-        let goal = Goal { symptom: finding.symptom.clone(), needs };
+        let goal = Goal {
+            failures: vec![finding.lead.anywhere()],
+            accepted: self.accepted.clone(),
+            needs,
+        };
         let smaller = shrink::shrink_finding(self.runs, &spec, &goal)?;
         match smaller.run {
             _ if smaller.is_complete => {
@@ -106,19 +114,21 @@ impl Explainer<'_> {
     fn measure(&self, finding: &mut Finding, time: Duration) -> anyhow::Result<()> {
         let run = self.run_of(finding);
         let mut rate = finding.rate.unwrap_or_default();
-        let mut spec = RunSpec::with_steps_of(&kept_test::scenario(&run, None)?)?;
+        let mut spec = KeptTest::of_run(&run, &[])?.spec(None)?;
         spec.seed = spec.seed.map(|seed| seed.wrapping_add(1 + u64::from(rate.runs)));
         let folder = run.join("seeds");
         let seeds = Seeds {
             spec,
-            symptoms: &finding.forms().cloned().collect::<Vec<_>>(),
-            is_known: &|_| true,
+            oracle: &Oracle {
+                wanted: vec![finding.lead.anywhere()],
+                accepted: self.accepted.clone(),
+                faults: Faults::Required,
+            },
             folder: &folder,
             jobs: self.jobs.into(),
             deadline: Instant::now() + time,
-            progress: Progress::Silent,
         };
-        let added = seeds.repeat(self.runs, |repeated| is_measured(repeated.rate))?.rate;
+        let added = seeds.repeat(self.runs, is_measured)?.rate;
         rate.failed += added.failed;
         rate.runs += added.runs;
         finding.rate = Some(rate).filter(|rate| rate.runs > 0);
@@ -139,10 +149,12 @@ pub(super) fn explain(
     runs: &ChildRuns,
     root: &Path,
     state: &mut State,
+    accepted: &Accepted,
     deadline: Instant,
     jobs: usize,
 ) -> anyhow::Result<()> {
-    let explainer = Explainer { runs, root, jobs: u16::try_from(jobs).unwrap_or(u16::MAX) };
+    let explainer =
+        Explainer { runs, root, accepted, jobs: u16::try_from(jobs).unwrap_or(u16::MAX) };
     let left = |end: Instant| end.saturating_duration_since(Instant::now());
     for pass in &PASSES {
         let end = Instant::now() + left(deadline).mul_f64(pass.share);

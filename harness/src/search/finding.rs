@@ -1,56 +1,40 @@
-//! One defect: how it is read from a run, and which others are the same.
+//! The failed runs that share a page, and the run that the page shows.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use report::results::Results;
 use report::{recorded_run, terminal, words};
 use serde::{Deserialize, Serialize};
 use workloads::checker::checker;
 
-use super::coverage::INSTALLATION;
-use super::merge::join_maps;
-use super::severity::Severity;
+use super::occurrences::{FEW_RUNS, Occurrence, Occurrences};
 use super::trial::Trial;
-use crate::campaign::outcome::{CRASH, RECOVERY};
+use crate::campaign::evidence;
 use crate::campaign::run_record::relative;
-use crate::explain::accepted::Label;
-use crate::explain::sighting::{Sighting, repeating, sightings};
-use crate::run::World;
-use crate::run::phases::test_commands;
+use crate::failure::{
+    ASSERTIONS, COMMANDS, Evidence, Failure, Needs, RECOVERY, SPIN, START, Signature,
+};
+use crate::findings::accepted::{Accepted, Entry, Label};
+use crate::findings::groups::{self, Group};
+use crate::findings::{released, title};
+use crate::run::process::command_line;
 use crate::run::sealed_world::repetition;
-use crate::scenario::{Needs, Rate, Symptom};
+use crate::run::{World, failures};
+use crate::scenario::{Rate, Symptom};
 
-/// The promise of the checks that are not about the history.
-const HEALTHY_NODES: &str = "Nodes keep running, and agree on their state.";
-/// The promise of a run that did not recover.
-const RECOVERS: &str = "After the last fault, every node serves clients again and catches up.";
-/// The promise of a workload with a model of the user.
-const OWN_MODEL: &str = "The model of the workload explains every result.";
-/// The promise of an assertion.
-const ASSERTED: &str = "The assertions inside the nodes and the client programs hold.";
-/// The promise of a test template.
-const COMMANDS_SUCCEED: &str = "Every test command that ends by itself exits with 0.";
-
-/// A run is repeated until it has had its violation so often again, or until the most repetitions.
+/// A run is repeated until it has had its failure so often again, or until the most repetitions.
 /// For a sealed run, once is enough.
 pub(super) const CONFIRMATIONS: u32 = 3;
 const REPETITIONS_MAX: u32 = 8;
-/// Number of runs of a finding that are kept, and from which their common choices mean something.
-pub(super) const FEW_RUNS: u64 = 3;
 
-/// A run with results.
+/// A run that has ended.
 pub(super) struct JudgedRun<'a> {
     /// The folder of the search.
     pub(super) root: &'a Path,
     /// The folder of the run below it.
     pub(super) folder: &'a str,
-    pub(super) results: &'a Results,
-    /// The command that repeats it.
-    pub(super) command: &'a str,
-    pub(super) seed: u64,
+    pub(super) evidence: &'a Evidence,
 }
 
 /// Tells the findings of one process apart, also while their numbers change.
@@ -76,54 +60,49 @@ pub(super) enum Stage {
     Shrunk,
 }
 
-/// A defect, described by one run: a sealed one if there is any, with the mildest faults.
+/// A failure, described by one run, which is sealed if any run is.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Finding {
     #[serde(skip)]
     pub(super) id: Id,
+    /// The most telling failure of that run.
+    pub(super) lead: Signature,
+    /// The same in the fields of `findings.json` that earlier releases had.
     #[serde(flatten)]
-    pub(super) symptom: Symptom,
+    symptom: Symptom,
     /// Such as `Stale read on n2 during a partition`; empty in searches of earlier releases.
     title: String,
-    /// Other forms in which it has shown.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    aliases: Vec<Symptom>,
-    /// None until experiments have shown them.
+    pub(super) occurrences: Occurrences,
+    /// None unless experiments have isolated them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) needs: Option<Needs>,
-    /// The entry of the team that covers it.
+    /// Settings of its runs of which the experiments have shown nothing.
+    pub(super) untested: BTreeSet<String>,
+    /// Whether the experiments have ended.
+    pub(super) is_tested: bool,
+    /// The entry that strikes its failures.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) accepted: Option<Label>,
     /// The calls that a sealed world has refused in each of its runs.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) refused: BTreeSet<String>,
-    /// The runs in the real world that were made because of those.
+    /// The runs in the real world that were made because of those calls, or because a node spun.
     pub(super) in_real_world: Rate,
-    /// Whether a refusal may be its cause, so that it does not count.
+    /// Whether the sealed world may be its cause, so that it does not count.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_suspected: bool,
     /// The result of its smallest run with other seeds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rate: Option<Rate>,
-    /// The symptoms of the further violations in its runs.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) companions: Vec<Symptom>,
-    /// Those of its own run, until it is filed. An accepted finding must not hide them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) further: Vec<Finding>,
-    /// Further violations in its runs, such as `watch: reliable`, each with the folder of the first
-    /// run that had it. They may be consequences, or defects that this one would otherwise hide.
+    /// The other failures of its runs, such as `watch: reliable`, each with the folder of a run.
     pub(super) also: BTreeMap<String, String>,
-    /// The summary of each of them.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) also_in_words: BTreeMap<String, String>,
-    /// The same violation in a smaller run.
+    /// The same failure in a smaller run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shrunk: Option<Box<Finding>>,
     /// The stage of that run.
     pub(super) stage: Stage,
-    /// Time from the start of the search to the first one, in seconds.
+    /// Time from the start of the search to its first run, in seconds.
     pub(super) after: f64,
     /// The broken promise.
     pub(super) promise: String,
@@ -136,22 +115,16 @@ pub(super) struct Finding {
     /// The commands that repeat further simulated runs with it, each with the summary of its
     /// violation. Such a run may have another cause.
     pub(super) further_plans: BTreeMap<String, String>,
-    /// The folder of the run, relative to that of the search; none for a simulated cluster.
+    /// The folder of the run, relative to the folder of the search; none for a simulated cluster.
     pub(super) folder: Option<String>,
     pub(super) seed: u64,
-    pub(super) severity: Severity,
-    /// Whether a node spun. Such a run does not end by itself, so it is not shrunk or traced.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    is_spin: bool,
     /// Whether its run was sealed; runs of earlier releases say that in `trial` only.
     in_sealed_world: bool,
-    /// The choices for that run; none for a simulated cluster.
+    /// The choices for that run; none unless the search drew it.
     trial: Option<Trial>,
-    /// The choices and events that all its runs had.
-    common: BTreeSet<String>,
     /// Number of runs with it, without repetitions.
     pub(super) times: u64,
-    /// Number of repetitions, and of those that had the violation again.
+    /// Number of repetitions, and of those that had the failure again.
     pub(super) repeated: u32,
     pub(super) confirmed: u32,
     #[serde(skip)]
@@ -162,110 +135,175 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    /// The violations of a run: one for each assertion, one for a crash and the recovery that it
-    /// prevents, and one for all other checks.
-    pub(super) fn from_run(run: &JudgedRun<'_>) -> Vec<Finding> {
-        let seen = sightings(&run.root.join(run.folder), run.results);
-        let (alone, together): (Vec<_>, Vec<_>) = seen.iter().partition(|seen| seen.stands_alone());
-        let mut findings: Vec<Finding> =
-            alone.into_iter().map(|seen| Finding::new(run, seen)).collect();
-        let has_crash = together.iter().any(|seen| seen.symptom.check() == CRASH);
-        let is_of_crash =
-            |seen: &&Sighting| has_crash && matches!(seen.symptom.check(), CRASH | RECOVERY);
-        let (of_crash, others): (Vec<_>, Vec<_>) = together.into_iter().partition(is_of_crash);
-        for (first, further) in [others, of_crash].iter().filter_map(|group| group.split_first()) {
-            let further = further.iter().map(|seen| Finding::new(run, seen)).collect();
-            findings.push(Finding::new(run, first).with_further(further));
+    /// Every failure of a run is in exactly one of these. Each entry gets its own finding.
+    pub(super) fn from_run(run: &JudgedRun<'_>, accepted: &Accepted) -> Vec<Finding> {
+        let recorded = failures::read(&run.root.join(run.folder));
+        let mut by_entry: BTreeMap<Option<Label>, Vec<Failure>> = BTreeMap::new();
+        for signature in &run.evidence.failures {
+            let failure = recorded.iter().find(|failure| failure.signature == *signature).cloned();
+            let failure = failure
+                .unwrap_or_else(|| Failure::new(signature.clone(), None, signature.to_string()));
+            by_entry
+                .entry(accepted.entry_for(signature, run.evidence).map(Entry::label))
+                .or_default()
+                .push(failure);
         }
-        findings
-    }
-
-    fn new(run: &JudgedRun<'_>, sighting: &Sighting) -> Finding {
-        let folder = run.root.join(run.folder);
-        Finding {
-            symptom: sighting.symptom.clone(),
-            title: sighting.title.clone(),
-            refused: repetition::refused_calls(&folder),
-            promise: promise(&folder, sighting).to_owned(),
-            summary: sighting.summary.clone(),
-            operations: sighting.operations().iter().map(terminal::operation_line).collect(),
-            explanation: sighting.explanation().to_vec(),
-            command: run.command.to_owned(),
-            folder: Some(run.folder.to_owned()),
-            seed: run.seed,
-            severity: Severity::from_faults(&recorded_run::faults(&folder).unwrap_or_default()),
-            is_spin: sighting.is_spin(),
-            in_sealed_world: repetition::ended(&folder).is_some(),
-            ..Finding::default()
-        }
-    }
-
-    /// Adds the other violations of its run.
-    fn with_further(mut self, further: Vec<Finding>) -> Finding {
-        for other in &further {
-            for name in other.own_symptoms() {
-                let has_own_words = other.symptom.anomalies.is_empty();
-                let in_words = if has_own_words { other.summary.clone() } else { name.clone() };
-                self.also.extend(self.folder.clone().map(|folder| (name.clone(), folder)));
-                self.also_in_words.insert(name, in_words);
+        let mut all = Vec::new();
+        for (label, failures) in by_entry {
+            let mut groups = groups::groups(failures);
+            if label.is_some() {
+                let rest = groups.split_off(1);
+                groups[0].others.extend(
+                    rest.into_iter().flat_map(|group| [group.lead].into_iter().chain(group.others)),
+                );
             }
-            self.companions.push(other.symptom.clone());
+            all.extend(
+                groups
+                    .iter()
+                    .map(|group| Finding { accepted: label.clone(), ..Finding::new(run, group) }),
+            );
         }
-        Finding { further, ..self }
+        all
     }
 
-    /// Its violation in the run in this folder, which is below that of the search.
-    pub(super) fn seen_in(&self, root: &Path, folder: &Path) -> Option<Finding> {
-        let results = recorded_run::results(folder).ok()?;
-        let sighting = repeating(&self.symptom, folder, &results)?;
-        let below = relative(root, &folder.canonicalize().ok()?)?;
-        let run =
-            JudgedRun { root, folder: &below, results: &results, command: "", seed: self.seed };
-        Some(Finding::new(&run, &sighting))
+    fn new(run: &JudgedRun<'_>, group: &Group) -> Finding {
+        let folder = Some(run.folder.to_owned());
+        let occurrence =
+            Occurrence { run: run.evidence.clone(), own: group.signatures(), times: 1, folder };
+        Finding::shown_by(run.root, run.folder, &group.lead)
+            .with_occurrences(Occurrences::from(vec![occurrence]))
     }
 
-    /// Makes the run in this folder its smallest one, if that has its violation.
+    /// A finding of one run, of which only the failure is known.
+    pub(super) fn of(lead: Signature) -> Finding {
+        let words = lead.name.as_ref().or(lead.message.as_ref());
+        let kind = words.map_or(lead.check.clone(), |words| format!("{}: {words}", lead.check));
+        let symptom = Symptom {
+            kind,
+            anomalies: lead.anomaly.iter().cloned().collect(),
+            ..Symptom::default()
+        };
+        Finding { summary: lead.to_string(), lead, symptom, times: 1, ..Finding::default() }
+    }
+
+    fn shown_by(root: &Path, below: &str, failure: &Failure) -> Finding {
+        let folder = root.join(below);
+        let scenario = command_line::quoted(folder.join(crate::scenario::FILE).as_os_str());
+        Finding {
+            title: title::of(failure, &recorded_run::faults(&folder).unwrap_or_default()),
+            refused: repetition::refused_calls(&folder),
+            promise: promise(&folder, &failure.signature.check).to_owned(),
+            summary: failure.sentence().to_owned(),
+            operations: failure.operations().iter().map(terminal::operation_line).collect(),
+            explanation: failure.explanation().to_vec(),
+            command: command_line::with_arguments(&[format!("--scenario {scenario}")]),
+            folder: Some(below.to_owned()),
+            seed: recorded_run::info(&folder).map_or(0, |info| info.seed),
+            in_sealed_world: repetition::ended(&folder).is_some(),
+            ..Finding::of(failure.signature.clone())
+        }
+    }
+
+    fn with_occurrences(self, occurrences: Occurrences) -> Finding {
+        Finding {
+            times: occurrences.times(),
+            also: occurrences.others(&self.lead),
+            occurrences,
+            ..self
+        }
+    }
+
+    /// Adds the choices for its run, and the command that makes the run from those.
+    pub(super) fn with_trial(self, trial: Trial, command: &str) -> Finding {
+        // Steps would fill the screen.
+        let is_readable = trial.spec.steps.is_empty() || self.lead.check == START;
+        Finding {
+            command: if is_readable { command.to_owned() } else { self.command },
+            trial: Some(trial),
+            ..self
+        }
+    }
+
+    /// Gives a finding of an earlier release its signature, from its run below `root` if that is there.
+    /// Its needs were partly guessed, so they are isolated anew.
+    pub(super) fn upgrade(&mut self, root: &Path) {
+        if !self.lead.check.is_empty() {
+            return;
+        }
+        let Some(folder) = self.folder.clone() else {
+            self.lead = Signature::of_check(&self.symptom.kind);
+            return;
+        };
+        let forms = released::signatures(&self.symptom, &self.title, &[]);
+        let run = root.join(&folder);
+        let is_own = |group: &Vec<Signature>| {
+            group.iter().any(|seen| {
+                forms
+                    .iter()
+                    .any(|form| form.names(seen) || seen.is_of_data() && form.check == seen.check)
+            })
+        };
+        let own = groups::groups(failures::read(&run)).iter().map(Group::signatures).find(is_own);
+        self.lead = own.as_ref().unwrap_or(&forms).first().cloned().unwrap_or_default();
+        self.needs = None;
+        self.times = self.times.max(1);
+        if let Some((own, run)) = own.zip(evidence::of_run(&run).ok()) {
+            self.occurrences =
+                vec![Occurrence { run, own, times: self.times, folder: Some(folder) }].into();
+        }
+        // Earlier releases could shrink a run to another failure.
+        let shows_lead =
+            |run: &String| groups::named_in(&root.join(run), &self.lead.anywhere()).is_some();
+        self.shrunk.take_if(|shrunk| {
+            shows_lead(self.folder.as_ref().unwrap_or(&String::new()))
+                && !shrunk.folder.iter().any(shows_lead)
+        });
+    }
+
+    /// Moves the runs for which `leaves` holds to a finding of their own. None if there are no such runs,
+    /// or if their files are gone.
+    pub(super) fn split_off(
+        &mut self,
+        root: &Path,
+        leaves: impl Fn(&Occurrence) -> bool,
+    ) -> Option<Finding> {
+        let is_moved = |run: &Occurrence| leaves(run) && run.folder != self.folder;
+        let new = self.occurrences.iter().filter(|run| is_moved(run)).find_map(|run| {
+            let folder = run.folder.as_ref()?;
+            Some(Finding::shown_by(
+                root,
+                folder,
+                &groups::named_in(&root.join(folder), run.own.first()?)?,
+            ))
+        })?;
+        let new = new.with_occurrences(self.occurrences.extract(is_moved));
+        self.times = self.times.saturating_sub(new.times);
+        self.also = self.occurrences.others(&self.lead);
+        self.is_written = false;
+        Some(Finding { after: self.after, ..new })
+    }
+
+    /// Makes the run in this folder its smallest run, if that has its failure.
     pub(super) fn set_smallest(&mut self, root: &Path, folder: &Path, stage: Stage) {
-        if let Some(smaller) = self.seen_in(root, folder) {
-            self.shrunk = Some(Box::new(smaller));
+        let below = folder.canonicalize().ok().and_then(|folder| relative(root, &folder));
+        if let Some((below, failure)) = below.zip(groups::named_in(folder, &self.lead.anywhere())) {
+            self.shrunk = Some(Box::new(Finding::shown_by(root, &below, &failure)));
             self.stage = stage;
             self.rate = None;
             self.is_written = false;
         }
     }
 
-    /// Adds the choices for its run, and whether a node installed a snapshot in it.
-    pub(super) fn with_trial(mut self, trial: Trial, had_installation: bool) -> Finding {
-        let further = std::mem::take(&mut self.further).into_iter();
-        self.further =
-            further.map(|other| other.with_trial(trial.clone(), had_installation)).collect();
-        let mut common = trial.choices();
-        common.extend(had_installation.then(|| INSTALLATION.to_owned()));
-        Finding { trial: Some(trial), common, ..self }
-    }
-
     pub(super) fn trial(&self) -> Option<&Trial> {
         self.trial.as_ref()
     }
 
-    /// Whether its run has failed to repeat it, so that a sealed one would be better.
+    /// Whether its run has failed to repeat it, so that a sealed run would be better.
     pub(super) fn needs_sealed_run(&self) -> bool {
         !self.is_sealed() && self.confirmed < self.repeated
     }
 
-    /// The choices and events that all its runs had; none before there are a few runs.
-    pub(super) fn conditions(&self) -> Vec<&str> {
-        self.common.iter().filter(|_| self.times >= FEW_RUNS).map(String::as_str).collect()
-    }
-
-    /// The further violations in words, each with the folder of its run.
-    pub(super) fn others(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.also.iter().map(|(symptom, folder)| {
-            (self.also_in_words.get(symptom).unwrap_or(symptom).as_str(), folder.as_str())
-        })
-    }
-
-    /// The violation in its shrunk run, or else itself.
+    /// The failure in its shrunk run, or else itself.
     pub(super) fn smallest(&self) -> &Finding {
         self.shrunk.as_deref().unwrap_or(self)
     }
@@ -276,14 +314,30 @@ impl Finding {
         if smallest.title.is_empty() { &smallest.summary } else { &smallest.title }
     }
 
+    /// Such as `needs a restart`; none for a simulated cluster.
+    pub(super) fn trigger(&self) -> Option<String> {
+        let settings = || Vec::from_iter(self.occurrences.common_settings());
+        self.folder.as_ref().map(|_| match &self.needs {
+            Some(needs) => format!("needs {needs}"),
+            None if self.lead.check == START && !settings().is_empty() => {
+                format!("occurred with {}", words::list(&settings()))
+            }
+            None => "has a trigger that is not isolated".to_owned(),
+        })
+    }
+
     /// Whether it fails the search.
     pub(super) fn counts(&self) -> bool {
         self.accepted.is_none() && !self.is_suspected
     }
 
+    pub(super) fn is_spin(&self) -> bool {
+        self.lead.check == SPIN
+    }
+
     /// Whether it has a run that can be made again with changes.
     pub(super) fn can_be_varied(&self) -> bool {
-        self.folder.is_some() && !self.is_spin
+        self.folder.is_some() && self.lead.allows_experiments()
     }
 
     /// The stage of its smallest run; none if that is the run in which it was found.
@@ -295,71 +349,75 @@ impl Finding {
         self.in_sealed_world || self.trial.as_ref().is_some_and(|trial| trial.is_in(World::Sealed))
     }
 
-    /// Whether its run is the better example of the two. Only a sealed one can show the cause.
-    pub(super) fn is_better_than(&self, other: &Finding) -> bool {
-        let worth = |finding: &Finding| {
-            (finding.is_sealed(), finding.progress(), Reverse(finding.severity))
+    /// Whether its run is the better example. Only a sealed run can show the cause.
+    fn is_better_than(&self, other: &Finding) -> bool {
+        let explains_both = |finding: &Finding| {
+            finding.needs.is_some() && finding.explains(self) && finding.explains(other)
         };
-        self.can_be_varied() == other.can_be_varied() && worth(self) > worth(other)
+        let worth =
+            |finding: &Finding| (finding.is_sealed(), explains_both(finding), finding.progress());
+        worth(self) > worth(other)
     }
 
-    /// Keeps a link to its run, which is about to be replaced and may have another cause.
-    fn name_run_if_more_severe(&mut self, other: Severity) {
-        let name = format!("{} {}", self.symptom.check(), self.severity.words());
-        self.also.extend(
-            self.folder.clone().filter(|_| self.severity > other).map(|folder| (name, folder)),
-        );
+    /// Whether all runs of the other finding had the faults that this finding is known to need.
+    pub(super) fn explains(&self, other: &Finding) -> bool {
+        let had = other.occurrences.iter().map(|seen| &seen.run.conditions.had).chain(&other.needs);
+        self.needs
+            .as_ref()
+            .is_none_or(|needs| had.into_iter().all(|had| had.meet_faults(&needs.faults)))
     }
 
-    /// Counts a further run. Returns whether that run is worth keeping.
-    pub(super) fn merge(&mut self, mut other: Finding) -> bool {
-        other.also_in_words.retain(|symptom, _| other.also.contains_key(symptom));
-        let is_better = other.is_better_than(self);
-        other.times = 1;
-        other.after = self.after;
-        self.join(other);
-        is_better || self.times <= FEW_RUNS
-    }
-
-    /// Adds other runs of the same defect, such as those of another shard. The run that tells most
-    /// stays the example.
+    /// Adds other runs. The run that tells most stays the example, with the results of its experiments.
     pub(super) fn join(&mut self, mut other: Finding) {
         if other.is_better_than(self) {
             std::mem::swap(self, &mut other);
-            self.id = other.id;
-            other.name_run_if_more_severe(self.severity);
-        } else if other.times > 1 || other.shrunk.is_some() {
-            other.name_run_if_more_severe(self.severity);
         }
-        for symptom in other.forms().cloned().collect::<Vec<_>>() {
-            if !self.forms().any(|own| own.is_like(&symptom) && own.damage >= symptom.damage) {
-                self.aliases.push(symptom);
-            }
+        if !self.explains(&other) {
+            self.needs = None;
         }
-        other.companions.retain(|new| !self.companions.iter().any(|own| own.is_like(new)));
-        self.companions.append(&mut other.companions);
-        self.needs = self.needs.take().or(other.needs);
         self.refused.retain(|call| other.refused.contains(call));
         self.in_real_world.failed += other.in_real_world.failed;
         self.in_real_world.runs += other.in_real_world.runs;
         self.is_suspected &= other.is_suspected;
         self.times += other.times;
         self.after = self.after.min(other.after);
-        if other.trial.is_some() {
-            self.common.retain(|choice| other.common.contains(choice));
-        }
-        join_maps(&mut self.also, other.also, |_, _| {});
-        self.also_in_words.append(&mut other.also_in_words);
-        let free = (FEW_RUNS as usize).saturating_sub(self.further_plans.len());
+        self.occurrences.join(other.occurrences);
+        self.also.append(&mut self.occurrences.others(&self.lead));
+        let free = FEW_RUNS.saturating_sub(self.further_plans.len());
         self.further_plans.extend(other.further_plans.into_iter().take(free));
-        self.is_written = false;
+        self.withdraw_refuted_settings();
     }
 
-    /// The folders of all runs that it names.
-    pub(super) fn runs(&self) -> impl Iterator<Item = &str> {
-        let both = [Some(self), self.shrunk.as_deref()].into_iter().flatten();
-        both.flat_map(|finding| finding.folder.iter().chain(finding.also.values()))
+    /// A setting is not needed if the failure has occurred without it.
+    pub(super) fn withdraw_refuted_settings(&mut self) {
+        self.is_written = false;
+        let Some(needs) = &mut self.needs else { return };
+        for had in self.occurrences.iter().map(|seen| &seen.run.conditions.had) {
+            let asked = Needs { settings: &needs.settings | &self.untested, ..Needs::default() };
+            for setting in
+                asked.settings.iter().filter(|setting| !had.meet_setting(setting, &asked))
+            {
+                needs.settings.remove(setting);
+                self.untested.remove(setting);
+                let instead =
+                    had.settings.iter().find(|own| Needs::name_of(own) == Needs::name_of(setting));
+                self.untested.extend(
+                    instead.into_iter().flat_map(|instead| [setting.clone(), instead.clone()]),
+                );
+            }
+        }
+    }
+
+    /// The folders of all runs that it keeps.
+    pub(super) fn runs(&self) -> BTreeSet<&str> {
+        let others = self.occurrences.iter().map(|seen| &seen.folder);
+        [&self.folder, &self.smallest().folder]
+            .into_iter()
+            .chain(others)
+            .flatten()
+            .chain(self.also.values())
             .map(String::as_str)
+            .collect()
     }
 
     /// Replaces the folders of its runs, and its commands.
@@ -370,9 +428,10 @@ impl Finding {
     ) {
         self.folder = self.folder.as_deref().and_then(folder);
         self.command = command(&self.command);
+        self.occurrences.move_runs(folder);
         self.also = std::mem::take(&mut self.also)
             .into_iter()
-            .filter_map(|(symptom, run)| Some((symptom, folder(&run)?)))
+            .filter_map(|(failure, run)| Some((failure, folder(&run)?)))
             .collect();
         self.further_plans = std::mem::take(&mut self.further_plans)
             .into_iter()
@@ -381,78 +440,43 @@ impl Finding {
         self.shrunk.iter_mut().for_each(|shrunk| shrunk.move_runs(folder, command));
     }
 
-    /// The number of its next repetition, if one is due.
+    /// The number of its next repetition, if a repetition is due.
     pub(super) fn start_repetition(&mut self) -> Option<u32> {
         let needed = if self.is_sealed() { 1 } else { CONFIRMATIONS };
-        let is_open = self.confirmed < needed && self.repeated < REPETITIONS_MAX;
+        let is_open =
+            self.confirmed < needed && self.repeated < REPETITIONS_MAX && self.lead.check != START;
         let is_due =
             is_open && !self.is_being_repeated && self.trial.is_some() && self.accepted.is_none();
         self.is_being_repeated |= is_due;
         is_due.then_some(self.repeated + 1)
     }
 
-    /// Whether this run is its example. Several findings can share one.
+    /// Whether this run is its example. Several findings can share a run.
     pub(super) fn has_run(&self, trial: &Trial, seed: u64) -> bool {
         self.seed == seed && self.trial.as_ref() == Some(trial)
     }
 
-    /// Counts a repetition, with the violations that it had.
-    pub(super) fn end_repetition(&mut self, found: &[Finding]) {
+    /// Counts a repetition, with the failures that it had.
+    pub(super) fn end_repetition(&mut self, failures: &[Signature]) {
         self.is_being_repeated = false;
         self.repeated += 1;
-        self.confirmed += u32::from(found.iter().any(|found| self.is_related(&found.symptom)));
+        self.confirmed += u32::from(failures.iter().any(|seen| self.is_about(seen)));
         self.is_written = false;
     }
 
-    /// The names of its own violations.
-    pub(super) fn own_symptoms(&self) -> BTreeSet<String> {
-        self.forms().flat_map(|form| symptoms(&form.kind, form.anomalies.iter())).collect()
+    /// Whether this failure leads one of its runs, in any workload.
+    pub(super) fn is_about(&self, failure: &Signature) -> bool {
+        let leads = self.occurrences.iter().filter_map(|seen| seen.own.first());
+        [&self.lead].into_iter().chain(leads).any(|lead| lead.anywhere().names(failure))
     }
 
-    /// All violations of its run, its own included.
-    pub(super) fn symptoms(&self) -> BTreeSet<String> {
-        let mut all = self.own_symptoms();
-        all.extend(self.also.keys().cloned());
-        all
-    }
-
-    /// Its own symptom, and the other forms in which it has shown.
-    pub(super) fn forms(&self) -> impl Iterator<Item = &Symptom> {
-        [&self.symptom].into_iter().chain(&self.aliases)
-    }
-
-    /// Whether a violation may be this defect: by its kind, by its damage, or as the view of another
-    /// check on the same runs. A node that fails is never such a view.
-    pub(super) fn is_related(&self, other: &Symptom) -> bool {
-        let is_of_data =
-            |symptom: &Symptom| !symptom.quoted && ![CRASH, RECOVERY].contains(&symptom.check());
-        // Two anomalies that name different guarantees may share a run by chance.
-        let is_specific = |symptom: &Symptom| symptom.damage.is_none() && !symptom.is_whole_check();
-        let is_view = is_of_data(&self.symptom)
-            && is_of_data(other)
-            && self.symptom.kind != other.kind
-            && !(is_specific(&self.symptom) && is_specific(other));
-        self.forms().any(|own| own.is_related(other))
-            || is_view && self.companions.iter().any(|companion| companion.is_like(other))
-    }
-
-    /// Whether both are one defect. Needs that are not known set nothing apart.
-    pub(super) fn is_same(&self, other: &Finding) -> bool {
-        let has_same_needs = match self.needs.as_ref().zip(other.needs.as_ref()) {
-            Some((own, others)) if self.symptom.quoted && own.settings == others.settings => {
-                own == others || own.share_a_fault(others)
-            }
-            Some((own, others)) => own == others,
-            None => true,
-        };
-        self.accepted == other.accepted && self.is_related(&other.symptom) && has_same_needs
-    }
-
-    /// Whether an earlier search has had this defect. A failed check alone is no evidence for that.
+    /// Whether an earlier search has had this failure, with the faults that it needed there.
     pub(super) fn was_found_as(&self, earlier: &Finding) -> bool {
         let is_tested = self.needs.is_some() && earlier.needs.is_some();
-        let is_telling = !self.can_be_varied() || !self.symptom.is_whole_check();
-        earlier.id == self.id || earlier.is_same(self) && (is_tested || is_telling)
+        // A failed check alone is no evidence.
+        let is_telling = !self.can_be_varied() || !self.lead.is_whole_check();
+        earlier.id == self.id
+            || earlier.is_about(&self.lead) && earlier.explains(self) && (is_tested || is_telling)
     }
 
     /// Such as `in 4 runs, and in 3 of 3 repetitions`.
@@ -465,24 +489,31 @@ impl Finding {
     }
 }
 
-/// The promise that a violation in the run in this folder breaks.
-fn promise(folder: &Path, sighting: &Sighting) -> &'static str {
+/// The promise that a failure of this check breaks, in the run in this folder.
+fn promise(folder: &Path, check: &str) -> &'static str {
     let expected = ::check::promise::expectations_of_run(folder).unwrap_or_default();
-    match expected.iter().find(|expected| expected.property == sighting.check.name) {
-        Some(expected) => checker(expected.model, Some(expected.property))
-            .map_or(OWN_MODEL, |checker| checker.about),
-        None if sighting.check.name == test_commands::NAME => COMMANDS_SUCCEED,
-        None if sighting.stands_alone() => ASSERTED,
-        None if sighting.check.name == RECOVERY => RECOVERS,
-        None => HEALTHY_NODES,
+    if let Some(expected) = expected.iter().find(|expected| expected.property == check) {
+        return checker(expected.model, Some(expected.property))
+            .map_or("The model of the workload explains every result.", |checker| checker.about);
+    }
+    match check {
+        COMMANDS => "Every test command that ends by itself exits with 0.",
+        ASSERTIONS => "The assertions inside the nodes and the client programs hold.",
+        RECOVERY => "After the last fault, every node serves clients again and catches up.",
+        START => "The cluster starts with every setting that its description offers.",
+        _ => "Nodes keep running, and agree on their state.",
     }
 }
 
-/// Names of the violations of a check: one for each kind of anomaly, or else that of the check.
-fn symptoms<'a>(check: &str, anomalies: impl Iterator<Item = &'a String>) -> BTreeSet<String> {
-    let mut names: BTreeSet<String> = anomalies.map(|kind| format!("{check}: {kind}")).collect();
-    if names.is_empty() {
-        names.insert(check.to_owned());
+#[cfg(test)]
+impl Finding {
+    /// The first finding of a run in this folder, whose files are gone; see [`Evidence::example`].
+    pub(super) fn example(folder: &str, had: &[&str], failures: &[&str]) -> Finding {
+        let run = JudgedRun {
+            root: Path::new("/nowhere"),
+            folder,
+            evidence: &Evidence::example(had, failures),
+        };
+        Finding::from_run(&run, &Accepted::default()).remove(0)
     }
-    names
 }

@@ -6,7 +6,7 @@ use sealed::events::Observed;
 use sealed::functions;
 use serde::{Deserialize, Serialize};
 
-use super::merge::join_maps;
+use super::maps::join_maps;
 
 /// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
 /// and tell nothing.

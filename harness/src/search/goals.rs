@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use report::assertions::Assertions;
 use serde::{Deserialize, Serialize};
 
-use super::merge::join_maps;
+use super::maps::join_maps;
 
 /// Most assertions that are kept. A program may put values into its messages.
 const GOALS_MAX: usize = 10_000;

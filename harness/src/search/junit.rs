@@ -6,7 +6,7 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 use report::exit_code::Exit;
 
-use super::findings::refusal;
+use super::findings::suspicion;
 use super::state::State;
 
 pub(super) fn render(state: &State) -> Result<String, SerializeError> {
@@ -22,10 +22,12 @@ pub(super) fn render(state: &State) -> Result<String, SerializeError> {
         ));
         let reasons: Vec<String> =
             state.unjudged.reasons().into_iter().map(|reason| reason.sentence).collect();
-        let refusals = state.findings.0.iter().filter_map(refusal).collect();
+        let refusals = state.findings.0.iter().filter_map(suspicion).collect();
         let commands = state.test_commands.without_success();
         status.set_description(
-            [state.controls.failures(), commands, reasons, refusals].concat().join("\n"),
+            [state.controls.failures(), commands, state.lack_of_verdicts(), reasons, refusals]
+                .concat()
+                .join("\n"),
         );
     }
     let mut search = TestCase::new("the search has judged runs", status);

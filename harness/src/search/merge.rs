@@ -3,8 +3,6 @@
 //! Shards that began with the same knowledge all have its counts. So counts are joined by their maximum:
 //! a sum would multiply them night after night.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::path::Path;
 
 use report::{files, recorded_run};
@@ -17,25 +15,10 @@ use crate::campaign::file_tree::copy_file;
 use crate::campaign::folder::{INDEX, JUNIT, Nights};
 use crate::campaign::shards::{Merged, MergedNight, Part};
 
-use crate::explain::accepted::Accepted;
+use crate::findings::accepted::Accepted;
+use crate::findings::expected::EntryReport;
 use crate::run::process::command_line;
 use crate::run::records::recorded_images;
-
-/// Adds the entries of one map to another. `join` is called for a key that both have.
-pub(super) fn join_maps<K: Ord, V>(
-    own: &mut BTreeMap<K, V>,
-    other: BTreeMap<K, V>,
-    join: impl Fn(&mut V, V),
-) {
-    for (key, value) in other {
-        match own.entry(key) {
-            Entry::Occupied(mut known) => join(known.get_mut(), value),
-            Entry::Vacant(new) => {
-                new.insert(value);
-            }
-        }
-    }
-}
 
 /// Writes the state and the pages of `night`, with the runs of its findings.
 pub(crate) fn merge(
@@ -57,13 +40,13 @@ pub(crate) fn merge(
         if !state.has_verdicts() {
             merged.problems.push(format!("{} has judged no run: {}", part.name(), state.word()));
         }
-        // The shard was killed before it had filed them.
-        for found in std::mem::take(&mut state.unfiled) {
-            state.findings.add(found, state.seconds);
-        }
+        state.strike(accepted, &part.folder);
         let fixed = state.settings.split(',').filter_map(|setting| setting.trim().split_once('='));
         let fixed = fixed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        state.acceptance.add(&accepted.of(&state.system, &fixed), &mut state.findings);
+        for entry in &accepted.entries {
+            EntryReport::new(entry, entry.mismatch(&state.system, &fixed))
+                .add_to(&mut state.acceptance.entries);
+        }
         for finding in &mut state.findings.0 {
             finding.move_runs(&|run| part.merged_folder(run), &|command| {
                 part.merged_command(command, night)
@@ -108,7 +91,8 @@ pub(crate) fn merge(
 
 fn take_over_runs(whole: &mut State, parts: &[Part], night: &Path) -> anyhow::Result<()> {
     for finding in &mut whole.findings.0 {
-        for (run, part) in finding.runs().flat_map(|run| parts.iter().map(move |part| (run, part)))
+        for (run, part) in
+            finding.runs().into_iter().flat_map(|run| parts.iter().map(move |part| (run, part)))
         {
             part.take_over(run, night)?;
         }

@@ -10,8 +10,8 @@
 //!
 //! The description of the system gives all choices (`space`); no name of a system matters.
 //! Workloads, kinds of fault and the windows of each site take turns, and `untried` says what has had
-//! none. `triage` files each failed run under a finding, by experiments between the other runs,
-//! and `steering` keeps the search away from known ones. The `State` is written every few seconds,
+//! none. `intake` takes each run that ends, `triage` isolates triggers between the other runs,
+//! and `steering` keeps the search away from known findings. The `State` is written every few seconds,
 //! and a later command can continue from it.
 
 mod acceptance;
@@ -34,13 +34,16 @@ mod function_coverage;
 mod goals;
 mod hunted;
 
+pub(crate) mod confirm;
+mod intake;
 mod junit;
 mod load;
+mod maps;
 pub(crate) mod merge;
+mod occurrences;
 mod page;
 mod plan;
 mod preflight;
-mod severity;
 #[cfg(feature = "simulation")]
 mod simulated;
 mod sites;

@@ -9,7 +9,7 @@ use workloads::checker::Verdict;
 use super::bug_report;
 use super::coverage::Gap;
 use super::finding::Finding;
-use super::findings::refusal;
+use super::findings::suspicion;
 use super::function_coverage::FunctionCoverage;
 use super::state::State;
 use super::untried;
@@ -54,10 +54,10 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
                 ul { @for command in &commands { li { (command) } } }
             }
         }
-        @if let Some(lack) = state.lack_of_verdicts() {
+        @if state.failed + state.unknown > 0 || !state.lack_of_verdicts().is_empty() {
             section #unjudged {
                 h2 { "Runs without a verdict" }
-                p { (lack) "." }
+                @for lack in state.lack_of_verdicts() { p { (lack) "." } }
                 ul { @for reason in state.unjudged.reasons() {
                     li { (reason.sentence) (command(reason.command)) }
                 } }
@@ -157,10 +157,10 @@ fn finding(number: usize, finding: &Finding) -> Markup {
     html! {
         section #{ "finding-" (number) } {
             h2 { (number) ". " a href=(bug_report::file(number, "html")) { (finding.title()) } }
-            @if let Some(sentence) = refusal(finding) { div.callout { (sentence) } }
+            @if let Some(sentence) = suspicion(finding) { div.callout { (sentence) } }
             p { (finding.summary) }
             p {
-                @if let Some(needs) = &finding.needs { "It needs " (needs) ". " }
+                @if let Some(trigger) = finding.trigger() { "It " (trigger) ". " }
                 "First seen after " (words::duration((finding.after * 1e9) as u64)) "; seen " (finding.frequency()) ". "
                 a href=(bug_report::file(number, "md")) { "Its text" } " is for an issue tracker."
             }
@@ -171,15 +171,10 @@ fn finding(number: usize, finding: &Finding) -> Markup {
                 ul.plain { @for operation in &finding.operations { li { code { (operation) } } } }
                 ol { @for step in &finding.explanation { li { (step) } } }
             }
-            @if finding.needs.is_none() && !finding.conditions().is_empty() {
-                h3 { "Conditions" }
-                p { "All its runs had these. With few runs, some are there by chance." }
-                ul { @for condition in finding.conditions() { li { code { (condition) } } } }
-            }
             @if !finding.also.is_empty() {
                 h3 { "Other violations in its runs" }
                 p { "They may have the same cause. One that occurs alone is a finding of its own." }
-                ul { @for (symptom, folder) in finding.others() {
+                ul { @for (symptom, folder) in &finding.also {
                     li { a href=(report_link(folder)) { (symptom) } }
                 } }
             }

@@ -31,6 +31,7 @@ pub(super) struct Common {
     pub(super) subject: Option<Subject>,
     pub(super) bug: Option<String>,
     pub(super) time_limit: Option<Duration>,
+    pub(super) without_operations: Option<String>,
 }
 
 impl Common {
@@ -39,6 +40,8 @@ impl Common {
         let mut spec =
             self.subject.iter().fold(trial.spec.clone(), |spec, subject| subject.applied_to(spec));
         spec.bug.clone_from(&self.bug);
+        spec.without_operations =
+            self.without_operations.clone().or(spec.without_operations.take());
         match self.time_limit {
             Some(limit) if limit < SHORT_RUN => spec.time_limit(limit, INTERVAL_MIN),
             Some(limit) => spec.duration(limit),

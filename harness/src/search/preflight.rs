@@ -21,11 +21,13 @@ use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::RUNS;
 use crate::campaign::run_record::relative;
 use crate::run::prepare::fit::refusal;
-use crate::run::sealed_world::{repetition, spin};
+use crate::run::sealed_world::repetition;
 use crate::run::{RunSpec, World};
 
-use crate::campaign::outcome::{CRASH, Faults, Outcome, RECOVERY};
+use crate::campaign::outcome::Outcome;
 use crate::campaign::pool::{ChildRun, Pool, Request};
+use crate::failure::{CRASH, Evidence, Faults, RECOVERY, SPIN};
+use crate::findings::accepted::Accepted;
 use crate::run::random_seed;
 use crate::usage::BadUsage;
 
@@ -63,9 +65,10 @@ pub(super) fn run(
     runs: &ChildRuns,
     folder: &Path,
     plan: &mut Plan,
+    accepted: &Accepted,
 ) -> anyhow::Result<Vec<Finding>> {
     let world = plan.world.unwrap_or(World::Real);
-    let Some(first) = attempt(runs, folder, plan, world, None)? else {
+    let Some(first) = attempt(runs, folder, plan, accepted, world, None)? else {
         return Ok(Vec::new());
     };
     if !first.works {
@@ -89,7 +92,8 @@ pub(super) fn run(
     if plan.world.is_some() {
         return Ok(first.found);
     }
-    let Some(sealed) = attempt(runs, folder, plan, World::Sealed, Some(SEALED_TIMEOUT))? else {
+    let Some(sealed) = attempt(runs, folder, plan, accepted, World::Sealed, Some(SEALED_TIMEOUT))?
+    else {
         return Ok(first.found);
     };
     if sealed.is_spoilt_by_its_world(&first) {
@@ -110,6 +114,8 @@ pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> Trial {
     let spec = RunSpec::default().workload(workload).faults("none").rate(RATE);
     let mut rng = ChaCha8Rng::seed_from_u64(0);
     let spec = plan.space.draw(&mut rng, &spec, |spec| spec.setup(SetupSpec::plain()));
+    // A setting with which the cluster never starts is a finding of the search, and no reason to refuse it.
+    let spec = plan.space.with_default_settings(spec);
     Trial::new(spec.duration(TIME_LIMIT).world(world))
 }
 
@@ -120,6 +126,7 @@ pub(super) fn spec(plan: &Plan, trial: &Trial) -> RunSpec {
 /// The result of a short run.
 struct Attempt {
     outcome: Outcome,
+    evidence: Evidence,
     /// Whether it tested anything.
     works: bool,
     has_met_limits: bool,
@@ -141,6 +148,7 @@ impl Attempt {
         Attempt {
             works: matches!(outcome, Outcome::Invalid(_)) || has_success && !outcome.is_not_made(),
             outcome,
+            evidence: run.evidence(),
             summary: results.map_or_else(
                 || format!("\n{}", run.stderr_tail(STDERR_LINES).trim_end()),
                 |results| report::shown::line(&results.summary),
@@ -156,13 +164,13 @@ impl Attempt {
     /// violated history or assertion never does: it is the system's own. A node that fails only here
     /// does if it was refused something, or spins.
     fn is_spoilt_by_its_world(&self, real: &Attempt) -> bool {
-        let failed = self.outcome.failed_checks();
-        let is_of_nodes = |check: &String| [CRASH, RECOVERY, spin::CHECK].contains(&check.as_str());
-        if !failed.iter().all(is_of_nodes) {
+        let failed = || self.evidence.failures.iter().map(|failure| failure.check.as_str());
+        if self.works && !failed().all(|check| [CRASH, RECOVERY, SPIN].contains(&check)) {
             return false;
         }
-        let is_new = failed.chunks(1).any(|check| !real.outcome.fails_any(check));
-        let spins = failed.iter().any(|check| check == spin::CHECK);
+        let is_new =
+            failed().any(|check| real.evidence.failures.iter().all(|other| other.check != check));
+        let spins = failed().any(|check| check == SPIN);
         !self.works || is_new && (self.has_met_limits || spins)
     }
 }
@@ -173,6 +181,7 @@ fn attempt(
     runs: &ChildRuns,
     root: &Path,
     plan: &Plan,
+    accepted: &Accepted,
     world: World,
     timeout: Option<Duration>,
 ) -> anyhow::Result<Option<Attempt>> {
@@ -204,12 +213,14 @@ fn attempt(
         && run.results.is_some()
         && !attempt.outcome.is_not_made();
     if let Some(folder) = run.folder.as_ref().and_then(|folder| relative(root, folder))
-        && let Some(results) = &run.results
+        && run.results.is_some()
     {
-        let judged = JudgedRun { root, folder: &folder, results, command: &attempt.command, seed };
-        let found = Finding::from_run(&judged);
-        attempt.found =
-            found.into_iter().map(|found| found.with_trial(trial.clone(), false)).collect();
+        let judged = JudgedRun { root, folder: &folder, evidence: &attempt.evidence };
+        let found = Finding::from_run(&judged, accepted);
+        attempt.found = found
+            .into_iter()
+            .map(|found| found.with_trial(trial.clone(), &attempt.command))
+            .collect();
     }
     if let Some(timeout) = timeout.filter(|_| deadline.is_none()) {
         attempt.summary = format!("a short run did not end within {} s", timeout.as_secs());

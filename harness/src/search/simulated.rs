@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
-use super::finding::{CONFIRMATIONS, FEW_RUNS, Finding};
-use crate::campaign::outcome;
+use super::finding::{CONFIRMATIONS, Finding};
+use super::occurrences::FEW_RUNS;
+use crate::failure::Signature;
+use crate::run::logs::pattern::pattern;
 use crate::simulation::{self, Found};
 
 impl Finding {
@@ -21,11 +23,10 @@ impl Finding {
             })
         };
         let kind = format!("simulated: {}", simulated_kind(&found.violation));
-        let mut finding = Finding::default();
-        finding.symptom.kind = kind;
+        let mut finding = Finding::of(Signature::of_check(&kind));
         let earlier = earlier(&finding);
         if earlier > 0 {
-            if earlier < FEW_RUNS {
+            if earlier < FEW_RUNS as u64 {
                 finding.further_plans.insert(write(&found), found.violation.to_string());
             }
             return finding;
@@ -47,12 +48,11 @@ impl Finding {
 fn simulated_kind(violation: &simulation::Violation) -> String {
     match violation {
         simulation::Violation::Crash { .. } | simulation::Violation::Recovery { .. } => {
-            outcome::pattern(&violation.to_string())
+            pattern(&violation.to_string())
         }
-        simulation::Violation::Liveness { summary } => outcome::pattern(&format!(
-            "liveness: {}",
-            summary.split(':').next().unwrap_or_default()
-        )),
+        simulation::Violation::Liveness { summary } => {
+            pattern(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
+        }
         other => other.check().to_owned(),
     }
 }
@@ -77,7 +77,7 @@ mod tests {
     fn a_simulated_violation_is_a_finding_although_its_plan_cannot_be_written() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let finding = Finding::simulated(Found::example(1), file.path(), |_| 1);
-        assert!(finding.symptom.kind.starts_with("simulated: "), "{}", finding.symptom.kind);
+        assert!(finding.lead.check.starts_with("simulated: "), "{}", finding.lead);
         let command = finding.further_plans.keys().next().unwrap();
         assert!(command.starts_with("# the plan is lost: "), "{command}");
     }
@@ -88,8 +88,9 @@ mod tests {
         let mut findings = crate::search::findings::Findings::default();
         for run in 1..=5 {
             let found = Found::example(run);
-            let finding =
-                Finding::simulated(found, folder.path(), |finding| findings.runs_like(finding));
+            let finding = Finding::simulated(found, folder.path(), |finding| {
+                findings.page_for(finding).map_or(0, |known| known.times)
+            });
             findings.add(finding, 1.0);
         }
         let [finding] = &findings.0[..] else { panic!("they are of one kind") };

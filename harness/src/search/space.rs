@@ -10,11 +10,12 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use systems::{Adapter, OwnFault, Settings};
 
-use super::trial::{Preset, Trial};
-use crate::explain::isolate::Baseline;
+use super::trial::{INTERVAL_MIN, Preset, Trial};
+use crate::findings::isolate::Baseline;
 use crate::run::{RunSpec, World, combined};
 
-use crate::run::prepare::fit::missing_fault;
+use crate::findings::accepted::LeftOut;
+use crate::run::prepare::fit::{missing_fault, without_operations};
 use crate::run::prepare::subject::Subject;
 use crate::usage::{BadUsage, duration, unknown};
 
@@ -56,6 +57,8 @@ pub(super) struct Space {
     accepted: Options,
     /// The time that a cluster needs to start, if that is unusually long.
     pub(super) slow_start: Option<Duration>,
+    /// The value of `--without-operations` for all runs.
+    pub(super) without_operations: Option<String>,
 }
 
 impl Space {
@@ -79,6 +82,7 @@ impl Space {
             settings,
             accepted: Options::new(),
             slow_start: None,
+            without_operations: None,
         };
         if let Some(nodes) = space.description.hosts().map(|hosts| hosts.nodes.len()) {
             space.options.insert("nodes".to_owned(), vec![nodes.to_string()]);
@@ -92,6 +96,75 @@ impl Space {
             nodes_max.unwrap_or(space.nodes(&applied(RunSpec::default(), &space.accepted)));
         space.faults.retain(|kind| kind.nodes_min <= nodes_max);
         Ok(space)
+    }
+
+    /// The choices for a search around one run: its workloads, length and settings, and these faults.
+    pub(super) fn around(
+        subject: &Subject,
+        run: &RunSpec,
+        kinds: &[&str],
+    ) -> Result<Space, BadUsage> {
+        let settings = Baseline::new(&subject.description).settings_of(run);
+        let settings =
+            Vec::from_iter(settings.iter().map(|(name, value)| format!("{name}={value}")))
+                .join(",");
+        let mut space = Space::new(subject, &settings)?;
+        space.workloads = workloads(
+            &space.description,
+            Some(combined::parts(&run.workload).map(str::to_owned).collect()),
+        )?;
+        space.faults = faults(&space.description, None)?;
+        space.faults.retain(|kind| kinds.contains(&kind.name));
+        // The run may be shrunk to fewer nodes than a fix has to work with.
+        let mut nodes = space.options.remove("nodes").unwrap_or_default();
+        nodes.retain(|nodes| nodes.parse().is_ok_and(|nodes: u16| nodes > run.nodes));
+        nodes.push(run.nodes.to_string());
+        space.options = BTreeMap::from([("nodes".to_owned(), nodes)]);
+        space.fix_time_limit(run.time_limit.max(INTERVAL_MIN + nemesis::plan::MARGIN));
+        space.accepted = space.accepted_options()?;
+        Ok(space)
+    }
+
+    /// Takes the trigger of an accepted defect out of the choices. A workload goes too if it tests nothing
+    /// without an operation.
+    pub(super) fn leave_out(&mut self, part: &LeftOut) -> Result<(), BadUsage> {
+        let had_faults = !self.faults.is_empty();
+        match part {
+            LeftOut::Workload(name) => self.workloads.retain(|own| own != name),
+            LeftOut::Fault(name) => self.faults.retain(|kind| kind.name != name),
+            LeftOut::Setting(setting) => {
+                self.settings
+                    .iter_mut()
+                    .filter(|choices| choices.iter().any(|choice| choice != setting))
+                    .for_each(|choices| choices.retain(|choice| choice != setting));
+                self.accepted = self.accepted_options()?;
+            }
+            LeftOut::Operation(name) => {
+                self.without_operations = Some(
+                    self.without_operations
+                        .as_ref()
+                        .map_or(name.clone(), |others| format!("{others},{name}")),
+                );
+                let offered = self.description.offered_workloads();
+                let useless = offered.iter().filter(|workload| {
+                    without_operations(workload, self.without_operations.as_deref()).is_err()
+                });
+                let useless = Vec::from_iter(useless.map(|workload| workload.name));
+                self.workloads.retain(|name| !useless.contains(name));
+            }
+        }
+        let is_in_all_runs = self
+            .constant_settings()
+            .iter()
+            .any(|(name, value)| *part == LeftOut::Setting(format!("{name}={value}")));
+        if self.workloads.is_empty() || had_faults && self.faults.is_empty() || is_in_all_runs {
+            let hint = "other --settings, further choices in [hunt], or another `leave-out`";
+            return Err(BadUsage(format!(
+                "nothing is left to search without {}\nhint: {hint}",
+                part.words()
+            )));
+        }
+        Ok(())
     }
 
     /// Gives all runs so many nodes, or else a number that the description accepts.
@@ -121,6 +194,9 @@ impl Space {
             let values: Vec<&str> = values.iter().map(String::as_str).collect();
             baseline.restrict(&format!("--{name}"), &values);
         }
+        for (name, value) in self.constant_settings() {
+            baseline.restrict(&name, &[&value]);
+        }
         for choices in &self.settings {
             let (names, values): (Vec<&str>, Vec<&str>) =
                 choices.iter().filter_map(|choice| choice.split_once('=')).unzip();
@@ -131,9 +207,13 @@ impl Space {
 
     /// The settings that have one value in all runs, by their names.
     pub(super) fn constant_settings(&self) -> BTreeMap<String, String> {
-        let mut constant =
-            self.baseline().settings_of(&applied(RunSpec::default(), &self.accepted));
-        let drawn = self.settings.iter().filter(|choices| choices.len() > 1).flatten();
+        let mut constant = Baseline::new(&self.description)
+            .settings_of(&applied(RunSpec::default(), &self.accepted));
+        let drawn = self
+            .settings
+            .iter()
+            .filter(|choices| choices.iter().any(|choice| *choice != choices[0]))
+            .flatten();
         for (name, _) in drawn.filter_map(|choice| choice.split_once('=')) {
             constant.remove(name);
         }
@@ -237,6 +317,20 @@ impl Space {
         self.system_options(&spec)
     }
 
+    /// The run with the default of each setting whose default is drawn, if the description allows that.
+    pub(super) fn with_default_settings(&self, spec: RunSpec) -> RunSpec {
+        let defaults = Baseline::new(&self.description).settings_of(&RunSpec::default());
+        let is_default = |choice: &&String| {
+            defaults.iter().any(|(name, value)| **choice == format!("{name}={value}"))
+        };
+        let chosen = self
+            .settings
+            .iter()
+            .filter_map(|choices| choices.iter().find(is_default).or(choices.first()));
+        let plain = spec.clone().settings(&Vec::from_iter(chosen.cloned()).join(","));
+        if !self.settings.is_empty() && self.check(&plain).is_ok() { plain } else { spec }
+    }
+
     /// The trial with the fewest nodes, if the description allows that.
     pub(super) fn with_fewest_nodes(&self, trial: Trial) -> Trial {
         let numbers = self.options.get("nodes").into_iter().flatten();
@@ -277,6 +371,12 @@ impl Space {
                 .into_iter()
                 .all(|name| self.faults.iter().any(|kind| kind.name == name))
             && self.check(&trial.spec).is_ok()
+            && trial
+                .spec
+                .settings
+                .iter()
+                .flat_map(|all| all.split(','))
+                .all(|own| self.settings.iter().flatten().any(|choice| choice == own))
     }
 }
 

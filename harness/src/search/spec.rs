@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::plan::Technique;
 use crate::campaign::shards::ShardArgs;
-use crate::explain::accepted::AcceptedFile;
+use crate::findings::accepted::AcceptedFile;
 use crate::run::World;
 use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::usage::{duration, with_defaults};

@@ -17,6 +17,8 @@ use super::state::State;
 use super::{GROUP, HuntSpec, Hunted, preflight};
 use crate::campaign::shards::privileges::Needs;
 use crate::campaign::shards::{ShardRecord, ShardRun};
+use crate::findings::accepted::Accepted;
+use crate::findings::expected::EntryReport;
 use crate::run::World;
 
 use crate::campaign::child_runs::ChildRuns;
@@ -67,9 +69,15 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
             lock = Some(open.lock);
         }
     }
-    let mut plan = plan(spec, &subject, &state)?;
+    let accepted = spec
+        .accepted
+        .or_beside(subject.adapter.as_deref())
+        .read()?
+        .and_documented(&subject.description)?;
+    let mut space = Space::new(&subject, &state.settings)?;
+    let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
+    let mut plan = plan(spec, &subject, space, &state)?;
     preflight::check(&plan)?;
-    let accepted = spec.accepted.read()?.of(&state.system, &plan.space.constant_settings());
     if shard.is_some() && subject.description.external.is_none() {
         needs(&plan).check(&spec.out)?;
     }
@@ -82,7 +90,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let runs = ChildRuns::prepare()?;
     // The descriptions of built-in systems state what these runs would show.
     let found = match subject.adapter {
-        Some(_) => preflight::run(&runs, &folder, &mut plan)?,
+        Some(_) => preflight::run(&runs, &folder, &mut plan, &accepted)?,
         None => Vec::new(),
     };
     // A budget of 0 s only explains.
@@ -107,8 +115,8 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         None => earlier.night(&origin.name).path,
     });
     let is_shard = shard.is_some();
-    let mut hunted =
-        Hunt::new(folder, state, plan, accepted, shard, origin).run(&runs, found, budget)?;
+    let mut hunted = Hunt::new(folder, state, plan, accepted, shard, origin)
+        .run(&runs, found, &applying, budget)?;
     if !is_shard {
         hunted.summary += &format!("continue    {}\n", continuation(spec, &hunted.folder));
     }
@@ -118,6 +126,38 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         report::files::link_latest(&std::path::absolute(&spec.out)?, run)?;
     }
     Ok(hunted)
+}
+
+/// Narrows the choices as the entries ask, and begins the report on each entry. Returns the positions of
+/// the entries that can hold for a run of this search.
+fn leave_out_triggers(
+    accepted: &Accepted,
+    space: &mut Space,
+    state: &mut State,
+) -> Result<Vec<usize>, BadUsage> {
+    let constant = space.constant_settings();
+    let mut applying = Vec::new();
+    state.acceptance.entries.clear();
+    for (position, entry) in accepted.entries.iter().enumerate() {
+        let mismatch = entry.mismatch(&state.system, &constant);
+        let mut report = EntryReport::new(entry, mismatch.clone());
+        if mismatch.is_none() {
+            let mut gone = space.workloads.clone();
+            for part in &entry.leave_out {
+                space
+                    .leave_out(part)
+                    .map_err(|BadUsage(reason)| BadUsage(format!("{}: {reason}", entry.label())))?;
+            }
+            gone.retain(|name| !space.workloads.contains(name));
+            report.remarks.extend(entry.not_tested());
+            report
+                .remarks
+                .extend((!gone.is_empty()).then(|| format!("no run has {}", gone.join(", "))));
+            applying.push(position);
+        }
+        report.add_to(&mut state.acceptance.entries);
+    }
+    Ok(applying)
 }
 
 /// The command that continues a search, with the options that its state does not keep.
@@ -210,9 +250,14 @@ fn canonical(path: &Path) -> PathBuf {
     std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
 }
 
-fn plan(spec: &HuntSpec, subject: &Subject, state: &State) -> Result<Plan, BadUsage> {
+fn plan(
+    spec: &HuntSpec,
+    subject: &Subject,
+    mut space: Space,
+    state: &State,
+) -> Result<Plan, BadUsage> {
     check_bug(state.bug.as_deref())?;
-    let mut space = Space::new(subject, &state.settings)?;
+    let without_operations = space.without_operations.clone();
     let only_real = subject.description.sealed_refusal().map(|_| World::Real);
     let time_limit = Some(spec.time_limit).filter(|limit| !limit.is_zero());
     time_limit.into_iter().for_each(|limit| space.fix_time_limit(limit));
@@ -221,7 +266,12 @@ fn plan(spec: &HuntSpec, subject: &Subject, state: &State) -> Result<Plan, BadUs
         space,
         world: spec.world.or(only_real),
         jobs: spec.jobs.into(),
-        common: Common { subject: Some(subject.clone()), bug: state.bug.clone(), time_limit },
+        common: Common {
+            subject: Some(subject.clone()),
+            bug: state.bug.clone(),
+            time_limit,
+            without_operations,
+        },
         without: spec
             .without
             .iter()

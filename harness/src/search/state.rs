@@ -9,7 +9,7 @@ use report::exit_code::{Exit, Tally};
 use report::{files, words};
 use serde::{Deserialize, Serialize};
 
-use super::acceptance::Acceptance;
+use super::acceptance::{self, Acceptance};
 use super::controls::Controls;
 use super::corpus::Corpus;
 use super::coverage::Gap;
@@ -19,10 +19,14 @@ use super::goals::Goals;
 use super::test_commands::TestCommands;
 use super::unjudged::Unjudged;
 use crate::campaign::shards::Merged;
+use crate::findings::accepted::Accepted;
+use crate::findings::green::{Ledger, Standing};
 use crate::usage::BadUsage;
 
 pub(super) const FILE: &str = "hunt.json";
 pub(super) const FINDINGS: &str = "findings.json";
+/// The functions that sealed runs need not watch.
+pub(super) const SKIPPED: &str = "ordinary-functions.json";
 /// Version of the file.
 const FORMAT: u32 = 1;
 /// Parts of the time for which new behaviours are counted.
@@ -55,6 +59,9 @@ pub(super) struct State {
     pub(super) operations: u64,
     #[serde(default)]
     pub(super) succeeded: u64,
+    /// The runs of each workload on the latest programs. Searches of earlier releases have no ledger.
+    #[serde(default)]
+    ledger: Option<Ledger>,
     /// The reasons of the runs without a verdict.
     #[serde(default)]
     pub(super) unjudged: Unjudged,
@@ -68,10 +75,10 @@ pub(super) struct State {
     /// For each run with new behaviours: its time in the search, and their number.
     pub(super) novelties: Vec<(f64, usize)>,
     pub(super) findings: Findings,
-    /// Failed runs whose experiments have not yet shown to which finding they belong.
+    /// Earlier releases kept failed runs here until they had a finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) unfiled: Vec<Finding>,
-    /// Number of the further runs that told findings apart or tried accepted ones.
+    unfiled: Vec<Finding>,
+    /// Number of the further runs that repeated a finding, isolated its trigger or tried an entry.
     #[serde(default)]
     pub(super) experiments: u64,
     /// Number of valid runs. Searches of earlier releases have not counted them.
@@ -110,7 +117,14 @@ pub(super) struct Origin {
 
 impl State {
     pub(super) fn new(system: String, bug: Option<String>, seed: u64) -> State {
-        State { format: FORMAT, system, bug, seed, ..State::default() }
+        State {
+            format: FORMAT,
+            system,
+            bug,
+            seed,
+            ledger: Some(Ledger::default()),
+            ..State::default()
+        }
     }
 
     /// A new search with the knowledge of this one, whose folder has this name.
@@ -151,19 +165,25 @@ impl State {
         self.origin.as_ref().map_or(&[], |origin| &origin.findings)
     }
 
-    /// The findings, and then the failed runs that wait to be filed.
-    pub(super) fn filed_or_not(&self) -> impl Iterator<Item = &Finding> {
-        self.findings.0.iter().chain(&self.unfiled)
+    pub(super) fn ledger(&mut self) -> &mut Ledger {
+        self.ledger.get_or_insert_default()
+    }
+
+    /// Applies further entries to the failed runs of the search in `root`, which may be valid runs then.
+    pub(super) fn strike(&mut self, accepted: &Accepted, root: &Path) {
+        for run in acceptance::strike(&mut self.findings, accepted, root) {
+            let Some(ledger) = &mut self.ledger else { break };
+            for workload in &run.conditions.workloads {
+                // A failure that remains has a finding, which fails the search.
+                ledger.add(workload, &Standing::of(&run, &[], Some(workload)));
+            }
+        }
+        self.findings.mark_suspects(&self.harmless_refusals);
     }
 
     /// Such as `2 of 3 occurred; they cost 8 % of the runs`; none without accepted findings.
     pub(super) fn accepted_totals(&self) -> Option<String> {
-        self.acceptance.totals(&self.findings, self.runs + self.experiments)
-    }
-
-    /// Whether accepted findings have left no run that was valid.
-    pub(super) fn has_only_accepted_runs(&self) -> bool {
-        self.valid == 0 && self.findings.0.iter().any(|finding| finding.accepted.is_some())
+        self.acceptance.totals(&self.findings, self.runs)
     }
 
     /// Adds another shard, which ran at the same time.
@@ -175,6 +195,7 @@ impl State {
         self.operations += other.operations;
         self.succeeded += other.succeeded;
         self.unjudged.join(other.unjudged);
+        other.ledger.into_iter().for_each(|ledger| self.ledger().join(ledger));
         self.controls.join(other.controls);
         self.simulated += other.simulated;
         self.novelties.extend(other.novelties);
@@ -190,10 +211,18 @@ impl State {
     }
 
     fn tally_of_runs(&self) -> Tally {
+        if let Some(ledger) = &self.ledger {
+            return ledger.tally();
+        }
+        // A stored search keeps the verdict that its release gave it.
         let mut tally = Tally::search();
         tally.add_many(Exit::Valid, self.runs.saturating_sub(self.failed + self.unknown));
         tally.add_many(Exit::Unknown, self.unknown);
         tally.add_many(Exit::HarnessFailure, self.failed);
+        tally.add_gaps(
+            (self.valid == 0 && self.findings.0.iter().any(|finding| finding.accepted.is_some()))
+                .into(),
+        );
         tally
     }
 
@@ -203,7 +232,7 @@ impl State {
         tally.add_gaps(self.merged.as_ref().map_or(0, |merged| merged.problems.len()));
         tally.add_gaps(self.controls.failures().len());
         tally.add_gaps(self.findings.0.iter().filter(|finding| finding.is_suspected).count());
-        tally.add_gaps(self.has_only_accepted_runs().into());
+
         tally.add_gaps(self.test_commands.has_gaps().into());
         if self.is_unfinished {
             tally.stop();
@@ -213,27 +242,19 @@ impl State {
 
     pub(super) fn tally(&self) -> Tally {
         let mut tally = self.tally_of_work();
-        tally.add_many(
-            Exit::Invalid,
-            (self.findings.counting().count() + self.unfiled.len()) as u64,
-        );
+        tally.add_many(Exit::Invalid, self.findings.counting().count() as u64);
         tally
     }
 
     /// Whether any run was judged.
     pub(super) fn has_verdicts(&self) -> bool {
-        self.tally_of_runs().count(Exit::Valid) > 0 || !self.findings.0.is_empty()
+        self.tally_of_runs().count(Exit::Valid) > 0 || self.valid > 0 || !self.findings.0.is_empty()
     }
 
-    /// A sentence if too many runs have no verdict. [`State::unjudged`] has the reasons.
-    pub(super) fn lack_of_verdicts(&self) -> Option<String> {
-        self.tally_of_runs().lacks_verdicts().then(|| {
-            let runs = words::counted(self.runs, "run");
-            format!(
-                "{} of {runs} had no verdict, which is more than a tenth",
-                words::count(self.failed + self.unknown)
-            )
-        })
+    /// A sentence for each workload without a valid run, unless a finding fails the search anyway.
+    pub(super) fn lack_of_verdicts(&self) -> Vec<String> {
+        let ledger = self.ledger.as_ref().filter(|_| self.findings.counting().next().is_none());
+        ledger.map(Ledger::gaps).unwrap_or_default()
     }
 
     /// Its result in a few words.
@@ -267,8 +288,13 @@ impl State {
     }
 
     pub(super) fn read_file(folder: &Path) -> anyhow::Result<State> {
-        let state: State = serde_json::from_slice(&std::fs::read(folder.join(FILE))?)?;
+        let mut state: State = serde_json::from_slice(&std::fs::read(folder.join(FILE))?)?;
         anyhow::ensure!(state.format == FORMAT, "its format {} is not known", state.format);
+        state.findings.0.append(&mut state.unfiled);
+        state.findings.0.iter_mut().for_each(|finding| finding.upgrade(folder));
+        if let Some(Origin { name, findings, .. }) = &mut state.origin {
+            findings.iter_mut().for_each(|finding| finding.upgrade(&folder.with_file_name(&name)));
+        }
         Ok(state)
     }
 
@@ -319,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_passes_only_if_nine_of_ten_runs_were_decided() {
+    fn a_search_of_an_earlier_release_keeps_its_verdict() {
         let code = |runs, failed, unknown| {
             State { runs, failed, unknown, ..State::default() }.tally().exit_code()
         };

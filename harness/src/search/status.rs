@@ -55,3 +55,9 @@ pub(super) fn clear() {
         let _ = std::io::stderr().write_all(CLEAR.as_bytes());
     }
 }
+
+/// Prints a result in place of the line.
+pub(super) fn print(text: &str) {
+    clear();
+    output::result(text);
+}

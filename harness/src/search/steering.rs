@@ -1,13 +1,15 @@
-//! Keeps a search away from runs that would end in a finding that it has, or has accepted. Pure.
+//! Keeps a search away from runs that would end in a known finding, or be spoiled. Pure.
 //!
 //! It avoids them only while they cost too much. Other defects may need the same faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use nemesis::FaultClass;
+
 use super::trial::Trial;
-use crate::explain::accepted::Accepted;
+use crate::failure::Needs;
 use crate::run::combined;
-use crate::scenario::{FaultClass, Needs, Step};
+use crate::scenario::Step;
 
 /// The share of the runs that known findings may cost.
 const TOLERATED: f64 = 0.08;
@@ -37,42 +39,21 @@ pub(super) struct Steering {
     /// By the name of a workload, of a kind of fault, by that and ` at an event`, or by a workload with a
     /// setting.
     choices: BTreeMap<String, Losses>,
-    /// With the experiments on the lost runs.
     all: Losses,
-    /// Without those, and without the entries.
-    of_runs: Losses,
 }
 
 impl Steering {
-    /// Begins as if the scenario of each entry had been a lost run. A check may have the name of
-    /// another workload that has it too.
-    pub(super) fn new(accepted: &Accepted) -> Steering {
-        let mut steering = Steering::default();
-        for entry in &accepted.entries {
-            let steps = entry.scenario.steps.iter().map(step_choice);
-            let checks = entry.finding.symptoms.iter().map(|symptom| symptom.check().to_owned());
-            steering.all.runs += 1.0;
-            steering.all.lost += 1.0;
-            for choice in steps.chain(checks).chain(entry.scenario.options.get("workload")) {
-                steering.choices.insert(choice, Losses { runs: 1.0, lost: 1.0 });
-            }
-        }
-        steering
-    }
-
     pub(super) fn add_run(&mut self, trial: &Trial) {
         self.all.runs += 1.0;
-        self.of_runs.runs += 1.0;
+
         for choice in choices(trial, None).into_iter().chain(all_with_settings(trial)) {
             self.choices.entry(choice).or_default().runs += 1.0;
         }
     }
 
-    /// Counts a run as lost to a finding with these needs, and the experiments that showed that.
-    pub(super) fn add_loss(&mut self, trial: &Trial, needs: Option<&Needs>, experiments: usize) {
-        self.of_runs.lost += 1.0;
-        self.all.runs += experiments as f64;
-        self.all.lost += 1.0 + experiments as f64;
+    /// Counts a run as lost to a finding with these needs.
+    pub(super) fn add_loss(&mut self, trial: &Trial, needs: Option<&Needs>) {
+        self.all.lost += 1.0;
         for choice in choices(trial, needs).into_iter().chain(all_with_settings(trial)) {
             self.choices.entry(choice).or_default().lost += 1.0;
         }
@@ -87,7 +68,7 @@ impl Steering {
 
     /// Whether known findings take most runs, whichever are chosen.
     pub(super) fn loses_most_runs(&self) -> bool {
-        self.of_runs.risk() > 0.5
+        self.all.risk() > 0.5
     }
 
     /// A measure for the chance that this trial is lost. A choice with many losses outweighs several
@@ -123,7 +104,7 @@ fn step_choice(step: &Step) -> String {
 /// The workloads of a trial, and those of its faults that a finding with these needs may depend on.
 fn choices(trial: &Trial, needs: Option<&Needs>) -> BTreeSet<String> {
     let is_needed = |kind: &str| {
-        let mut classes = FaultClass::of(kind).and_milder();
+        let mut classes = FaultClass::of(kind).into_iter().flat_map(FaultClass::and_milder);
         needs.is_none_or(|needs| classes.any(|class| needs.faults.contains(&class)))
     };
     let drawn = trial.faults().into_iter().filter(|kind| is_needed(kind));
@@ -140,11 +121,11 @@ mod tests {
     fn choices_that_were_lost_are_avoided_while_that_costs_too_much() {
         let trial =
             |workload, faults| Trial::new(RunSpec::default().workload(workload).faults(faults));
-        let mut steering = Steering::new(&Accepted::default());
+        let mut steering = Steering::default();
         let lost = trial("watch", "kill");
         steering.add_run(&lost);
         assert_eq!(steering.avoiding(), None);
-        steering.add_loss(&lost, None, 1);
+        steering.add_loss(&lost, None);
         assert_eq!(steering.avoiding(), Some(AVOIDING_IF_COSTLY));
         let risks =
             [lost, trial("set", "kill"), trial("set", "pause")].map(|trial| steering.risk(&trial));
@@ -160,13 +141,13 @@ mod tests {
             spec.settings = Some(settings.to_owned());
             Trial::new(spec)
         };
-        let mut steering = Steering::new(&Accepted::default());
+        let mut steering = Steering::default();
         for settings in
             ["a=1,progress=on", "a=2,progress=on", "a=1,progress=off", "a=2,progress=off"]
         {
             steering.add_run(&trial(settings));
             if settings.ends_with("on") {
-                steering.add_loss(&trial(settings), Some(&Needs::default()), 0);
+                steering.add_loss(&trial(settings), Some(&Needs::default()));
             }
         }
         let [on, off] =

@@ -18,7 +18,7 @@ use super::findings::{Findings, Repetition};
 use super::plan::Plan;
 use super::steering::Steering;
 use super::sweep::{SweepRun, sweep};
-use super::trial::{Ranges, Trial};
+use super::trial::{Course, Ranges, Trial};
 use crate::campaign::jobs::Job;
 use crate::campaign::seeds::{SEEDS, complete_seed, staged_seed};
 use crate::run::World;
@@ -47,6 +47,8 @@ pub(super) struct Started {
     pub(super) trial: Trial,
     pub(super) chain: Chain,
     pub(super) watches_functions: bool,
+    /// Number of earlier attempts at this run whose cluster did not start.
+    pub(super) failed_starts: u32,
 }
 
 /// The source of the runs of a search.
@@ -106,6 +108,57 @@ impl Search {
         ))
     }
 
+    /// A further attempt at a run whose cluster did not start.
+    pub(super) fn start_again(&mut self, corpus: &Corpus, earlier: &Started, seed: u64) -> Job {
+        let started = Started {
+            trial: earlier.trial.clone(),
+            failed_starts: earlier.failed_starts + 1,
+            ..Started::default()
+        };
+        let job = self.job(
+            corpus,
+            &started.trial,
+            seed,
+            &format!("-attempt-{}", started.failed_starts + 1),
+        );
+        self.started.insert(job.name.clone(), started);
+        job
+    }
+
+    /// A short run with only this workload; none if the search does not have the workload.
+    pub(super) fn next_with(&mut self, corpus: &mut Corpus, workload: &str) -> Option<Job> {
+        let space = &self.plan.space;
+        let workload = space.workloads.iter().find(|own| **own == workload)?;
+        corpus.trials += 1;
+        let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
+        rng.set_stream(corpus.trials);
+        let world = self.plan.world.unwrap_or(World::Sealed);
+        let mut faults = space.faults(world);
+        faults.retain(|kind| corpus.coverage.is_usable(kind));
+        let draw = |_| {
+            let mut trial = Trial::draw(
+                &mut rng,
+                &Ranges {
+                    space,
+                    world,
+                    workload,
+                    faults: &faults,
+                    due: &[],
+                    course: Course::Short,
+                },
+            );
+            trial.fit(space);
+            // Each further kind is a further chance to miss.
+            trial.change_faults(|kinds| kinds.truncate(1));
+            trial
+        };
+        let mut trial = (0..STEERED_CANDIDATES)
+            .map(draw)
+            .min_by(|one, other| self.steering.risk(one).total_cmp(&self.steering.risk(other)))?;
+        let seed = self.seed(&mut trial, rng.random_range(0..SEEDS));
+        Some(self.start(corpus, Started { trial, ..Started::default() }, seed))
+    }
+
     /// The next run.
     pub(super) fn next(&mut self, corpus: &mut Corpus, findings: &Findings) -> Job {
         corpus.trials += 1;
@@ -158,7 +211,8 @@ impl Search {
         };
         let parent = corpus.parent(fits, rng);
         let steers = self.steering.avoiding().is_some_and(|chance| rng.random_bool(chance));
-        let expects_violation = !findings.0.is_empty() || self.steering.avoiding().is_some();
+        let expects_violation =
+            findings.counting().next().is_some() || self.steering.avoiding().is_some();
         let draw =
             Draw { plan: &self.plan, corpus, world, parent: parent.as_ref(), expects_violation };
         let candidates = if steers { STEERED_CANDIDATES } else { 1 };

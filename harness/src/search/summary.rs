@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::finding::Finding;
-use super::findings::refusal;
+use super::findings::suspicion;
 use super::state::State;
 use crate::campaign::job_summary::{Failure, JobSummary};
 use crate::campaign::page::sign;
@@ -22,8 +22,8 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
     let mut again = Vec::new();
     for finding in state.findings.counting() {
         let is_known = known.iter().any(|earlier| finding.was_found_as(earlier));
-        let needs = finding.needs.as_ref().map(|needs| format!(" It needs {needs}."));
-        let refusal = refusal(finding).map(|sentence| format!(" {sentence}"));
+        let needs = finding.trigger().map(|trigger| format!(" It {trigger}."));
+        let refusal = suspicion(finding).map(|sentence| format!(" {sentence}"));
         if is_known { &mut again } else { &mut new }.push(Failure {
             title: finding.title().to_owned(),
             details: format!(
@@ -41,7 +41,7 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
     summary.failures("Known findings", &again);
     let suspects = state.findings.0.iter().filter(|finding| finding.is_suspected);
     let suspects = suspects
-        .map(|finding| format!("{}. {}", finding.title(), refusal(finding).unwrap_or_default()));
+        .map(|finding| format!("{}. {}", finding.title(), suspicion(finding).unwrap_or_default()));
     summary.list("Suspected of the sealed world", &suspects.collect::<Vec<_>>());
     let standings = state.acceptance.standings(&state.findings);
     summary
@@ -56,20 +56,20 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
         "Test commands without a success",
         &Vec::from_iter(commands.iter().map(String::as_str)),
     );
-    if let Some(lack) = state.lack_of_verdicts() {
-        summary.paragraph(&format!("{lack}."));
-        let reasons = state.unjudged.reasons();
-        let sentences: Vec<&str> = reasons.iter().map(|reason| reason.sentence.as_str()).collect();
-        summary.list("Reasons", &sentences);
+    summary.list("Not tested", &state.lack_of_verdicts());
+    summary.list(
+        "Runs without a verdict",
+        &Vec::from_iter(state.unjudged.reasons().into_iter().map(|reason| reason.sentence)),
+    );
+    if state.findings.counting().next().is_none() {
+        summary.list("Not tried", &super::untried::sentences(state, &state.gaps()));
     }
-
     let unseen: Vec<&str> = known
         .iter()
         .filter(|earlier| earlier.accepted.is_none())
         .filter(|earlier| {
             let is_now = |finding: &Finding| {
-                finding.was_found_as(earlier)
-                    || finding.accepted.is_some() && finding.is_related(&earlier.symptom)
+                finding.was_found_as(earlier) || finding.occurrences.has(&earlier.lead)
             };
             !state.findings.0.iter().any(is_now)
         })
@@ -96,9 +96,7 @@ mod tests {
     use super::*;
 
     fn finding(kind: &str) -> Finding {
-        let mut finding = Finding::default();
-        finding.symptom.kind = kind.to_owned();
-        finding.summary = kind.to_owned();
+        let mut finding = Finding::of(crate::failure::Signature::of_check(kind));
         finding.command = format!("harness explore --plan /job/results/{kind}.toml");
         finding
     }

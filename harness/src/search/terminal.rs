@@ -2,11 +2,15 @@
 
 use std::path::Path;
 
+use platform::output;
 use report::words;
+use workloads::checker::Verdict;
 
 use super::coverage::Gap;
+use super::finding::Finding;
+use super::findings::{Findings, suspicion};
 use super::state::State;
-use super::untried;
+use super::{bug_report, untried};
 use crate::campaign::folder::INDEX;
 
 /// Most assertions that the last lines name; the page has all.
@@ -65,19 +69,48 @@ pub(super) fn finding_lines(state: &State, folder: &Path) -> String {
     for (position, command) in state.test_commands.without_success().iter().enumerate() {
         text += &format!("{:12}{command}\n", if position == 0 { "commands" } else { "" });
     }
-    if state.has_only_accepted_runs() {
-        text += "unknown     no run was valid, so the search has tested nothing else\n";
-    }
-    text + &state.findings.summary(folder)
+    text + &open_findings(&state.findings, folder)
 }
 
-/// The reasons, if too many runs have no verdict.
-pub(super) fn unjudged_lines(state: &State) -> String {
-    let Some(lack) = state.lack_of_verdicts() else { return String::new() };
-    let mut text = format!("unknown     {lack}\n");
-    for reason in state.unjudged.reasons() {
-        text += &format!("  {}\n    repeat {}\n", reason.sentence, reason.command);
+/// Each finding that is not accepted with its number of runs, and its page in the
+/// folder `root`.
+fn open_findings(findings: &Findings, root: &Path) -> String {
+    let mut text = format!("findings    {}\n", findings.counting().count());
+    let numbered = || (1..).zip(&findings.0);
+    text.extend(
+        numbered()
+            .filter(|(_, finding)| finding.counts())
+            .map(|(number, finding)| lines(number, finding, root)),
+    );
+    let suspects: Vec<_> = numbered().filter(|(_, finding)| finding.is_suspected).collect();
+    if !suspects.is_empty() {
+        text += &format!(
+            "suspected   {}, for which the sealed world may be to blame\n",
+            suspects.len()
+        );
     }
+    text.extend(suspects.into_iter().map(|(number, finding)| lines(number, finding, root)));
+    text
+}
+
+fn lines(number: usize, finding: &Finding, root: &Path) -> String {
+    let mut text = format!("  {number}. {}\n", output::one_line(finding.title()));
+    text += &format!("    {} ({})\n", output::one_line(&finding.summary), finding.frequency());
+    text.extend(finding.trigger().map(|trigger| format!("    {trigger}\n")));
+    text.extend(finding.also.keys().map(|failure| format!("    also {failure}\n")));
+    text.extend(suspicion(finding).map(|sentence| format!("    {sentence}\n")));
+    text + &format!("    page {}\n", root.join(bug_report::file(number, "html")).display())
+}
+
+/// The reasons of the runs without a verdict, and the workloads without a valid run.
+pub(super) fn unjudged_lines(state: &State) -> String {
+    let mut text = String::new();
+    let matters = state.tally().exit().verdict() == Verdict::Unknown;
+    for reason in state.unjudged.reasons() {
+        text += &format!("  {}\n", reason.sentence);
+        text.extend(matters.then(|| format!("    repeat {}\n", reason.command)));
+    }
+    text.extend(state.lack_of_verdicts().iter().map(|lack| format!("unknown     {lack}\n")));
     text
 }
 

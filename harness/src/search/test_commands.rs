@@ -6,7 +6,7 @@ use platform::output;
 use serde::{Deserialize, Serialize};
 use workloads::history::{Event, EventKind};
 
-use super::merge::join_maps;
+use super::maps::join_maps;
 use super::space::Space;
 
 /// The commands by their names; empty for a system with a client.

@@ -17,7 +17,7 @@ use super::space::Space;
 use crate::run::spec::{Ending, FinalReads};
 use crate::run::{RunSpec, World, combined};
 
-use crate::run::load::read_only;
+use crate::run::read_only;
 use crate::scenario::Step;
 
 /// The options that are drawn for every system. Those of a description take precedence.
@@ -381,19 +381,6 @@ impl Trial {
         names.extend(self.spec.changed_options());
         names.retain(|name| !["workload", "faults", "step"].contains(name));
         names.into_iter().filter_map(|name| Some((name, self.spec.text(name)?)))
-    }
-
-    /// A name for each choice, such as `--faults=kill`.
-    pub(super) fn choices(&self) -> BTreeSet<String> {
-        let mut choices: BTreeSet<String> =
-            self.faults().iter().map(|kind| format!("--faults={kind}")).collect();
-        choices
-            .extend(combined::parts(&self.spec.workload).map(|part| format!("--workload={part}")));
-        for (name, value) in self.chosen_options() {
-            let parts = if name == "settings" { usize::MAX } else { 1 };
-            choices.extend(value.splitn(parts, ',').map(|part| format!("--{name}={part}")));
-        }
-        choices
     }
 
     pub(super) fn is_in(&self, world: World) -> bool {

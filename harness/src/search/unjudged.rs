@@ -7,9 +7,10 @@ use platform::output;
 use report::words;
 use serde::{Deserialize, Serialize};
 
-use super::merge::join_maps;
-use crate::campaign::outcome::{Outcome, Reason};
+use super::maps::join_maps;
 use crate::campaign::run_record::RunRecord;
+use crate::failure::Evidence;
+use crate::findings::green::Standing;
 
 /// Most characters of an example.
 const EXAMPLE_MAX: usize = 300;
@@ -27,21 +28,24 @@ struct Runs {
 }
 
 impl Unjudged {
-    /// Counts a run that is neither valid nor a finding.
-    pub(super) fn add(&mut self, outcome: &Outcome, run: &RunRecord) {
-        let kind = match outcome {
-            Outcome::Undecided(Reason::NotMade(_)) => "could not be made".to_owned(),
-            Outcome::Undecided(Reason::Stopped) => "stopped for taking too long".to_owned(),
-            Outcome::Undecided(Reason::Check { name, .. }) => {
-                format!("unknown by the check {name}")
+    /// Counts a run, if it has missed or is undecided.
+    pub(super) fn add(&mut self, standing: &Standing, evidence: &Evidence, run: &RunRecord) {
+        let check = evidence.gaps.first().map_or("", |gap| &gap.check);
+        let (kind, example) = match standing {
+            Standing::NotMade(_) => ("could not be made".to_owned(), run.summary.clone()),
+            Standing::Missed(reason) => {
+                (format!("counted for nothing, by the check {check}"), reason.clone())
             }
-            _ => "not recovered, with a node that could not be brought back".to_owned(),
+            Standing::Undecided(reason) => {
+                let folder = run.folder.as_deref().unwrap_or_default();
+                (
+                    "could not be decided, so the search cannot pass".to_owned(),
+                    format!("{folder}: {reason}"),
+                )
+            }
+            Standing::Valid | Standing::Failed | Standing::Spoiled(_) => return,
         };
-        let example = match outcome {
-            Outcome::Undecided(Reason::Check { reason, .. }) => reason,
-            _ => &run.summary,
-        };
-        let example = output::one_line(&words::shorten(example, EXAMPLE_MAX));
+        let example = output::one_line(&words::shorten(&example, EXAMPLE_MAX));
         self.0
             .entry(kind)
             .or_insert(Runs { count: 0, example, command: run.command.clone() })

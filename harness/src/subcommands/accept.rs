@@ -7,139 +7,238 @@ use anyhow::bail;
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
-use report::recorded_run;
 
 use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::evidence;
 use crate::campaign::file_tree::remove_folder;
-use crate::campaign::folder::FolderLock;
-use crate::explain::accepted::{AcceptedFile, Entry};
-use crate::explain::isolate::{Baseline, Experiments, Limits, Specimen};
-use crate::explain::seeds::{Seeds, is_measured};
-use crate::explain::sighting::sightings;
-use crate::explain::{Progress, kept_test, rerun};
-use crate::run::RunSpec;
-use crate::run::prepare::moved;
+use crate::campaign::jobs::ends_by;
+use crate::campaign::pool::{Pool, Request};
+use crate::explain::rerun;
+use crate::failure::{Conditions, Evidence, Faults, Signature};
+use crate::findings::accepted::{Accepted, AcceptedFile, Entry, LeftOut};
+use crate::findings::groups::{self, Group};
+use crate::findings::isolate::{Baseline, Specimen};
+use crate::findings::kept_test::{self, KeptTest};
+use crate::findings::oracle::Oracle;
+use crate::findings::seeds::{Seeds, is_measured};
 use crate::run::prepare::subject::Subject;
-use crate::scenario::Scenario;
 use crate::usage::{BadUsage, duration};
-
-/// The folder with the experiments, in that of the run.
-const FOLDER: &str = "accept";
 
 /// Options of `accept`.
 #[derive(Debug, Args)]
 pub(crate) struct AcceptArgs {
-    /// A finding of `hunt`, such as results/hunt/DATE/findings/1.toml, or the folder of a failed run
+    /// A finding of `hunt`, such as results/hunt/DATE/findings/1.toml, the folder of a failed run, or
+    /// the link of an entry to write anew
     finding: PathBuf,
+
     /// Link to your issue about the defect
     #[arg(long, value_name = "LINK")]
-    issue: String,
+    issue: Option<String>,
+
+    /// Leave the trigger of the defect out of searches: operation:NAME, workload:NAME, fault:NAME or
+    /// setting:NAME=VALUE; may be repeated
+    #[arg(long, value_name = "TRIGGER")]
+    leave_out: Vec<LeftOut>,
+
     /// Time limit for the runs that show what it needs, if that is not known yet
     #[arg(long, default_value = "20m", value_parser = duration, value_name = "TIME")]
     budget: Duration,
+
     #[command(flatten)]
     file: AcceptedFile,
 }
 
+/// Makes the runs of one command.
+struct Lab<'a> {
+    runs: &'a ChildRuns,
+    /// The folder for the runs, which is removed afterwards.
+    folder: PathBuf,
+    deadline: Instant,
+    leave_out: &'a [LeftOut],
+}
+
 /// Must be called while the process has one thread.
 pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
-    if args.issue.trim().is_empty() {
+    let file = args.file.or_beside(kept_test::description_of(&args.finding).as_deref());
+    let accepted = if file.path().exists() { file.read()? } else { Accepted::default() };
+    let path = file.path().display();
+    let given = KeptTest::find(&args.finding, &accepted, &file)?;
+    let replaced = given.entry.map(|position| &accepted.entries[position]);
+    let issue = args
+        .issue
+        .as_deref()
+        .or(replaced.map(|entry| entry.issue.as_str()))
+        .unwrap_or_default()
+        .trim();
+    if issue.is_empty() {
         bail!(BadUsage(
-            "--issue is empty\nhint: the link to your issue about the defect".to_owned()
+            "--issue is empty or missing\nhint: the link to your issue about the defect".to_owned()
         ));
     }
-    if args.file.path().exists() {
-        args.file.read()?;
+    if given.finding.failures.is_empty() {
+        let hint = "a file that `hunt` or `shrink` wrote, or the folder of a failed run";
+        bail!(BadUsage(format!("{} names no finding\nhint: {hint}", args.finding.display())));
+    }
+    if let Some(earlier) =
+        covering(&given, &accepted).filter(|_| replaced.is_none() && args.leave_out.is_empty())
+    {
+        output::result(&format!("{path} has it already: {}\n", output::one_line(&earlier.issue)));
+        return Ok(Tally::done());
     }
     let runs = ChildRuns::prepare()?;
-    let deadline = Instant::now() + args.budget;
-    let scenario = match args.finding.is_dir() {
-        true => of_run(&runs, &args.finding, deadline)?,
-        false => of_file(&runs, &args.finding, deadline)?,
+    let folder =
+        given.origin.canonicalize()?.with_file_name(format!("accept-{}", std::process::id()));
+    let lab = Lab {
+        runs: &runs,
+        folder,
+        deadline: Instant::now() + args.budget,
+        leave_out: &args.leave_out,
     };
-    let Some((finding, mut scenario)) =
-        scenario.and_then(|mut scenario| Some((scenario.finding.take()?, scenario)))
+    let position = given.entry;
+    let examined = lab.examine(given, &accepted);
+    remove_folder(&lab.folder)?;
+    let Some(KeptTest { mut scenario, finding, .. }) = examined?.filter(|_| !runs.is_stopped())
     else {
-        output::note("nothing is accepted: the runs have not shown what it needs");
+        output::note(
+            "nothing is accepted: the command was stopped, or the scenario did not fail again",
+        );
         return Ok(Tally::planned(1));
     };
     kept_test::make_relative(&mut scenario, &std::env::current_dir()?);
     scenario.about.clear();
-    let entry = Entry { issue: args.issue.trim().to_owned(), finding, scenario };
-    let mut text = format!("accepted    {}\n", entry.label());
-    text.extend(entry.finding.needs.iter().map(|needs| format!("needs       {needs}\n")));
-    let path = args.file.path().display();
-    match args.file.add(entry)? {
-        None => output::result(&format!("{text}file        {path}; check it in\n")),
-        Some(issue) => {
-            output::result(&format!("{path} has it already: {}\n", output::one_line(&issue)))
-        }
+    let needs = finding.needs.clone();
+    let mut entry = Entry::new(issue.to_owned(), finding, scenario);
+    entry.leave_out = replaced
+        .filter(|_| args.leave_out.is_empty())
+        .map_or(&args.leave_out, |old| &old.leave_out)
+        .clone();
+    needs.iter().try_for_each(|needs| entry.check_width(needs)).map_err(BadUsage)?;
+    let mut text = lines(&entry, needs.map(|needs| needs.to_string()));
+    file.write(entry, position)?;
+    if args.finding.is_dir() {
+        let remaining = file.read()?.remaining(&evidence::of_run(&args.finding)?);
+        text.extend(remaining.iter().map(|failure| format!("still red   {failure}\n")));
     }
+    output::result(&format!("{text}file        {path}; check it in\n"));
     Ok(Tally::done())
 }
 
-/// The scenario of a finding. If its needs are not known yet, it is run until it fails, for the
-/// experiments.
-fn of_file(runs: &ChildRuns, file: &Path, deadline: Instant) -> anyhow::Result<Option<Scenario>> {
-    let scenario = kept_test::read(file)?;
-    let Some(finding) = &scenario.finding else {
-        let hint = "a file that `hunt` or `shrink` wrote, or the folder of a failed run";
-        bail!(BadUsage(format!("{} names no finding\nhint: {hint}", file.display())));
-    };
-    // The system's own words identify a defect also without its needs.
-    if finding.needs.is_some() || finding.symptoms.iter().all(|symptom| symptom.quoted) {
-        return Ok(Some(scenario));
-    }
-    let spec = moved::followed_from(RunSpec::with_steps_of(&scenario)?, &scenario.options, file);
-    let folder = file.with_extension(format!("{FOLDER}-{}", std::process::id()));
-    let seeds = Seeds {
-        spec,
-        symptoms: &finding.symptoms,
-        is_known: &|_| true,
-        folder: &folder,
-        jobs: 1,
-        deadline,
-        progress: Progress::Shown,
-    };
-    let repeated =
-        seeds.repeat(runs, |repeated| repeated.rate.failed > 0 || is_measured(repeated.rate))?;
-    let tested = repeated.failure.map(|failure| of_run(runs, &failure.folder, deadline));
-    remove_folder(&folder)?;
-    let mut tested = tested.transpose()?.flatten();
-    if let Some(new) = tested.as_mut().and_then(|tested| tested.finding.as_mut()) {
-        new.fixed_settings.clone_from(&finding.fixed_settings);
-    }
-    Ok(tested)
+/// An entry that strikes the failures of this finding already.
+fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
+    let finding = &given.finding;
+    let run = evidence::of_run(&given.origin).ok().or_else(|| {
+        let conditions = Conditions {
+            system: finding.system.clone(),
+            had: finding.had.clone()?,
+            ..Conditions::default()
+        };
+        Some(Evidence {
+            conditions,
+            failures: [&finding.failures[..], &finding.consequences].concat(),
+            ..Evidence::default()
+        })
+    })?;
+    accepted.entry_for(run.failures.first()?, &run).filter(|_| accepted.remaining(&run).is_empty())
 }
 
-/// The scenario of a failed run, with the needs that experiments show. None if they did not end.
-fn of_run(runs: &ChildRuns, run: &Path, deadline: Instant) -> anyhow::Result<Option<Scenario>> {
-    let seen = sightings(run, &recorded_run::results(run)?);
-    let Some((first, mut identity)) = seen.first().zip(kept_test::identity(run, &seen)) else {
-        bail!(BadUsage(format!("{} has no violation to accept", run.display())));
-    };
-    if first.is_spin() {
-        return kept_test::scenario(run, Some(identity)).map(Some);
-    }
-    let spec = rerun::unchanged(run)?;
-    let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run)?;
-    let specimen = Specimen::new(run, first, &Baseline::new(&subject.description))?;
-    let mut all = [Experiments { specimen, known: Vec::new() }];
-    let folder = run.join(FOLDER);
-    let _lock = FolderLock::create(&folder)?;
-    output::note("repeating the run without each of its faults and settings");
-    let limits = Limits { jobs: 1, deadline };
-    Experiments::make(&mut all, runs, &folder, limits)?;
-    let [experiments] = &all;
-    let scenario = experiments.needs().map(|needs| {
-        let smallest = experiments.specimen.smallest_run(&needs).unwrap_or(run);
-        let again = recorded_run::results(smallest).map(|results| sightings(smallest, &results));
-        if let Some(again) = again.ok().and_then(|again| again.into_iter().next()) {
-            identity.title = again.title;
+fn lines(entry: &Entry, needs: Option<String>) -> String {
+    let mut text = format!("accepted    {}\n", entry.label());
+    text += &format!("needs       {}\n", needs.as_deref().unwrap_or("not isolated"));
+    text.extend(entry.failures.iter().map(|failure| format!("strikes     {failure}\n")));
+    text.extend(entry.consequences.iter().map(|failure| format!("beside that {failure}\n")));
+    text += &format!("in runs     that had {}\n", entry.needs())
+        .replace("that had no fault", "with any faults");
+    text.extend(
+        entry.too_wide().map(|sentence| format!("warning     {}\n", output::one_line(&sentence))),
+    );
+    text.extend(
+        entry.not_tested().map(|sentence| format!("searches    {}\n", output::one_line(&sentence))),
+    );
+    text
+}
+
+impl Lab<'_> {
+    /// The finding with its needs, if experiments can isolate them. None if too little is known of it.
+    fn examine(&self, given: KeptTest, accepted: &Accepted) -> anyhow::Result<Option<KeptTest>> {
+        if given.origin.is_dir() {
+            let group = groups::first_in(&given.origin, accepted)?;
+            return group.map(|group| self.isolate(&given.origin, &group)).transpose();
         }
-        identity.needs = Some(needs);
-        kept_test::scenario(smallest, Some(identity))
-    });
-    std::fs::remove_dir_all(&folder)?;
-    scenario.transpose()
+        // Only the files of this release have `had`, and exact failures.
+        let is_exact = given.finding.had.is_some() && given.entry.is_none();
+        let cannot_be_varied = !given.finding.failures.iter().all(Signature::allows_experiments);
+        if is_exact
+            && (cannot_be_varied || given.finding.needs.is_some() && self.leave_out.is_empty())
+        {
+            return Ok(Some(given));
+        }
+        output::note("running the scenario until it fails");
+        let oracle = Oracle::new(given.finding.failures.clone(), Faults::Required);
+        let seeds = Seeds {
+            spec: given.spec(None)?,
+            oracle: &oracle,
+            folder: &self.folder,
+            jobs: 1,
+            deadline: self.deadline,
+        };
+        let Some(run) =
+            seeds.repeat(self.runs, |rate| rate.failed > 0 || is_measured(rate))?.failed_run
+        else {
+            return Ok(is_exact.then_some(given));
+        };
+        // Failures that the finding does not name belong to other defects.
+        let mut failures = crate::run::failures::read(&run);
+        let named = Oracle::new(
+            [&given.finding.failures[..], &given.finding.consequences].concat(),
+            Faults::Required,
+        );
+        failures.retain(|failure| named.is_same(&failure.signature));
+        let group = groups::groups(failures)
+            .into_iter()
+            .find(|group| group.signatures().iter().any(|seen| oracle.is_same(seen)));
+        let Some(mut tested) = group.map(|group| self.isolate(&run, &group)).transpose()? else {
+            return Ok(None);
+        };
+        if is_exact {
+            tested.finding.failures = given.finding.failures;
+            tested.finding.consequences = given.finding.consequences;
+        }
+        Ok(Some(tested))
+    }
+
+    /// Makes the experiments on a failed run, and returns the smallest run that has failed.
+    fn isolate(&self, run: &Path, group: &Group) -> anyhow::Result<KeptTest> {
+        let conditions = evidence::of_run(run)?.conditions;
+        if let Some(absent) = self.leave_out.iter().find(|part| !part.is_in(&conditions)) {
+            bail!(BadUsage(format!("--leave-out: the failed run did not have {}", absent.words())));
+        }
+        let spec = rerun::unchanged(run)?;
+        let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run)?;
+        let mut specimen = Specimen::new(run, &group.lead, &Baseline::new(&subject.description))?;
+        output::note("repeating the run without each of its faults, and with other settings");
+
+        for number in (1_u32..).take_while(|_| group.lead.signature.allows_experiments()) {
+            let Err(wanted) = specimen.trigger() else { break };
+            let spec = specimen.spec(&wanted);
+            if !ends_by(&spec, spec.is_sealed(), self.deadline) {
+                break;
+            }
+            let request = Request::with_scenario(
+                &spec,
+                String::new(),
+                &self.folder.join(format!("experiment-{number}")),
+            )?;
+            let Some(made) = Pool::new(self.runs, 1).one((), request)? else { break };
+            if !specimen.record(wanted, &made.evidence(), made.folder.as_deref()) {
+                made.remove();
+            }
+        }
+        let mut tested =
+            KeptTest::of_run(specimen.smallest_run().unwrap_or(run), &group.signatures())?;
+        if let Ok(Some(trigger)) = specimen.trigger() {
+            tested.finding.needs = Some(trigger.needs);
+            tested.finding.fixed_settings = trigger.untested;
+        }
+        Ok(tested)
+    }
 }

@@ -7,21 +7,20 @@ use anyhow::bail;
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
-use report::{recorded_run, words};
+use report::words;
 
 use crate::campaign::child_runs::ChildRuns;
-use crate::explain::accepted::{Accepted, AcceptedFile};
+use crate::campaign::file_tree::remove_folder;
 use crate::explain::rerun::RerunOptions;
-use crate::explain::seeds::{Repeated, Seeds, is_measured, runs_needed};
-use crate::explain::sighting::sightings;
-use crate::explain::{Progress, kept_test};
-use crate::run::RunSpec;
-use crate::run::prepare::moved;
-use crate::scenario::{Identity, Rate, Scenario, Symptom};
+use crate::failure::{ANY, Faults, Signature};
+use crate::findings::accepted::AcceptedFile;
+use crate::findings::confirmation::{ASSUMED_ONE_IN, Confirmation};
+use crate::findings::kept_test::{self, KeptTest};
+use crate::findings::oracle::{Answer, Oracle};
+use crate::findings::seeds::{Seeds, is_measured};
+use crate::run::prepare::subject::Subject;
+use crate::search::confirm::{Confirmed, Question, confirm};
 use crate::usage::{BadUsage, duration};
-
-/// The rate of a finding that has no measured one.
-const ASSUMED: Rate = Rate { failed: 50, runs: 1_000 };
 
 /// Options of `confirm`.
 #[derive(Debug, Args)]
@@ -32,7 +31,7 @@ pub(crate) struct ConfirmArgs {
     /// Measure how often it fails on these programs, and write that into its file
     #[arg(long, conflicts_with = "runs")]
     measure: bool,
-    /// Number of valid runs that are enough [default: as many as its rate needs]
+    /// Number of valid runs that are enough [default: as many as leave a chance of 1 % for a miss]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     runs: Option<u32>,
     /// Time limit
@@ -51,191 +50,162 @@ pub(crate) struct ConfirmArgs {
     accepted: AcceptedFile,
 }
 
-/// The finding that is tested.
-struct Tested {
-    scenario: Scenario,
-    /// The file or folder that it comes from.
-    origin: PathBuf,
-    /// Whether that file is the scenario alone, so that a rate can be written there.
-    is_own_file: bool,
-}
-
 /// Must be called while the process has one thread.
 pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
-    let accepted = args.accepted.read()?;
-    let Tested { mut scenario, origin, is_own_file } = find(args, &accepted)?;
-    if args.measure && (!is_own_file || scenario.finding.is_none()) {
+    let description = args.adapter.clone().or_else(|| kept_test::description_of(&args.finding));
+    let file = args.accepted.or_beside(description.as_deref());
+    let accepted = file.read()?;
+    let test = KeptTest::find(&args.finding, &accepted, &file)?;
+    if args.measure
+        && (test.entry.is_some() || test.origin.is_dir() || test.finding.failures.is_empty())
+    {
         bail!(BadUsage(
             "--measure needs the file of a finding, as `hunt` and `shrink` write it".to_owned()
         ));
     }
-    let mut spec = spec(args, &scenario, &origin)?;
-    let finding = scenario.finding.clone().unwrap_or_default();
-    let needed = args.runs.unwrap_or_else(|| runs_needed(finding.rate.unwrap_or(ASSUMED)));
-    if args.measure {
-        // The first seed was chosen because it fails.
-        spec.seed = spec.seed.map(|seed| seed.wrapping_add(1));
-    } else {
-        let enough = words::counted(needed, "valid run");
-        output::note(&format!("this ends at the first failure, or after {enough}"));
+    let spec = test.spec(args.adapter.as_deref())?;
+    spec.adapter
+        .iter()
+        .for_each(|description| output::note(&format!("testing {}", description.display())));
+    let subject = match Subject::resolve(&spec.system, spec.adapter.as_deref(), &args.out) {
+        Ok(subject) => subject,
+        // `git bisect` must skip a commit that lacks a program of the description.
+        Err(BadUsage(reason)) => {
+            return Ok(end(
+                &line("result", &format!("not confirmed: {reason}")),
+                Tally::for_bisect(1),
+            ));
+        }
+    };
+    let mut wanted = test.finding.failures.clone();
+    if wanted.is_empty() {
+        wanted.push(Signature::any_of_check(ANY));
     }
-    let is_known = |symptom: &Symptom| {
-        let mut others = accepted.entries.iter().map(|entry| &entry.finding);
-        others.any(|other| other.system == finding.system && other.covers(symptom))
+    let oracle = Oracle {
+        wanted,
+        accepted: accepted.and_documented(&subject.description)?,
+        faults: Faults::Required,
     };
     let began = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
-    let folder = args.out.join("confirm").join(format!("{began}-{}", std::process::id()));
+    let folder = &args.out.join("confirm").join(format!("{began}-{}", std::process::id()));
     let mut options = RerunOptions::default();
     options.jobs = args.jobs;
-    let seeds = Seeds {
-        jobs: options.jobs_for(&spec),
-        spec,
-        symptoms: &finding.symptoms,
-        is_known: &is_known,
-        folder: &folder,
-        deadline: Instant::now() + args.budget,
-        progress: Progress::Shown,
-    };
+    let jobs = options.jobs_for(&spec);
+    let deadline = Instant::now() + args.budget;
     let runs = ChildRuns::prepare()?;
-    let repeated = seeds.repeat(&runs, |repeated| match args.measure {
-        true => is_measured(repeated.rate),
-        false => repeated.rate.failed > 0 || repeated.rate.runs >= needed,
-    })?;
-    // It stays if it has a run with a violation.
-    let _ = std::fs::remove_dir(&folder);
-
-    let mut tally = tally(&repeated, needed);
+    if args.measure {
+        // The first seed was chosen because it fails.
+        let seed = spec.seed.unwrap_or_default().wrapping_add(1);
+        return measure(
+            &runs,
+            &Seeds { spec: spec.seed(seed), oracle: &oracle, folder, jobs, deadline },
+            test,
+        );
+    }
+    let question = Question {
+        spec,
+        subject,
+        finding: &test.finding,
+        oracle,
+        folder,
+        jobs,
+        deadline,
+        runs: args.runs,
+    };
+    let confirmed = confirm(&runs, &question)?;
+    if confirmed.failed_runs.is_empty() {
+        remove_folder(folder)?;
+    }
+    let mut tally = confirmed.account.tally();
     if runs.is_stopped() {
         tally.stop();
     }
-    let mut text = summary(&finding, &repeated, needed, tally.exit());
-    if args.measure && repeated.rate.failed > 0 {
-        scenario.finding = Some(Identity { rate: Some(repeated.rate), ..finding });
-        scenario.write(&origin)?;
-        text += &format!("rate        {}, written to {}\n", repeated.rate, origin.display());
-    }
-    output::result(&format!("{text}exit code {}\n", tally.exit_code()));
-    Ok(tally)
+    Ok(end(&summary(&test.finding.title, &confirmed), tally))
 }
 
-fn find(args: &ConfirmArgs, accepted: &Accepted) -> anyhow::Result<Tested> {
-    let given = &args.finding;
-    let mut linked = accepted.entries.iter().filter(|entry| Path::new(&entry.issue) == given);
-    if let Some(entry) = linked.next() {
-        if linked.next().is_some() {
-            let reason =
-                "several accepted findings have this link\nhint: add #1, #2 to tell them apart";
-            bail!(BadUsage(reason.to_owned()));
-        }
-        let mut scenario = entry.scenario.clone();
-        scenario.finding = Some(entry.finding.clone());
-        return Ok(Tested {
-            scenario,
-            origin: args.accepted.path().to_owned(),
-            is_own_file: false,
-        });
+/// Writes the rate of a finding into its file. A measurement confirms no fix.
+fn measure(runs: &ChildRuns, seeds: &Seeds<'_>, mut test: KeptTest) -> anyhow::Result<Tally> {
+    let repeated = seeds.repeat(runs, is_measured)?;
+    let mut tally = Tally::for_bisect(1);
+    if runs.is_stopped() {
+        tally.stop();
     }
-    if !given.is_dir() {
-        let origin = kept_test::file_of(given);
-        return Ok(Tested { scenario: kept_test::read(given)?, origin, is_own_file: true });
-    }
-    let seen = sightings(given, &recorded_run::results(given)?);
-    let Some(identity) = kept_test::identity(given, &seen) else {
-        bail!(BadUsage(format!("{} has no violation to confirm", given.display())));
+    let Some(failed) = repeated.failed_run else {
+        return Ok(end(
+            &line("result", &format!("no rate: it failed in {} runs", repeated.rate)),
+            tally,
+        ));
     };
-    let scenario = kept_test::scenario(given, Some(identity))?;
-    Ok(Tested { scenario, origin: given.clone(), is_own_file: false })
+    tally.add(Exit::Invalid);
+    test.finding.rate = Some(repeated.rate);
+    let file = test.origin.clone();
+    test.into_scenario().write(&file)?;
+    let rate = line("rate", &format!("{}, written to {}", repeated.rate, file.display()));
+    Ok(end(&[line("result", "still there"), report_line(&failed), rate].concat(), tally))
 }
 
-/// The run on the programs as they are now.
-fn spec(args: &ConfirmArgs, scenario: &Scenario, origin: &Path) -> anyhow::Result<RunSpec> {
-    let mut spec = RunSpec::with_steps_of(scenario)?;
-    if let Some(given) = &args.adapter {
-        spec = spec.system(crate::run::prepare::subject::DEFAULT_SYSTEM).adapter(given);
-    }
-    let mut spec = moved::followed_from(spec, &scenario.options, origin);
-    if let Some(description) = spec.adapter.as_mut().filter(|description| description.exists()) {
-        *description = std::path::absolute(&description)?;
-        output::note(&format!("testing {}", description.display()));
-    }
-    spec.seed = spec.seed.or(Some(0));
-    Ok(spec)
-}
-
-/// A run with another violation says that these programs are no good ones either.
-fn tally(repeated: &Repeated, needed: u32) -> Tally {
-    let mut tally = Tally::for_bisect(needed.into());
-    tally.add_many(Exit::Invalid, repeated.rate.failed.into());
-    tally.add_many(Exit::Valid, (repeated.rate.runs - repeated.rate.failed).into());
-    tally.add_gaps(repeated.other.iter().count());
+fn end(text: &str, tally: Tally) -> Tally {
+    output::result(&format!("{text}exit code {}\n", tally.exit_code()));
     tally
 }
 
-fn summary(finding: &Identity, repeated: &Repeated, needed: u32, exit: Exit) -> String {
-    let before = match finding.rate {
-        Some(Rate { failed: 0, runs }) => format!("it was rarer than 1 in {runs}"),
-        Some(Rate { failed, runs }) => {
-            format!("it was 1 in {:.0}", f64::from(runs) / f64::from(failed))
-        }
-        None => {
-            format!("no rate was measured, so 1 in {} is assumed", ASSUMED.runs / ASSUMED.failed)
-        }
-    };
-    let verdict = match exit {
-        Exit::Valid => "repaired".to_owned(),
-        Exit::Invalid => "still there".to_owned(),
-        _ if repeated.rate.runs >= needed => {
-            "not confirmed, because of another violation".to_owned()
-        }
-        _ => format!("not confirmed, {} needed", words::counted(needed, "valid run")),
-    };
-    let mut text = String::new();
-    let mut line =
-        |name: &str, value: &str| text += &format!("{name:<11} {}\n", output::one_line(value));
-    if !finding.title.is_empty() {
-        line("finding", &finding.title);
-    }
-    line("result", &format!("{verdict}: {}; {before}", repeated.rate));
-    if repeated.struck_near > 0 {
-        let runs = words::counted(repeated.struck_near, "run");
-        line("faults", &format!("in {runs} an event never came, and its fault struck near it"));
-    }
-    if let Some(reason) = &repeated.reason {
-        line(
-            "not counted",
-            &format!("{}, such as: {reason}", words::counted(repeated.undecided, "run")),
+fn line(name: &str, value: &str) -> String {
+    format!("{name:<11} {}\n", output::one_line(value))
+}
+
+fn report_line(run: &Path) -> String {
+    line("report", &run.join("report.html").display().to_string())
+}
+
+fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> String {
+    let mut text = if title.is_empty() { String::new() } else { line("finding", title) };
+    text += &line("result", &result(account));
+    if !account.is_seen && account.passed() > 0 {
+        let basis = match account.usable_rate() {
+            Some(rate) => format!("if the scenario would still fail as measured, in {rate} runs"),
+            None => format!(
+                "if 1 run in {ASSUMED_ONE_IN} would fail; that rate is assumed, not measured"
+            ),
+        };
+        text += &line(
+            "miss",
+            &format!(
+                "a chance of {:.1} %, {basis}",
+                (account.chance_of_miss() * 1e3).ceil() / 10.0
+            ),
         );
     }
-    for (name, example) in [("failure", &repeated.failure), ("other", &repeated.other)] {
-        if let Some(example) = example {
-            line(name, &example.title);
-            line("report", &example.folder.join("report.html").display().to_string());
+    if let Some(reason) = &account.reason {
+        text += &line(
+            "not counted",
+            &format!("{}, such as: {reason}", words::counted(account.not_counted, "run")),
+        );
+    }
+    for run in failed_runs {
+        if let Answer::Other(failure) = &run.answer {
+            text += &line("other", failure);
         }
+        text += &report_line(&run.folder);
     }
     text
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::explain::seeds::Example;
-
-    #[test]
-    fn only_enough_valid_runs_are_good_and_only_the_finding_is_bad() {
-        let with = |failed, runs| Repeated { rate: Rate { failed, runs }, ..Repeated::default() };
-        let code = |repeated: &Repeated| tally(repeated, 30).exit_code();
-        assert_eq!(
-            [with(0, 30), with(1, 4), with(0, 29), with(0, 0)].each_ref().map(code),
-            [0, 1, 125, 125]
-        );
-        let other = Some(Example { title: "Crash".to_owned(), folder: PathBuf::new() });
-        assert_eq!(code(&Repeated { other, ..with(0, 30) }), 125);
-        let mut stopped = tally(&with(0, 29), 30);
-        stopped.stop();
-        assert_eq!(stopped.exit_code(), 130);
-
-        let finding = Identity { rate: Some(Rate { failed: 5, runs: 35 }), ..Identity::default() };
-        let text = summary(&finding, &with(0, 30), 30, Exit::Valid);
-        assert_eq!(text, "result      repaired: 0 of 30; it was 1 in 7\n");
-    }
+fn result(account: &Confirmation) -> String {
+    let runs = words::counted(account.passed(), "run");
+    let not_seen = format!(
+        "not seen in {runs}: {} of its scenario, {} of a search",
+        account.scenario.passed, account.search.passed
+    );
+    let obstacle = if account.is_seen {
+        return "still there".to_owned();
+    } else if account.has_other_failure {
+        "a run had another failure"
+    } else if account.has_enough() {
+        return not_seen;
+    } else if account.lacks_points() && account.passed() > 0 {
+        "the scenario's fault no longer begins, and some injection points are untried"
+    } else {
+        "too few runs counted"
+    };
+    format!("not confirmed, because {obstacle}; {not_seen}")
 }

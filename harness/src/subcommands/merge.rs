@@ -13,7 +13,7 @@ use crate::campaign::file_tree::{entries, remove_folder};
 use crate::campaign::folder::{FolderLock, INDEX, Night, Nights};
 use crate::campaign::shards::round::{Round, rounds, without_earlier};
 use crate::campaign::shards::{MERGED, Merged, MergedNight, Part, SHARD, ShardRecord};
-use crate::explain::accepted::{Accepted, AcceptedFile};
+use crate::findings::accepted::{Accepted, AcceptedFile};
 use crate::suites::regressions::RegressionArgs;
 use crate::usage::BadUsage;
 use crate::{search, suites};
@@ -133,7 +133,7 @@ fn merge_round(
         Merged { shards: parts.iter().map(|part| part.record.clone()).collect(), problems };
     let outcome = match group {
         search::GROUP => search::merge::merge(&parts, merged, accepted, folder, &night.path),
-        _ => suites::merge::merge(&parts, merged, regressions, folder, &night),
+        _ => suites::merge::merge(&parts, merged, accepted, regressions, folder, &night),
     };
     let MergedNight { merged, tally, headline, text } = outcome.inspect_err(|_| {
         // The shards are unchanged, and a folder that stays behind must not hide the first error.

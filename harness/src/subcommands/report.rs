@@ -10,7 +10,7 @@ use report::figures::Recording;
 use report::recorded_run::{self, RecordedRun};
 use report::{analysis, files, terminal};
 
-use crate::run::judging;
+use crate::run::{failures, judging};
 
 /// Options of `report`.
 #[derive(Debug, clap::Args)]
@@ -28,6 +28,7 @@ pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tal
     let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
     let judged = analysis::judge(Some(folder), recording, checks);
     files::write_judged(folder, &judged)?;
+    failures::write(folder, &judged.results)?;
     if let Some(line) = run.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));
     }

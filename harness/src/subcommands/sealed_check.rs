@@ -53,7 +53,7 @@ pub struct SealedCheckArgs {
     /// Show the real clock to the nodes in one system call, to see that the difference is found
     #[arg(long)]
     leak: bool,
-    /// Folder for the runs of pairs that differ
+    /// Folder for the runs of pairs that differ or fail
     #[arg(long, default_value = "results/sealed-check", value_name = "FOLDER")]
     out: PathBuf,
     /// Start no threads that keep the cores busy, for machines that have other work
@@ -89,6 +89,8 @@ impl Drop for Load {
 struct Pairs {
     same: u32,
     different: u32,
+    /// Pairs that are the same, and whose runs have a failure.
+    failed: u32,
     /// Pairs that are the same, but whose runs may have done too little to differ.
     undecided: u32,
 }
@@ -97,16 +99,18 @@ impl Pairs {
     fn tally(self, asked: u32) -> Tally {
         let mut tally = Tally::planned(asked.into());
         tally.add_many(Exit::Valid, self.same.into());
-        tally.add_many(Exit::Invalid, self.different.into());
+        tally.add_many(Exit::Invalid, (self.different + self.failed).into());
         tally.add_many(Exit::Unknown, self.undecided.into());
         tally
     }
 
     fn text(self, asked: u32) -> String {
-        let Pairs { same, different, undecided } = self;
+        let Pairs { different, failed, undecided, .. } = self;
+        let same = self.same + failed;
+        let failed = if failed > 0 { format!(" ({failed} with a failure)") } else { String::new() };
         let missing = asked - same - different - undecided;
         format!(
-            "{same} of {asked} pairs are the same, {different} different, {undecided} undecided, \
+            "{same} of {asked} pairs are the same{failed}, {different} different, {undecided} undecided, \
             {missing} not made\n"
         )
     }
@@ -151,6 +155,14 @@ pub(crate) fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
         if let Some(outcome) = undecided.filter(|_| found.is_exact) {
             pairs.undecided += 1;
             output::result(&format!("seed {seed}: no difference, but a run is {outcome}\n"));
+        } else if let Some(outcome) =
+            outcomes.iter().find(|outcome| found.is_exact && **outcome != Outcome::Valid)
+        {
+            pairs.failed += 1;
+            output::result(&format!(
+                "seed {seed}: no difference, but both runs are {outcome}; see {}\n",
+                first.display()
+            ));
         } else if found.is_exact {
             pairs.same += 1;
             let ended = repetition::ended(&first).context("the run left no world.json")?;
@@ -203,7 +215,8 @@ mod tests {
 
     #[test]
     fn every_pair_must_be_made_and_decided() {
-        let two = Pairs { same: 2, different: 0, undecided: 0 };
+        let two = Pairs { same: 2, ..Pairs::default() };
+        assert_eq!(Pairs { failed: 1, ..two }.tally(3).exit_code(), exit_code::INVALID);
         assert_eq!(two.tally(2).exit_code(), exit_code::VALID);
         assert_eq!(two.tally(3).exit_code(), exit_code::UNKNOWN);
         assert_eq!(Pairs { undecided: 1, ..two }.tally(3).exit_code(), exit_code::UNKNOWN);

@@ -1,119 +1,98 @@
-//! Tests whether the failed runs of a night are accepted findings.
+//! The accepted findings of a night: strikes their failures from its runs, and runs their scenarios.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
-use platform::output;
-use report::exit_code::Exit;
-use report::{recorded_run, words};
-
-use super::record::Record;
+use super::definition::Case;
+use super::record::{CaseRecord, Record};
 use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::file_tree::remove_folder;
-use crate::campaign::folder::RUNS;
-use crate::campaign::jobs::expected;
-use crate::explain::accepted::Accepted;
-use crate::explain::isolate::{Baseline, Experiments, IfUnknown, Limits, Specimen};
-use crate::explain::rerun;
-use crate::explain::sighting::{Sighting, sightings};
+use crate::campaign::folder::Night;
+use crate::campaign::run_record::RunRecord;
+use crate::campaign::shards::Shard;
+use crate::findings::accepted::{Accepted, AcceptedFile};
+use crate::findings::expected::{EntryReport, Stage};
 use crate::run::prepare::subject::Subject;
-use crate::scenario::Needs;
+use crate::usage::BadUsage;
 
-/// The experiments on a failed run may take the time of so many further ones.
-const EXPERIMENTS_MAX: u32 = 16;
-
-/// A failed run that some entry may cover.
-struct Candidate {
-    /// Its position in the record.
-    position: usize,
-    /// The entries for its system.
-    accepted: Accepted,
-    /// Its violations. Those that stand alone or come first have experiments, in this order.
-    seen: Vec<Sighting>,
+/// The entries of a night, with the systems of its cases.
+pub(super) struct Acceptance {
+    pub(super) accepted: Accepted,
+    subjects: Vec<Subject>,
 }
 
-/// Marks the runs that an entry covers whole. A run whose experiments do not end stays a failure.
-pub(super) fn mark(
-    runs: &ChildRuns,
-    night: &Path,
-    record: &mut Record,
-    accepted: &Accepted,
-    jobs: usize,
-) -> anyhow::Result<()> {
-    let mut candidates = Vec::new();
-    let mut experiments = Vec::new();
-    let mut time = Duration::ZERO;
-    for (position, run) in record.runs.iter().enumerate() {
-        let is_open =
-            matches!(run.exit(), Exit::Invalid | Exit::NotRecovered) && run.accepted.is_none();
-        let folder = run.folder.as_ref().filter(|_| is_open && !accepted.entries.is_empty());
-        if let Some(opened) =
-            folder.and_then(|folder| open(&night.join(folder), position, accepted))
-        {
-            time += opened.time;
-            candidates.push(opened.candidate);
-            experiments.extend(opened.experiments);
+impl Acceptance {
+    pub(super) fn read(
+        file: &AcceptedFile,
+        cases: &[Case],
+        out: &Path,
+    ) -> Result<Acceptance, BadUsage> {
+        let systems = BTreeSet::from_iter(
+            cases.iter().map(|case| (&case.spec.system, case.spec.adapter.as_deref())),
+        );
+        // The runs report a system that does not exist.
+        let subjects = Vec::from_iter(
+            systems
+                .into_iter()
+                .filter_map(|(system, adapter)| Subject::resolve(system, adapter, out).ok()),
+        );
+        let file = subjects
+            .iter()
+            .fold(file.clone(), |file, subject| file.or_beside(subject.adapter.as_deref()));
+        let accepted = subjects
+            .iter()
+            .try_fold(file.read()?, |all, subject| all.and_documented(&subject.description))?;
+        Ok(Acceptance { accepted, subjects })
+    }
+
+    /// Runs the scenario of each entry that is for this shard. A run with a new failure becomes a case.
+    pub(super) fn try_scenarios(
+        &self,
+        runs: &ChildRuns,
+        night: &Night,
+        record: &mut Record,
+        bug: Option<&str>,
+        shard: Option<Shard>,
+    ) -> anyhow::Result<()> {
+        record.entries.clear();
+        for (position, entry) in self.accepted.entries.iter().enumerate() {
+            let subject = self.subjects.iter().find(|subject| subject.name() == entry.system);
+            let name = subject.or(self.subjects.first()).map_or("", Subject::name);
+            let mut report = EntryReport::new(entry, entry.mismatch(name, &BTreeMap::new()));
+            if let Some(subject) = subject.filter(|_| shard.is_none_or(|shard| shard.has(position)))
+            {
+                let stage =
+                    Stage { runs, night: &night.path, subject, bug, accepted: &self.accepted };
+                if let Some(mut ended) = report.try_scenario(position, &stage)?.into_iter().next() {
+                    let workloads = Vec::from_iter(ended.evidence.conditions.workloads).join("+");
+                    let case = CaseRecord::new(
+                        &workloads,
+                        "scenario",
+                        std::slice::from_ref(&entry.issue),
+                        Vec::new(),
+                        1,
+                    );
+                    ended.record.case.clone_from(&case.id);
+                    strike(&mut ended.record, &self.accepted);
+                    record.cases.push(case);
+                    record.runs.push(ended.record);
+                }
+            }
+            report.add_to(&mut record.entries);
         }
+        Ok(())
     }
-    if candidates.is_empty() {
-        return Ok(());
-    }
-    let failed = words::counted(candidates.len() as u64, "failed run");
-    output::note(&format!("testing whether {failed} can do without what accepted findings need"));
-    let folder = night.join(RUNS).join("experiments");
-    let limits = Limits { jobs, deadline: Instant::now() + time };
-    Experiments::make(&mut experiments, runs, &folder, limits)?;
-    let mut needs = experiments.iter().map(Experiments::needs);
-    for candidate in candidates {
-        let own: Vec<Option<Needs>> =
-            needs.by_ref().take(tested(&candidate.seen).count()).collect();
-        record.runs[candidate.position].accepted = candidate.label(&own);
-    }
-    remove_folder(&folder)
 }
 
-/// The violations that need an entry of their own.
-fn tested(seen: &[Sighting]) -> impl Iterator<Item = &Sighting> {
-    seen.iter().take(1).chain(seen.iter().skip(1).filter(|sighting| sighting.stands_alone()))
-}
-
-struct Opened {
-    candidate: Candidate,
-    experiments: Vec<Experiments>,
-    /// The longest time that they take.
-    time: Duration,
-}
-
-/// None if no entry can cover the run in this folder.
-fn open(folder: &Path, position: usize, accepted: &Accepted) -> Option<Opened> {
-    let seen = sightings(folder, &recorded_run::results(folder).ok()?);
-    let spec = rerun::unchanged(folder).ok()?;
-    let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), folder).ok()?;
-    let baseline = Baseline::new(&subject.description);
-    let accepted = accepted.of(subject.name(), &baseline.settings_of(&spec));
-    let experiments = tested(&seen).map(|sighting| {
-        let known = Some(accepted.known(&sighting.symptom)).filter(|known| !known.is_empty())?;
-        let mut specimen = Specimen::new(folder, sighting, &baseline).ok()?;
-        specimen.if_unknown = IfUnknown::GiveUp;
-        Some(Experiments { specimen, known })
+/// Strikes failures from a run. Those that a shard has struck stay struck.
+pub(super) fn strike(run: &mut RunRecord, accepted: &Accepted) {
+    let Some(evidence) = &run.evidence else { return };
+    run.remaining.retain(|failure| {
+        let label = accepted.entry_for(failure, evidence).map(|entry| entry.label().to_string());
+        let remains = label.is_none();
+        let new = label.filter(|label| !run.struck_by.contains(label));
+        run.struck_by.extend(new);
+        remains
     });
-    let experiments: Vec<Experiments> =
-        experiments.collect::<Option<_>>().filter(|all: &Vec<_>| !all.is_empty())?;
-    let time = expected(&spec) * EXPERIMENTS_MAX;
-    Some(Opened { candidate: Candidate { position, accepted, seen }, experiments, time })
-}
-
-impl Candidate {
-    /// The entry of its first violation, if all of them are covered.
-    fn label(&self, needs: &[Option<Needs>]) -> Option<String> {
-        let entries = tested(&self.seen).zip(needs).map(|(sighting, needs)| {
-            self.accepted.entry(std::slice::from_ref(&sighting.symptom), Some(needs.as_ref()?))
-        });
-        let entry = *entries.collect::<Option<Vec<_>>>()?.first()?;
-        let (first, further) = self.seen.split_first()?;
-        let mut further = further.iter().filter(|sighting| !sighting.stands_alone());
-        let is_whole =
-            further.all(|other| entry.finding.covers_beside(&first.symptom, &other.symptom));
-        is_whole.then(|| entry.label().to_string())
-    }
+    run.violation = run.remaining.first().map(ToString::to_string);
+    run.accepted = run.struck_by.first().filter(|_| run.remaining.is_empty()).cloned();
 }

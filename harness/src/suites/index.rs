@@ -166,7 +166,7 @@ fn failures(record: &Record) -> Markup {
                 @for Failure { run, repetitions: (again, times), alike } in failed.iter().take(FAILURES_MAX) {
                     article class={ "failure " (verdict_class(run.exit().verdict())) } {
                         h3 { span.word { (run.exit().word()) } ": " (run.case) ", seed " (run.seed) }
-                        p { (run.summary) }
+                        p { (run.explanation()) }
                         @if run.exit() == Exit::Invalid && *times > 0 {
                             p { "With the same inputs again: invalid " (again) " of " (times) " times." }
                         }
@@ -259,7 +259,11 @@ fn cell(runs: &[&RunRecord]) -> Markup {
     if runs.is_empty() {
         return html! { td.none { "not run" } };
     }
-    let worst = runs.iter().map(|run| run.exit()).collect::<Tally>().exit();
+    let worst = super::verdict::without_misses(runs.to_vec())
+        .iter()
+        .map(|run| run.exit())
+        .collect::<Tally>()
+        .exit();
     let verdict = worst.verdict();
     let word = worst.word();
     let shown =

@@ -31,6 +31,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         }
     }
     let by_case = record.by_case();
+    let counts = record.counts_against();
     for workload in workloads {
         let mut suite = TestSuite::new(workload);
         for case in record.cases.iter().filter(|case| case.workload == workload) {
@@ -41,7 +42,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
                 suite.add_test_case(TestCase::new(case.id.as_str(), status));
             }
             for run in runs {
-                suite.add_test_case(test_case(run));
+                suite.add_test_case(test_case(run, counts(run)));
             }
         }
         report.add_test_suite(suite);
@@ -66,18 +67,18 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
     ::report::junit::serialize(report)
 }
 
-fn test_case(run: &RunRecord) -> TestCase {
+fn test_case(run: &RunRecord, is_red: bool) -> TestCase {
     let verdict = run.exit().verdict();
     let mut status = match verdict {
-        _ if run.accepted.is_some() => TestCaseStatus::skipped(),
         Verdict::Valid => TestCaseStatus::success(),
+        _ if !is_red => TestCaseStatus::skipped(),
         Verdict::Invalid => TestCaseStatus::non_success(NonSuccessKind::Failure),
         Verdict::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
-    if let Some(label) = &run.accepted {
+    if let Some(label) = run.accepted.as_ref().filter(|_| !is_red) {
         status.set_message(format!("accepted: {label}"));
     } else if verdict != Verdict::Valid {
-        status.set_type(run.exit().word()).set_message(run.summary.as_str());
+        status.set_type(run.exit().word()).set_message(run.explanation());
         status.set_description(format!("repeat: {}", run.command));
     }
     let again = if run.repetition { " (again)" } else { "" };

@@ -12,12 +12,14 @@ use super::summary;
 use super::terminal::failure_lines;
 use crate::campaign::folder::{Night, Nights, now};
 use crate::campaign::shards::{Merged, MergedNight, Part};
+use crate::findings::accepted::Accepted;
 
 /// Writes the record and the pages of `night`. It gets the files of all runs that were not valid, and of
 /// one valid run of each case.
 pub(crate) fn merge(
     parts: &[Part],
     mut merged: Merged,
+    accepted: &Accepted,
     options: RegressionArgs,
     folder: &Nights,
     night: &Night,
@@ -35,6 +37,7 @@ pub(crate) fn merge(
         if record.runs.is_empty() {
             merged.problems.push(format!("{} has made no run", part.name()));
         }
+        record.runs.iter_mut().for_each(|run| super::acceptance::strike(run, accepted));
         move_runs(&mut record, part, night)?;
         whole = Some(match whole {
             None => record,
@@ -84,6 +87,7 @@ fn joined(mut whole: Record, mut other: Record) -> Record {
     whole.cases.append(&mut other.cases);
     whole.figures.append(&mut other.figures);
     whole.runs.append(&mut other.runs);
+    other.entries.into_iter().for_each(|entry| entry.add_to(&mut whole.entries));
     whole.coverage = sum(whole.coverage.into_iter().chain(other.coverage));
     whole
 }

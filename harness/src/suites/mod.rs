@@ -33,3 +33,4 @@ mod split;
 mod summary;
 mod terminal;
 pub(crate) mod trends;
+mod verdict;

@@ -10,6 +10,7 @@ use platform::{PlatformChoice, output, short_command};
 use report::exit_code::Tally;
 use report::words;
 
+use super::acceptance::Acceptance;
 use super::definition::{self, Case, Suite};
 use super::files::records;
 use super::record::{CaseRecord, FORMAT, NightRecord, Record, Skipped};
@@ -18,11 +19,12 @@ use super::rounds::{Rounds, failed_seeds};
 use super::{acceptance, names, order, select, split, summary, terminal};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::{FolderLock, Night, Nights, now};
-use crate::campaign::jobs::{Job, Limits, execute};
+use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
 use crate::campaign::pool::cores;
 use crate::campaign::shards::privileges::Needs;
 use crate::campaign::shards::{ShardArgs, ShardRecord, ShardRun};
-use crate::explain::accepted::AcceptedFile;
+use crate::findings::accepted::AcceptedFile;
+use crate::findings::green::RETRIES_MAX;
 use crate::run::prepare::subject::Subject;
 use crate::run::random_seed;
 use crate::usage::{BadUsage, check_bug, duration};
@@ -128,7 +130,7 @@ impl Selection {
     /// Makes the runs, and writes their pages. Must be called while the process has one thread.
     pub(crate) fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
         let Selection { mut suite, mut skipped, shard } = self;
-        let accepted = spec.accepted.read()?;
+        let acceptance = Acceptance::read(&spec.accepted, &suite.cases, &spec.out)?;
         let has_external = has_external_cluster(&suite.cases, &spec.out)?;
         let nights = Nights::new(spec.shard.earlier(&spec.out), &suite.name)?;
         if shard.is_some() && !has_external {
@@ -170,21 +172,41 @@ impl Selection {
         let first = due.first_round(if retries { history } else { &[] });
 
         let runs = ChildRuns::prepare()?;
+        record.runs.iter_mut().for_each(|run| acceptance::strike(run, &acceptance.accepted));
+        let add = |record: &mut Record, mut ended: EndedJob| {
+            acceptance::strike(&mut ended.record, &acceptance.accepted);
+            ended.record.announce();
+            record.add_run(&night, ended.record);
+            record.save(&night)?;
+            shard.iter().try_for_each(|shard| shard.save(false))?;
+            record.write_pages(&home, &night, &earlier)
+        };
         execute(
             &runs,
             &night.path,
             first,
             limits,
             || due.next_round(),
-            |ended| {
-                ended.record.announce();
-                record.add_run(&night, ended.record);
-                record.save(&night)?;
-                shard.iter().try_for_each(|shard| shard.save(false))?;
-                record.write_pages(&home, &night, &earlier)
-            },
+            |ended| add(&mut record, ended),
         )?;
-        acceptance::mark(&runs, &night.path, &mut record, &accepted, limits.jobs)?;
+        for _ in 0..RETRIES_MAX {
+            let again = due.retries(record.missed_cases());
+            execute(
+                &runs,
+                &night.path,
+                again,
+                Limits { deadline: None, ..limits },
+                Vec::new,
+                |ended| add(&mut record, ended),
+            )?;
+        }
+        acceptance.try_scenarios(
+            &runs,
+            &night,
+            &mut record,
+            spec.bug.as_deref(),
+            spec.shard.shard,
+        )?;
         record.finished = (!runs.is_stopped()).then(now);
         record.conclude(&night, history, spec.regressions)?;
         record.write_trends(&home, &night, &earlier)?;
@@ -222,6 +244,14 @@ impl DueJobs {
         jobs.extend(self.rounds.next_round());
         jobs.retain(|job| self.is_due(job));
         jobs
+    }
+
+    /// One job with a new seed for each of these cases.
+    fn retries(&mut self, mut cases: BTreeSet<String>) -> Vec<Job> {
+        if cases.is_empty() {
+            return Vec::new();
+        }
+        self.next_round().into_iter().filter(|job| cases.remove(&job.name)).collect()
     }
 
     fn next_round(&mut self) -> Vec<Job> {

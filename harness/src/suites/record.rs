@@ -12,6 +12,7 @@ use crate::campaign::run_record::RunRecord;
 use crate::campaign::shards::Merged;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::series::{Kind, SAMPLES_MIN};
+use crate::findings::expected::EntryReport;
 
 /// Version of `record.json`.
 pub(super) const FORMAT: u32 = 1;
@@ -93,6 +94,8 @@ pub(super) struct Record {
     /// The case and the seed of the run whose report the night keeps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sample_report: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) entries: Vec<EntryReport>,
 }
 
 /// A case that the system of `--adapter`, or this machine, cannot have.
@@ -127,7 +130,8 @@ pub(super) struct NightRecord {
 /// For each case, its worst run in the newest of these records that has a run of it.
 pub(super) fn last_results(earlier: &[NightRecord]) -> BTreeMap<&str, &RunRecord> {
     let mut results = BTreeMap::new();
-    for (case, runs) in earlier.iter().rev().flat_map(|night| night.record.by_case()) {
+    for (case, mut runs) in earlier.iter().rev().flat_map(|night| night.record.by_case()) {
+        runs = super::verdict::without_misses(runs);
         let worst = runs.iter().map(|run| run.exit()).collect::<Tally>().exit();
         results.extend(runs.into_iter().find(|run| run.exit() == worst).map(|run| (case, run)));
     }
@@ -165,7 +169,7 @@ impl Record {
         format!("{} of {cases} ran", self.cases.len() - self.not_run().len())
     }
 
-    /// The runs that were not valid, without repetitions; invalid ones first. A merged night has each kind
+    /// The runs that keep it from being green; invalid runs first. A merged night has each kind
     /// of violation once.
     pub(super) fn failures(&self) -> Vec<Failure<'_>> {
         let mut repetitions: BTreeMap<(&str, u64), (usize, usize)> = BTreeMap::new();
@@ -176,8 +180,18 @@ impl Record {
         }
         let mut failures: Vec<Failure<'_>> = Vec::new();
         let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
-        for run in self.not_accepted().filter(|run| !run.repetition && run.exit() != Exit::Valid) {
-            let kind = run.violation.as_deref().filter(|_| self.merged.is_some());
+        let counts = self.counts_against();
+        let mut listed = BTreeSet::new();
+        // A repetition is listed if its first run is not, as when that run had only accepted failures.
+        for run in self
+            .runs
+            .iter()
+            .filter(|run| counts(run) && (listed.insert((&run.case, run.seed)) || !run.repetition))
+        {
+            let kind = run
+                .violation
+                .as_deref()
+                .filter(|_| self.merged.is_some() && run.remaining.len() <= 1);
             let first = kind.map(|kind| *positions.entry(kind).or_insert(failures.len()));
             match first.and_then(|position| failures.get_mut(position)) {
                 Some(first) => first.alike.push(run),
@@ -251,16 +265,6 @@ impl Record {
         lines
     }
 
-    /// Counts its runs. A suite that finished has made all that its budget allowed.
-    fn tally_of_runs(&self) -> Tally {
-        let mut tally: Tally = self.not_accepted().map(RunRecord::exit).collect();
-        tally.add_gaps(self.merged.as_ref().map_or(0, |merged| merged.problems.len()));
-        if self.finished.is_none() {
-            tally.stop();
-        }
-        tally
-    }
-
     fn not_accepted(&self) -> impl Iterator<Item = &RunRecord> {
         self.runs.iter().filter(|run| run.accepted.is_none())
     }
@@ -275,12 +279,27 @@ impl Record {
         counts
     }
 
-    /// A line for each of them.
+    /// A line for each entry.
     pub(super) fn accepted_lines(&self) -> Vec<String> {
-        let line = |(label, runs): (&str, usize)| {
-            format!("{label}: occurred in {}", words::counted(runs as u64, "run"))
+        let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+        for run in self.runs.iter().filter(|run| !run.repetition) {
+            let labels = BTreeSet::from_iter(run.struck_by.iter().chain(&run.accepted));
+            labels.into_iter().for_each(|label| *counts.entry(label.clone()).or_default() += 1);
+        }
+        let line = |entry: &EntryReport| {
+            format!(
+                "{}: {}",
+                entry.label,
+                entry.words(counts.remove(&entry.label.to_string()).unwrap_or(0))
+            )
         };
-        self.accepted().into_iter().map(line).collect()
+        let mut lines = Vec::from_iter(self.entries.iter().map(line));
+        lines.extend(
+            counts.into_iter().map(|(label, runs)| {
+                format!("{label}: occurred in {}", words::counted(runs, "run"))
+            }),
+        );
+        lines
     }
 
     /// The runs of each case that has any.
@@ -342,6 +361,9 @@ pub(super) mod fixtures {
             coverage: Vec::new(),
             violation: None,
             accepted: None,
+            evidence: None,
+            remaining: Vec::new(),
+            struck_by: Vec::new(),
         }
     }
 

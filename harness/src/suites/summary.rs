@@ -6,6 +6,8 @@ use super::record::{self, NightRecord, Record, last_results};
 use crate::campaign::job_summary::{Failure, JobSummary};
 use crate::campaign::page::sign;
 use crate::campaign::run_record::RunRecord;
+use crate::failure::Faults;
+use crate::findings::oracle::Oracle;
 
 /// Renders the summary. `earlier` are the earlier runs of the suite, newest first.
 pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> JobSummary {
@@ -25,13 +27,18 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> JobSummary {
     for failed in record.failures() {
         let before = last.get(failed.run.case.as_str());
         let is_known = before.is_some_and(|before| {
-            before.exit_code == failed.run.exit_code && before.accepted.is_none()
+            let oracle = Oracle::new(before.remaining.clone(), Faults::Required);
+            // Earlier releases recorded no failures.
+            let is_same = before.evidence.is_none()
+                || failed.run.remaining.iter().all(|seen| oracle.is_same(seen));
+            is_same && before.exit_code == failed.run.exit_code && before.accepted.is_none()
         });
         if is_known { &mut known } else { &mut new }.push(failure(&failed));
     }
     summary.failures("New failures", &new);
     summary.failures("Cases that failed the last time too", &known);
     summary.list("Accepted findings", &record.accepted_lines());
+    summary.list("Attempts that missed, and were made again", &record.missed_lines());
 
     let has_failed = |run: &&RunRecord| run.exit() != Exit::Valid;
     let now = record.by_case();
@@ -65,7 +72,7 @@ fn failure(record::Failure { run, repetitions, alike }: &record::Failure<'_>) ->
     }
     Failure {
         title: format!("{}{repeated}", run.title()),
-        details: run.summary.clone(),
+        details: run.explanation(),
         command: run.command.clone(),
     }
 }

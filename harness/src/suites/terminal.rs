@@ -9,6 +9,7 @@ use super::definition::{Case, Suite};
 use super::record::{Failure, Record, Skipped};
 use super::split::planned;
 use crate::campaign::folder::{INDEX, Night};
+use crate::findings::green::Standing;
 
 /// Most failures that the last lines name.
 const FAILURES_SHOWN: usize = 200;
@@ -54,6 +55,16 @@ pub(super) fn failure_lines(record: &Record) -> String {
         text += &format!("summary.md has {changes} that the machine or the seed may have caused\n");
     }
     text.extend(record.accepted_lines().iter().map(|line| format!("accepted: {line}\n")));
+    text.extend(
+        record
+            .missed_lines()
+            .iter()
+            .take(FAILURES_SHOWN)
+            .map(|line| format!("missed, and made again: {line}\n")),
+    );
+    if failures.is_empty() && !record.runs.is_empty() && record.has_no_valid_run() {
+        text += "unknown: accepted failures have left no valid run\n";
+    }
     for Failure { run, repetitions: (again, times), alike } in failures.iter().take(FAILURES_SHOWN)
     {
         let word = run.exit().word();
@@ -61,6 +72,12 @@ pub(super) fn failure_lines(record: &Record) -> String {
             "{word}: {} seed {}\n  repeat: {}\n",
             run.case, run.seed, run.command
         ));
+        text.extend(run.remaining.iter().map(|failure| format!("  failure: {failure}\n")));
+        if let Standing::Undecided(reason) | Standing::Missed(reason) =
+            super::verdict::standing(run)
+        {
+            text += &format!("  no verdict: {reason}\n");
+        }
         if run.exit() == Exit::Invalid && *times > 0 {
             text.push_str(&format!(
                 "  with the same inputs again: invalid {again} of {times} times\n"

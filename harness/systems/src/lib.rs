@@ -16,7 +16,7 @@ mod consul;
 pub mod described;
 mod description;
 pub mod etcd;
-mod external;
+
 mod galera;
 mod http;
 mod http_date;
@@ -28,6 +28,7 @@ mod ordinary_user;
 mod other_server;
 mod outcome;
 pub mod own_load;
+mod plain_etcd;
 #[cfg(feature = "postgres")]
 mod postgres;
 pub mod protocol;

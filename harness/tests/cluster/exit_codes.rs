@@ -23,7 +23,7 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("a_stopped_search_is_not_finished", a_stopped_search),
         sealed("the_loss_of_an_old_key_is_seen", the_loss_of_an_old_key),
         sealed("no_write_hides_the_loss_of_the_last_restart", no_write_hides_the_loss),
-        sealed("a_final_read_that_fails_is_unknown", a_final_read_that_fails),
+        sealed("a_final_read_that_fails_is_no_recovery", a_final_read_that_fails),
         sealed("a_client_that_crashes_is_unknown", a_client_that_crashes),
         sealed("changes_after_the_last_fault_prove_nothing", changes_after_the_last_fault),
         Test::new("exit_codes::a_stopped_suite_repeats_the_cut_run", &[Python], a_stopped_suite),
@@ -94,7 +94,7 @@ fn violation_of_the_test_run() {
 fn a_node_that_spins() {
     let dir = folder_with("spins");
     let line = "hunt --adapter=mine.toml --jobs=1 --world=sealed --budget=4s --grace=10s";
-    expect(&dir, 1, line, "progress: n1 spins in python3");
+    expect(&dir, 1, line, "In the real world it failed in 1 of");
     assert!(text(&night(&dir, "hunt", "hunt.json").join("findings/1.md")).contains("kill"));
     dir.assert_nothing_runs();
 }
@@ -128,8 +128,8 @@ fn no_write_hides_the_loss() {
 fn a_final_read_that_fails() {
     let dir = folder_with("hides-first-key");
     let reason = "never succeeded, such as `read` of 0 (last error: not loaded)";
-    expect(&dir, 2, MANY_KEYS, reason);
-    expect(&dir, 2, "report results/latest", reason);
+    expect(&dir, 3, &format!("{MANY_KEYS} --recovery-limit=3s"), reason);
+    expect(&dir, 3, "report results/latest", reason);
 }
 
 fn a_client_that_crashes() {
@@ -147,7 +147,7 @@ fn changes_after_the_last_fault() {
 
 fn a_search_without_verdicts() {
     let dir = folder_with("no-cas");
-    let reason = "unknown by the check exercised";
+    let reason = "register had no valid run in";
     expect(&dir, 2, &format!("{HUNT} --world=sealed --budget=4s"), reason);
     let night = night(&dir, "hunt", "hunt.json");
     for file in ["index.html", "summary.md", "junit.xml"] {

@@ -22,6 +22,23 @@ pub(crate) fn tests() -> Vec<Test> {
             "living_with_findings::a_kept_test_outlives_its_event",
             a_kept_test_outlives_its_event,
         ),
+        test(
+            "living_with_findings::an_entry_strikes_only_its_defect",
+            an_entry_strikes_only_its_defect,
+        ),
+        test(
+            "living_with_findings::a_left_out_operation_is_not_tested",
+            a_left_out_operation_is_not_tested,
+        ),
+        test(
+            "living_with_findings::a_setting_that_never_starts_fails",
+            a_setting_that_never_starts_fails,
+        ),
+        Test::new(
+            "living_with_findings::digests_of_a_running_cluster_count",
+            &[Python],
+            digests_of_a_running_cluster_count,
+        ),
         test("living_with_findings::a_refused_call_is_no_finding", a_refused_call_is_no_finding),
         test("living_with_findings::a_page_has_the_last_words", a_page_has_the_last_words),
     ]
@@ -159,14 +176,139 @@ fn an_entry_hides_no_other_defect() {
     suite("new.toml", "1s for 100ms: kill all");
     project.expect(1, "suite new.toml --seed 1", &[]);
     let hunted = project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
-    assert_has(
-        &hunted.stdout,
-        &["accepted    1 of 1 occurred", "Lost write after a kill", "needs a restart"],
-    );
+    assert_has(&hunted.stdout, &["its scenario still fails", "not linearizable"]);
     assert_has(
         &project.read(project.night("results/hunt").join("junit.xml")),
         &["<skipped", "<failure"],
     );
+}
+
+/// Each defect is accepted from one run, and the entry is applied to two runs of every defect.
+fn an_entry_strikes_only_its_defect() {
+    const DEFECTS: [&str; 13] = [
+        "rust-log",
+        "rust-index",
+        "go-replay",
+        "go-compact",
+        "java-replay",
+        "java-compact",
+        "c-replay",
+        "c-compact",
+        "stale",
+        "lost-log",
+        "garbage",
+        "read-only",
+        "unreadable",
+    ];
+    let project = Project::new("'kill'");
+    let write = |name: &str, text: &str| {
+        fs::write(project.0.path().join(name), text).expect("it is our folder")
+    };
+    write("defects.py", include_str!("planted_defects.py"));
+    project.edit("store.py", "import json", "import defects, json");
+    project.edit("store.py", STALE, "key in self.cache and defects.NAME == 'stale':  #");
+    project.at_restart("self.restarted = True; defects.at_restart(records)");
+    let read = "            current = self.values.get(key)\n";
+    let wrong =
+        "if hasattr(self, 'restarted') and defects.answer(request): return defects.answer(request)";
+    project.edit("store.py", read, &format!("{read}            {wrong}\n"));
+    let runs = || DEFECTS.iter().flat_map(|defect| [1, 2].map(|seed| (*defect, seed)));
+    for (defect, seed) in runs() {
+        write("defect", defect);
+        let options = RUN.replace("--keys 1 --seed 1", "--keys 2");
+        let words = format!(
+            "{options} --seed {seed} --time-limit 4s --recovery-limit 2s --quiet --out {defect}-{seed}"
+        );
+        let steps = ["--step", "500ms for 2s: partition n1", "--step", "3s for 100ms: kill all"];
+        project.expect(
+            if ["read-only", "unreadable"].contains(&defect) { 3 } else { 1 },
+            &words,
+            &steps,
+        );
+    }
+    // `expect` would take the quoted panic of a node for a panic of the harness.
+    let accept = |run: &str, file: &str| {
+        let run = format!("{run}/latest");
+        let output = project
+            .0
+            .command(&["accept", &run, "--issue=7", "--budget=0s", "--accepted", file])
+            .output()
+            .expect("it starts");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    let mut wrong = Vec::new();
+    for accepted in DEFECTS {
+        accept(&format!("{accepted}-1"), accepted);
+        for (defect, seed) in runs() {
+            write("copy.toml", &project.read(accepted));
+            let said = accept(&format!("{defect}-{seed}"), "copy.toml");
+            if said.contains("has it already") != (defect == accepted) {
+                wrong.push(format!("{defect}-{seed} with {accepted} accepted: {said}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.concat());
+}
+
+fn a_left_out_operation_is_not_tested() {
+    let project = Project::new("'partition'");
+    project.repair_cache();
+    project.edit("store.py", "current != request[\"expected\"]", "False");
+    project.expect(1, &format!("{RUN} --time-limit 2s"), &[]);
+    let accept = "accept results/latest --issue https://example.org/7";
+    assert_has(&project.expect(254, accept, &[]).stderr, &["--leave-out"]);
+    project.expect(0, accept, &["--leave-out", "operation:cas"]);
+    let hunted = project.expect(0, &format!("{HUNT} --budget 4s"), &[]);
+    assert_has(
+        &hunted.stdout,
+        &["no longer tested: the operation cas", "its scenario still fails"],
+    );
+}
+
+fn a_setting_that_never_starts_fails() {
+    let project = Project::new("'partition'");
+    project.repair_cache();
+    let setting = "[settings.engine]\nvalues = ['old', 'new']\nhunt = ['new', 'old']\n";
+    project.edit(
+        "adapter.toml",
+        "[node]\n",
+        &format!("{setting}[node]\nenv = {{ ENGINE = '{{{{ settings.engine }}}}' }}\n"),
+    );
+    project.edit(
+        "store.py",
+        "    main()",
+        "    sys.exit('no engine') if os.environ['ENGINE'] == 'new' else main()",
+    );
+    let hunted = project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
+    assert_has(&hunted.stdout, &["No start", "engine=new"]);
+    let finding = project.night("results/hunt").join("findings/1.toml").display().to_string();
+    project.expect(1, "confirm", &[&finding]);
+    project.expect(0, "accept --issue 7 --leave-out setting:engine=new", &[&finding]);
+    project.expect(0, &format!("{HUNT} --budget 4s"), &[]);
+}
+
+fn digests_of_a_running_cluster_count() {
+    let project = Project::new("");
+    let free =
+        [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free"));
+    let [primary, proxy] = free.map(|socket| socket.local_addr().expect("it is bound").to_string());
+    let start = |arguments: &[&str]| {
+        project.0.start_command(project.0.command_of("python3".as_ref(), arguments))
+    };
+    let _nodes = [start(&["store.py", &primary, "."]), start(&["store.py", &proxy, ".", &primary])];
+    let description = format!(
+        "format = 2\nworkloads = ['register']\n[external]\naddresses = ['{primary}', '{proxy}']\n\
+ [client]\nrun = ['python3', '{{{{ here }}}}/client.py']\n\
+ [replica]\ndigest = ['echo', '7', '{{{{ address }}}}']\n"
+    );
+    fs::write(project.0.path().join("running.toml"), description).expect("it is our folder");
+    project.expect(
+        1,
+        "--adapter running.toml --faults none --keys 1 --rate 30 --time-limit 2s",
+        &[],
+    );
+    assert_has(&project.read("results/latest/failures.json"), &["replicas"]);
 }
 
 fn a_kept_test_outlives_its_event() {
@@ -190,8 +332,8 @@ fn a_kept_test_outlives_its_event() {
     assert_has(&repaired.stdout.replace('\n', " "), &["never came"]);
     // Without the record of a fault that struck, a missing event may be a typing error.
     project.expect(2, &format!("{RUN} --time-limit 2s --step"), &[step]);
-    let confirmed = project.expect(0, "confirm kept.toml --runs 2", &[]);
-    assert_has(&confirmed.stdout, &["repaired: 0 of 2", "struck near"]);
+    let confirmed = project.expect(125, "confirm kept.toml --runs 1 --budget 4s", &[]);
+    assert_has(&confirmed.stdout, &["not confirmed", "not counted"]);
     project.edit("store.py", "import json", "import what_this_commit_lacks");
     assert_has(&project.expect(125, "confirm kept.toml", &[]).stdout, &["not confirmed"]);
 }

@@ -41,6 +41,7 @@ mod liar;
 mod lies;
 mod living_with_findings;
 mod machine;
+mod named_faults;
 mod nights;
 mod own_faults;
 mod program_name;
@@ -104,6 +105,7 @@ fn tests() -> Vec<test_runner::Test> {
         bench::tests(),
         reruns::tests(),
         living_with_findings::tests(),
+        named_faults::tests(),
         sealed::tests(),
         disk_bugs::tests(),
         damaged_states::tests(),

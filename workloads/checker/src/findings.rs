@@ -163,7 +163,7 @@ impl<'a> Findings<'a> {
             (spent, false) => (Verdict::Invalid, self.summary(), spent),
             (Some(spent), true) => (Verdict::Unknown, format!("not decided: {spent}"), Some(spent)),
             (None, true) if valid.compared == 0 => {
-                let summary = "nothing was compared, so nothing is proved".to_owned();
+                let summary = format!("nothing was compared{}", crate::vacuous::NOTHING_PROVED);
                 (Verdict::Unknown, summary, Some(valid.lack.to_owned()))
             }
             (None, true) => (Verdict::Valid, valid.summary(self.operations), None),

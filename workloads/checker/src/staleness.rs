@@ -11,8 +11,11 @@
 use history::{Operation, Value};
 
 use super::findings::seconds;
-use super::linearizable::{Meter, decide, partition};
-use super::{Anomaly, Budget, Check, CheckOptions, Measurement, PartitionCounts, Verdict};
+use super::linearizable::{Meter, decide, describe_operation, minimise, partition};
+use super::{
+    Anomaly, Budget, Check, CheckOptions, CounterexampleOperation, Measurement, PartitionCounts,
+    Verdict,
+};
 use crate::findings::unanswered;
 use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
 
@@ -51,11 +54,11 @@ pub fn check_staleness<M: ObjectModel>(
                 anomalies.push(Anomaly {
                     kind: "unbounded-staleness".to_owned(),
                     key,
-                    operations: Vec::new(),
+                    operations: witness(&model, &operations, &entries, &meter),
                     edges: Vec::new(),
                     wrong: Vec::new(),
                     explanation: vec![
-                        "Even if every read may return any older value, there is no order."
+                        "These operations have no order, even if every read may return any older value."
                             .to_owned(),
                         "So an update was lost, or a value was read that was not written yet."
                             .to_owned(),
@@ -72,9 +75,13 @@ pub fn check_staleness<M: ObjectModel>(
         }
     }
     let (verdict, summary) = match partitions {
-        PartitionCounts { invalid, .. } if invalid > 0 => {
-            (Verdict::Invalid, format!("{invalid} keys are not explained by stale reads"))
-        }
+        PartitionCounts { invalid, .. } if invalid > 0 => (
+            Verdict::Invalid,
+            format!(
+                "stale reads do not explain {}",
+                history::plural::counted(invalid as u64, "key")
+            ),
+        ),
         PartitionCounts { unknown, .. } if unknown > 0 => {
             (Verdict::Unknown, format!("{unknown} keys could not be decided"))
         }
@@ -90,6 +97,26 @@ pub fn check_staleness<M: ObjectModel>(
         measurements: vec![Measurement { name: "staleness, at most, in ms".to_owned(), value }],
         ..Check::new(name, verdict, summary)
     })
+}
+
+/// A few operations that have no order, however stale their reads are.
+fn witness<M: Model>(
+    model: &M,
+    operations: &[&Operation],
+    entries: &[Entry<M::Op>],
+    meter: &Meter<'_>,
+) -> Vec<CounterexampleOperation> {
+    let mut shifted = entries.to_vec();
+    shifted
+        .iter_mut()
+        .filter(|entry| model.is_read_only(&entry.op))
+        .for_each(|entry| entry.invoked = 0);
+    shifted.sort_by_key(|entry| entry.invoked);
+    let small = minimise(model, &shifted, meter);
+    let kept = entries.iter().filter(|entry| small.iter().any(|kept| kept.id == entry.id));
+    kept.enumerate()
+        .map(|(number, entry)| describe_operation(model, number, entry, operations[entry.id]))
+        .collect()
 }
 
 /// Formats a bound, such as `at most 0.12 s stale`.

@@ -34,6 +34,17 @@ const CHANGES: &[&str] =
 const CONDITIONAL: &[&str] =
     &["cas", "acquire", "release", "dequeue", "pop", "delete-min", "delete-max", "transfer"];
 
+/// The end of the summary of a check that had nothing to compare.
+pub(crate) const NOTHING_PROVED: &str = ", so nothing is proved";
+
+impl Check {
+    /// Whether it is unknown because the history had nothing to compare. Other unknown checks could
+    /// not decide their history.
+    pub fn is_vacuous(&self) -> bool {
+        self.verdict == Verdict::Unknown && self.summary.ends_with(NOTHING_PROVED)
+    }
+}
+
 /// Whether an operation returned something that a checker can find wrong: it succeeded, and is no
 /// change that was only acknowledged.
 pub(crate) fn is_observation(operation: &Operation) -> bool {
@@ -80,7 +91,7 @@ pub fn doubt_vacuous(check: &mut Check, operations: &[Operation]) -> Option<Stri
             .then(|| "nothing was read: any order of the changes is legal".to_owned());
     };
     check.verdict = Verdict::Unknown;
-    check.summary = format!("{lack}, so nothing is proved");
+    check.summary = format!("{lack}{NOTHING_PROVED}");
     check.reason = Some(outcomes(operations));
     None
 }

@@ -56,6 +56,16 @@ impl LinkSelector {
 
     /// Draws links. Needs at least two nodes.
     pub(super) fn select(self, context: &FaultContext<'_>, rng: &mut ChaCha8Rng) -> Selection {
+        if !context.named.is_empty() {
+            let names = Vec::from_iter(context.named.iter().map(NodeId::to_string)).join(", ");
+            let links =
+                context.named.iter().flat_map(|&node| links_of(node, context.nodes)).collect();
+            return Selection {
+                links,
+                targets: context.named.to_vec(),
+                words: format!("on all links of {names}"),
+            };
+        }
         let leader = match self {
             LinkSelector::Leader | LinkSelector::ToLeader => context.leader(),
             _ => None,

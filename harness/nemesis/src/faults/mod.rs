@@ -15,6 +15,7 @@
 //! transfer, snapshot ── admin_loop        commands of operators ── background
 //! power_loss, disk_full, ... ── on_disks  disks of some nodes ── selector
 //! clock_jump, clock_drift, clock_strobe ── on_clocks   clocks of some nodes ── selector
+//! exact                                   nodes and amounts that a step names
 //! client_pause                            clients, not nodes
 //! command                                 whatever the adapter's file says
 //! ```
@@ -38,6 +39,7 @@ mod delay;
 mod disk_error;
 mod disk_full;
 mod duplicate;
+pub(crate) mod exact;
 mod flapping;
 mod grudge;
 mod half_open;

@@ -216,8 +216,15 @@ impl ActiveFault for ActiveOnDisks {
         let deadline = end_deadline(context);
         for (&node, (disk, before)) in &self.disks {
             let done = disk.counters().since(*before);
-            match self.is_sound(node, disk).and_then(|()| bring_back(node, done, deadline, context))
-            {
+            let has_crashed = context.holds.was_taken_over(context.index, node);
+            let healed = if has_crashed && context.held().contains(&node) {
+                // A probe could meet the disk while a power loss mounts it again.
+                Ok(format!("{node} is down by another fault"))
+            } else {
+                self.is_sound(node, disk, has_crashed)
+                    .and_then(|()| bring_back(node, done, deadline, context))
+            };
+            match healed {
                 Ok(sentence) => sentences.push(sentence),
                 Err(HealProblem::Unconfirmed(reason)) => problems.push(format!("{node}: {reason}")),
                 Err(HealProblem::NotStarted(reason)) => {
@@ -247,9 +254,10 @@ enum HealProblem {
 }
 
 impl ActiveOnDisks {
-    fn is_sound(&self, node: NodeId, disk: &Disk) -> Result<(), HealProblem> {
+    fn is_sound(&self, node: NodeId, disk: &Disk, has_crashed: bool) -> Result<(), HealProblem> {
         let unclear = |reason: String| HealProblem::Unconfirmed(reason);
-        let probe = match self.stuck.get(&node) {
+        // A power loss ends the hanging probe too.
+        let probe = match self.stuck.get(&node).filter(|_| !has_crashed) {
             Some(probe) => probe,
             None => &disk.probe_sync().map_err(|error| unclear(error.to_string()))?,
         };

@@ -21,6 +21,7 @@ use crate::fault::{ActiveFault, ClusterShape, Fault};
 use crate::footprint::{Footprint, Needs};
 use crate::network::NetworkClaim;
 use crate::record::FaultRecord;
+use crate::spec::Amount;
 
 /// Time to wait for the first packet of the nodes that is affected.
 const TRAFFIC_PATIENCE: Duration = Duration::from_secs(2);
@@ -84,7 +85,13 @@ impl<F: LinkFault> Fault for OnLinks<F> {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let conditions = self.fault.draw(rng);
+        let conditions = match context.amount {
+            None => self.fault.draw(rng),
+            Some(Amount::Delay(delay)) => LinkConditions { delay, ..LinkConditions::NONE },
+            Some(Amount::LossPercent(percent)) => {
+                LinkConditions { loss: f64::from(percent) / 100.0, ..LinkConditions::NONE }
+            }
+        };
         let selection = self.selector.select(context, rng);
         let words = self.fault.words(&conditions);
         record.description = format!("{}: {words} {}", F::NAME, selection.words);

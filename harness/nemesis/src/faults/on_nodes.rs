@@ -84,7 +84,11 @@ impl<A: NodeAction> Fault for OnNodes<A> {
         let results = each_at_once(&chosen, |node| {
             let pid = match context.platform.process().state(node) {
                 ProcessState::Running { pid } => pid,
-                ProcessState::Stopped { pid } if self.selector == Selector::Same => pid,
+                ProcessState::Stopped { pid }
+                    if self.selector == Selector::Same || !context.named.is_empty() =>
+                {
+                    pid
+                }
                 ProcessState::Stopped { .. } | ProcessState::Gone { .. } => return None,
             };
             Some((pid, self.action.act(node, context)))

@@ -8,7 +8,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-use super::{KILL, PAUSE, POWER_LOSS};
+use super::{DISK_ERROR, DISK_FULL, KILL, PAUSE, POWER_LOSS, SLOW_DISK, STUCK_DISK};
 use crate::context::FaultContext;
 use crate::fault::{ClusterShape, FaultKind};
 use crate::record::FaultRecord;
@@ -70,7 +70,10 @@ impl Selector {
         leader: Option<NodeId>,
         rng: &mut ChaCha8Rng,
     ) -> Result<Vec<NodeId>, String> {
-        self.draw(context.nodes, &context.held(), leader, rng)
+        match context.named {
+            [] => self.draw(context.nodes, &context.held(), leader, rng),
+            named => unless_held(named, &context.held()),
+        }
     }
 
     /// Draws nodes and holds them, and writes the description and the targets into the record.
@@ -84,27 +87,40 @@ impl Selector {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Vec<NodeId>, String> {
-        record.description = format!("{what} {self}");
+        if context.named.is_empty() {
+            record.description = format!("{what} {self}");
+        }
         let leader = self.leader(context);
         let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
-        let yields = |holder| self.takes_over_from(holder, context);
-        let chosen = context.holds.take_over(context.index, yields, |held| match same {
-            Some(node) if held.contains(&node) => Err(format!("another fault holds {node}")),
-            Some(node) => Ok(vec![node]),
-            None => self.draw(context.nodes, held, leader, rng),
+        let named = if same.is_some() { same.as_slice() } else { context.named };
+        // A fault that can choose among free nodes leaves the nodes of other faults alone.
+        let has_choice = named.is_empty()
+            && self != Selector::Leader
+            && self.count(context.nodes.len()) <= context.nodes_left(0);
+        let yields = |holder| !has_choice && self.takes_over_from(holder, context);
+        let chosen = context.holds.take_over(context.index, yields, |held| match named {
+            [] => self.draw(context.nodes, held, leader, rng),
+            named => unless_held(named, held),
         })?;
         record.description = self.describe(what, &chosen, context.nodes, leader);
         record.targets.clone_from(&chosen);
         Ok(chosen)
     }
 
-    /// Whether the fault may hit nodes that this other one holds: a crash may end a pause.
+    /// Whether the fault may hit nodes that this other one holds: a crash may end a pause,
+    /// and may hit a node whose disk is in trouble.
     fn takes_over_from(self, holder: usize, context: &FaultContext<'_>) -> bool {
         let is_of = |index: usize, kinds: &[&FaultKind]| {
             context.plan.get(index).is_some_and(|planned| kinds.contains(&planned.kind))
         };
         let is_crash = is_of(context.index, &[&KILL, &POWER_LOSS]);
+        if is_crash && is_of(holder, &[&STUCK_DISK, &SLOW_DISK, &DISK_FULL, &DISK_ERROR]) {
+            return true;
+        }
         match self {
+            _ if !context.named.is_empty() => {
+                is_crash && (context.holds.is_stall(holder) || is_of(holder, &[&PAUSE]))
+            }
             Selector::Same => {
                 context.holds.is_stall(holder) || is_crash && is_of(holder, &[&PAUSE])
             }
@@ -172,6 +188,13 @@ impl Selector {
             Selector::All => "all",
             Selector::Same => "same",
         }
+    }
+}
+
+fn unless_held(nodes: &[NodeId], held: &BTreeSet<NodeId>) -> Result<Vec<NodeId>, String> {
+    match nodes.iter().find(|node| held.contains(node)) {
+        Some(node) => Err(format!("another fault holds {node}")),
+        None => Ok(nodes.to_vec()),
     }
 }
 

@@ -250,19 +250,26 @@ impl Filesystem for FileSystem {
         reply.ok();
     }
 
-    fn fsync(&self, _: &Request, number: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.0.sync(number.0, handle.0, reply);
-    }
-
-    fn fsyncdir(
+    fn fsync(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         handle: FileHandle,
         _: bool,
         reply: ReplyEmpty,
     ) {
-        self.0.sync(number.0, handle.0, reply);
+        self.0.sync(number.0, handle.0, request.pid(), reply);
+    }
+
+    fn fsyncdir(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        handle: FileHandle,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.0.sync(number.0, handle.0, request.pid(), reply);
     }
 
     fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {

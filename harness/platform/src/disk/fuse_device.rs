@@ -67,6 +67,8 @@ impl Device for FuseDevice {
     }
 
     fn unmount(&self) -> Result<(), PlatformError> {
+        // The probe of a stuck disk would keep it busy.
+        self.shared.abandon_syncs();
         self.mounted().take().map_or(Ok(()), Mounted::unmount)?;
         self.shared.forget_open();
         Ok(())

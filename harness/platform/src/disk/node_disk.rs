@@ -34,6 +34,7 @@ pub struct Disk {
     device: Box<dyn Device>,
     /// None until the usage is measured.
     meter: Mutex<Option<UsageMeter>>,
+    conditions: Mutex<DiskConditions>,
 }
 
 impl Disk {
@@ -44,7 +45,12 @@ impl Disk {
 
     /// Creates a disk in a node's folder with the device of another platform.
     pub fn on(folder: &Path, device: Box<dyn Device>) -> Result<Disk, PlatformError> {
-        let disk = Disk { folder: folder.to_owned(), device, meter: Mutex::default() };
+        let disk = Disk {
+            folder: folder.to_owned(),
+            device,
+            meter: Mutex::default(),
+            conditions: Mutex::new(DiskConditions::NONE),
+        };
         fs::create_dir_all(disk.root()).map_err(os("create", &disk.root()))?;
         disk.device.mount()?;
         // The data directory itself is durable from the start, whether or not a store syncs its
@@ -117,6 +123,7 @@ impl Disk {
 
     /// Sets the conditions of the disk. Random errors are drawn from `seed`.
     pub fn set_conditions(&self, conditions: DiskConditions, seed: u64) {
+        *self.conditions.lock() = conditions;
         self.device.set_conditions(conditions, seed);
     }
 
@@ -148,6 +155,19 @@ impl Disk {
     /// # Errors
     /// Also fails if the content afterwards is not what a power loss leaves.
     pub fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
+        // The probe must be written to a full or failing disk too. Syncs that hang go on hanging.
+        let conditions = self.conditions.lock();
+        if !conditions.full && conditions.write_errors == 0.0 {
+            return self.lose_power_with_probe(unsynced);
+        }
+        self.device
+            .set_conditions(DiskConditions { syncs: conditions.syncs, ..DiskConditions::NONE }, 0);
+        let loss = self.lose_power_with_probe(unsynced);
+        self.device.set_conditions(*conditions, 0);
+        loss
+    }
+
+    fn lose_power_with_probe(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
         self.check_mounted()?;
         let probe = self.root().join(PROBE);
         self.overwrite_probe(FLEETING).map_err(os("write", &probe))?;

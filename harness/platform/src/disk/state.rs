@@ -28,6 +28,8 @@ use rand_chacha::ChaCha8Rng;
 
 /// Pause between two looks at the caller of a late syncfs(2).
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// Pause between two looks at the callers of stuck fsyncs.
+const LOOK_FOR_KILLS: Duration = Duration::from_millis(20);
 
 /// State shared by the FUSE session, the thread for late fsyncs and the nemesis.
 pub(super) struct Shared {
@@ -72,6 +74,8 @@ struct LateSync {
     due: Option<Instant>,
     number: u64,
     moment: Moment,
+    /// The thread that waits for it.
+    caller: u32,
     reply: ReplyEmpty,
 }
 
@@ -105,6 +109,11 @@ impl Shared {
         state.tree.lose_power(unsynced)
     }
 
+    /// Ends all fsyncs that wait, without syncing their data.
+    pub(super) fn abandon_syncs(&self) {
+        self.lock().fail_late(|_| true);
+    }
+
     /// Forgets all open files and known inodes, after the kernel has detached the file system.
     pub(super) fn forget_open(&self) {
         let mut state = self.lock();
@@ -129,7 +138,7 @@ impl Shared {
     }
 
     /// Syncs a file or directory, now or later.
-    pub(super) fn sync(&self, number: u64, handle: u64, reply: ReplyEmpty) {
+    pub(super) fn sync(&self, number: u64, handle: u64, caller: u32, reply: ReplyEmpty) {
         let mut state = self.lock();
         state.counters.syncs += 1;
         if state.sync_fails(number, handle) {
@@ -154,7 +163,7 @@ impl Shared {
         };
         state.counters.late_syncs += 1;
         let moment = state.tree.now();
-        state.late.push(LateSync { due, number, moment, reply });
+        state.late.push(LateSync { due, number, moment, caller, reply });
         self.changed.notify_all();
     }
 
@@ -202,6 +211,16 @@ impl Shared {
     }
 }
 
+/// Whether SIGKILL is pending for a thread; see proc_pid_status(5).
+fn is_killed(thread: u32) -> bool {
+    let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
+    let masks = status
+        .lines()
+        .filter_map(|line| line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:")));
+    let mut masks = masks.filter_map(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    masks.any(|mask| mask & (1 << (libc::SIGKILL - 1)) != 0)
+}
+
 impl State {
     /// Answers the fsyncs that are due. Returns the time until the next one.
     fn answer_due(&mut self, now: Instant) -> Option<Duration> {
@@ -211,8 +230,15 @@ impl State {
             self.tree.sync(late.number, late.moment);
             late.reply.ok();
         }
-        let next = self.late.iter().filter_map(|late| late.due).min();
+        // The kernel lets a killed thread exit only when its request has an answer.
+        self.fail_late(|late| late.due.is_none() && is_killed(late.caller));
+        let next = self.late.iter().map(|late| late.due.unwrap_or(now + LOOK_FOR_KILLS)).min();
         next.map(|due| due.saturating_duration_since(now))
+    }
+
+    /// Ends these fsyncs with an error. Their data stays unsynced.
+    fn fail_late(&mut self, is_meant: impl FnMut(&mut LateSync) -> bool) {
+        self.late.extract_if(.., is_meant).for_each(|late| late.reply.error(fuser::Errno::EIO));
     }
 
     /// Decides whether an fsync fails. As on Linux, each descriptor of the file reports the error

@@ -64,10 +64,10 @@ pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
     // These faults have errors of their own here.
     recorded_run::info(&args.run)?;
     Scenario::read(&args.run.join(scenario::FILE))?;
-    if Outcome::from_results(&recorded_run::results(&args.run)?, Faults::Optional)
-        .failed_checks()
-        .is_empty()
-    {
+    if matches!(
+        Outcome::from_results(&recorded_run::results(&args.run)?, Faults::Optional),
+        Outcome::Valid | Outcome::Undecided(_)
+    ) {
         return Err(ShrinkError::NotInvalid(args.run.clone()));
     }
     let spec = ShrinkSpec {

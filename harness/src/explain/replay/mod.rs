@@ -19,8 +19,11 @@ use report::recorded_run;
 use self::differences::{RunOutcome, differences};
 use super::rerun::{self, RerunOptions};
 use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::outcome::{Faults, Outcome};
-use crate::campaign::pool::{Pool, Request};
+use crate::campaign::evidence;
+use crate::campaign::outcome::Faults;
+use crate::campaign::pool::{Pool, Request, cancel_signal};
+use crate::findings::groups;
+use crate::findings::oracle::{Answer, Oracle};
 
 use crate::run::records::recorded_images;
 use crate::run::sealed_world::repetition::{self, Maker};
@@ -74,7 +77,9 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
         repetition::warn_of_changes(&spec.run, description);
     }
 
-    let mut outcomes = Vec::new();
+    let lead = groups::groups(crate::run::failures::read(&spec.run)).into_iter().take(1);
+    let oracle = Oracle::new(lead.map(|group| group.lead.signature).collect(), Faults::Required);
+    let mut answers = Vec::new();
     let mut tally = Tally::planned(spec.runs.into());
     let mut requests =
         (0..spec.runs).map(|_| Ok(((), Request::new(again.clone(), &new_folder(&spec.run)?))));
@@ -84,7 +89,7 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
             if run.interrupted {
                 break;
             }
-            pool.cancel(rerun::cancel_signal(&again))?;
+            pool.cancel(cancel_signal(&again))?;
             return Err(run.not_made().into());
         };
         let lines = differences(
@@ -100,9 +105,12 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
             },
         );
         show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
-        let outcome = run.outcome(Faults::Required);
-        tally.add(outcome.exit());
-        outcomes.push(outcome);
+        tally.add(run.outcome(Faults::Required).exit());
+        let answer = oracle.ask(&run.evidence());
+        if let Answer::Other(failure) = &answer {
+            show(&format!("other failure  {failure}\n"));
+        }
+        answers.push(answer);
         if run.interrupted {
             show("stopped        this repetition is incomplete\n");
             break;
@@ -115,25 +123,21 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
             );
         }
     }
-    pool.cancel(rerun::cancel_signal(&again))?;
+    pool.cancel(cancel_signal(&again))?;
     if runs.is_stopped() {
         tally.stop();
     }
     if spec.runs > 1 {
-        let original = Outcome::from_results(&before, Faults::Required);
-        show(&format!("reproduction   {}\n", reproduction(&original, &outcomes)));
+        let original = oracle.ask(&evidence::of_run(&spec.run)?);
+        show(&format!("reproduction   {}\n", reproduction(&original, &answers)));
     }
     Ok(tally)
 }
 
 /// Counts the repetitions that ended like the original run. An undecided one is like no other.
-fn reproduction(original: &Outcome, repetitions: &[Outcome]) -> String {
-    let is_undecided = |outcome: &&Outcome| matches!(outcome, Outcome::Undecided(_));
-    let is_same = |outcome: &&Outcome| match original {
-        Outcome::Invalid(_) => outcome.fails_any(&original.failed_checks()),
-        Outcome::Valid | Outcome::NotRecovered => *outcome == original,
-        Outcome::Undecided(_) => false,
-    };
+fn reproduction(original: &Answer, repetitions: &[Answer]) -> String {
+    let is_undecided = |answer: &&Answer| matches!(answer, Answer::NotReached(_));
+    let is_same = |answer: &&Answer| *answer == original && !is_undecided(answer);
     format!(
         "{} of {} ended as before, {} undecided",
         repetitions.iter().filter(is_same).count(),
@@ -169,10 +173,13 @@ mod tests {
 
     #[test]
     fn only_the_same_failure_reproduces_an_invalid_run() {
-        let invalid = Outcome::invalid_by;
-        let undecided = Outcome::Undecided(crate::campaign::outcome::Reason::Stopped);
-        let repetitions = [invalid("set-full"), invalid("crash"), Outcome::Valid, undecided];
-        for original in [invalid("set-full"), Outcome::Valid] {
+        let repetitions = [
+            Answer::Same,
+            Answer::Other(String::new()),
+            Answer::Passed,
+            Answer::NotReached(String::new()),
+        ];
+        for original in [Answer::Same, Answer::Passed] {
             assert_eq!(
                 reproduction(&original, &repetitions),
                 "1 of 4 ended as before, 1 undecided"

@@ -9,7 +9,7 @@ use crate::run::{RunSpec, combined};
 use crate::scenario::{Step, with_steps_before};
 
 /// Decides whether a scenario fails.
-pub(super) trait Oracle {
+pub(super) trait Judge {
     /// Whether the candidate fails. False if no time is left to find out.
     fn fails(&mut self, what: &str, candidate: &RunSpec) -> bool;
 }
@@ -26,7 +26,7 @@ const TIME_MIN: Duration = Duration::from_secs(8);
 
 /// The facts about the failure that suggest the first candidates.
 #[derive(Debug, Default)]
-pub(super) struct Failure {
+pub(super) struct Clues {
     /// The time at which it was complete, if that is known.
     pub(super) time: Option<Duration>,
     /// The step that began last before it.
@@ -36,11 +36,11 @@ pub(super) struct Failure {
 }
 
 /// The smallest scenario that failed.
-pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracle) -> RunSpec {
+pub(super) fn minimise(start: RunSpec, failure: &Clues, judge: &mut dyn Judge) -> RunSpec {
     let mut best = start;
-    fewer_workloads(&mut best, failure.workload.as_deref(), oracle);
+    fewer_workloads(&mut best, failure.workload.as_deref(), judge);
     if let Some(last) = failure.last_step.as_ref().filter(|_| best.steps.len() > 2) {
-        try_change(&mut best, oracle, "only the last step", |candidate| {
+        try_change(&mut best, judge, "only the last step", |candidate| {
             candidate.steps = with_steps_before(&candidate.steps, std::slice::from_ref(last));
         });
     }
@@ -55,7 +55,7 @@ pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracl
             best.steps.iter().filter(|step| step.at <= failed_at).cloned().collect();
         let before = with_steps_before(&best.steps, &before);
         let limit = (failed_at + MARGIN).max(end(&before));
-        try_change(&mut best, oracle, "nothing after the failure", |candidate| {
+        try_change(&mut best, judge, "nothing after the failure", |candidate| {
             candidate.steps.clone_from(&before);
             set_limit(candidate, limit);
         });
@@ -63,30 +63,28 @@ pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracl
     let needed = ddmin(best.steps.clone(), |steps| {
         let candidate = with_steps(&best, steps);
         let what = format!("{} of {} steps", candidate.steps.len(), best.steps.len());
-        candidate == best || oracle.fails(&what, &candidate)
+        candidate == best || judge.fails(&what, &candidate)
     });
     best = with_steps(&best, &needed);
-    try_change(&mut best, oracle, "steps one after the other, from the start", closed_up);
-    shorter(&mut best, oracle);
-    try_change(&mut best, oracle, "the usual load", |candidate| candidate.vary_load = false);
-    try_change(&mut best, oracle, "no bursts", |candidate| candidate.bursts = false);
+    try_change(&mut best, judge, "steps one after the other, from the start", closed_up);
+    shorter(&mut best, judge);
+    try_change(&mut best, judge, "the usual load", |candidate| candidate.vary_load = false);
+    try_change(&mut best, judge, "no bursts", |candidate| candidate.bursts = false);
     for nodes in NODES {
         if nodes < best.nodes {
-            try_fewer(&mut best, oracle, &format!("nodes {nodes}"), |candidate| {
+            try_fewer(&mut best, judge, &format!("nodes {nodes}"), |candidate| {
                 candidate.nodes = nodes
             });
         }
     }
     for keys in KEYS {
         if keys < best.keys {
-            try_fewer(&mut best, oracle, &format!("keys {keys}"), |candidate| {
-                candidate.keys = keys
-            });
+            try_fewer(&mut best, judge, &format!("keys {keys}"), |candidate| candidate.keys = keys);
         }
     }
     while best.rate / 2.0 >= RATE_MIN {
         let what = format!("rate {}", best.rate / 2.0);
-        if !try_change(&mut best, oracle, &what, |candidate| candidate.rate /= 2.0) {
+        if !try_change(&mut best, judge, &what, |candidate| candidate.rate /= 2.0) {
             break;
         }
     }
@@ -94,9 +92,9 @@ pub(super) fn minimise(start: RunSpec, failure: &Failure, oracle: &mut dyn Oracl
 }
 
 /// Tries the violated workload alone, and then leaves out as many others as possible.
-fn fewer_workloads(best: &mut RunSpec, violated: Option<&str>, oracle: &mut dyn Oracle) {
+fn fewer_workloads(best: &mut RunSpec, violated: Option<&str>, judge: &mut dyn Judge) {
     if let Some(alone) = violated {
-        try_change(best, oracle, &format!("only the workload {alone}"), |candidate| {
+        try_change(best, judge, &format!("only the workload {alone}"), |candidate| {
             alone.clone_into(&mut candidate.workload);
         });
     }
@@ -105,7 +103,7 @@ fn fewer_workloads(best: &mut RunSpec, violated: Option<&str>, oracle: &mut dyn 
         let rest = Vec::from_iter(combined::parts(&best.workload).filter(|other| *other != name));
         let rest = rest.join("+");
         if !rest.is_empty() {
-            try_change(best, oracle, &format!("without the workload {name}"), |candidate| {
+            try_change(best, judge, &format!("without the workload {name}"), |candidate| {
                 candidate.workload = rest;
             });
         }
@@ -115,13 +113,13 @@ fn fewer_workloads(best: &mut RunSpec, violated: Option<&str>, oracle: &mut dyn 
 /// Applies a change, and keeps it if the scenario still fails.
 fn try_change(
     best: &mut RunSpec,
-    oracle: &mut dyn Oracle,
+    judge: &mut dyn Judge,
     what: &str,
     change: impl FnOnce(&mut RunSpec),
 ) -> bool {
     let mut candidate = best.clone();
     change(&mut candidate);
-    let kept = candidate != *best && oracle.fails(what, &candidate);
+    let kept = candidate != *best && judge.fails(what, &candidate);
     if kept {
         *best = candidate;
     }
@@ -132,11 +130,11 @@ fn try_change(
 /// are needed.
 fn try_fewer(
     best: &mut RunSpec,
-    oracle: &mut dyn Oracle,
+    judge: &mut dyn Judge,
     what: &str,
     change: impl FnOnce(&mut RunSpec),
 ) {
-    try_change(best, oracle, what, |candidate| {
+    try_change(best, judge, what, |candidate| {
         change(candidate);
         candidate.concurrency = 0;
     });
@@ -170,11 +168,11 @@ fn closed_up(candidate: &mut RunSpec) {
 }
 
 /// Halves the length of each fault as often as possible.
-fn shorter(best: &mut RunSpec, oracle: &mut dyn Oracle) {
+fn shorter(best: &mut RunSpec, judge: &mut dyn Judge) {
     for position in 0..best.steps.len() {
         while best.steps[position].length / 2 >= LENGTH_MIN {
             let what = format!("step {} half as long", position + 1);
-            let kept = try_change(best, oracle, &what, |candidate| {
+            let kept = try_change(best, judge, &what, |candidate| {
                 let step = &mut candidate.steps[position];
                 step.length = whole_milliseconds(step.length / 2);
             });
@@ -183,7 +181,7 @@ fn shorter(best: &mut RunSpec, oracle: &mut dyn Oracle) {
             }
         }
     }
-    try_change(best, oracle, "no waits", closed_up);
+    try_change(best, judge, "no waits", closed_up);
 }
 
 fn end(steps: &[Step]) -> Duration {
@@ -212,7 +210,7 @@ mod tests {
         asked: Vec<String>,
     }
 
-    impl Oracle for Needs {
+    impl Judge for Needs {
         fn fails(&mut self, what: &str, candidate: &RunSpec) -> bool {
             self.asked.push(what.to_owned());
             let has = |kind: &&str| candidate.steps.iter().any(|step| step.fault == *kind);
@@ -234,8 +232,8 @@ mod tests {
 
     #[test]
     fn everything_that_is_not_needed_goes() {
-        let mut oracle = Needs { kinds: vec!["partition", "clock"], asked: Vec::new() };
-        let smallest = minimise(scenario(), &Failure::default(), &mut oracle);
+        let mut judge = Needs { kinds: vec!["partition", "clock"], asked: Vec::new() };
+        let smallest = minimise(scenario(), &Clues::default(), &mut judge);
         let steps: Vec<(u64, u64, &str)> = smallest
             .steps
             .iter()
@@ -251,30 +249,30 @@ mod tests {
 
     #[test]
     fn what_comes_after_the_failure_goes_first() {
-        let mut oracle = Needs { kinds: vec!["kill"], asked: Vec::new() };
+        let mut judge = Needs { kinds: vec!["kill"], asked: Vec::new() };
         let smallest = minimise(
             scenario(),
-            &Failure { time: Some(Duration::from_secs(10)), ..Failure::default() },
-            &mut oracle,
+            &Clues { time: Some(Duration::from_secs(10)), ..Clues::default() },
+            &mut judge,
         );
-        assert_eq!(oracle.asked[0], "nothing after the failure");
+        assert_eq!(judge.asked[0], "nothing after the failure");
         assert_eq!(smallest.steps.len(), 1);
     }
 
     #[test]
     fn the_violated_workload_is_tried_alone_first() {
-        let mut oracle = Needs { kinds: vec!["kill"], asked: Vec::new() };
+        let mut judge = Needs { kinds: vec!["kill"], asked: Vec::new() };
         let start = scenario().workload("set+lease+watch").vary_load(true);
-        let failure = Failure { workload: Some("lease".to_owned()), ..Failure::default() };
-        let smallest = minimise(start.clone(), &failure, &mut oracle);
-        assert_eq!(oracle.asked[0], "only the workload lease");
+        let failure = Clues { workload: Some("lease".to_owned()), ..Clues::default() };
+        let smallest = minimise(start.clone(), &failure, &mut judge);
+        assert_eq!(judge.asked[0], "only the workload lease");
         assert_eq!((smallest.workload.as_str(), smallest.vary_load), ("lease", false));
-        assert_eq!(minimise(start, &Failure::default(), &mut oracle).args.workload, "watch");
+        assert_eq!(minimise(start, &Clues::default(), &mut judge).args.workload, "watch");
     }
 
     #[test]
     fn nothing_is_changed_where_nothing_fails_again() {
-        let mut oracle = Needs { kinds: vec!["earthquake"], asked: Vec::new() };
-        assert_eq!(minimise(scenario(), &Failure::default(), &mut oracle), scenario());
+        let mut judge = Needs { kinds: vec!["earthquake"], asked: Vec::new() };
+        assert_eq!(minimise(scenario(), &Clues::default(), &mut judge), scenario());
     }
 }

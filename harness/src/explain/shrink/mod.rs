@@ -17,9 +17,9 @@
 //! Free cores run the tries and candidates that come next if the current try does not fail. They are
 //! dropped otherwise, so the result of a sealed run does not depend on the number of jobs.
 
+mod candidates;
 mod ddmin;
 mod minimise;
-mod oracle;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -35,18 +35,20 @@ use serde::{Deserialize, Serialize};
 
 use workloads::plural::counted;
 
-use self::minimise::Failure;
-use self::oracle::{Broken, Limits, Reproduction, Runs};
-use super::rerun::{Rerun, RerunOptions};
-use super::sighting::{repeating, sightings};
-use super::{Progress, kept_test};
+use self::candidates::{Broken, Limits, Reproduction, Runs};
+use self::minimise::Clues;
+use super::Progress;
+use super::rerun::{self, Rerun, RerunOptions};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::file_tree::remove_folder;
 use crate::campaign::folder::FolderLock;
-use crate::campaign::outcome::{Faults, Outcome};
+use crate::failure::{Faults, Needs, Signature};
+use crate::findings::groups;
+use crate::findings::kept_test::{self, KeptTest};
+use crate::findings::oracle::Oracle;
 use crate::run::RunSpec;
 use crate::run::process::command_line;
-use crate::scenario::{Needs, Rate, Symptom};
+use crate::scenario::Rate;
 use crate::usage::{BadUsage, duration, with_defaults};
 
 /// Share of the budget that is reserved for measuring how often the result fails.
@@ -110,10 +112,12 @@ pub struct ShrinkSpec {
     pub rerun: RerunOptions,
 }
 
-/// The defect that a smaller run must still show. Another one may fail the same check.
+/// The defect that a smaller run must still show.
 #[derive(Debug, Clone)]
 pub(crate) struct Goal {
-    pub(crate) symptom: Symptom,
+    /// A group of failures. A smaller run must have the first.
+    pub(crate) failures: Vec<Signature>,
+    pub(crate) accepted: crate::findings::accepted::Accepted,
     /// The faults that it is known to need, so that no run without them is tried.
     pub(crate) needs: Needs,
 }
@@ -159,7 +163,7 @@ struct Ended {
     smallest: RunSpec,
     /// The folder of the run of `smallest`, unless that is the given one.
     run: Option<PathBuf>,
-    checks: Vec<String>,
+    oracle: Oracle,
     searched: Searched,
     /// Number of runs.
     made: u32,
@@ -172,48 +176,47 @@ fn search(
     runs: &ChildRuns,
     spec: &ShrinkSpec,
     share: f64,
-    goal: Option<&Goal>,
+    goal: &Goal,
     progress: Progress,
 ) -> anyhow::Result<Ended> {
     let deadline = Instant::now() + spec.budget.mul_f64(share);
     let Rerun { spec: original, jobs, .. } = spec.rerun.open(&spec.run)?;
-    let results = recorded_run::results(&spec.run)?;
-    let checks = Outcome::from_results(&results, Faults::Optional).failed_checks();
-    if checks.is_empty() {
-        return Err(BadUsage(nothing_to_shrink(&spec.run)).into());
-    }
+    let failure = goal.failures.first().and_then(|lead| groups::named_in(&spec.run, lead));
+    let failure = failure.ok_or_else(|| BadUsage(nothing_to_shrink(&spec.run)))?;
     let lock = FolderLock::create(&spec.run.join(FOLDER))?;
     let limits = Limits { jobs, tries: spec.tries, deadline };
-    let mut oracle = Runs::new(runs, candidates(&spec.run), limits, checks.clone(), progress);
-    oracle.goal = goal.cloned();
-    let steps = counted(original.steps.len() as u64, "step");
-    progress.note(&format!("{steps}, {} nodes; invalid by {}", original.nodes, checks.join(", ")));
-    let begun = kept_test::begun_steps(&original, &recorded_run::faults(&spec.run)?);
-    let sighting = match goal {
-        Some(goal) => repeating(&goal.symptom, &spec.run, &results),
-        None => sightings(&spec.run, &results).into_iter().next(),
+    let oracle = Oracle {
+        wanted: vec![failure.signature.clone()],
+        accepted: goal.accepted.clone(),
+        faults: Faults::Required,
     };
-    let workload = sighting.as_ref().and_then(|sighting| sighting.workload.clone());
-    let failed_at = sighting.and_then(|sighting| Some(Duration::from_nanos(sighting.span?.end)));
+    let mut tried = Runs::new(runs, candidates(&spec.run), limits, oracle.clone(), progress);
+    // Without time for a rate, the last candidate that failed is the result.
+    tried.keeps_data = share >= 1.0;
+    let steps = counted(original.steps.len() as u64, "step");
+    progress.note(&format!("{steps}, {} nodes; invalid by {}", original.nodes, failure.signature));
+    let begun = kept_test::begun_steps(&original, &recorded_run::faults(&spec.run)?);
+    let workload = failure.signature.workload;
+    let failed_at = failure.span.map(|span| Duration::from_nanos(span.end));
     let last = begun.iter().filter(|begun| failed_at.is_none_or(|end| begun.time <= end));
     let last_step = last.max_by_key(|begun| begun.time).map(|begun| begun.step.clone());
     let start = original.clone().steps(begun.into_iter().map(|begun| begun.step).collect());
-    oracle.search(&start, &Failure { time: failed_at, last_step, workload });
+    tried.search(&start, &Clues { time: failed_at, last_step, workload }, &goal.needs);
     let searched = Searched {
-        decided: oracle.decided,
-        undecided: oracle.undecided,
-        ended_early: oracle.broken.is_some(),
+        decided: tried.decided,
+        undecided: tried.undecided,
+        ended_early: tried.broken.is_some(),
     };
-    if let Some(Broken::Failed(error)) = oracle.broken {
+    if let Some(Broken::Failed(error)) = tried.broken {
         return Err(error).context("make a run");
     }
     Ok(Ended {
         original,
-        smallest: oracle.smallest.take().unwrap_or(start),
-        run: oracle.last_failed.take(),
-        checks,
+        smallest: tried.smallest.take().unwrap_or(start),
+        run: tried.last_failed.take(),
+        oracle,
         searched,
-        made: oracle.made(),
+        made: tried.made(),
         limits,
         _lock: lock,
     })
@@ -229,7 +232,7 @@ pub(crate) fn shrink_finding(
     spec: &ShrinkSpec,
     goal: &Goal,
 ) -> anyhow::Result<Smaller> {
-    let ended = search(runs, spec, 1.0, Some(goal), Progress::Silent);
+    let ended = search(runs, spec, 1.0, goal, Progress::Silent);
     let smaller = ended.and_then(|ended| {
         let kept = ended.run.map(|smallest| -> anyhow::Result<PathBuf> {
             let result = spec.run.canonicalize()?.join(FOLDER).join(RESULT);
@@ -251,24 +254,26 @@ pub(crate) fn shrink(
     progress: Progress,
 ) -> anyhow::Result<Shrunk> {
     let deadline = Instant::now() + spec.budget;
-    let Ended { original, smallest, run, checks, searched, made, limits, _lock } =
-        search(runs, spec, 1.0 - KEPT, None, progress)?;
+    let accepted = rerun::accepted(&spec.run)?;
+    let failures =
+        groups::first_in(&spec.run, &accepted)?.map(|group| group.signatures()).unwrap_or_default();
+    let goal = Goal { failures, accepted, needs: Needs::default() };
+    let Ended { original, smallest, run, oracle, searched, made, limits, _lock } =
+        search(runs, spec, 1.0 - KEPT, &goal, progress)?;
     let limits = Limits { deadline, ..limits };
-    let mut judge = Runs::new(runs, spec.run.join(FOLDER).join(RESULT), limits, checks, progress);
+    let mut judge = Runs::new(runs, spec.run.join(FOLDER).join(RESULT), limits, oracle, progress);
     let result = judge.rate(&smallest, spec.runs);
     let path = spec.output.clone().unwrap_or_else(|| spec.run.join("shrunk.toml"));
     let mut scenario = match judge.first_failed.as_ref().or(run.as_ref()) {
         Some(failed) => {
-            let seen = sightings(failed, &recorded_run::results(failed)?);
-            let mut identity = kept_test::identity(failed, &seen);
+            let mut test = KeptTest::of_run(failed, &goal.failures)?;
             // A sealed run fails every time with its own seed, which says nothing about others.
             let rate = Rate {
                 failed: result.failed as u32,
                 runs: (result.runs - result.undecided) as u32,
             };
-            let rate = Some(rate).filter(|rate| !smallest.is_sealed() && rate.failed > 0);
-            identity.iter_mut().for_each(|identity| identity.rate = rate);
-            kept_test::scenario(failed, identity)?
+            test.finding.rate = Some(rate).filter(|rate| !smallest.is_sealed() && rate.failed > 0);
+            test.into_scenario()
         }
         None => smallest.to_scenario(String::new()),
     };

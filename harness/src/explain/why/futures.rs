@@ -16,9 +16,9 @@ use systems::seed::stream;
 use super::bisect::{Bounds, bisect};
 use super::{FOLDER, contrast};
 use crate::campaign::file_tree::empty_folder;
-use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::pool::{ChildRun, Pool, Request};
 use crate::explain::{Progress, trace};
+use crate::findings::oracle::{Answer, Oracle};
 use crate::run::RunSpec;
 use crate::run::sealed_world::{self, Observation};
 
@@ -49,8 +49,7 @@ pub(super) struct Futures<'a> {
     /// Each run has its folder as its tag.
     pub(super) pool: Pool<'a, PathBuf>,
     pub(super) original: &'a RecordedRun,
-    /// The checks that the run failed.
-    pub(super) checks: &'a [String],
+    pub(super) oracle: &'a Oracle,
     /// The moments that are tried first, the latest first.
     pub(super) first_moments: Vec<u64>,
     pub(super) deadline: Instant,
@@ -113,7 +112,7 @@ impl Futures<'_> {
                 return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
             }
             let observed = sealed_world::observed(run.judged_folder()?)?;
-            let outcome = run.outcome(Faults::Optional);
+            let outcome = self.oracle.ask(&run.evidence());
             run.remove();
             let Some(names) = &names else {
                 let early = observed.calls.iter().filter(|call| call.time < 0);
@@ -123,9 +122,9 @@ impl Futures<'_> {
                 names = Some(all);
                 continue;
             };
-            if outcome == Outcome::Valid {
+            if outcome == Answer::Passed {
                 good.push(contrast::traits(&observed, names, avoidable));
-            } else if outcome.fails_any(self.checks) {
+            } else if outcome == Answer::Same {
                 failing.push(contrast::traits(&observed, names, avoidable));
             }
         }
@@ -168,9 +167,9 @@ impl Futures<'_> {
                 return Ok(None);
             };
             let outcome = self.outcome(at, &run)?;
-            let is_valid = outcome == Outcome::Valid;
-            if !is_valid && !outcome.fails_any(self.checks) {
-                self.progress.note(&format!("{:>10}  a future is {outcome}", words::moment(at)));
+            let is_valid = outcome == Answer::Passed;
+            if !is_valid && outcome != Answer::Same {
+                self.progress.note(&format!("{:>10}  a future: {outcome}", words::moment(at)));
             }
             outcomes.push(outcome);
             if is_valid {
@@ -181,7 +180,7 @@ impl Futures<'_> {
             }
             run.remove();
         }
-        let is_avoidable = avoidability(&outcomes, self.checks);
+        let is_avoidable = avoidability(&outcomes);
         let answer = match is_avoidable {
             Some(true) => "can still be avoided",
             Some(false) => "every future is invalid",
@@ -192,7 +191,7 @@ impl Futures<'_> {
     }
 
     /// The outcome of a future. Fails if the future does not repeat the run up to its moment.
-    fn outcome(&self, at: u64, run: &ChildRun) -> anyhow::Result<Outcome> {
+    fn outcome(&self, at: u64, run: &ChildRun) -> anyhow::Result<Answer> {
         let folder = run.judged_folder()?;
         let past = self.original.events.partition_point(|event| event.time < at);
         if !RecordedRun::read(folder)?.events.starts_with(&self.original.events[..past]) {
@@ -202,18 +201,17 @@ impl Futures<'_> {
                 program::command()
             );
         }
-        // A future ends the faults, so those that were still planned never act.
-        Ok(run.outcome(Faults::Optional))
+        Ok(self.oracle.ask(&run.evidence()))
     }
 }
 
-/// Whether the futures of a moment show that the violation of these checks could be avoided. None if
+/// Whether the futures of a moment show that the failure could be avoided. None if
 /// they show neither that nor the opposite.
-fn avoidability(futures: &[Outcome], checks: &[String]) -> Option<bool> {
-    if futures.contains(&Outcome::Valid) {
+fn avoidability(futures: &[Answer]) -> Option<bool> {
+    if futures.contains(&Answer::Passed) {
         return Some(true);
     }
-    let all_fail = !futures.is_empty() && futures.iter().all(|future| future.fails_any(checks));
+    let all_fail = !futures.is_empty() && futures.iter().all(|future| *future == Answer::Same);
     all_fail.then_some(false)
 }
 
@@ -223,17 +221,12 @@ mod tests {
 
     #[test]
     fn only_a_valid_future_avoids_a_violation_and_only_the_same_violation_confirms_it() {
-        let checks = ["set-full".to_owned()];
-        let same = || Outcome::invalid_by("set-full");
-        assert_eq!(avoidability(&[same(), Outcome::Valid], &checks), Some(true));
-        assert_eq!(avoidability(&[same(), same()], &checks), Some(false));
-        assert_eq!(avoidability(&[], &checks), None);
-        for other in [
-            Outcome::Undecided(crate::campaign::outcome::Reason::Stopped),
-            Outcome::NotRecovered,
-            Outcome::invalid_by("crash"),
-        ] {
-            assert_eq!(avoidability(&[same(), other], &checks), None);
+        let same = || Answer::Same;
+        assert_eq!(avoidability(&[same(), Answer::Passed]), Some(true));
+        assert_eq!(avoidability(&[same(), same()]), Some(false));
+        assert_eq!(avoidability(&[]), None);
+        for other in [Answer::NotReached(String::new()), Answer::Other(String::new())] {
+            assert_eq!(avoidability(&[same(), other]), None);
         }
     }
 }

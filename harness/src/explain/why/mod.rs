@@ -30,7 +30,7 @@ use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
-use report::results::Results;
+
 use report::trace::{Contrast, Trace};
 use report::{files, node_log, words};
 use serde::{Deserialize, Serialize};
@@ -39,12 +39,14 @@ use self::bisect::Bounds;
 use self::futures::Futures;
 use super::Progress;
 use super::rerun::{self, Rerun, RerunOptions};
-use super::sighting::sightings;
+
 use super::trace::{self, Moment, NO_RETURN};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::FolderLock;
-use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::pool::{Pool, Request};
+use crate::failure::{Faults, Signature};
+use crate::findings::groups;
+use crate::findings::oracle::Oracle;
 use crate::run::sealed_world::{self, repetition};
 use crate::usage::{BadUsage, duration, with_defaults};
 
@@ -127,13 +129,24 @@ pub(crate) fn why(
     };
     let original = RecordedRun::read(&folder)?;
     let results = recorded_run::results(&folder)?;
-    let checks = Outcome::from_results(&results, Faults::Optional).failed_checks();
-    if checks.is_empty() {
+    let accepted = rerun::accepted(&folder)?;
+    let Some(group) = groups::first_in(&folder, &accepted)? else {
         bail!(BadUsage(format!(
             "{} is not invalid: there is no violation to explain",
             folder.display()
         )));
-    }
+    };
+    // A future ends the faults, so those that were still planned never act.
+    let oracle = Oracle {
+        wanted: group
+            .signatures()
+            .iter()
+            .filter(|seen| seen.check == group.lead.signature.check)
+            .flat_map(Signature::and_milder)
+            .collect(),
+        accepted,
+        faults: Faults::Optional,
+    };
     repetition::warn_of_maker(&folder);
     let unchanged = rerun::unchanged(&folder)?;
     repetition::warn_of_changes(&folder, unchanged.adapter.as_deref());
@@ -145,8 +158,11 @@ pub(crate) fn why(
         count: spec.futures,
         pool: Pool::new(runs, rerun.jobs),
         original: &original,
-        checks: &checks,
-        first_moments: first_moments(&folder, &results),
+        oracle: &oracle,
+        first_moments: group
+            .lead
+            .span
+            .map_or_else(Vec::new, |span| vec![span.end + bisect::PRECISION, span.start]),
         deadline,
         avoided: None,
     };
@@ -193,13 +209,6 @@ fn run_to_explain(
     let folder = again.judged_folder()?.to_owned();
     progress.note(&format!("with this adapter the run is {}", again.outcome(Faults::Required)));
     Ok(Some(folder))
-}
-
-/// The end and the beginning of the earliest violation. Nothing after its end can avoid it.
-fn first_moments(folder: &Path, results: &Results) -> Vec<u64> {
-    let spans = sightings(folder, results).into_iter().filter_map(|sighting| sighting.span);
-    let earliest = spans.min_by_key(|span| span.end);
-    earliest.map_or_else(Vec::new, |span| vec![span.end + bisect::PRECISION, span.start])
 }
 
 fn contrast_lines(contrast: &Contrast) -> String {

@@ -9,8 +9,7 @@ mod bursts;
 mod first_reads;
 pub(crate) mod following;
 mod own_keys;
-pub(crate) mod progress;
-pub(crate) mod read_only;
+
 pub(crate) mod recorder;
 pub(crate) mod runner;
 pub(crate) mod scheduler;

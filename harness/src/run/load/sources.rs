@@ -8,8 +8,9 @@ use workloads::workload::Workload;
 
 use super::bursts::Bursts;
 use super::scheduler::{Scheduler, SchedulerOptions, Source};
-use super::{own_keys, read_only, variety};
+use super::{own_keys, variety};
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::read_only;
 
 /// The schedule of a run whose workers use these nodes. A workload draws the same numbers as it does
 /// alone, so that a failure is likely to come again without the others.
@@ -41,9 +42,11 @@ pub(in crate::run) fn scheduler(
             generator = own_keys::separate(generator, position);
         }
         let only_read = nodes_of_workers[workers.clone()].iter().map(only_reads).collect();
-        if spec.read_only_nodes > 0 {
-            generator = read_only::limit(generator, only_read);
-        }
+        generator = read_only::limit(
+            generator,
+            only_read,
+            spec.left_out_operations().map(str::to_owned).collect(),
+        );
         sources.push(Source::new(generator, workers));
     }
     let options = SchedulerOptions {

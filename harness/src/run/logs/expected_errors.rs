@@ -2,7 +2,16 @@
 
 use std::ops::Range;
 
-use super::node_logs::Expected;
+/// The parts of a log in which a healthy node may write alarming lines. Offsets are in bytes.
+#[derive(Debug, Default)]
+pub(in crate::run) struct Expected {
+    /// Errors and fatal lines are expected here, because the node's disk has failed.
+    pub(in crate::run) after_disk_faults: Vec<Range<u64>>,
+    /// Fatal lines are expected from here on, because the node was removed or is shut down.
+    pub(in crate::run) end_from: Option<u64>,
+    /// Errors are expected outside of this part; none if the system must never log one.
+    pub(in crate::run) errors_outside: Option<Range<u64>>,
+}
 
 /// The errors that are expected of one node. Offsets are bytes of the node's log.
 #[derive(Debug, Default)]

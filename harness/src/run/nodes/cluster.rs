@@ -3,6 +3,7 @@
 mod control;
 mod crashed_children;
 mod services;
+mod stop;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -19,15 +20,16 @@ use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
 use sealed::requests::{self, Request};
 use systems::service::Service;
 use systems::{
-    Admin, AdminError, ClockReading, LogRules, NodeContext, NodeStatus, Nodes, STATUS_PATIENCE,
-    System,
+    Admin, AdminError, ClockReading, NodeContext, NodeStatus, Nodes, STATUS_PATIENCE, System,
 };
 use tokio::runtime::Handle;
 
 pub use self::control::ClusterControl;
 use super::first_change::demote_and_promote;
 use crate::run::logs::expected_errors::ExpectedErrors;
-use crate::run::logs::node_logs::{cause_of_end, findings_in_log};
+use crate::run::prepare::upgrade::{NodeProgram, NodePrograms, Upgrade};
+
+use crate::failure::Failure;
 use crate::run::watchers::log_watch::QuietParts;
 
 /// Time for a node to exit by itself at the end of a run.
@@ -87,28 +89,6 @@ pub enum ClusterError {
     },
 }
 
-/// A build of the store, which replaces the program and the subcommand of a node.
-pub(in crate::run) struct NodeProgram {
-    pub(in crate::run) path: PathBuf,
-    pub(in crate::run) subcommand: &'static str,
-}
-
-/// The version in which nodes are restarted.
-pub(in crate::run) enum Upgrade {
-    Program(NodeProgram),
-    /// A folder in which the description of the system finds its programs, or the source of an image.
-    Folder(PathBuf),
-}
-
-/// The programs of the nodes, where they are not the usual one of the system.
-#[derive(Default)]
-pub(in crate::run) struct NodePrograms {
-    /// The program with which nodes start.
-    pub(in crate::run) first: Option<NodeProgram>,
-    /// The program with which nodes are restarted, if it is another than the first one.
-    pub(in crate::run) upgrade: Option<Upgrade>,
-}
-
 /// All nodes of a run.
 pub struct Cluster {
     platform: Arc<dyn Platform>,
@@ -144,8 +124,9 @@ pub struct Cluster {
     /// The times at which the harness did an operator's part of a heal.
     pub(in crate::run) interventions: Mutex<Vec<std::time::Instant>>,
     expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
-    /// Findings about child processes.
-    crashed_children: Mutex<Vec<String>>,
+    crashed_children: Mutex<Vec<Failure>>,
+    /// The length of the log of each node at its latest start.
+    log_starts: Mutex<BTreeMap<NodeId, u64>>,
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
     runtime: Handle,
@@ -183,6 +164,7 @@ impl Cluster {
             interventions: Mutex::default(),
             expected_errors: Mutex::default(),
             crashed_children: Mutex::default(),
+            log_starts: Mutex::default(),
             known_leaders: Mutex::default(),
             runtime,
         }
@@ -461,45 +443,6 @@ impl Cluster {
         }
     }
 
-    /// Stops all nodes. Describes each node that had ended by itself, or logged something that a
-    /// healthy node never logs.
-    pub fn stop(&self) -> Vec<String> {
-        let mut findings = Vec::new();
-        let process = self.platform.process();
-        for &node in &self.nodes {
-            self.note_crashed_children(node);
-            let is_expected = self.killed().contains(&node) || self.has_expected_end(node);
-            if let ProcessState::Gone { status } = process.state(node)
-                && !is_expected
-            {
-                let status = status.map_or("no status".to_owned(), |code| format!("status {code}"));
-                let cause = cause_of_end(&self.log(node)).map(|line| format!(": {line}"));
-                let cause = cause.unwrap_or_default();
-                findings.push(format!("{node} ended by itself with {status}{cause}"));
-            }
-        }
-        self.killed().extend(&self.nodes);
-        for &node in &self.nodes {
-            let offset = self.log_length(node);
-            self.with_expected_errors(node, |expected| expected.may_end(offset));
-        }
-        std::thread::scope(|scope| {
-            for &node in &self.nodes {
-                // The platform reports nodes that it could not stop; they end with the harness.
-                scope.spawn(move || process.terminate(node, STOP_TIMEOUT));
-            }
-        });
-        let usual = LogRules::default();
-        let rules = self.system.log_rules().unwrap_or(&usual);
-        for &node in &self.nodes {
-            let expected = self.with_expected_errors(node, |expected| expected.expected());
-            findings.extend(findings_in_log(node, &self.log(node), &expected, rules));
-        }
-        findings.append(&mut self.crashed_children.lock());
-        findings.extend(self.disks.remove());
-        findings
-    }
-
     /// Deletes the data directories and the temporary files, once the nodes have ended.
     pub fn remove_data(&self) {
         for &node in &self.nodes {
@@ -562,6 +505,8 @@ impl Cluster {
         self.note_crashed_children(node);
         let offset = self.log_length(node);
         self.with_expected_errors(node, |expected| expected.started(offset));
+        // A node has no log before its first start.
+        self.log_starts.lock().insert(node, if offset == u64::MAX { 0 } else { offset });
         let state = self.platform.process().start(node, &command)?;
         self.killed().remove(&node);
         Ok(state)

@@ -40,6 +40,29 @@ pub(crate) fn tighten(
     }
 }
 
+/// An unknown check for a workload of a combined run that met none of its faults. The other workloads
+/// are no evidence for it.
+pub(crate) fn beside_others(
+    events: &[Event],
+    faults: &[FaultRecord],
+    facts: &RunFacts,
+) -> Option<Check> {
+    let mut windows = measure::fault_windows(faults, facts.end);
+    windows.retain(|window| window.outcome == nemesis::record::FaultOutcome::Installed);
+    let operations = pair(events);
+    // A crash also tests the writes before it.
+    let has_met = |window: &FaultWindow| {
+        let forgets = nemesis::fault::fault_kind(&window.kind).is_ok_and(|kind| kind.forgets);
+        operations.iter().any(|operation| {
+            operation.overlaps(window)
+                || forgets && is_ok(&operation) && operation.invocation.time < window.start
+        })
+    };
+    let summary = "no operation ran while a fault was in force".to_owned();
+    (!windows.is_empty() && !windows.iter().any(has_met))
+        .then(|| Check::new("exercised-under-fault", Verdict::Unknown, summary))
+}
+
 fn gap(
     required: &[&str],
     operations: &[TimedOperation<'_>],
@@ -69,6 +92,10 @@ fn gap(
             return Some(format!("no change succeeded before the last fault ended{errors}"));
         }
     }
+    let reads: Vec<_> = before(last_heal).filter(has_read).collect();
+    if !reads.is_empty() && !reads.iter().any(is_ok) {
+        return Some(format!("no read succeeded before the last heal{}", errors(&reads)));
+    }
     let quiet: Vec<_> = before(last_heal).filter(is_quiet).collect();
     let succeeded = quiet.iter().copied().filter(is_ok).count();
     (succeeded < quiet.len() / OPERATIONS_PER_SUCCESS_MAX).then(|| {
@@ -83,6 +110,13 @@ fn gap(
 
 fn is_ok(operation: &&TimedOperation<'_>) -> bool {
     operation.outcome() == EventKind::Ok
+}
+
+/// Whether it reads, perhaps as a step of a transaction.
+fn has_read(operation: &&TimedOperation<'_>) -> bool {
+    let Event { f, value, .. } = operation.invocation;
+    let steps = value.as_list().filter(|_| f == "txn").unwrap_or_default();
+    !is_change(operation) || steps.iter().any(|step| step[0].as_str() == Some("r"))
 }
 
 fn is_change(operation: &&TimedOperation<'_>) -> bool {
@@ -139,6 +173,12 @@ mod tests {
             reason(None, |f, time| f == "read" || time > 200).unwrap(),
             "no write succeeded before the last heal; 101 ended by: locked"
         );
+    }
+
+    #[test]
+    fn a_workload_needs_a_successful_read() {
+        let gap = reason(None, |f, time| f == "write" || time > 200).unwrap();
+        assert!(gap.starts_with("no read succeeded before the last heal"), "{gap}");
     }
 
     #[test]

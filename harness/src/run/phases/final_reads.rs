@@ -1,7 +1,7 @@
 //! The last operations of the workload, and the check `final-reads`.
 //!
 //! A write that was lost shows only in a later read. So a final read that fails is repeated through
-//! other nodes, and a run in which it never succeeds is unknown.
+//! other nodes. If it does not succeed within the recovery limit, the system has not recovered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::Workload;
 
+use crate::failure::Failure;
 use crate::run::load::runner::{Dispatcher, RunnerError};
 
 const NAME: &str = "final-reads";
@@ -25,19 +26,33 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Longest error or key in a sentence, in characters.
 const TEXT_MAX: usize = 200;
 
-/// Makes the last operations on a cluster that has recovered. Returns only checks that are unknown.
+/// The final operations that never succeeded.
+pub(super) struct Unread {
+    /// An unknown check for each workload with such operations.
+    pub(super) checks: Vec<Check>,
+    /// Those that the system has refused for the whole limit.
+    pub(super) failures: Vec<Failure>,
+}
+
+/// Makes the last operations on a cluster that has recovered. Without a limit they are repeated only a
+/// few times, and give no failure.
 pub(super) async fn read(
     dispatcher: &mut Dispatcher,
     parts: &[Part],
     nodes: usize,
-) -> Result<Vec<Check>, RunnerError> {
+    limit: Option<Duration>,
+) -> Result<Unread, RunnerError> {
     let planned = dispatcher.final_operations();
-    let all = run(dispatcher, planned, parts, nodes).await?;
-    Ok(all
+    let all = run(dispatcher, planned, parts, nodes, limit.unwrap_or_default()).await?;
+    let checks = all
         .iter()
         .zip(parts)
         .filter_map(|(reads, part)| Some(part.labelled(reads.check()?)))
-        .collect())
+        .collect();
+    let missing = all.iter().flat_map(|reads| reads.missing.values()).filter(|_| limit.is_some());
+    let by_signature =
+        missing.map(MissingRead::failure).rev().map(|failure| (failure.signature.clone(), failure));
+    Ok(Unread { checks, failures: BTreeMap::from_iter(by_signature).into_values().collect() })
 }
 
 /// Makes only the reads among them, before a write can replace what a restart has lost.
@@ -48,13 +63,17 @@ pub(super) async fn read_first(
 ) -> Result<(), RunnerError> {
     let mut planned = dispatcher.final_operations();
     planned.iter_mut().for_each(|invocations| invocations.retain(is_repeatable));
-    run(dispatcher, planned, parts, nodes).await.map(drop)
+    run(dispatcher, planned, parts, nodes, Duration::ZERO).await.map(drop)
 }
 
 /// Whether any client can make the operation at any time. A poll or a watch continues from the
 /// position of its own client.
 pub(crate) fn is_repeatable(Invocation { f, value, .. }: &Invocation) -> bool {
-    only_reads(f, value) && !matches!(*f, "poll" | "watch")
+    is_plain_read(f, value)
+}
+
+pub(in crate::run) fn is_plain_read(f: &str, value: &Value) -> bool {
+    only_reads(f, value) && !matches!(f, "poll" | "watch")
 }
 
 /// Makes these operations of each worker, and repeats the reads that fail. Returns the rest of each
@@ -64,15 +83,22 @@ async fn run(
     planned: Vec<Vec<Invocation>>,
     parts: &[Part],
     nodes: usize,
+    limit: Duration,
 ) -> Result<Vec<FinalReads>, RunnerError> {
     let of_part = |part: &Part| FinalReads::new(&planned[part.clients.workers()], part.workload);
     let mut all: Vec<FinalReads> = parts.iter().map(of_part).collect();
     run_once(dispatcher, planned, parts, &mut all).await?;
 
     let missing = |all: &[FinalReads]| all.iter().map(|reads| reads.missing.len()).sum::<usize>();
-    for repetition in 1..=nodes.max(REPETITIONS_MIN) {
+    // Times come from the history, because a reading of the clock would move the times of a sealed run.
+    let now = |dispatcher: &Dispatcher| {
+        Duration::from_nanos(dispatcher.events().last().map_or(0, |event| event.time))
+    };
+    let deadline = now(dispatcher) + limit;
+    let least = nodes.max(REPETITIONS_MIN);
+    for repetition in 1..=least + missing(&all) + limit.div_duration_f64(PAUSE) as usize {
         let missing_before = missing(&all);
-        if missing_before == 0 {
+        if missing_before == 0 || repetition > least && now(dispatcher) >= deadline {
             break;
         }
         let renewed = all.iter().any(|reads| reads.is_own).then(|| dispatcher.final_operations());
@@ -130,6 +156,16 @@ struct MissingRead {
     /// The first worker that had it.
     worker: usize,
     error: Option<String>,
+}
+
+impl MissingRead {
+    fn failure(&self) -> Failure {
+        let Invocation { f, key, value } = &self.invocation;
+        let key = words::shorten(&key.as_ref().unwrap_or(value).to_string(), TEXT_MAX);
+        let error = words::shorten(self.error.as_deref().unwrap_or("no error"), TEXT_MAX);
+        let sentence = format!("the final `{f}` of {key} never succeeded (last error: {error})");
+        Failure::unrecovered(None, "final read", Some(&error), sentence)
+    }
 }
 
 impl FinalReads {

@@ -13,3 +13,4 @@ pub(crate) mod replicas;
 pub(crate) mod test_commands;
 pub(crate) mod untested_faults;
 mod unused_disks;
+mod versions;

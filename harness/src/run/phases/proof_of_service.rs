@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::failure::Failure;
 use check::promise::Part;
 use report::combined::Clients;
 use report::words;
 use systems::only_reads;
+
 use workloads::history::{Event, EventKind, Value};
 
 /// Longest error in a sentence, in characters.
@@ -28,8 +30,8 @@ pub(crate) struct ProofOfService {
 
 /// The end of the wait for a proof.
 pub(crate) struct Proved {
-    /// A sentence for each operation that has not succeeded.
-    pub(crate) gaps: Vec<String>,
+    /// A failure for each operation that has not succeeded.
+    pub(crate) gaps: Vec<Failure>,
     /// The time that counts against the system. It is zero if the proof had to wait for attempts.
     pub(crate) took: Duration,
 }
@@ -44,6 +46,7 @@ struct Wanted {
     node: Option<String>,
     /// The errors of the attempts, with their numbers.
     errors: BTreeMap<String, u64>,
+    last_error: Option<String>,
     /// Whether an attempt has begun. One that hangs has no error yet.
     is_invoked: bool,
 }
@@ -58,6 +61,7 @@ impl ProofOfService {
             clients: Clients::all(1),
             node: None,
             errors: BTreeMap::new(),
+            last_error: None,
             is_invoked: false,
         };
         ProofOfService {
@@ -92,6 +96,7 @@ impl ProofOfService {
                 let of_node = |node: &String| Wanted {
                     node: Some(node.clone()),
                     errors: BTreeMap::new(),
+                    last_error: None,
                     ..wanted
                 };
                 missing.extend(nodes.iter().map(of_node));
@@ -116,6 +121,7 @@ impl ProofOfService {
         for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(completion)) {
             let error = completion.error.as_deref().filter(|error| !error.is_empty());
             let error = words::shorten(error.unwrap_or("no error"), ERROR_MAX);
+            wanted.last_error = Some(error.clone());
             *wanted.errors.entry(error).or_default() += 1;
         }
     }
@@ -135,8 +141,8 @@ impl ProofOfService {
         !self.is_complete() && self.missing.iter().all(is_untried)
     }
 
-    /// A sentence for each operation that has not succeeded.
-    pub(crate) fn gaps(&self) -> Vec<String> {
+    /// A failure for each operation that has not succeeded.
+    pub(crate) fn gaps(&self) -> Vec<Failure> {
         self.missing.iter().map(Wanted::gap).collect()
     }
 }
@@ -150,7 +156,7 @@ impl Wanted {
             && only_reads(self.f, &event.value) == is_read_function(self.f)
     }
 
-    fn gap(&self) -> String {
+    fn gap(&self) -> Failure {
         let place = self.node.as_ref().map_or(String::new(), |node| format!(" on {node}"));
         let mut errors: Vec<(&String, &u64)> = self.errors.iter().collect();
         errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
@@ -163,7 +169,10 @@ impl Wanted {
             text => text,
         };
         let workload = self.workload.map_or(String::new(), |name| format!(" of {name}"));
-        format!("no `{}`{workload} succeeded{place} ({reasons})", self.f)
+        let sentence = format!("no `{}`{workload} succeeded{place} ({reasons})", self.f);
+        let node = self.node.clone().and_then(|node| node.try_into().ok());
+        let asked = if is_read_function(self.f) { "read" } else { "write" };
+        Failure::unrecovered(node, asked, self.last_error.as_deref(), sentence)
     }
 }
 
@@ -203,7 +212,10 @@ mod tests {
         assert!(proof.awaits_attempts());
         proof.observe(&completion("write", "1", "n1", Some("locked")));
         assert!(!proof.awaits_attempts());
-        assert_eq!(proof.gaps(), ["no `write` succeeded (1 attempt ended by: locked)"]);
+        assert_eq!(
+            crate::failure::sentences(&proof.gaps()),
+            ["no `write` succeeded (1 attempt ended by: locked)"]
+        );
         proof.observe(&completion("write", "1", "n2", None));
         assert!(proof.is_complete());
 
@@ -223,7 +235,10 @@ mod tests {
         assert!(proof.awaits_attempts());
         proof.observe_invocation(&invocation("write"));
         assert!(!proof.awaits_attempts());
-        assert_eq!(proof.gaps(), ["no `write` succeeded (no attempt was answered)"]);
+        assert_eq!(
+            crate::failure::sentences(&proof.gaps()),
+            ["no `write` succeeded (no attempt was answered)"]
+        );
         proof.observe(&completion("write", "1", "n1", None));
         assert!(proof.is_complete());
     }
@@ -236,6 +251,9 @@ mod tests {
         let mut proof = ProofOfService::new(&["add", "read"]).on_each_node(&nodes, &healthy);
         proof.observe(&completion("add", "2", "n2", None));
         proof.observe(&completion("read", "[]", "n2", None));
-        assert_eq!(proof.gaps(), ["no `read` succeeded on n1 (none was attempted)"]);
+        assert_eq!(
+            crate::failure::sentences(&proof.gaps()),
+            ["no `read` succeeded on n1 (none was attempted)"]
+        );
     }
 }

@@ -22,17 +22,18 @@ use super::{
     client_programs, each_leader, final_reads, recovery, replicas, test_commands, untested_faults,
     unused_disks,
 };
+use crate::failure::Failure;
 use crate::run::World;
 use crate::run::load::following::Following;
-use crate::run::load::progress::ProgressPrinter;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::runner::{
     ClientFactory, Dispatched, Dispatcher, DispatcherOptions, FailFast, NemesisThread, Workers,
 };
 use crate::run::load::sources;
+use crate::run::logs::crashes;
 use crate::run::nodes::cluster::{Cluster, ClusterControl};
 use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::prepare::upgrade;
+use crate::run::process::progress::ProgressPrinter;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::spec::{FinalReads, FirstStart};
@@ -51,6 +52,8 @@ pub(crate) struct Recorded {
     pub(crate) facts: RunFacts,
     /// Checks that were made on the running nodes.
     pub(crate) node_checks: Vec<Check>,
+    /// Crashes and failed recoveries that are not in a file yet.
+    pub(crate) node_failures: Vec<Failure>,
 }
 
 /// The inputs of a run, and its folder.
@@ -117,7 +120,7 @@ pub(in crate::run) async fn record(
     }
     let addresses = cluster.addresses();
     let old_versions = match spec.upgrade_to {
-        Some(_) => Some(upgrade::Before::read(system.as_ref(), cluster).await),
+        Some(_) => Some(super::versions::Before::read(system.as_ref(), cluster).await),
         None => None,
     };
     if spec.first_start == FirstStart::Synced {
@@ -214,8 +217,10 @@ pub(in crate::run) async fn record(
     let healed = began.elapsed();
     facts.final_heal = Some(healed.as_nanos() as u64);
     background.limit_load();
-    let waited =
-        episodes.as_mut().map_or(Some(Duration::ZERO), |episodes| episodes.hand_over(&mut facts));
+    let mut recovery = recovery::Recovery::new(options);
+    let waited = episodes
+        .as_mut()
+        .map_or(Some(Duration::ZERO), |episodes| episodes.hand_over(&mut facts, &mut recovery));
     if let Some(waited) = waited
         && let Err(error) = recovery::measure(
             system.as_ref(),
@@ -223,15 +228,17 @@ pub(in crate::run) async fn record(
             &mut dispatcher,
             options,
             waited,
-            &mut facts,
+            !facts.harness_failures.is_empty(),
+            &mut recovery,
         )
         .await
     {
         facts.harness_failures.push(output::chain(&error));
     }
     if let Some(episodes) = &episodes {
-        episodes.name_episode(&mut facts);
+        episodes.name_episode(&mut recovery);
     }
+    recovery.note(&mut facts);
     if let Some(settle) = spec.settle.or(description.settle()) {
         // Also after Ctrl-C, because early final reads would look like lost writes.
         tokio::time::sleep(settle).await;
@@ -245,7 +252,18 @@ pub(in crate::run) async fn record(
                 Some(_) => dispatcher.run_final().await.map(|()| Vec::new()),
                 None => Ok(Vec::new()),
             },
-            Some(_) => final_reads::read(&mut dispatcher, &options.parts, addresses.len()).await,
+            Some(_) => {
+                // Ctrl-C ends the client programs too.
+                let limit = Some(options.recovery_limit()).filter(|_| !facts.interrupted);
+                let unread =
+                    final_reads::read(&mut dispatcher, &options.parts, addresses.len(), limit)
+                        .await;
+                unread.map(|unread| {
+                    recovery.failures.extend(unread.failures);
+                    recovery.note(&mut facts);
+                    unread.checks
+                })
+            }
             None => dispatcher.run_final().await.map(|()| Vec::new()),
         };
         match read {
@@ -303,7 +321,15 @@ pub(in crate::run) async fn record(
     if let Some(old) = old_versions {
         node_checks.push(old.check(system.as_ref(), cluster).await);
     }
-    Ok(Recorded { events: Arc::new(events), faults: dispatched.faults, facts, node_checks })
+    let mut node_failures = recovery.failures;
+    node_failures.extend(facts.node_findings.iter().cloned().map(crashes::reported));
+    Ok(Recorded {
+        events: Arc::new(events),
+        faults: dispatched.faults,
+        facts,
+        node_checks,
+        node_failures,
+    })
 }
 
 fn load_record(

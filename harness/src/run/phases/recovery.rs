@@ -20,6 +20,7 @@ use workloads::history::Event;
 use super::final_reads;
 use super::proof_of_service::{ProofOfService, Proved};
 use super::proof_under_load::ProofUnderLoad;
+use crate::failure::{Failure, sentences};
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -37,6 +38,27 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// For each node the positions of its replicas, by the names of their counters.
 type Positions = BTreeMap<NodeId, BTreeMap<String, u64>>;
+
+/// The result of the wait for a cluster.
+pub(in crate::run) struct Recovery {
+    /// None unless the cluster has recovered.
+    pub(in crate::run) time: Option<Duration>,
+    limit: Duration,
+    pub(in crate::run) failures: Vec<Failure>,
+}
+
+impl Recovery {
+    pub(in crate::run) fn new(options: &ResolvedRun) -> Recovery {
+        Recovery { time: None, limit: options.spec.recovery_limit, failures: Vec::new() }
+    }
+
+    pub(in crate::run) fn note(&self, facts: &mut RunFacts) {
+        facts.recovery =
+            self.time.filter(|_| self.failures.is_empty()).map(|time| time.as_nanos() as u64);
+        facts.recovery_limit = self.limit.as_nanos() as u64;
+        facts.unrecovered = sentences(&self.failures);
+    }
+}
 
 /// The end of the wait for one node.
 #[derive(Debug, PartialEq, Eq)]
@@ -56,16 +78,17 @@ pub(in crate::run) async fn measure(
     dispatcher: &mut Dispatcher,
     options: &ResolvedRun,
     waited: Duration,
-    facts: &mut RunFacts,
+    has_harness_failed: bool,
+    recovery: &mut Recovery,
 ) -> Result<(), RunnerError> {
     let began = Instant::now();
     if !options.spec.earlier_release {
         system.abandon_probes();
     }
     let limit = options.spec.recovery_limit.saturating_sub(waited);
-    facts.unrecovered.extend(after_heal(system, cluster, options, limit).await);
-    probe(system, cluster, options, limit, facts).await;
-    let serves = facts.unrecovered.is_empty() && facts.harness_failures.is_empty();
+    recovery.failures.extend(after_heal(system, cluster, options, limit).await);
+    probe(system, cluster, options, limit, recovery).await;
+    let serves = recovery.failures.is_empty() && !has_harness_failed;
     if serves {
         cluster.note_serving();
     }
@@ -78,43 +101,43 @@ pub(in crate::run) async fn measure(
         let limit = options.recovery_limit().saturating_sub(time);
         let proof = proof_of_service(options, cluster, dispatcher.events());
         let Proved { gaps, took } = dispatcher.run_recovery(proof, limit).await?;
-        facts.unrecovered = gaps;
+        recovery.failures = gaps;
         time += took;
         if time > options.spec.recovery_limit {
-            facts.recovery_limit = options.recovery_limit().as_nanos() as u64;
+            recovery.limit = options.recovery_limit();
         }
     }
-    conclude(system, cluster, options, time, facts).await;
+    conclude(system, cluster, options, time, recovery).await;
     Ok(())
 }
 
-/// The same after an episode, while the operations go on. Only the facts of the recovery are set.
+/// The same after an episode, while the operations go on.
 pub(in crate::run) async fn measure_under_load(
     system: &dyn System,
     cluster: &Cluster,
     under_load: &ProofUnderLoad,
     options: &ResolvedRun,
-) -> RunFacts {
+) -> Recovery {
     let began = Instant::now();
     let limit = options.spec.recovery_limit;
-    let mut facts = RunFacts { recovery_limit: limit.as_nanos() as u64, ..RunFacts::default() };
+    let mut recovery = Recovery::new(options);
     system.abandon_probes();
-    facts.unrecovered.extend(after_heal(system, cluster, options, limit).await);
-    probe(system, cluster, options, limit, &mut facts).await;
+    recovery.failures.extend(after_heal(system, cluster, options, limit).await);
+    probe(system, cluster, options, limit, &mut recovery).await;
     let mut time = began.elapsed();
-    if facts.unrecovered.is_empty() {
+    if recovery.failures.is_empty() {
         cluster.note_serving();
         let left = options.recovery_limit().saturating_sub(time);
         let proof = |events: &[Event]| proof_of_service(options, cluster, events);
         let Proved { gaps, took } = under_load.prove(proof, left).await;
-        facts.unrecovered = gaps;
+        recovery.failures = gaps;
         time += took;
         if time > limit {
-            facts.recovery_limit = options.recovery_limit().as_nanos() as u64;
+            recovery.limit = options.recovery_limit();
         }
     }
-    conclude(system, cluster, options, time, &mut facts).await;
-    facts
+    conclude(system, cluster, options, time, &mut recovery).await;
+    recovery
 }
 
 /// Waits for the replicas of a system that has served after `time`, and notes the whole time.
@@ -123,17 +146,17 @@ async fn conclude(
     cluster: &Cluster,
     options: &ResolvedRun,
     mut time: Duration,
-    facts: &mut RunFacts,
+    recovery: &mut Recovery,
 ) {
-    if facts.unrecovered.is_empty() {
+    if recovery.failures.is_empty() {
         let served = Instant::now();
-        let limit = Duration::from_nanos(facts.recovery_limit).saturating_sub(time);
+        let limit = recovery.limit.saturating_sub(time);
         // Where positions are not known, a probe brings each node up to date for the final reads.
-        probe(system, cluster, options, limit, facts).await;
-        facts.unrecovered.extend(catch_up(system, cluster, served + limit).await);
+        probe(system, cluster, options, limit, recovery).await;
+        recovery.failures.extend(catch_up(system, cluster, served + limit).await);
         time += served.elapsed();
     }
-    facts.recovery = facts.unrecovered.is_empty().then_some(time.as_nanos() as u64);
+    recovery.time = recovery.failures.is_empty().then_some(time);
 }
 
 /// Repeats the description's command for an operator until it succeeds. Returns its error otherwise.
@@ -142,7 +165,7 @@ async fn after_heal(
     cluster: &Cluster,
     options: &ResolvedRun,
     limit: Duration,
-) -> Option<String> {
+) -> Option<Failure> {
     if !options.description().has_after_heal() {
         return None;
     }
@@ -153,7 +176,7 @@ async fn after_heal(
         let left = deadline.saturating_duration_since(Instant::now());
         let error = system.after_heal(left.max(PROBE_MIN)).await.err()?;
         if Instant::now() + COMMAND_INTERVAL >= deadline {
-            return Some(error);
+            return Some(Failure::unrecovered(None, "after-heal", Some(&error), error.clone()));
         }
         tokio::time::sleep(COMMAND_INTERVAL).await;
     }
@@ -165,7 +188,7 @@ async fn probe(
     cluster: &Cluster,
     options: &ResolvedRun,
     limit: Duration,
-    facts: &mut RunFacts,
+    recovery: &mut Recovery,
 ) {
     let limit = limit.max(PROBE_MIN);
     let more = options.refusal_time();
@@ -192,12 +215,15 @@ async fn probe(
     for (node, outcome) in cluster.nodes().iter().zip(outcomes.await) {
         match outcome {
             Outcome::Served => {}
-            Outcome::ServedLate => {
-                facts.recovery_limit = options.recovery_limit().as_nanos() as u64
-            }
+            Outcome::ServedLate => recovery.limit = options.recovery_limit(),
             Outcome::Refused(error) => {
-                let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
-                facts.unrecovered.push(format!("{node} does not serve{reason}"));
+                let reason = error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
+                recovery.failures.push(Failure::unrecovered(
+                    Some(*node),
+                    "status",
+                    error.as_deref(),
+                    format!("{node} does not serve{reason}"),
+                ));
             }
         }
     }
@@ -224,7 +250,7 @@ pub(in crate::run) fn healthy_time(options: &ResolvedRun) -> Duration {
 
 /// Waits until all replicas have come as far as the most advanced ones were at first. Describes those
 /// that have not by the deadline.
-async fn catch_up(system: &dyn System, cluster: &Cluster, deadline: Instant) -> Vec<String> {
+async fn catch_up(system: &dyn System, cluster: &Cluster, deadline: Instant) -> Vec<Failure> {
     let nodes = cluster.addresses();
     let read = || systems::ask_all(&nodes, PROGRESS_TIMEOUT, |address| system.progress(address));
     let mut positions = read().await;
@@ -270,15 +296,20 @@ fn most_advanced(positions: &Positions) -> BTreeMap<String, u64> {
     goals
 }
 
-/// A sentence for each node that has not reached a goal.
-fn behind(nodes: &[NodeId], positions: &Positions, goals: &BTreeMap<String, u64>) -> Vec<String> {
+/// A failure for each node that has not reached a goal.
+fn behind(nodes: &[NodeId], positions: &Positions, goals: &BTreeMap<String, u64>) -> Vec<Failure> {
     let of_node = |node: &NodeId| {
+        let failure = |asked, sentence| Failure::unrecovered(Some(*node), asked, None, sentence);
         let Some(own) = positions.get(node) else {
-            return (!goals.is_empty()).then(|| format!("{node} does not tell its position"));
+            return (!goals.is_empty())
+                .then(|| failure("position", format!("{node} does not tell its position")));
         };
         own.iter().find_map(|(counter, position)| {
             let goal = goals.get(counter).filter(|&goal| position < goal)?;
-            Some(format!("{node} has not caught up: {counter} {position} of {goal}"))
+            Some(failure(
+                "catch up",
+                format!("{node} has not caught up: {counter} {position} of {goal}"),
+            ))
         })
     };
     nodes.iter().filter_map(of_node).collect()

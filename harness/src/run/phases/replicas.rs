@@ -13,7 +13,7 @@ use systems::{ReplicaState, System};
 use tokio::time::sleep;
 use workloads::checker::{Check, Verdict};
 
-pub(crate) const NAME: &str = "replicas";
+pub(super) const NAME: &str = crate::failure::REPLICAS;
 /// Time limit for reading one state.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which nodes that have told no state are not asked again.

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use nemesis::record::FaultRecord;
 use report::operations::{TimedOperation, pair};
 use report::words;
-use systems::own_load::{ASSERT, FIRST, is_failure};
+use systems::own_load::{ASSERT, FIRST, failed_command, is_failure};
 use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict, commonest_error};
 use workloads::history::{Event, EventKind};
 
-pub(crate) const NAME: &str = "commands";
+use crate::failure::{COMMANDS, Failure, Signature, without_numbers};
+
+const NAME: &str = COMMANDS;
 const NO_EVIDENCE: &str =
     "the system needs test commands, assertions or a client; see docs/compose.md";
 
@@ -81,26 +83,54 @@ fn name<'a>(operation: &TimedOperation<'a>) -> &'a str {
         .unwrap_or(&operation.invocation.f)
 }
 
+/// A failure for each command that has failed, with its status and the last line of its output.
+pub(in crate::run) fn failures(events: &[Event]) -> Vec<Failure> {
+    let failure = |operation: &TimedOperation<'_>| {
+        let error = error(operation)?;
+        let ended = failed_command(error)?;
+        let signature = Signature {
+            name: Some(name(operation).to_owned()),
+            ended: Some(format!("status {}", ended.status)),
+            message: ended.last_line.map(without_numbers),
+            ..Signature::of_check(NAME)
+        };
+        let check = Check::new(NAME, Verdict::Invalid, format!("{} {error}", name(operation)));
+        Some(Failure::shown_by(signature, Check { anomalies: vec![anomaly(operation)], ..check }))
+    };
+    pair(events).iter().filter_map(failure).collect()
+}
+
 fn anomaly(operation: &TimedOperation<'_>) -> Anomaly {
+    let explanation = format!("A {}", error(operation).unwrap_or_default());
+    one_operation(name(operation), operation, name(operation).to_owned(), explanation)
+}
+
+/// An anomaly that one operation shows, which the explanation calls A.
+pub(in crate::run) fn one_operation(
+    kind: &str,
+    operation: &TimedOperation<'_>,
+    text: String,
+    explanation: String,
+) -> Anomaly {
     let TimedOperation { process, invocation, .. } = *operation;
     let shown = CounterexampleOperation {
         label: "A".to_owned(),
         process,
         node: invocation.node.as_deref().map(str::to_owned),
         f: invocation.f.to_string(),
-        text: name(operation).to_owned(),
+        text,
         outcome: operation.outcome(),
         invoke_index: invocation.index,
         invoke_time: invocation.time,
         complete_time: operation.end(),
     };
     Anomaly {
-        kind: name(operation).to_owned(),
-        key: None,
+        kind: kind.to_owned(),
+        key: invocation.key.clone(),
         operations: vec![shown],
         edges: Vec::new(),
         wrong: vec![0],
-        explanation: vec![format!("A {}", error(operation).unwrap_or_default())],
+        explanation: vec![explanation],
     }
 }
 

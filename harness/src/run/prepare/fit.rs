@@ -1,11 +1,16 @@
 //! Decides which faults and runs a described system can have.
 
-use nemesis::fault::{FaultKind, Requirement, is_all};
+use std::collections::BTreeSet;
+
+use nemesis::fault::{FaultKind, Requirement};
 use nemesis::faults::{MEMBERSHIP, SNAPSHOT, TRANSFER, WIPE};
-use systems::{Adapter, Operator};
+use systems::{Adapter, Operator, only_reads};
+use workloads::history::Value;
+use workloads::workload::Workload;
 
 use super::resolved::ResolvedRun;
 use crate::run::RunSpec;
+use crate::scenario::Scenario;
 use crate::usage::BadUsage;
 
 /// A fault that needs a command of `[operators]`.
@@ -58,14 +63,45 @@ pub(crate) fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&
 
 /// The reason why the system of a run cannot have it, on one line; none if it can.
 pub(crate) fn refusal(spec: &RunSpec) -> Option<String> {
-    let run = match ResolvedRun::resolve(spec.clone()) {
-        Ok(run) => run,
-        Err(BadUsage(reason)) => return Some(reason.replace('\n', "; ")),
-    };
+    ResolvedRun::resolve(spec.clone()).err().map(|BadUsage(reason)| reason.replace('\n', "; "))
+}
+
+/// Refuses faults that the system cannot have. `--faults all` skips such faults, and so do the steps
+/// that such a run has recorded, which have seeds.
+pub(super) fn check_faults(run: &ResolvedRun) -> Result<(), BadUsage> {
     let description = run.description();
-    let mut requested = run.faults.iter().filter(|_| !is_all(&run.faults));
-    requested.find_map(|kind| {
-        let reason = missing_fault(&description, kind)?;
-        Some(format!("the system does not have the fault {}: {reason}", kind.name))
-    })
+    for kind in &run.faults {
+        let Some(reason) = missing_fault(&description, kind) else { continue };
+        let scenario = run.spec.scenario.as_deref().and_then(|path| Scenario::read(path).ok());
+        let is_drawn = run.all_faults && scenario.is_none();
+        let steps = scenario.iter().flat_map(|scenario| &scenario.steps).chain(&run.spec.steps);
+        let seeds =
+            Vec::from_iter(steps.filter(|step| step.fault == kind.name).map(|step| step.seed));
+        if seeds.contains(&None) || seeds.is_empty() && !is_drawn {
+            return Err(BadUsage(format!(
+                "the system does not have the fault {}: {reason}",
+                kind.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The workload without the operations of `--without-operations`. It must keep a read and a write.
+pub(crate) fn without_operations(
+    workload: &'static Workload,
+    names: Option<&str>,
+) -> Result<&'static Workload, BadUsage> {
+    let rest = check::promise::without_operations(workload, names);
+    let sides = |workload: &Workload| {
+        BTreeSet::from_iter(workload.required.iter().map(|f| only_reads(f, &Value::Null)))
+    };
+    if sides(rest) == sides(workload) && rest.required.len() >= workload.required.len().min(2) {
+        return Ok(rest);
+    }
+    Err(BadUsage(format!(
+        "the workload {} tests nothing without {}",
+        workload.name,
+        names.unwrap_or_default()
+    )))
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod fit;
 pub(crate) mod moved;
+pub(super) mod operation_limits;
 pub(crate) mod plans;
 pub(crate) mod resolved;
 mod services;

@@ -41,11 +41,14 @@ pub(super) fn written_plan(
             )));
         }
     }
-    let setting = Setting {
-        cluster: ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum },
-        time_limit: spec.time_limit,
-        seed: stream(seed, "plan"),
-    };
+    let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
+    // The error of `planned` has no place for the reason.
+    for (number, step) in (1..).zip(steps) {
+        step.spec()
+            .and_then(|fault| fault.fault(cluster, 0))
+            .map_err(|reason| BadUsage(format!("step {number}: {reason}")))?;
+    }
+    let setting = Setting { cluster, time_limit: spec.time_limit, seed: stream(seed, "plan") };
     scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
 }
 

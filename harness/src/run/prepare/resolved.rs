@@ -13,14 +13,15 @@ use record::program;
 use systems::{Adapter, Operator, ReadMode, Settings, StorageMode, SystemEntry, own_load};
 use workloads::workload::Workload;
 
+use super::operation_limits::Limits;
 use super::plans::{check_first_step, drawn_plan, plan_options, written_plan};
 use super::services::{self, fit_to_own_load};
 use super::subject::Subject;
 use crate::run::World;
 use crate::run::combined;
-use crate::run::load::read_only;
-use crate::run::load::runner::{FailFast, Limits};
+use crate::run::fail_fast::FailFast;
 use crate::run::random_seed;
+use crate::run::read_only;
 use crate::run::sealed_world::{near, search_path};
 use crate::run::spec::{Ending, FinalReads, RunSpec};
 use crate::scenario::{self, Scenario, Step};
@@ -77,6 +78,7 @@ impl ResolvedRun {
         if !steps.is_empty() {
             run.add_steps(steps)?;
         }
+        super::fit::check_faults(&run)?;
         run.check_exposures().map_err(BadUsage)?;
         run.check_commands().map_err(BadUsage)?;
         services::check_steps(&run).map_err(BadUsage)?;
@@ -404,7 +406,8 @@ fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>
         if !subject.description.has_own_load() {
             promise::check_models(workload).map_err(BadUsage)?;
         }
-        workloads.push(workload);
+        workloads
+            .push(super::fit::without_operations(workload, spec.without_operations.as_deref())?);
     }
     match combined::refusal(&subject.description, &workloads) {
         Some(reason) => Err(BadUsage(format!("{reason}\nhint: give each a run of its own"))),
@@ -477,6 +480,7 @@ fn check_faults(
             kind.name, kind.name
         )));
     }
+
     if let Some(kind) = faults.iter().find(|kind| spec.nodes < kind.nodes_min) {
         return Err(BadUsage(format!(
             "the fault {} needs at least {} nodes\nhint: --nodes 5",

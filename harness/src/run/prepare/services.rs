@@ -1,7 +1,9 @@
 //! Fits a run to a system of several services, and to one that brings its own load.
 
-use nemesis::aim::split_service;
+use nemesis::aim::exposures;
+use nemesis::spec::FaultSpec;
 use systems::Adapter;
+use systems::service::Service;
 
 use super::resolved::ResolvedRun;
 use crate::run::RunSpec;
@@ -48,7 +50,18 @@ pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
     }
     for planned in &run.plan {
         let variant = planned.fault.variant();
-        let Some(name) = split_service(&variant).1 else { continue };
+        let spec = FaultSpec::parse(planned.kind, Some(&variant))?;
+        let is_spared = |service: &&Service| {
+            exposures(planned.kind).iter().any(|class| !service.exposures.contains(class))
+        };
+        let mut spared = services.iter().filter(is_spared).flat_map(|service| &service.nodes);
+        if let Some(node) = spared.find(|node| spec.named_nodes().contains(node)) {
+            return Err(format!(
+                "the step `{} {variant}`: the description spares {node} this fault",
+                planned.kind.name
+            ));
+        }
+        let Some(name) = spec.service else { continue };
         if services.iter().all(|service| service.name != name && service.group != name) {
             let known = description.legend().unwrap_or_else(|| "none".to_owned());
             return Err(format!(

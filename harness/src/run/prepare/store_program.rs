@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use systems::Adapter;
 
-use crate::run::nodes::cluster::NodeProgram;
+use super::upgrade::NodeProgram;
 use crate::run::spec::RunSpec;
 use crate::usage::BadUsage;
 

@@ -1,5 +1,6 @@
 //! The process that makes a run: its start, its signals and its command line.
 
 pub(crate) mod command_line;
+pub(crate) mod progress;
 pub(crate) mod start;
 pub(crate) mod stop;

@@ -7,8 +7,8 @@ use sealed::orders::{self, Counters, Order};
 
 use super::platform::Sealed;
 
-use crate::run::load::progress::ProgressPrinter;
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::progress::ProgressPrinter;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::{self, ChosenPlatform, RunError};
@@ -21,14 +21,18 @@ pub(crate) fn is_inside() -> bool {
 /// Makes the run, and leaves what was recorded in its folder.
 pub(crate) async fn run(options: ResolvedRun) -> Result<Tally, RunError> {
     let stop = Stop::listen()?.with_branches()?;
-    let chosen = ChosenPlatform {
-        platform: Arc::new(Sealed::new(options.description().hosts().cloned())),
-        why: String::new(),
-        namespaces: None,
-    };
+    let chosen = platform_inside(&options);
     let progress = ProgressPrinter::new(options.is_silent(), options.spec.time_limit);
     // Every run has the same name here, so that the name changes nothing.
     let run_folder = RunFolder::existing(sealed::RUN.as_ref());
     let recorded = run::operate(&options, &chosen, &run_folder, progress, stop).await?;
     Ok(if recorded.is_some() { Tally::done() } else { Tally::planned(1) })
+}
+
+pub(crate) fn platform_inside(options: &ResolvedRun) -> ChosenPlatform {
+    ChosenPlatform {
+        platform: Arc::new(Sealed::new(options.description().hosts().cloned())),
+        why: String::new(),
+        namespaces: None,
+    }
 }

@@ -84,7 +84,7 @@ pub(super) fn replacement(run: &ResolvedRun, faults: &[FaultRecord]) -> Option<N
 /// The step at the next sync of its node in place of a file operation, and else at the next answer of
 /// any node. None if it waits for that already.
 fn at_other_event(step: &Step, near: Duration, time_limit: Duration) -> Option<Step> {
-    let missed: Trigger = step.variant.as_deref()?.parse().ok()?;
+    let missed = step.trigger()?;
     let is_any_sync = missed.kind == Kind::Sync && missed.name.is_empty() && missed.number == 1;
     let mut other = Trigger::after(Kind::Answer);
     if missed.kind.is_of_file() && !is_any_sync {

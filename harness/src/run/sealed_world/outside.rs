@@ -29,9 +29,9 @@ use super::{Observation, near, observation, places, refusals, search_path, summa
 use crate::run::process::command_line;
 
 use super::spin;
-use crate::run::load::progress::ProgressPrinter;
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::progress::ProgressPrinter;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::{self, Finished, Recorded};
 use crate::scenario::{LIMIT, Scenario, Step};
@@ -86,6 +86,49 @@ struct Made {
 /// Runs the world. `remarks` are further sentences for its summary. None if it was stopped before its
 /// nodes served.
 fn make(options: &ResolvedRun, remarks: &[String]) -> anyhow::Result<Option<Made>> {
+    let Some(Traced { run_folder, info, data }) = trace(options, remarks, None)? else {
+        return Ok(None);
+    };
+    let folder = run_folder.path();
+    let RecordedRun { events, facts, faults, .. } = RecordedRun::read(&folder)?;
+    let node_checks = recorded_run::node_checks(&folder)?;
+    // The failures of the nodes are in their file already.
+    let recorded = Recorded {
+        events: Arc::new(events),
+        faults,
+        facts,
+        node_checks,
+        node_failures: Vec::new(),
+    };
+    Ok(Some(Made { run_folder, info, recorded, data }))
+}
+
+/// Runs another command of the harness in the world of this run. There the command gets the run from
+/// [`spec_inside`]. Returns the folder that was [`sealed::RUN`]; none if the command was stopped.
+pub(crate) fn run_command(
+    options: &ResolvedRun,
+    command: &[&str],
+) -> anyhow::Result<Option<PathBuf>> {
+    Ok(trace(options, &[], Some(command))?.map(|traced| traced.run_folder.path()))
+}
+
+/// The run of the world in which this process is.
+pub(crate) fn spec_inside() -> Result<run::RunSpec, crate::usage::BadUsage> {
+    Ok(run::RunSpec::from_scenario(Path::new(sealed::RUN).join(INSIDE))?.out(sealed::TEMPORARY))
+}
+
+/// A world that has ended.
+struct Traced {
+    run_folder: RunFolder,
+    info: RunInfo,
+    data: NodeData,
+}
+
+fn trace(
+    options: &ResolvedRun,
+    remarks: &[String],
+    command: Option<&[&str]>,
+) -> anyhow::Result<Option<Traced>> {
     let folders = options.spec.search_path.clone().unwrap_or_else(|| {
         let path = std::env::var_os("PATH").unwrap_or_default();
         search_path::needed(&options.description().program_names(), &path)
@@ -102,7 +145,10 @@ fn make(options: &ResolvedRun, remarks: &[String]) -> anyhow::Result<Option<Made
     let fixed =
         (!options.spec.earlier_release).then(|| places::of(options.spec.adapter.as_deref()));
     let places = fixed.clone().unwrap_or_default();
-    let world = world_options(options, &folder, &places, &folders)?;
+    let mut world = world_options(options, &folder, &places, &folders)?;
+    if let Some(command) = command {
+        world.arguments.splice(1.., command.iter().map(OsString::from));
+    }
     let setup = setup(options, fixed.clone())?;
     let mut inside = Scenario::read(&folder.join("scenario.toml"))?;
     if !options.spec.episodes && !inside.steps.iter().any(Step::is_dependent) {
@@ -164,10 +210,7 @@ fn make(options: &ResolvedRun, remarks: &[String]) -> anyhow::Result<Option<Made
         }
     }
     say(options, &ended);
-    let RecordedRun { events, facts, faults, .. } = RecordedRun::read(&folder)?;
-    let node_checks = recorded_run::node_checks(&folder)?;
-    let recorded = Recorded { events: Arc::new(events), faults, facts, node_checks };
-    Ok(Some(Made { run_folder, info, recorded, data }))
+    Ok(Some(Traced { run_folder, info, data }))
 }
 
 fn world_options(
@@ -268,7 +311,8 @@ pub(crate) fn on_machine(places: &FixedPlaces, path: &Path) -> PathBuf {
 fn rename_paths(folder: &Path) -> anyhow::Result<()> {
     let absolute = format!("{}/", folder.display());
     let relative =
-        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS].map(|name| (name, ""));
+        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS, run::failures::OF_NODES]
+            .map(|name| (name, ""));
     for (name, outside) in relative.into_iter().chain([(sealed::OUTPUT, absolute.as_str())]) {
         let path = folder.join(name);
         // A world that failed has not written all of them.

@@ -9,9 +9,6 @@ use report::{files, recorded_run};
 use sealed::{Ended, Spin};
 use workloads::checker::{Check, Verdict};
 
-/// The name of the check that such a run fails.
-pub(crate) const CHECK: &str = "progress";
-
 /// Completes the files of the run, so that it can be judged.
 ///
 /// # Errors
@@ -29,6 +26,6 @@ pub(super) fn record(folder: &Path, spin: &Spin, ended: &Ended) -> anyhow::Resul
     let end = u64::try_from(ended.virtual_time.as_nanos()).unwrap_or(u64::MAX);
     let facts = RunFacts { end, ..RunFacts::default() };
     files::write_json(&folder.join("facts.json"), &facts)?;
-    let check = Check::new(CHECK, Verdict::Invalid, format!("{summary}: {reason}"));
+    let check = Check::new(crate::failure::SPIN, Verdict::Invalid, format!("{summary}: {reason}"));
     Ok(files::write_json(&folder.join(recorded_run::NODE_CHECKS), &[check])?)
 }

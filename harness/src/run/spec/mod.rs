@@ -87,7 +87,7 @@ pub struct RunSpec {
     /// ones; by default they are those of your PATH with a program that the description names
     #[arg(long, value_parser = search_path::parse, value_name = "FOLDERS")]
     pub search_path: Option<String>,
-    /// A further fault, such as '3s for 1s: kill leader'; may be repeated
+    /// A further fault, such as '3s for 1s: kill n2'; may be repeated
     ///
     /// In a sealed world it can wait for an event: '3s for 1s: kill one, after rename: *.snap'.
     #[arg(long = "step", value_name = "STEP")]
@@ -113,6 +113,10 @@ pub struct RunSpec {
     /// Number of nodes, from the last one, whose clients only read
     #[arg(long, default_value_t = 0, value_name = "NUMBER")]
     pub read_only_nodes: u16,
+    /// Operations that the clients leave out, separated by commas, such as cas
+    #[arg(long, value_name = "NAMES")]
+    pub without_operations: Option<String>,
+
     /// Draw the shares of operations and their sizes from the seed
     #[arg(long)]
     pub vary_load: bool,
@@ -234,6 +238,11 @@ impl RunSpec {
     pub fn step(mut self, step: Step) -> RunSpec {
         self.steps.push(step);
         self
+    }
+
+    /// The names in `--without-operations`.
+    pub(crate) fn left_out_operations(&self) -> impl Iterator<Item = &str> {
+        self.without_operations.iter().flat_map(|names| names.split(',')).map(str::trim)
     }
 
     /// Whether the run happens in a sealed world.

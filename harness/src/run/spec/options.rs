@@ -82,6 +82,7 @@ options! {
     "concurrency" concurrency: pub fn concurrency(u16);
     "keys" keys: pub fn keys(u16);
     "read-only-nodes" read_only_nodes: pub fn read_only_nodes(u16);
+    "without-operations" without_operations: pub fn without_operations(&str) as String;
     "vary-load" vary_load: pub fn vary_load(bool);
     "bursts" bursts: pub fn bursts(bool);
     "operation-timeout" operation_timeout: pub fn operation_timeout(Duration);

@@ -181,7 +181,7 @@ mod tests {
     const EVERY_OPTION: &str = "--system=etcd --adapter=a.toml --settings=w=1 --nodes=7 --programs=p \
         --search-path=/bin --upgrade-to=u --read-mode=local --storage=memory --fsync=off --shards=2 \
         --snapshot-entries=9 --setup=drawn,sessions=60/200 --bug=b --workload=set --rate=0.5 \
-        --concurrency=4 --keys=2 --read-only-nodes=1 --vary-load --bursts \
+        --concurrency=4 --keys=2 --read-only-nodes=1 --without-operations=cas --vary-load --bursts \
         --operation-timeout=1500ms --faults=kill \
         --interval=90s --fault-order=swarm --faults-at-once=3 --keep-quorum --disk-model=posix \
         --first-start=unsynced --earlier-release --near=1s \

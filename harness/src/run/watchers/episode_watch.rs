@@ -14,7 +14,7 @@ use workloads::checker::Check;
 use super::replica_watch::Compared;
 use crate::run::nodes::cluster::Cluster;
 use crate::run::phases::proof_under_load::ProofUnderLoad;
-use crate::run::phases::recovery;
+use crate::run::phases::recovery::{self, Recovery};
 use crate::run::prepare::resolved::ResolvedRun;
 
 /// The episodes of a run, and what was seen after them.
@@ -28,8 +28,8 @@ pub(in crate::run) struct EpisodeWatch<'a> {
     compared: Compared,
     /// The heal from which the cluster has not recovered yet.
     awaited: Option<Healed>,
-    /// The facts of a recovery that has reached its limit.
-    failed: Option<RunFacts>,
+    /// The recovery from that heal, if it has reached its limit.
+    failed: Option<Recovery>,
 }
 
 impl<'a> EpisodeWatch<'a> {
@@ -87,18 +87,18 @@ impl<'a> EpisodeWatch<'a> {
             self.awaited = *unconfirmed.borrow_and_update();
             let recovery = async {
                 let Some(healed) = self.awaited else { return std::future::pending().await };
-                let facts =
+                let measured =
                     recovery::measure_under_load(system, cluster, &self.proof, self.options);
-                (healed, facts.await)
+                (healed, measured.await)
             };
-            let (healed, facts) = tokio::select! {
+            let (healed, recovery) = tokio::select! {
                 biased;
                 // An event of the episode may come late, and begin another fault.
                 _ = unconfirmed.changed() => continue,
                 measured = recovery => measured,
             };
-            if facts.recovery.is_none() {
-                self.failed = Some(RunFacts { final_heal: Some(nanoseconds(healed)), ..facts });
+            if recovery.time.is_none() {
+                self.failed = Some(recovery);
                 return self.proof.end_load();
             }
             self.awaited = None;
@@ -109,11 +109,14 @@ impl<'a> EpisodeWatch<'a> {
 
     /// Notes the last heal if the cluster has not recovered from it. Returns the part of the recovery
     /// limit that is used up, and none if the recovery has failed.
-    pub(in crate::run) fn hand_over(&mut self, facts: &mut RunFacts) -> Option<Duration> {
+    pub(in crate::run) fn hand_over(
+        &mut self,
+        facts: &mut RunFacts,
+        recovery: &mut Recovery,
+    ) -> Option<Duration> {
         if let Some(failed) = self.failed.take() {
-            facts.final_heal = failed.final_heal;
-            facts.recovery_limit = failed.recovery_limit;
-            facts.unrecovered = failed.unrecovered;
+            facts.final_heal = self.awaited.map(nanoseconds);
+            *recovery = failed;
             return None;
         }
         let latest = *self.sequence.unconfirmed().borrow();
@@ -125,11 +128,11 @@ impl<'a> EpisodeWatch<'a> {
     }
 
     /// Names the episode from which the cluster has not recovered, if there is one.
-    pub(in crate::run) fn name_episode(&self, facts: &mut RunFacts) {
+    pub(in crate::run) fn name_episode(&self, recovery: &mut Recovery) {
         let Some(position) = self.sequence.latest_episode() else { return };
-        let Some(reason) = facts.unrecovered.last_mut() else { return };
+        let Some(failure) = recovery.failures.last_mut() else { return };
         let episode = &self.sequence.episodes()[position];
-        *reason += &format!(
+        failure.check.summary += &format!(
             ", after episode {} ({} at {})",
             position + 1,
             episode.kinds.join(", "),

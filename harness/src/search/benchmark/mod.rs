@@ -230,8 +230,8 @@ fn repeat(spec: &BenchmarkSpec, measurements: &mut [Measurement<'_>]) -> anyhow:
         running.extend(next.iter().map(|(position, job)| (job.name.clone(), *position)));
         next.into_iter().map(|(_, job)| job).collect()
     };
-    let mut tally = Tally::search();
-    let done = |EndedJob { run, record }: EndedJob| {
+    let mut tally = Tally::default();
+    let done = |EndedJob { run, record, .. }: EndedJob| {
         let Shared { measurements, running } = &mut *shared.lock();
         let position = running.remove(&record.case).context("a run that was not started")?;
         let measurement = &mut measurements[position];

@@ -10,9 +10,9 @@ use report::recorded_run::RecordedRun;
 use report::words;
 use workloads::history::{Event, EventKind};
 
-use crate::campaign::outcome::{CRASH, pattern};
-use crate::explain::sighting::Sighting;
+use crate::failure::{CRASH, Failure};
 use crate::run::logs::node_logs;
+use crate::run::logs::pattern::pattern;
 
 /// Most last lines, and most rare ones.
 const LAST_MAX: usize = 6;
@@ -40,8 +40,8 @@ pub(super) struct Clues {
 }
 
 impl Clues {
-    pub(super) fn new(folder: &Path, run: &RecordedRun, sighting: &Sighting) -> Clues {
-        let end = sighting.span.as_ref().map_or(run.facts.end, |span| span.end);
+    pub(super) fn new(folder: &Path, run: &RecordedRun, failure: &Failure) -> Clues {
+        let end = failure.span.as_ref().map_or(run.facts.end, |span| span.end);
         let lines = node_log::of_run(folder, &run.facts);
         let begun =
             run.faults.iter().filter(|fault| fault.installed_time.is_some_and(|time| time <= end));
@@ -50,26 +50,26 @@ impl Clues {
             .into_iter()
             .flat_map(|fault| &fault.targets);
         let concerned: Vec<String> =
-            sighting.node.iter().chain(targets).map(ToString::to_string).collect();
+            failure.node.iter().chain(targets).map(ToString::to_string).collect();
         let node = concerned.first();
-        let last = node.and_then(|node| match sighting.check.name.as_str() {
-            CRASH => at_crash(folder, run).or_else(|| end_of_log(folder, node)),
+        let last = node.and_then(|node| match failure.check.name.as_str() {
+            CRASH => at_crash(folder, node, failure).or_else(|| end_of_log(folder, node)),
             _ => last_lines(&lines, node, end)
-                .or_else(|| sighting.span.is_none().then(|| end_of_log(folder, node))?),
+                .or_else(|| failure.span.is_none().then(|| end_of_log(folder, node))?),
         });
         let rare = rare_lines(&lines, &concerned, end, last.as_ref());
         Clues {
             logs: last.into_iter().chain(rare).collect(),
-            client_error: client_error(run, node, sighting),
+            client_error: client_error(run, node, failure),
         }
     }
 }
 
 /// The line that the crash quotes, with the stack before or after it.
-fn at_crash(folder: &Path, run: &RecordedRun) -> Option<Excerpt> {
-    let finding = run.facts.node_findings.first()?;
-    let (node, mut lines) = node_logs::excerpt(folder, finding)?;
-    let quoted = lines.iter().position(|line| node_logs::quotes(finding, line)).unwrap_or(0);
+fn at_crash(folder: &Path, node: &str, crash: &Failure) -> Option<Excerpt> {
+    let mut lines = node_logs::excerpt(folder, crash)?;
+    let quoted =
+        lines.iter().position(|line| node_logs::quotes(crash.sentence(), line)).unwrap_or(0);
     let traceback = lines[..quoted].iter().rposition(|line| line.starts_with("Traceback"));
     let is_in_stack = quoted > 0 && lines[quoted - 1].starts_with(char::is_whitespace);
     let first =
@@ -145,8 +145,8 @@ fn rare_lines(
 
 /// A wrong answer has its errors before it, and a node that fails has them afterwards. A `cas` that is
 /// refused is no error.
-fn client_error(run: &RecordedRun, node: Option<&String>, sighting: &Sighting) -> Option<String> {
-    let wrong = sighting.span.as_ref().filter(|_| !sighting.operations().is_empty());
+fn client_error(run: &RecordedRun, node: Option<&String>, failure: &Failure) -> Option<String> {
+    let wrong = failure.span.as_ref().filter(|_| !failure.operations().is_empty());
     let end = wrong.map_or(u64::MAX, |span| span.end);
     let errors = || {
         run.events

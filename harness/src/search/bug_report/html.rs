@@ -32,13 +32,13 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
 
 fn first_screen(report: &BugReport<'_>) -> Markup {
     let Some(run) = &report.run else { return html! {} };
-    let drawing = picture(&run.sighting.check, &run.results.fault_windows);
+    let drawing = picture(&run.failure.check, &run.results.fault_windows);
     html! {
         section.first {
             @if drawing.0.is_empty() {
                 p.lead { (report.shown.summary) }
             } @else {
-                @if let Some(conclusion) = report.shown.explanation.last() { p.lead { (conclusion) } }
+                p.lead { (report.conclusion()) }
                 (drawing)
             }
             div.clues {

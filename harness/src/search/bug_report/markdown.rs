@@ -13,9 +13,9 @@ pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
     let mut text = JobSummary::new(&report.title());
     report.remarks().iter().for_each(|remark| text.paragraph(remark));
     let shown = report.shown;
-    text.paragraph(shown.explanation.last().unwrap_or(&shown.summary));
+    text.paragraph(&report.conclusion());
     if let Some(run) = &report.run {
-        let picture = sketch::lines(&run.sighting, &run.results.fault_windows);
+        let picture = sketch::lines(&run.failure, &run.results.fault_windows);
         if !picture.is_empty() {
             text.code(&picture.join("\n"));
         }

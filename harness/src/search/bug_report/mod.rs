@@ -19,8 +19,9 @@ use sealed::functions;
 use self::clues::Clues;
 use super::finding::{Finding, Stage};
 use super::state::State;
-use crate::explain::kept_test;
-use crate::explain::sighting::{Sighting, repeating};
+use crate::failure::{Failure, START};
+use crate::findings::groups::{self, Named};
+use crate::findings::kept_test::{self, KeptTest};
 use crate::run::process::command_line;
 use crate::run::records::recorded_images;
 use crate::scenario::{Identity, Scenario};
@@ -61,7 +62,7 @@ struct Fact {
 struct ShownRun {
     recorded: RecordedRun,
     results: Results,
-    sighting: Sighting,
+    failure: Failure,
     clues: Clues,
     scenario: Scenario,
 }
@@ -76,6 +77,11 @@ pub(super) fn write_all(root: &Path, state: &mut State) -> anyhow::Result<()> {
     for (number, finding) in (1..).zip(&state.findings.0).filter(|(_, finding)| !finding.is_written)
     {
         BugReport::new(root, number, finding, state).write(root)?;
+        let unstarted = finding.folder.as_ref().filter(|_| finding.lead.check == START);
+        if let Some(scenario) = unstarted.and_then(|run| kept_test(&root.join(run), finding, state))
+        {
+            scenario.write(&root.join(file(number, "toml")))?;
+        }
     }
     state.findings.0.iter_mut().for_each(|finding| finding.is_written = true);
     // Findings that turned out to be one leave the last numbers.
@@ -90,18 +96,36 @@ pub(super) fn write_all(root: &Path, state: &mut State) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn identity(finding: &Finding, state: &State) -> Identity {
-    let is_own = |symptom: &&_| state.findings.0.iter().any(|other| other.symptom.is_like(symptom));
-    let fixed = state.settings.split(',').map(str::trim).filter(|setting| !setting.is_empty());
-    Identity {
+/// The test for the run in this folder, with the failures of all runs of the finding. A failure that has
+/// a page of its own needs an entry of its own.
+fn kept_test(folder: &Path, finding: &Finding, state: &State) -> Option<Scenario> {
+    let mut named = Named::default();
+    named.add(std::slice::from_ref(&finding.lead));
+    for seen in finding.occurrences.iter() {
+        let others = || {
+            state.findings.counting().filter(|other| {
+                other.needs.as_ref().is_none_or(|needs| seen.run.conditions.had.meet(needs))
+            })
+        };
+        let own = seen.own.iter().filter(|failure| {
+            finding.is_about(failure) || !others().any(|other| other.is_about(failure))
+        });
+        named.add(&Vec::from_iter(own.cloned()));
+    }
+    let mut test = KeptTest::of_run(folder, &[]).ok()?;
+    test.finding = Identity {
         title: finding.title().to_owned(),
-        system: state.system.clone(),
-        fixed_settings: fixed.map(str::to_owned).collect(),
+        fixed_settings: finding.untested.clone(),
         needs: finding.needs.clone(),
         rate: finding.rate,
-        symptoms: finding.forms().cloned().collect(),
-        also: finding.companions.iter().filter(|symptom| !is_own(symptom)).cloned().collect(),
+        failures: named.failures,
+        consequences: named.consequences,
+        ..test.finding
+    };
+    if let Some(had) = test.finding.had.as_mut().filter(|_| finding.lead.check == START) {
+        had.settings = finding.occurrences.common_settings();
     }
+    Some(test.into_scenario())
 }
 
 fn rare_calls(trace: &Trace, state: &State) -> Vec<Row> {
@@ -124,11 +148,11 @@ impl ShownRun {
     fn read(folder: &Path, finding: &Finding, state: &State) -> Option<ShownRun> {
         let recorded = RecordedRun::read(folder).ok()?;
         let results = recorded_run::results(folder).ok()?;
-        let sighting = repeating(&finding.smallest().symptom, folder, &results)?;
-        let mut scenario = kept_test::scenario(folder, Some(identity(finding, state))).ok()?;
+        let failure = groups::named_in(folder, &finding.lead.anywhere())?;
+        let mut scenario = kept_test(folder, finding, state)?;
         finding.title().clone_into(&mut scenario.about);
-        let clues = Clues::new(folder, &recorded, &sighting);
-        Some(ShownRun { recorded, results, sighting, clues, scenario })
+        let clues = Clues::new(folder, &recorded, &failure);
+        Some(ShownRun { recorded, results, failure, clues, scenario })
     }
 
     fn facts(&self) -> Vec<Fact> {
@@ -276,6 +300,8 @@ impl BugReport<'_> {
             let is_simulated = self.finding.folder.is_none();
             return if is_simulated {
                 "This repeats the simulated run exactly."
+            } else if self.finding.lead.check == START {
+                "This starts the same cluster."
             } else {
                 "The files of its run are gone."
             }
@@ -298,14 +324,25 @@ impl BugReport<'_> {
         if scenario.options.get("adapter").is_some() {
             text += " It needs the description of the system; --adapter FILE names another place.";
         }
-        text
+        let file = format!("{}.toml", self.number);
+        text += &format!(" `accept {file} --issue LINK` keeps it from failing CI, ");
+        text + &format!("and `confirm {file}` tests a fix.")
+    }
+
+    /// The last two steps of the explanation, because the last step refers to the step before it.
+    fn conclusion(&self) -> String {
+        self.shown
+            .explanation
+            .rchunks(2)
+            .next()
+            .map_or_else(|| self.shown.summary.clone(), |steps| steps.join(" "))
     }
 
     /// A sentence above the faults.
     fn needs(&self) -> String {
         match &self.finding.needs {
             Some(needs) => format!("It needs {needs}."),
-            None => "Which of them it needs is not known.".to_owned(),
+            None => "Its trigger is not isolated.".to_owned(),
         }
     }
 
@@ -313,7 +350,7 @@ impl BugReport<'_> {
     fn remarks(&self) -> Vec<String> {
         let accepted =
             self.finding.accepted.iter().map(|label| format!("It is accepted: {}", label.issue));
-        accepted.chain(super::findings::refusal(self.finding)).collect()
+        accepted.chain(super::findings::suspicion(self.finding)).collect()
     }
 
     /// The stack of the thread at whose event the last such fault began.

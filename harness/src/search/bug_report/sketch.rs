@@ -5,7 +5,7 @@ use std::ops::Range;
 use report::numbers::FaultWindow;
 use report::words;
 
-use crate::explain::sighting::Sighting;
+use crate::failure::Failure;
 
 /// Most operations that are drawn.
 const OPERATIONS_MAX: usize = 12;
@@ -22,14 +22,14 @@ struct Bar {
 
 /// One line for each operation, and for each fault that was in force meanwhile. Time goes to the
 /// right, and only its order is drawn.
-pub(super) fn lines(sighting: &Sighting, faults: &[FaultWindow]) -> Vec<String> {
-    let operations = sighting.operations();
+pub(super) fn lines(failure: &Failure, faults: &[FaultWindow]) -> Vec<String> {
+    let operations = failure.operations();
     let Some(span) =
-        sighting.span.clone().filter(|_| (1..=OPERATIONS_MAX).contains(&operations.len()))
+        failure.span.clone().filter(|_| (1..=OPERATIONS_MAX).contains(&operations.len()))
     else {
         return Vec::new();
     };
-    let wrong = sighting.wrong_operation().map(|wrong| wrong.invoke_index);
+    let wrong = failure.wrong_operation().map(|wrong| wrong.invoke_index);
     let of_operations = operations.iter().map(|operation| Bar {
         name: format!(
             "{} {} {}",

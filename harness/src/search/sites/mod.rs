@@ -20,7 +20,7 @@ pub(super) use self::cause::{Cause, Timing};
 pub(super) use self::learning::Source;
 pub(super) use self::window::Window;
 use super::chain::Attempt;
-use super::merge::join_maps;
+use super::maps::join_maps;
 
 /// Most sites. A program may write other words into every log line.
 const SITES_MAX: usize = 20_000;
@@ -294,6 +294,19 @@ impl Sites {
             Progress { window, opened, all: sites().count() }
         };
         Window::ALL.map(progress).into_iter().filter(|progress| progress.all > 0).collect()
+    }
+
+    /// Whether a fault has waited at every site, as far as the faults of this search fit the site.
+    pub(super) fn have_all_been_tried(&self) -> bool {
+        let used = BTreeSet::from_iter(self.0.values().flat_map(|site| &site.opened));
+        let is_open = |site: &Site| {
+            site.tries.is_empty()
+                && site
+                    .openings(|_| true)
+                    .iter()
+                    .any(|opening| used.is_empty() || used.contains(&opening.window))
+        };
+        !self.0.values().any(is_open)
     }
 
     /// Such as `120 of 3,400 had a fault`; none without sites.

@@ -186,7 +186,7 @@ fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
     let real =
         Trial::new(RunSpec::default().workload("bank").faults("reset,slow-disk,client-pause"));
     let mut findings = Findings::default();
-    findings.add(Finding::default().with_trial(real.clone(), false), 1.0);
+    findings.add(Finding::default().with_trial(real.clone(), ""), 1.0);
     findings.add_repetition(&real, 0, &[]);
     let jobs: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &findings)).collect();
     assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
@@ -425,7 +425,7 @@ fn runs_get_a_single_fault_while_known_findings_take_most() {
             let trial = search.ended(&job.name).unwrap().trial;
             search.steering.add_run(&trial);
             if is_lost {
-                search.steering.add_loss(&trial, None, 1);
+                search.steering.add_loss(&trial, None);
             }
         }
         count

@@ -69,7 +69,9 @@ mod tests {
         let trial = Trial::deserialize(&stored).unwrap();
         assert!(trial.spec.is_sealed() && trial.spec.rate == 20.0 && trial.spec.steps.len() == 1);
         assert!(
-            ["--keys=3", "--settings=w=1"].iter().all(|choice| trial.choices().contains(*choice))
+            ["keys", "settings"]
+                .iter()
+                .all(|name| trial.chosen_options().any(|(own, _)| own == *name))
         );
         assert_eq!(serde_json::to_value(&trial).unwrap(), stored);
     }

@@ -47,25 +47,44 @@ const MODEL_HINT: &str = "the workload needs an operation that reads, with `fina
 
 /// Makes the controls of a workload, on clusters whose files are below `root`.
 pub(super) fn make(
-    mut options: ResolvedRun,
+    options: ResolvedRun,
     chosen: &ChosenPlatform,
     root: &Path,
     stop: &Stop,
 ) -> anyhow::Result<Control> {
-    let workload = options.first().workload.name.to_owned();
+    with_attempts(
+        options,
+        |options| Ok(observe(&Trial::new(options.clone(), chosen, root, stop.clone())?)),
+        || stop.requested(),
+    )
+}
+
+/// Calls `observe` with further seeds while the control fails.
+pub(super) fn with_attempts(
+    mut options: ResolvedRun,
+    observe: impl Fn(&ResolvedRun) -> anyhow::Result<Observed>,
+    is_stopped: impl Fn() -> bool,
+) -> anyhow::Result<Control> {
     let mut attempts = 0;
     loop {
-        let trial = Trial::new(options.clone(), chosen, root, stop.clone())?;
-        let observed = attempt(&trial).unwrap_or_else(|reason| Observed::NotMade { reason });
-        // Nodes without their data may log anything.
-        trial.finish();
+        let control = Control {
+            workload: options.first().workload.name.to_owned(),
+            observed: observe(&options)?,
+        };
         attempts += 1;
-        let control = Control { workload: workload.clone(), observed };
-        if !control.has_failed() || attempts == ATTEMPTS_MAX || stop.requested() {
+        if !control.has_failed() || attempts == ATTEMPTS_MAX || is_stopped() {
             return Ok(control);
         }
         options.seed = options.seed.wrapping_add(1);
     }
+}
+
+/// Breaks the cluster of a trial, and stops it.
+pub(super) fn observe(trial: &Trial) -> Observed {
+    let observed = attempt(trial).unwrap_or_else(|reason| Observed::NotMade { reason });
+    // Nodes without their data may log anything.
+    trial.finish();
+    observed
 }
 
 /// The error is the reason why nothing could be broken.

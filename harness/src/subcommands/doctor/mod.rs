@@ -14,6 +14,7 @@ mod controls;
 mod nodes;
 mod operations;
 mod operators;
+mod sealed_controls;
 mod session;
 mod stray_files;
 mod trial;
@@ -31,12 +32,12 @@ use workloads::checker::Verdict;
 use self::checklist::{Checklist, Failure, Halted};
 use self::trial::Trial;
 use crate::campaign::controls::{Control, RESULTS, SPECS};
-use crate::run::RunSpec;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::subject::{DEFAULT_SYSTEM, Subject};
 use crate::run::process::start;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
+use crate::run::{RunSpec, sealed_world};
 use crate::usage::BadUsage;
 
 /// Name of the folder in the results directory.
@@ -115,6 +116,7 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         }
         Err(unknown_system) => return Err(unknown_system.into()),
     };
+    crate::findings::accepted::documented(&description)?;
     let workloads = words::counted(description.offered_workloads().len() as u64, "workload");
     checklist.pass("file", &format!("the system {} with {workloads}", description.name()));
     let folder = match check_version(&mut checklist, &description, args.nodes) {
@@ -137,8 +139,14 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
 
 /// Writes the results after each workload, because the search may kill this process.
 fn controls_of_search(folder: &Path) -> anyhow::Result<Tally> {
+    if sealed_world::is_inside() {
+        return sealed_controls::inside();
+    }
     let specs: Vec<RunSpec> = serde_json::from_slice(&std::fs::read(folder.join(SPECS))?)?;
     let runs = specs.into_iter().map(ResolvedRun::resolve_own).collect::<Result<Vec<_>, _>>()?;
+    if runs.iter().all(|run| run.spec.is_sealed()) {
+        return sealed_controls::outside(runs, folder);
+    }
     let chosen = start::enter_platform(runs.first().context("no workload is given")?)?;
     start::log_to_stderr();
     let runtime = start::runtime()?;
@@ -236,8 +244,10 @@ fn try_clusters(
 }
 
 fn try_running_cluster(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
-    if !trial.is_external() {
+    if !trial.is_external() || trial.description.has_digest() {
         nodes::check_digest(checklist, trial);
+    }
+    if !trial.is_external() {
         nodes::check_running_version(checklist, trial);
         checklist.check("node.restart", || nodes::restart(trial))?;
         checklist.check("exits.shutdown", || nodes::shutdown(trial))?;

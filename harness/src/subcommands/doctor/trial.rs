@@ -82,6 +82,15 @@ impl Trial {
     ) -> anyhow::Result<Trial> {
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
         let folder = RunFolder::create(root, options.first().workload.name, &time, options.seed)?;
+        Trial::in_folder(options, chosen, folder, stop)
+    }
+
+    pub(super) fn in_folder(
+        options: ResolvedRun,
+        chosen: &ChosenPlatform,
+        folder: RunFolder,
+        stop: Stop,
+    ) -> anyhow::Result<Trial> {
         let (system, cluster) = run::assemble(&options, chosen, &folder)?;
         Ok(Trial {
             description: options.description(),

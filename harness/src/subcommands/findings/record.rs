@@ -108,7 +108,7 @@ impl RowRecord {
         }
     }
 
-    pub(super) fn add(&mut self, EndedJob { run, record }: EndedJob) {
+    pub(super) fn add(&mut self, EndedJob { run, record, .. }: EndedJob) {
         let shown = run
             .results
             .as_ref()

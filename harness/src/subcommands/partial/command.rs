@@ -158,7 +158,10 @@ fn labels(subjects: &[Subject]) -> impl Iterator<Item = String> {
 }
 
 /// The effect of the partition in a run, or the reason why the run does not show it.
-fn effect(root: &Path, EndedJob { run: child, record: run }: &EndedJob) -> Result<Effect, String> {
+fn effect(
+    root: &Path,
+    EndedJob { run: child, record: run, .. }: &EndedJob,
+) -> Result<Effect, String> {
     let Some(folder) = &run.folder else { return Err(run.summary.clone()) };
     // A partition under which no operation succeeds is a result here.
     let outcome = child.outcome(Faults::Optional);

@@ -9,6 +9,7 @@
 //! live.rs        those in a live container
 //! probes.rs      those of a service for each of its nodes
 //! operators.rs   members, leadership and snapshots by such commands
+//! running_cluster.rs  the data of a run in a cluster that it does not start
 //! assertions.rs  the files of the Antithesis SDKs
 //! ```
 
@@ -18,6 +19,7 @@ mod launch;
 pub(crate) mod live;
 mod operators;
 mod probes;
+pub(crate) mod running_cluster;
 pub(crate) mod temporary;
 mod volumes;
 
@@ -37,8 +39,9 @@ use workloads::workload::{Interface, Workload};
 use self::commands::{Addresses, Commands};
 use self::launch::{Launch, Launcher};
 use self::operators::CommandOperators;
+use self::running_cluster::Tenancy;
+use crate::command::ClientPrograms;
 use crate::command::shortened;
-use crate::command::{self, ClientPrograms};
 use crate::own_load::TestCommands;
 use crate::{
     Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, CommandCall, FaultCommand,
@@ -61,6 +64,10 @@ pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
         None => Arc::new(ClientPrograms::new(&adapter, &options)),
     };
     let has_commands = adapter.operators.commands().iter().any(|(_, command)| !command.is_empty());
+    let origin = match adapter.external {
+        Some(_) => Origin::Running(Tenancy::new(&adapter, &options)),
+        None => Origin::Launched(Launcher::default()),
+    };
     let commands = Arc::new(Commands::new(adapter.clone(), options));
     let operators = CommandOperators { commands: commands.clone(), wire: wire.clone() };
     Box::new(Described {
@@ -68,7 +75,7 @@ pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
         wire,
         commands,
         operators: has_commands.then_some(operators),
-        launcher: Launcher::default(),
+        origin,
         prepared: Mutex::default(),
         is_initialized: AtomicBool::new(false),
         replica_failure: Mutex::default(),
@@ -80,18 +87,48 @@ struct Described {
     wire: Arc<dyn System>,
     commands: Arc<Commands>,
     operators: Option<CommandOperators>,
-    launcher: Launcher,
+    origin: Origin,
     /// The command of each node that was prepared and not started yet.
     prepared: Mutex<BTreeMap<NodeId, Vec<OsString>>>,
     is_initialized: AtomicBool,
     replica_failure: Mutex<Option<String>>,
 }
 
+/// The source of the nodes.
+enum Origin {
+    Launched(Launcher),
+    Running(Tenancy),
+}
+
 impl Described {
+    /// None if the harness starts the nodes.
+    fn tenancy(&self) -> Option<&Tenancy> {
+        match &self.origin {
+            Origin::Launched(_) => None,
+            Origin::Running(tenancy) => Some(tenancy),
+        }
+    }
+
+    fn kept_apart(&self, client: Box<dyn Client>) -> Box<dyn Client> {
+        self.tenancy().into_iter().fold(client, |client, tenancy| tenancy.kept_apart(client))
+    }
+
+    /// Asks the protocol about a whole node. A running cluster is not asked, because it has the data
+    /// and the members of other users.
+    fn ask_own_node<'a, T: 'a>(
+        &self,
+        ask: impl FnOnce() -> BoxFuture<'a, Option<T>>,
+    ) -> BoxFuture<'a, Option<T>> {
+        if self.tenancy().is_some() { Box::pin(async { None }) } else { ask() }
+    }
+
     fn launch(&self, context: &NodeContext) -> io::Result<Launch> {
+        let Origin::Launched(launcher) = &self.origin else {
+            return Err(io::Error::other("the nodes are running already"));
+        };
         let service = self.adapter.service_of(context.node)?;
         let protocol = self.wire.variables(&volumes::own_context(service, context));
-        self.launcher.next(&self.adapter, &self.commands.options, context, protocol)
+        launcher.next(&self.adapter, &self.commands.options, context, protocol)
     }
 
     async fn digest(&self, address: SocketAddr) -> Result<ReplicaState, String> {
@@ -110,10 +147,13 @@ impl Described {
 
 impl Nodes for Described {
     fn name(&self) -> &'static str {
-        if self.adapter.is_built_in() { self.adapter.name() } else { command::ENTRY.name }
+        if self.adapter.is_built_in() { self.adapter.name() } else { self.adapter.entry().name }
     }
 
     fn prepare(&self, context: &NodeContext) -> io::Result<()> {
+        if self.tenancy().is_some() {
+            return Ok(());
+        }
         let own = volumes::own_context(self.adapter.service_of(context.node)?, context);
         std::fs::create_dir_all(&own.data)?;
         self.wire.prepare(&own)?;
@@ -131,7 +171,9 @@ impl Nodes for Described {
     }
 
     fn upgrade(&self, node: NodeId, programs: &Path) {
-        self.launcher.upgrade(node, programs);
+        if let Origin::Launched(launcher) = &self.origin {
+            launcher.upgrade(node, programs);
+        }
     }
 
     fn initialize(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
@@ -141,8 +183,7 @@ impl Nodes for Described {
         Box::pin(async move {
             told_wire.await?;
             let init = &self.adapter.cluster.init;
-            let is_due = !init.is_empty() && self.adapter.external.is_none();
-            if is_due && !self.is_initialized.load(Ordering::Relaxed) {
+            if !init.is_empty() && !self.is_initialized.load(Ordering::Relaxed) {
                 let timeout = self.adapter.node.start_timeout.unwrap_or(INIT_TIMEOUT);
                 self.commands.run(scope, "cluster.init", init, timeout).await?;
                 self.is_initialized.store(true, Ordering::Relaxed);
@@ -177,15 +218,27 @@ impl Nodes for Described {
     }
 
     fn is_ready(&self, address: SocketAddr, nodes: usize) -> BoxFuture<'_, bool> {
-        self.wire.is_ready(address, nodes)
+        // The file of a running cluster need not name all members.
+        if self.tenancy().is_some() {
+            Box::pin(async { true })
+        } else {
+            self.wire.is_ready(address, nodes)
+        }
     }
 
     fn start_limit(&self) -> Duration {
-        self.adapter.node.start_timeout.unwrap_or_else(|| self.wire.start_limit())
+        self.adapter
+            .node
+            .start_timeout
+            .or_else(|| self.tenancy()?.start_limit())
+            .unwrap_or_else(|| self.wire.start_limit())
     }
 
     fn form(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
-        self.wire.form(nodes)
+        match self.tenancy() {
+            Some(tenancy) => Box::pin(tenancy.adopt(self.wire.as_ref(), nodes.clone())),
+            None => self.wire.form(nodes),
+        }
     }
 
     fn shutdown_status(&self) -> i32 {
@@ -262,7 +315,11 @@ impl System for Described {
     }
 
     fn background_clients(&self, nodes: &Addresses) -> BackgroundClients {
-        self.wire.background_clients(nodes)
+        if self.tenancy().is_some() {
+            BackgroundClients::default()
+        } else {
+            self.wire.background_clients(nodes)
+        }
     }
 
     fn adopt(&self, nodes: &Addresses) -> BoxFuture<'_, Result<String, String>> {
@@ -270,12 +327,15 @@ impl System for Described {
     }
 
     fn release(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
-        self.wire.release(nodes)
+        match self.tenancy() {
+            Some(tenancy) => Box::pin(tenancy.release(self.wire.as_ref(), nodes.clone())),
+            None => self.wire.release(nodes),
+        }
     }
 
     fn replica(&self, address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
         if !self.adapter.has_digest() {
-            return self.wire.replica(address);
+            return self.ask_own_node(|| self.wire.replica(address));
         }
         Box::pin(async move {
             let state = self.digest(address).await;
@@ -288,7 +348,7 @@ impl System for Described {
     }
 
     fn member_lists(&self, address: SocketAddr) -> BoxFuture<'_, Option<Vec<crate::MemberList>>> {
-        self.wire.member_lists(address)
+        self.ask_own_node(|| self.wire.member_lists(address))
     }
 
     fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
@@ -309,7 +369,7 @@ impl System for Described {
     }
 
     fn client(&self, node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {
-        self.wire.client(node, address, interface)
+        self.kept_apart(self.wire.client(node, address, interface))
     }
 
     fn workload_client(
@@ -318,7 +378,7 @@ impl System for Described {
         address: SocketAddr,
         workload: &'static Workload,
     ) -> Box<dyn Client> {
-        self.wire.workload_client(node, address, workload)
+        self.kept_apart(self.wire.workload_client(node, address, workload))
     }
 
     /// Where clients follow the leader, the other nodes need not take operations.

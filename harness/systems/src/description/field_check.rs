@@ -209,3 +209,33 @@ pub(super) fn workloads(adapter: &Adapter) -> Result<(), Mistake> {
     }
     Ok(())
 }
+
+/// Refuses fields that have no effect on a running cluster.
+pub(super) fn without_effect(adapter: &Adapter, text: &str) -> Result<(), Mistake> {
+    /// A section stands for all of its fields.
+    const OF_LAUNCHED_NODES: [&str; 9] = [
+        "node",
+        "network",
+        "tests",
+        "operators",
+        "upgrade",
+        "logs",
+        "exits",
+        "cluster.init",
+        "version.running",
+    ];
+    if adapter.external.is_none() {
+        return Ok(());
+    }
+    let file: toml::Table = toml::from_str(text).unwrap_or_default();
+    for (section, fields) in &file {
+        for name in fields.as_table().into_iter().flat_map(toml::Table::keys) {
+            let field = format!("{section}.{name}");
+            let is_ignored =
+                OF_LAUNCHED_NODES.iter().any(|known| known == section || *known == field);
+            let reason = "it has no effect with [external]: the harness does not run these nodes";
+            require(!is_ignored || field == "node.start-timeout", &field, reason)?;
+        }
+    }
+    Ok(())
+}

@@ -90,6 +90,7 @@ pub struct Adapter {
     logs: LogRules,
     pub(crate) exits: sections::Exits,
     hunt: HuntRanges,
+    documented: Vec<toml::Table>,
     #[serde(rename = "workload")]
     own_workloads: BTreeMap<String, WorkloadSection>,
     #[serde(rename = "fault")]
@@ -226,6 +227,7 @@ impl Adapter {
         let is_translated = compose::naming(origin.as_ref()) == text;
         adapter
             .complete(origin)
+            .and_then(|()| field_check::without_effect(&adapter, text))
             .map_err(|mistake| malformed(mistake.located(if is_translated { "" } else { text })))?;
         Ok(adapter)
     }
@@ -325,7 +327,11 @@ impl Adapter {
 
     /// The entry of [`SYSTEMS`](crate::SYSTEMS) that runs a file with this description.
     pub fn entry(&self) -> &'static SystemEntry {
-        if self.external.is_some() { &crate::external::ENTRY } else { &crate::command::ENTRY }
+        if self.external.is_some() {
+            &crate::described::running_cluster::ENTRY
+        } else {
+            &crate::command::ENTRY
+        }
     }
 
     /// One sentence about the system; may be empty.
@@ -436,6 +442,12 @@ impl Adapter {
         self.promises.get(workload).map(String::as_str)
     }
 
+    /// Each `[[documented]]`: failures that the manual of the system allows. The harness reads these
+    /// tables like accepted findings.
+    pub fn documented(&self) -> &[toml::Table] {
+        &self.documented
+    }
+
     /// The options that `hunt` draws.
     pub fn hunt(&self) -> &HuntRanges {
         &self.hunt
@@ -482,7 +494,7 @@ impl Adapter {
             Operator::Transfer => &self.operators.transfer,
             Operator::Snapshot => &self.operators.snapshot,
         };
-        self.external.is_none() && (self.operators.protocol || !command.is_empty())
+        self.operators.protocol || !command.is_empty()
     }
 
     /// Whether the description has a command that prints the version of a running node.
@@ -502,7 +514,7 @@ impl Adapter {
 
     /// Whether the description has a command that prints the digest of a replica.
     pub fn has_digest(&self) -> bool {
-        self.external.is_none() && !self.replica.digest.is_empty()
+        !self.replica.digest.is_empty()
     }
 
     /// The program that the folder of `--upgrade-to` must have; none if nodes cannot be upgraded.

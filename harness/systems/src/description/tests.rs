@@ -205,6 +205,7 @@ fn mistakes_in_format_1_are_refused() {
     changed("{here}/client.sh", "{ip}", "there are {here}\nhint: docs/adapters.md has the manual");
     changed("{node}", "{{ node }}", "needs `format = 2`");
     refused(&format!("{RELEASED}[external]\naddresses = ['10.0.0.1:1']"), &["not both"]);
+    refused(&format!("{EXTERNAL}[logs]\nfatal = ['lost']"), &["logs.fatal", "no effect"]);
     refused(&EXTERNAL.replace(r#"["{here}/join"]"#, "[]"), &["\"cut\" needs install and heal"]);
 }
 

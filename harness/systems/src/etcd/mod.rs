@@ -1,7 +1,7 @@
 //! The protocol of etcd, which other servers speak too.
 //!
 //! ```text
-//! nodes.rs       the status of a member, and plain members for measurements
+//! nodes.rs       the status of a member
 //! admin.rs       the commands of operators
 //! session.rs     a channel, and the token of a user
 //! client.rs      a worker's connection, and what its errors mean
@@ -18,7 +18,7 @@ mod client;
 mod filler;
 mod leases;
 mod locks;
-mod nodes;
+pub(crate) mod nodes;
 mod objects;
 mod operations;
 #[cfg(test)]
@@ -38,7 +38,6 @@ use platform::NodeId;
 use workloads::workload::Interface;
 
 use self::client::EtcdClient;
-pub use self::nodes::{EtcdNodes, version};
 use self::session::Session;
 use self::wire::kv_client::KvClient;
 use super::{
@@ -46,6 +45,7 @@ use super::{
     ReadMode, ReplicaState, STATUS_PATIENCE, Settings, System, http_date,
 };
 use crate::access::Access;
+pub use crate::plain_etcd::{EtcdNodes, version};
 use crate::protocol::Protocol;
 use crate::setup;
 

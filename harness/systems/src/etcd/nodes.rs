@@ -1,50 +1,18 @@
-//! The status of a member, and plain members for measurements.
+//! The status of a member.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use bytes::Bytes;
-use platform::NodeCommand;
 use tonic::Code;
 
 use super::session::Session;
 use super::wire;
 use super::wire::kv_client::KvClient;
+use crate::NodeStatus;
 use crate::access::Access;
-use crate::installed::NotInstalled;
-use crate::{BoxFuture, NodeContext, NodeStatus, Nodes, registry};
-
-/// The name of the built-in description.
-const NAME: &str = "etcd";
-
-/// The installed version, such as `3.4.23`.
-pub fn version() -> Result<String, NotInstalled> {
-    registry::built_in(NAME).version()
-}
-
-/// Nodes of etcd, with its default settings.
-pub struct EtcdNodes;
-
-impl Nodes for EtcdNodes {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn node_command(&self, context: &NodeContext) -> NodeCommand {
-        registry::with_defaults(NAME).node_command(context)
-    }
-
-    fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(async move {
-            let access = Access::default();
-            let asked = tokio::time::timeout(patience, status(&access, address)).await;
-            asked.ok()?.map(|(status, _)| status)
-        })
-    }
-}
 
 /// The status of a member, and its version.
-pub(super) async fn status(access: &Access, address: SocketAddr) -> Option<(NodeStatus, String)> {
+pub(crate) async fn status(access: &Access, address: SocketAddr) -> Option<(NodeStatus, String)> {
     status_over(&Session::open(access, address).await.ok()?).await
 }
 

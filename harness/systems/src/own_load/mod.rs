@@ -31,3 +31,23 @@ pub(crate) const RATE: f64 = 4.0;
 pub fn is_failure(error: &str) -> bool {
     error.starts_with(crate::described::live::FAILED)
 }
+
+/// The end of a command that has failed.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct FailedCommand<'a> {
+    /// Its exit status.
+    pub status: &'a str,
+    /// The last line that it printed.
+    pub last_line: Option<&'a str>,
+}
+
+/// Decodes the error of an operation, which is all that a history has of such a command.
+pub fn failed_command(error: &str) -> Option<FailedCommand<'_>> {
+    let rest = error.strip_prefix(crate::described::live::FAILED)?.trim_start();
+    let (status, output) = rest.split_once(": ").unwrap_or((rest, ""));
+    Some(FailedCommand {
+        status,
+        last_line: output.rsplit(" | ").find(|line| !line.trim().is_empty()),
+    })
+}

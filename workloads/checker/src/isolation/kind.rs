@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use super::{Level, Levels};
+
 /// The class of a dependency cycle (Adya 1999; G-nonadjacent: Elle).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Class {
@@ -95,24 +97,41 @@ pub(super) enum Kind {
     Cycle(Class, Variant),
 }
 
+/// The kinds that only one of the models has.
+const OF_LISTS: &[Kind] = &[Kind::DuplicateElements, Kind::DirtyUpdate];
+const OF_REGISTERS: &[Kind] = &[
+    Kind::NonMonotonicRead,
+    Kind::NoSnapshotOrder,
+    Kind::NoSerialOrder,
+    Kind::NoSnapshotOrderProcess,
+    Kind::NoSerialOrderProcess,
+];
+
 /// The names of the kinds that transactions on lists can show.
 pub(crate) fn kinds_of_lists() -> Vec<String> {
-    names_with(&[Kind::DuplicateElements, Kind::DirtyUpdate])
+    names_with(OF_LISTS)
 }
 
 /// The names of the kinds that transactions on registers can show.
 pub(crate) fn kinds_of_registers() -> Vec<String> {
-    names_with(&[
-        Kind::NonMonotonicRead,
-        Kind::NoSnapshotOrder,
-        Kind::NoSerialOrder,
-        Kind::NoSnapshotOrderProcess,
-        Kind::NoSerialOrderProcess,
-    ])
+    names_with(OF_REGISTERS)
 }
 
 /// The names of the kinds of both models, and of these.
 fn names_with(own: &[Kind]) -> Vec<String> {
+    kinds_with(own).iter().map(Kind::to_string).collect()
+}
+
+/// Whether the isolation level of this name allows the anomaly of this name. A check lists such
+/// anomalies too. False for other names.
+pub fn level_allows(level: &str, anomaly: &str) -> bool {
+    let level = Level::ALL.iter().find(|known| known.name() == level);
+    let kinds = kinds_with(&[OF_LISTS, OF_REGISTERS].concat());
+    let kind = kinds.into_iter().find(|kind| kind.to_string() == anomaly);
+    level.zip(kind).is_some_and(|(level, kind)| !Levels::broken([kind]).contains(*level))
+}
+
+fn kinds_with(own: &[Kind]) -> Vec<Kind> {
     let common = [
         Kind::G1a,
         Kind::G1b,
@@ -128,7 +147,7 @@ fn names_with(own: &[Kind]) -> Vec<String> {
     ];
     let classes = [Class::G0, Class::G1c, Class::GSingle, Class::GNonadjacent, Class::G2Item];
     let cycles = classes.map(|class| Variant::ALL.map(|variant| Kind::Cycle(class, variant)));
-    common.iter().chain(own).chain(cycles.as_flattened()).map(Kind::to_string).collect()
+    common.iter().chain(own).chain(cycles.as_flattened()).copied().collect()
 }
 
 impl fmt::Display for Kind {

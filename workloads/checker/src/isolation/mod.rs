@@ -38,6 +38,7 @@ mod weak;
 mod words;
 mod writes;
 
+pub use kind::level_allows;
 pub(crate) use kind::{kinds_of_lists, kinds_of_registers};
 pub use level::{Level, Levels};
 pub(crate) use linearizable_keys::CHECKERS as LINEARIZABLE_KEYS;

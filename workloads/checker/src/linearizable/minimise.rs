@@ -30,7 +30,7 @@ const EXACT_MAX: usize = 64;
 /// operations that may have written that value, and so on back to the start. The function therefore
 /// first tries whether the history is impossible even if crashed operations depend on nothing,
 /// which proves more.
-pub(super) fn minimise<M: Model>(
+pub(crate) fn minimise<M: Model>(
     model: &M,
     entries: &[Entry<M::Op>],
     meter: &Meter<'_>,

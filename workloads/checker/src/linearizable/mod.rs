@@ -42,4 +42,5 @@ pub(super) use counterexample::describe_operation;
 pub(super) use decide::decide;
 pub(super) use judge::check_encoded;
 pub(super) use meter::Meter;
+pub(super) use minimise::minimise;
 pub(super) use narrate::label;

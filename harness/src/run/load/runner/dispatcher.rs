@@ -14,7 +14,8 @@ use systems::System;
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Process};
 
-use super::fail_fast::FailFast;
+use super::FailFast;
+use super::Progress;
 use super::nemesis_thread::NemesisThread;
 use super::stalls::Stalls;
 use super::worker::{WorkerGone, Workers};
@@ -36,16 +37,6 @@ pub struct DispatcherOptions {
     pub progress: Box<dyn FnMut(&Progress<'_>) + Send>,
     /// Ends the main phase when a violation is proved; none without --fail-fast.
     pub fail_fast: Option<FailFast>,
-}
-
-/// The state of a run in progress.
-pub struct Progress<'a> {
-    /// Time since the start of the run.
-    pub elapsed: Duration,
-    /// All events so far.
-    pub events: &'a [Event],
-    /// Descriptions of the active faults.
-    pub faults: &'a [String],
 }
 
 /// The result of the main phase.

@@ -11,12 +11,14 @@
 //! new operations start. Faults are healed before the dispatcher returns, even after an error.
 
 mod dispatcher;
-mod fail_fast;
+
 mod nemesis_thread;
 mod stalls;
 mod worker;
 
-pub use dispatcher::{Dispatched, Dispatcher, DispatcherOptions, Progress, RunnerError};
-pub use fail_fast::FailFast;
+pub use crate::run::fail_fast::FailFast;
+pub use crate::run::prepare::operation_limits::Limits;
+pub use crate::run::process::progress::Progress;
+pub use dispatcher::{Dispatched, Dispatcher, DispatcherOptions, RunnerError};
 pub use nemesis_thread::NemesisThread;
-pub use worker::{ClientFactory, Limits, Workers};
+pub use worker::{ClientFactory, Workers};

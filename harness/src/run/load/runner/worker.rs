@@ -3,23 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Limits;
 use nemesis::pausable::{PausableClient, PausableClients};
 use systems::{Client, Completion};
 use tokio::sync::mpsc;
 use workloads::generator::Invocation;
+
 use workloads::history::EventKind;
 
 /// Creates the client of a worker.
 pub type ClientFactory = Arc<dyn Fn(usize) -> Box<dyn Client> + Send + Sync>;
-
-/// Time limits of an operation.
-#[derive(Debug, Clone, Copy)]
-pub struct Limits {
-    /// Limit without the time for which the client is paused.
-    pub running: Duration,
-    /// Limit in real time, which the client is given.
-    pub total: Duration,
-}
 
 /// All workers of a run. Dropping this value stops them.
 pub struct Workers {

@@ -4,6 +4,7 @@ use nix::sys::signal::Signal;
 use platform::{NodeId, SignalledChild};
 
 use super::Cluster;
+use crate::run::logs::crashes;
 
 /// Signals that show a defect. Programs end their children with the others.
 const DEFECTS: [Signal; 5] =
@@ -11,7 +12,7 @@ const DEFECTS: [Signal; 5] =
 /// Signals that show one unless the disk has failed: a program then aborts, or loses a mapped page.
 const FATAL: [Signal; 2] = [Signal::SIGABRT, Signal::SIGBUS];
 /// Most findings of a run.
-const FINDINGS_MAX: usize = 8;
+const FINDINGS_MAX: usize = 64;
 
 impl Cluster {
     /// Judges the children that have ended since the last call. Must be called before the errors that
@@ -28,12 +29,12 @@ impl Cluster {
         for SignalledChild { program, signal: number } in ends {
             let Ok(signal) = Signal::try_from(number) else { continue };
             let is_crash = DEFECTS.contains(&signal) || FATAL.contains(&signal) && !may_give_up;
-            let program = program.escape_debug();
-            let finding = format!("{node} had a child process that died of {signal}: {program}");
+            let finding =
+                crashes::of_child(node, signal.as_str(), &program.escape_debug().to_string());
             if is_crash
                 && !self.system.may_end_with(128 + number)
                 && findings.len() < FINDINGS_MAX
-                && !findings.contains(&finding)
+                && findings.iter().all(|known| known.signature != finding.signature)
             {
                 findings.push(finding);
             }

@@ -1,0 +1,384 @@
+//! Tests whether candidates fail, by running them.
+
+use std::collections::HashMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use report::exit_code::Exit;
+
+use super::minimise::{Clues, Judge, minimise};
+use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::jobs::expected;
+use crate::campaign::pool::{Pool, Request, cancel_signal};
+use crate::explain::Progress;
+use crate::failure::Needs;
+use crate::findings::oracle::{Answer, Oracle};
+use crate::run::RunSpec;
+use crate::scenario::Step;
+
+/// The reason of a candidate that is no possible run.
+const REFUSED: &str = "the run was refused";
+/// Most candidates that are prepared at once.
+const OPEN_MAX: usize = 64;
+
+/// The budget.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Limits {
+    /// Number of concurrent runs.
+    pub(super) jobs: usize,
+    /// Number of runs before a candidate is rejected.
+    pub(super) tries: u32,
+    /// Time after which no run is started.
+    pub(super) deadline: Instant,
+}
+
+/// The runs of one scenario, counted by their outcome.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Reproduction {
+    pub(super) runs: usize,
+    /// Runs with the failure that is shrunk.
+    pub(super) failed: usize,
+    /// Runs that were undecided, or failed in another way.
+    pub(super) undecided: usize,
+}
+
+impl Reproduction {
+    fn count(outcomes: &[Answer]) -> Reproduction {
+        let runs = outcomes.len();
+        let failed = outcomes.iter().filter(|outcome| **outcome == Answer::Same).count();
+        let valid = outcomes.iter().filter(|outcome| **outcome == Answer::Passed).count();
+        Reproduction { runs, failed, undecided: runs - failed - valid }
+    }
+}
+
+/// Runs candidates in child processes.
+pub(super) struct Runs<'a> {
+    /// Each run has its scenario as its tag.
+    pool: Pool<'a, RunSpec>,
+    /// Folder for candidates and their runs.
+    folder: PathBuf,
+    limits: Limits,
+    oracle: Oracle,
+    progress: Progress,
+    answers: HashMap<String, bool>,
+    /// Whether the data of the nodes stays in the folders of failed runs.
+    pub(super) keeps_data: bool,
+    /// The folders of the first and of the last run that failed.
+    pub(super) first_failed: Option<PathBuf>,
+    pub(super) last_failed: Option<PathBuf>,
+    /// Numbers of runs that were counted, and that were started. Cancelled runs are in neither.
+    made: u32,
+    started: u32,
+    /// Number of candidates that failed, or were valid in every try.
+    pub(super) decided: u32,
+    /// Number of the other candidates. Nothing shows that what they left out is needed.
+    pub(super) undecided: u32,
+    /// The last candidate that failed, as it was run.
+    pub(super) smallest: Option<RunSpec>,
+    /// Duration of the last run.
+    took: Duration,
+    /// Whether a run was not started because it would end after the deadline.
+    is_late: bool,
+    /// The reason why no further runs are made, if there is one.
+    pub(super) broken: Option<Broken>,
+}
+
+/// A reason to make no further runs.
+#[derive(Debug)]
+pub(super) enum Broken {
+    /// The budget is spent.
+    OutOfTime,
+    /// The user stopped the command.
+    Stopped,
+    /// The harness failed.
+    Failed(io::Error),
+}
+
+impl<'a> Runs<'a> {
+    pub(super) fn new(
+        runs: &'a ChildRuns,
+        folder: PathBuf,
+        limits: Limits,
+        oracle: Oracle,
+        progress: Progress,
+    ) -> Runs<'a> {
+        let answers = HashMap::new();
+        Runs {
+            pool: Pool::new(runs, limits.jobs),
+            folder,
+            limits,
+            oracle,
+            progress,
+            answers,
+            keeps_data: false,
+            first_failed: None,
+            last_failed: None,
+            made: 0,
+            started: 0,
+            decided: 0,
+            undecided: 0,
+            smallest: None,
+            took: Duration::ZERO,
+            is_late: false,
+            broken: None,
+        }
+    }
+
+    /// Number of runs so far.
+    pub(super) fn made(&self) -> u32 {
+        self.made
+    }
+
+    /// Runs a candidate `times` times, or until no run can be made.
+    pub(super) fn rate(&mut self, candidate: &RunSpec, times: u32) -> Reproduction {
+        let mut waiting = std::iter::repeat_n(candidate, times as usize).cloned();
+        let ended = (0..times).map_while(|_| self.next(&mut waiting));
+        let outcomes: Vec<Answer> = ended.map(|(_, outcome)| outcome).collect();
+        self.cancel(candidate);
+        Reproduction::count(&outcomes)
+    }
+
+    /// Runs the candidates of [`minimise`], until none is left or no run can be made.
+    pub(super) fn search(&mut self, start: &RunSpec, failure: &Clues, needs: &Needs) {
+        while self.broken.is_none() {
+            let open = Forecast::open(&self.answers, start, failure, needs);
+            let Some((_, first)) = open.first() else { break };
+            let seed = self.smallest.as_ref().unwrap_or(first).seed.unwrap_or_default();
+            let tries = 0..u64::from(self.limits.tries);
+            let mut waiting = open.iter().flat_map(|(_, candidate)| {
+                tries.clone().map(move |number| with_seed(candidate, seed.wrapping_add(number)))
+            });
+            for (what, candidate) in &open {
+                if self.fails(what, candidate, &mut waiting) || self.broken.is_some() {
+                    break;
+                }
+            }
+            self.cancel(start);
+        }
+    }
+
+    /// Whether a try of the candidate fails. Its tries are the next runs of the pool, and then of
+    /// `waiting`.
+    fn fails(
+        &mut self,
+        what: &str,
+        candidate: &RunSpec,
+        waiting: &mut impl Iterator<Item = RunSpec>,
+    ) -> bool {
+        let mut outcomes = Vec::new();
+        let mut fails = false;
+        while !fails && outcomes.len() < self.limits.tries as usize {
+            let Some((tried, outcome)) = self.next(waiting) else { return false };
+            fails = outcome == Answer::Same;
+            outcomes.push(outcome);
+            if fails {
+                self.smallest = Some(tried);
+            }
+        }
+        self.answers.insert(key(candidate), fails);
+        let Reproduction { runs, undecided, .. } = Reproduction::count(&outcomes);
+        let mut details = workloads::plural::counted(runs as u64, "run");
+        let refused = Answer::NotReached(REFUSED.to_owned());
+        let verdict = if outcomes.iter().all(|outcome| *outcome == refused) {
+            "not possible"
+        } else if fails || undecided == 0 {
+            self.decided += 1;
+            if fails { "fails still " } else { "did not fail" }
+        } else {
+            self.undecided += 1;
+            if let Some(outcome) = outcomes.iter().find(|outcome| **outcome != Answer::Passed) {
+                details.push_str(&format!("; {outcome}"));
+            }
+            "undecided   "
+        };
+        self.progress.note(&format!("{verdict}  {what} ({details})"));
+        fails
+    }
+
+    /// Waits for the next run. None if it was not run to its end, and `broken` has the reason.
+    fn next(&mut self, waiting: &mut impl Iterator<Item = RunSpec>) -> Option<(RunSpec, Answer)> {
+        let request = || {
+            let Some(candidate) = waiting.next() else { return Ok(None) };
+            let expected = if candidate.is_sealed() { self.took } else { expected(&candidate) };
+            // No later run may take the place of one that was left out.
+            self.is_late |= Instant::now() + expected > self.limits.deadline;
+            if self.is_late {
+                return Ok(None);
+            }
+            self.started += 1;
+            let out = self.folder.join(format!("{:03}", self.started));
+            let request = Request::with_scenario(&candidate, String::new(), &out)?;
+            Ok(Some((candidate, request)))
+        };
+        self.broken = Some(match self.pool.next_in_order(request) {
+            Ok(Some((candidate, run))) => {
+                self.made += 1;
+                self.took = run.took;
+                let outcome = match run.exit {
+                    Exit::BadUsage => Answer::NotReached(REFUSED.to_owned()),
+                    _ => self.oracle.ask(&run.evidence()),
+                };
+                // To save space, runs that did not fail are deleted; of the others only the node
+                // data is.
+                match &run.folder {
+                    Some(folder) if outcome == Answer::Same => {
+                        if !self.keeps_data {
+                            remove_data(folder);
+                        }
+                        self.first_failed.get_or_insert_with(|| folder.clone());
+                        self.last_failed = Some(folder.clone());
+                    }
+                    Some(_) | None => run.remove(),
+                }
+                if !run.interrupted {
+                    return Some((candidate, outcome));
+                }
+                Broken::Stopped
+            }
+            Ok(None) if self.pool.is_stopped() => Broken::Stopped,
+            Ok(None) => Broken::OutOfTime,
+            Err(error) => Broken::Failed(error),
+        });
+        None
+    }
+
+    /// Ends the runs that were started ahead and are not needed.
+    fn cancel(&mut self, spec: &RunSpec) {
+        self.started = self.made;
+        self.is_late = false;
+        if let Err(error) = self.pool.cancel(cancel_signal(spec)) {
+            self.broken = Some(Broken::Failed(error));
+        }
+    }
+}
+
+/// An oracle that knows the answers so far, and assumes that no other candidate fails.
+struct Forecast<'a> {
+    answers: &'a HashMap<String, bool>,
+    /// A candidate without these faults cannot fail.
+    needs: &'a Needs,
+    open: Vec<(String, RunSpec)>,
+}
+
+impl Forecast<'_> {
+    /// The next candidates without an answer, each with its description.
+    fn open(
+        answers: &HashMap<String, bool>,
+        start: &RunSpec,
+        failure: &Clues,
+        needs: &Needs,
+    ) -> Vec<(String, RunSpec)> {
+        let mut forecast = Forecast { answers, needs, open: Vec::new() };
+        let _ = minimise(start.clone(), failure, &mut forecast);
+        forecast.open
+    }
+}
+
+impl Judge for Forecast<'_> {
+    fn fails(&mut self, what: &str, candidate: &RunSpec) -> bool {
+        let has = Needs {
+            faults: candidate.steps.iter().filter_map(Step::class).collect(),
+            ..Needs::default()
+        };
+        if self.open.len() == OPEN_MAX || !has.meet_faults(&self.needs.faults) {
+            return false;
+        }
+        let known = self.answers.get(&key(candidate)).copied();
+        if known.is_none() && self.open.iter().all(|(_, other)| other != candidate) {
+            self.open.push((what.to_owned(), candidate.clone()));
+        }
+        known.unwrap_or(false)
+    }
+}
+
+/// A try of a candidate. Only in a sealed world does it need a seed of its own to differ.
+fn with_seed(candidate: &RunSpec, seed: u64) -> RunSpec {
+    let mut tried = candidate.clone();
+    if candidate.is_sealed() {
+        tried.seed = Some(seed);
+    }
+    tried
+}
+
+/// Removes the nodes' data directories, which are large.
+fn remove_data(folder: &Path) {
+    let nodes = std::fs::read_dir(folder.join("nodes")).into_iter().flatten().flatten();
+    for node in nodes {
+        // If the data cannot be deleted, the user finds it in the folder.
+        for name in ["data", "disk"] {
+            let _ = std::fs::remove_dir_all(node.path().join(name));
+        }
+    }
+}
+
+/// The text by which the answer about a candidate is found again.
+fn key(candidate: &RunSpec) -> String {
+    candidate.to_scenario(String::new()).text()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fails if it has the steps at 20 s and at 70 s. Notes the candidates, each once.
+    struct TwoSteps(Vec<RunSpec>);
+
+    impl Judge for TwoSteps {
+        fn fails(&mut self, _: &str, candidate: &RunSpec) -> bool {
+            if !self.0.contains(candidate) {
+                self.0.push(candidate.clone());
+            }
+            [20, 70].iter().all(|at| candidate.steps.iter().any(|step| step.at.as_secs() == *at))
+        }
+    }
+
+    #[test]
+    fn forecasts_lead_to_the_candidates_of_a_sequential_search() {
+        let step = |number: u64| Step {
+            at: Duration::from_secs(10 * number),
+            length: Duration::from_secs(4),
+            fault: "kill".to_owned(),
+            variant: None,
+            seed: None,
+        };
+        let start = RunSpec::default()
+            .duration(Duration::from_secs(600))
+            .steps((1..50).map(step).collect());
+        let mut sequential = TwoSteps(Vec::new());
+        assert_eq!(minimise(start.clone(), &Clues::default(), &mut sequential).steps.len(), 2);
+
+        let mut in_rounds = TwoSteps(Vec::new());
+        let mut answers = HashMap::new();
+        assert_eq!(
+            Forecast::open(&answers, &start, &Clues::default(), &Needs::default()).len(),
+            OPEN_MAX
+        );
+        while let open @ [_, ..] =
+            &Forecast::open(&answers, &start, &Clues::default(), &Needs::default())[..]
+        {
+            for (what, candidate) in open {
+                let fails = in_rounds.fails(what, candidate);
+                answers.insert(key(candidate), fails);
+                if fails {
+                    break;
+                }
+            }
+        }
+        assert_eq!(in_rounds.0, sequential.0);
+    }
+
+    #[test]
+    fn a_run_that_is_neither_valid_nor_the_same_failure_is_undecided() {
+        let answers = [
+            Answer::Passed,
+            Answer::Same,
+            Answer::Other(String::new()),
+            Answer::NotReached(String::new()),
+        ];
+        assert_eq!(
+            Reproduction::count(&answers),
+            Reproduction { runs: 4, failed: 1, undecided: 2 }
+        );
+    }
+}

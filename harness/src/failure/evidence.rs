@@ -1,0 +1,113 @@
+//! Everything that a run says about its system, in a form that outlives the files of the run.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Needs, Signature};
+
+/// The checks that are unknown if a fault did not act, or met no operation.
+const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
+
+/// A run without failures and gaps is valid.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Evidence {
+    pub(crate) conditions: Conditions,
+    pub(crate) failures: Vec<Signature>,
+    /// The failures whose counterexample had ended when the first fault began.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) before_faults: Vec<Signature>,
+    pub(crate) gaps: Vec<Gap>,
+}
+
+/// The things that happened in a run, whatever was planned.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Conditions {
+    /// The name of the system in its description.
+    pub(crate) system: String,
+    /// The classes of the faults that began, and all settings.
+    pub(crate) had: Needs,
+    /// The kinds of those faults.
+    pub(crate) faults: BTreeSet<String>,
+    pub(crate) workloads: BTreeSet<String>,
+    /// The functions of its operations, such as `cas`.
+    pub(crate) operations: BTreeSet<String>,
+}
+
+/// A reason why a run does not show that its system is correct.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Gap {
+    pub(crate) kind: GapKind,
+    pub(crate) check: String,
+    /// None if it concerns all workloads of the run.
+    pub(crate) workload: Option<String>,
+    pub(crate) reason: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum GapKind {
+    /// Breakwater's attempt missed, as when a fault did not act. Another run makes up for it.
+    Missed,
+    /// The run may have a failure that no check could decide. No other run makes up for it.
+    Undecided,
+}
+
+/// Whether a run needs evidence about its faults to be valid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Faults {
+    /// Each must have acted on operations.
+    Required,
+    /// The caller leaves faults out on purpose, or does not depend on their effect.
+    Optional,
+}
+
+impl Faults {
+    /// Whether a run is only valid if this check is.
+    pub(crate) fn require(self, check: &str) -> bool {
+        self == Faults::Required || !FAULT_CHECKS.contains(&check)
+    }
+}
+
+impl Evidence {
+    /// The failures behind which other failures could hide. A check that fails as a whole hides little if
+    /// another check of its workload names each anomaly.
+    pub(crate) fn spoilers(&self) -> impl Iterator<Item = &Signature> {
+        self.failures.iter().filter(|failure| {
+            let names_it = |other: &Signature| {
+                other.workload.is_some()
+                    && other.workload == failure.workload
+                    && other.check != failure.check
+                    && !other.spoils_run()
+            };
+            failure.spoils_run() && !self.failures.iter().any(names_it)
+        })
+    }
+}
+
+impl Gap {
+    /// A gap of the whole run.
+    pub(crate) fn new(kind: GapKind, check: &str, reason: String) -> Gap {
+        Gap { kind, check: check.to_owned(), workload: None, reason }
+    }
+}
+
+#[cfg(test)]
+impl Evidence {
+    /// A run of `register` on the system `db`, with these kinds of fault and settings.
+    pub(crate) fn example(had: &[&str], failures: &[&str]) -> Evidence {
+        let conditions = Conditions {
+            system: "db".to_owned(),
+            had: Needs::example(had),
+            workloads: ["register".to_owned()].into(),
+            ..Conditions::default()
+        };
+        Evidence {
+            conditions,
+            failures: failures.iter().copied().map(Signature::example).collect(),
+            ..Evidence::default()
+        }
+    }
+}

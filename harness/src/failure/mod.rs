@@ -1,0 +1,148 @@
+//! Failures as values. Pure.
+//!
+//! ```text
+//! Failure  = Signature + node, time, operations      made in `run`, where it is observed
+//! Evidence = the signatures of a run + its Conditions + its Gaps      all that `findings` decides by
+//! ```
+
+mod evidence;
+mod needs;
+mod signature;
+
+use std::ops::Range;
+
+use record::NodeId;
+use serde::{Deserialize, Serialize};
+use workloads::checker::{Check, CounterexampleOperation, Verdict};
+
+pub(crate) use self::evidence::{Conditions, Evidence, Faults, Gap, GapKind};
+pub(crate) use self::needs::Needs;
+pub(crate) use self::signature::{ANY, Signature, without_numbers};
+
+/// The checks whose failures are no anomalies of a history.
+pub(crate) const ASSERTIONS: &str = report::assertions::NAME;
+pub(crate) const COMMANDS: &str = "commands";
+pub(crate) const CRASH: &str = "crash";
+pub(crate) const RECOVERY: &str = "recovery";
+pub(crate) const REPLICAS: &str = "replicas";
+pub(crate) const SPIN: &str = "progress";
+pub(crate) const START: &str = "start";
+
+/// The anomalies into which the failures of a linearizable object are divided.
+pub(crate) const STALE_READ: &str = "stale-read";
+pub(crate) const NOT_LINEARIZABLE: &str = "not-linearizable";
+pub(crate) const UNWRITTEN_VALUE: &str = "unwritten-value";
+
+/// Whether the check of this name judges the history of a workload. A custom checker may have any name,
+/// so the checks of the run itself are listed.
+pub(crate) fn judges_history(check: &str) -> bool {
+    const OF_THE_RUN: [&str; 13] = [
+        ASSERTIONS,
+        COMMANDS,
+        CRASH,
+        REPLICAS,
+        SPIN,
+        "clients",
+        "complete",
+        "exercised",
+        "exercised-under-fault",
+        "faults",
+        "final-reads",
+        "leaders",
+        "upgrade",
+    ];
+    !OF_THE_RUN.contains(&check) && !check.starts_with("limit ")
+}
+
+/// One thing that a system did wrong in a run.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    pub(crate) signature: Signature,
+    /// The node that failed, or gave the wrong answer.
+    pub(crate) node: Option<NodeId>,
+    /// The times of its operations, or the time of a crash, in ns since the run began. Its cause may
+    /// lie outside of this span.
+    pub(crate) span: Option<Range<u64>>,
+    /// Its check, with a sentence and an example of this failure alone.
+    pub(crate) check: Check,
+    /// The offset of the line that reports a crash, in the log of its node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) log_offset: Option<u64>,
+}
+
+impl Failure {
+    /// A failure that no operations show.
+    pub(crate) fn new(signature: Signature, node: Option<NodeId>, sentence: String) -> Failure {
+        let check = Check::new(&signature.check, Verdict::Invalid, sentence);
+        Failure { signature, node, span: None, check, log_offset: None }
+    }
+
+    /// The failure that the first example of this check shows.
+    pub(crate) fn shown_by(signature: Signature, mut check: Check) -> Failure {
+        check.anomalies.truncate(1);
+        check.counterexamples.truncate(1);
+        let mut failure = Failure { signature, node: None, span: None, check, log_offset: None };
+        failure.span =
+            CounterexampleOperation::span(failure.operations()).map(|(from, to)| from..to);
+        failure.node =
+            failure.wrong_operation().and_then(|wrong| wrong.node.clone()?.try_into().ok());
+        failure
+    }
+
+    /// A node or a cluster that did not recover: it was `asked` for something, and last gave this
+    /// answer.
+    pub(crate) fn unrecovered(
+        node: Option<NodeId>,
+        asked: &str,
+        answer: Option<&str>,
+        sentence: String,
+    ) -> Failure {
+        let signature = Signature {
+            asked: Some(asked.to_owned()),
+            message: answer.map(without_numbers),
+            ..Signature::of_check(RECOVERY)
+        };
+        Failure::new(signature, node, sentence)
+    }
+
+    /// The failure in words, with the details of its run.
+    pub(crate) fn sentence(&self) -> &str {
+        &self.check.summary
+    }
+
+    /// The operations that show it.
+    pub(crate) fn operations(&self) -> &[CounterexampleOperation] {
+        let of_anomaly = self.check.anomalies.first().map(|anomaly| &anomaly.operations[..]);
+        let of_example = self.check.counterexamples.first().map(|example| &example.operations[..]);
+        of_anomaly.or(of_example).unwrap_or_default()
+    }
+
+    /// The time by which its operations had proved it. Only a counterexample to linearizability needs no
+    /// later operation.
+    pub(crate) fn proved_at(&self) -> Option<u64> {
+        let is_whole_proof =
+            self.check.name == "linearizable" && !self.check.counterexamples.is_empty();
+        Some(self.span.as_ref().filter(|_| is_whole_proof)?.end)
+    }
+
+    /// The steps of its explanation.
+    pub(crate) fn explanation(&self) -> &[String] {
+        let of_anomaly = self.check.anomalies.first().map(|anomaly| &anomaly.explanation[..]);
+        let of_example = self.check.counterexamples.first().map(|example| &example.explanation[..]);
+        of_anomaly.or(of_example).unwrap_or_default()
+    }
+
+    /// The operation that contradicts the others, if the checker singles out an operation.
+    pub(crate) fn wrong_operation(&self) -> Option<&CounterexampleOperation> {
+        let position = match self.check.anomalies.first() {
+            Some(anomaly) => *anomaly.wrong.last()?,
+            None => self.check.counterexamples.first()?.stuck.last()?.operation,
+        };
+        self.operations().get(position)
+    }
+}
+
+/// The sentences of these failures, as the facts of a run have them.
+pub(crate) fn sentences(failures: &[Failure]) -> Vec<String> {
+    failures.iter().map(|failure| failure.sentence().to_owned()).collect()
+}

@@ -1,0 +1,254 @@
+//! The part of a failure that is the same in every run with its defect.
+
+use std::fmt;
+
+use platform::output;
+use serde::{Deserialize, Serialize};
+
+use super::{NOT_LINEARIZABLE, RECOVERY, REPLICAS, SPIN, STALE_READ, START};
+
+/// In a file that people edit, this stands for any text.
+pub(crate) const ANY: &str = "{any}";
+/// Anomalies that every failure of their check has.
+const WHOLE_CHECK: [&str; 7] = [
+    NOT_LINEARIZABLE,
+    "causal-reverse",
+    "duplicate-id",
+    "not-sequential",
+    "trailing-nil",
+    "two-holders",
+    "unbounded-staleness",
+];
+/// Cycles of transactions, and the suffixes of their milder forms, which need the order of a process
+/// or of real time.
+const CYCLES: [&str; 5] = ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item"];
+const CYCLE_SUFFIXES: [&str; 3] = ["", "-process", "-realtime"];
+/// The words of dates in logs.
+const DATE_WORDS: [&str; 19] = [
+    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon",
+    "Tue", "Wed", "Thu", "Fri", "Sat", "Sun",
+];
+
+/// The name of a failure. It has no node, no time and no sentence of Breakwater.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Signature {
+    /// The check that noticed it, such as `linearizable` or `crash`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) check: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) workload: Option<String>,
+    /// Such as `stale-read` or `G1a`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) anomaly: Option<String>,
+    /// The name of an assertion, a test command or a child process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<String>,
+    /// The request that a node did not serve, such as `write`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) asked: Option<String>,
+    /// The end of a process, such as `SIGSEGV` or `status 3`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) ended: Option<String>,
+    /// The system's own words, [`without_numbers`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) message: Option<String>,
+    /// The file or function of a crash.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) location: Option<String>,
+}
+
+impl Signature {
+    pub(crate) fn of_check(check: &str) -> Signature {
+        Signature { check: check.to_owned(), ..Signature::default() }
+    }
+
+    /// Names every failure of a check.
+    pub(crate) fn any_of_check(check: &str) -> Signature {
+        let any = || Some(ANY.to_owned());
+        Signature {
+            anomaly: any(),
+            name: any(),
+            asked: any(),
+            ended: any(),
+            message: any(),
+            location: any(),
+            ..Signature::of_check(check)
+        }
+    }
+
+    /// The one definition of "the same failure": all fields are equal. This signature may leave out
+    /// its check and its workload, and may have [`ANY`] in its texts.
+    pub(crate) fn names(&self, seen: &Signature) -> bool {
+        let fits = |own: &Option<String>, seen: &Option<String>| {
+            matches(own.as_deref().unwrap_or_default(), seen.as_deref().unwrap_or_default())
+        };
+        (self.check.is_empty() || matches(&self.check, &seen.check))
+            && (self.workload.is_none() || fits(&self.workload, &seen.workload))
+            && self.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
+    }
+
+    fn details(&self) -> [&Option<String>; 6] {
+        [&self.anomaly, &self.name, &self.asked, &self.ended, &self.message, &self.location]
+    }
+
+    /// The same failure in any workload. A stale read means the same in every check too.
+    pub(crate) fn anywhere(&self) -> Signature {
+        let check = if self.is_stale_read() { String::new() } else { self.check.clone() };
+        Signature { check, workload: None, ..self.clone() }
+    }
+
+    /// This failure, and the milder anomalies as which the same behaviour shows with other timing.
+    pub(crate) fn and_milder(&self) -> Vec<Signature> {
+        let with = |anomaly: String| Signature { anomaly: Some(anomaly), ..self.clone() };
+        let anomaly = self.anomaly.as_deref().unwrap_or_default();
+        if self.is_stale_read() {
+            return vec![self.anywhere()];
+        }
+        if anomaly == NOT_LINEARIZABLE {
+            return vec![self.clone(), with(STALE_READ.to_owned())];
+        }
+        let forms = CYCLES.map(|cycle| CYCLE_SUFFIXES.map(|suffix| format!("{cycle}{suffix}")));
+        let milder = forms
+            .into_iter()
+            .flat_map(|forms| forms.into_iter().skip_while(|form| form != anomaly).skip(1));
+        std::iter::once(self.clone()).chain(milder.map(with)).collect()
+    }
+
+    pub(crate) fn is_stale_read(&self) -> bool {
+        self.anomaly.as_deref() == Some(STALE_READ)
+    }
+
+    /// Whether it is wrong data: an anomaly of a history, or replicas that differ.
+    pub(crate) fn is_of_data(&self) -> bool {
+        self.workload.is_some() || self.anomaly.is_some() || self.check == REPLICAS
+    }
+
+    /// A run with a node that spins does not end by itself, and a run that does not start has no faults.
+    pub(crate) fn allows_experiments(&self) -> bool {
+        ![SPIN, START].contains(&self.check.as_str())
+    }
+
+    /// Whether it says no more than that its check has failed.
+    pub(crate) fn is_whole_check(&self) -> bool {
+        let says_nothing = |detail: &str| {
+            detail.replace(ANY, "").trim().is_empty() || WHOLE_CHECK.contains(&detail)
+        };
+        self.details().into_iter().flatten().all(|detail| says_nothing(detail))
+    }
+
+    /// Whether other defects could hide behind it, so that its run is no valid run even if this
+    /// failure is accepted.
+    pub(crate) fn spoils_run(&self) -> bool {
+        [RECOVERY, SPIN, START].contains(&self.check.as_str())
+            || self.is_of_data() && self.is_whole_check()
+    }
+}
+
+/// Such as `set-full: lost-element, in the workload set`.
+impl fmt::Display for Signature {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = [&self.check].into_iter().chain(self.details().into_iter().take(5).flatten());
+        let parts = parts.map(String::as_str).filter(|part| !part.is_empty() && *part != ANY);
+        let mut text = Vec::from_iter(parts).join(": ");
+        text.extend(
+            self.location
+                .iter()
+                .filter(|location| *location != ANY)
+                .map(|location| format!(", at {location}")),
+        );
+        text.extend(self.workload.iter().map(|workload| format!(", in the workload {workload}")));
+        formatter.write_str(&output::one_line(&text))
+    }
+}
+
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once(ANY) else { return pattern == text };
+    let (middle, end) = rest.rsplit_once(ANY).unwrap_or(("", rest));
+    let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
+    inner
+        .and_then(|inner| {
+            middle.split(ANY).try_fold(inner, |left, part| Some(left.split_once(part)?.1))
+        })
+        .is_some()
+}
+
+/// A message with `#` for each number, address, time or list of those, which differ between runs.
+pub(crate) fn without_numbers(text: &str) -> String {
+    const WITHIN_NUMBERS: [char; 7] = ['.', ',', ':', '-', '/', '+', ' '];
+    let mut plain = String::new();
+    // The system must not be able to write a wildcard into an entry.
+    for piece in
+        text.trim().replace(ANY, "(any)").split_inclusive(|sign: char| !sign.is_alphanumeric())
+    {
+        let word = piece.trim_end_matches(|sign: char| !sign.is_alphanumeric());
+        let first_digit = word.find(|sign: char| sign.is_ascii_digit());
+        let is_hex = word.chars().all(|sign| sign.is_ascii_hexdigit());
+        let continues_id = is_hex && word.len() >= 4 && plain.ends_with("#-");
+        if first_digit.is_some_and(|first| first == 0 || is_hex)
+            || continues_id
+            || DATE_WORDS.contains(&word)
+        {
+            let before = plain.trim_end_matches(WITHIN_NUMBERS);
+            match before.ends_with('#') {
+                true => plain.truncate(before.len()),
+                false if plain.ends_with(" -") => plain.replace_range(plain.len() - 1.., "#"),
+                false => plain.push('#'),
+            }
+        } else {
+            plain += &word[..first_digit.unwrap_or(word.len())];
+            plain.extend(first_digit.map(|_| '#'));
+        }
+        plain += &piece[word.len()..];
+    }
+    plain
+}
+
+#[cfg(test)]
+impl Signature {
+    /// From fields in TOML, such as `check = 'crash', message = 'x'`.
+    pub(crate) fn example(fields: &str) -> Signature {
+        format!("{{ {fields} }}").parse::<toml::Value>().unwrap().try_into().unwrap()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_numbers_leave_a_message() {
+        for (text, plain) in [
+            ("2026-11-22T13:05:01.3Z ERROR n2 lost 1.5s", "# ERROR n# lost #"),
+            ("7:M 31 Dec 2026 10:00:01.5 no log", "#:M # no log"),
+            ("peer 10.0.0.2:80 (a3f9) has [1, 2, 3], not -4", "peer # (#) has [#], not #"),
+            ("bad face at 0xc000, é3 {any}", "bad face at #, é# (any)"),
+        ] {
+            assert_eq!(without_numbers(text), plain);
+        }
+    }
+
+    #[test]
+    fn a_signature_names_only_what_it_spells_out() {
+        let seen =
+            Signature::example("check = 'crash', message = 'no key a in log', location = 'a.rs'");
+        let names = |fields| Signature::example(fields).names(&seen);
+        assert!(seen.names(&seen));
+        assert!(names("message = 'no key {any} in {any}', location = '{any}'"));
+        assert!(!names("check = 'crash'"));
+        assert!(!names("message = 'no key a in log'"));
+        assert!(!names("message = 'no key {any} a in log', location = 'a.rs'"));
+        assert!(!names("message = '{any}', location = 'a.rs', ended = 'SIGABRT'"));
+    }
+
+    #[test]
+    fn an_anomaly_brings_only_milder_forms() {
+        let forms = |anomaly: &str| {
+            let all = Signature::example(&format!("anomaly = '{anomaly}'")).and_milder();
+            Vec::from_iter(all.into_iter().filter_map(|form| form.anomaly)).join(" ")
+        };
+        assert_eq!(forms("G2-item"), "G2-item G2-item-process G2-item-realtime");
+        assert_eq!(forms("G-single-realtime"), "G-single-realtime");
+        assert_eq!(forms("G1a"), "G1a");
+    }
+}

@@ -1,0 +1,150 @@
+//! Divides the failures of a run into those that probably have one cause. A group gets one page, and
+//! `accept` makes one entry of it.
+
+use std::path::Path;
+
+use super::accepted::Accepted;
+use crate::campaign::evidence;
+use crate::failure::{CRASH, Failure, RECOVERY, REPLICAS, Signature};
+use crate::run::failures;
+
+/// Anomalies of watches, each before its possible consequences. An early progress notification, for
+/// example, makes changes seem to be missing, and a missing change makes a previous value seem wrong.
+const CAUSES: [&str; 6] = ["bookmarkable", "unique", "ordered", "filter", "reliable", "resumable"];
+
+/// Failures of one run, the most telling first.
+#[derive(Debug, Clone)]
+pub(crate) struct Group {
+    pub(crate) lead: Failure,
+    pub(crate) others: Vec<Failure>,
+}
+
+/// All wrong data is one group, and so is each crash with the exit that it caused. A failed recovery
+/// goes with the first exit. Every other failure stands alone.
+pub(crate) fn groups(mut failures: Vec<Failure>) -> Vec<Group> {
+    failures.sort_by_key(|failure| rank(&failure.signature));
+    let mut groups: Vec<Group> = Vec::new();
+    for failure in failures {
+        match groups.iter_mut().find(|group| group.takes(&failure.signature)) {
+            Some(group) => group.others.push(failure),
+            None => groups.push(Group { lead: failure, others: Vec::new() }),
+        }
+    }
+    groups
+}
+
+/// The groups of a recorded run that are not accepted.
+pub(crate) fn remaining_in(run: &Path, accepted: &Accepted) -> anyhow::Result<Vec<Group>> {
+    let evidence = evidence::of_run(run)?;
+    let mut failures = failures::read(run);
+    failures.retain(|failure| accepted.entry_for(&failure.signature, &evidence).is_none());
+    Ok(groups(failures))
+}
+
+/// The group that a command about a recorded run is about: its first, and an accepted group only if it
+/// has no other.
+pub(crate) fn first_in(run: &Path, accepted: &Accepted) -> anyhow::Result<Option<Group>> {
+    Ok(remaining_in(run, accepted)?.into_iter().chain(groups(failures::read(run))).next())
+}
+
+/// The failure of a recorded run that has this signature.
+pub(crate) fn named_in(run: &Path, wanted: &Signature) -> Option<Failure> {
+    failures::read(run).into_iter().find(|failure| wanted.names(&failure.signature))
+}
+
+fn rank(signature: &Signature) -> usize {
+    let cause = CAUSES.iter().position(|cause| signature.anomaly.as_deref() == Some(cause));
+    let later = match signature.check.as_str() {
+        REPLICAS => 2,
+        _ if signature.is_stale_read() => 3,
+        _ if signature.is_of_data() => usize::from(signature.is_whole_check()),
+        CRASH => 4 + usize::from(signature.ended.is_some()),
+        RECOVERY => 6,
+        _ => 7,
+    };
+    cause.unwrap_or(CAUSES.len() + later)
+}
+
+impl Group {
+    pub(crate) fn signatures(&self) -> Vec<Signature> {
+        [&self.lead]
+            .into_iter()
+            .chain(&self.others)
+            .map(|failure| failure.signature.clone())
+            .collect()
+    }
+
+    fn takes(&self, other: &Signature) -> bool {
+        let lead = &self.lead.signature;
+        match other.check.as_str() {
+            CRASH => lead.ended.is_none() && *lead == Signature { ended: None, ..other.clone() },
+            RECOVERY => {
+                lead.check == RECOVERY
+                    || self.signatures().iter().any(|own| own.check == CRASH && own.ended.is_some())
+            }
+            _ => lead.is_of_data() && other.is_of_data(),
+        }
+    }
+}
+
+/// The signatures of a group as an entry lists them.
+#[derive(Debug, Default)]
+pub(crate) struct Named {
+    pub(crate) failures: Vec<Signature>,
+    /// Those that many defects have, and that are therefore accepted only beside one of `failures`.
+    pub(crate) consequences: Vec<Signature>,
+}
+
+impl Named {
+    /// Adds the signatures of a group, its lead first.
+    pub(crate) fn add(&mut self, group: &[Signature]) {
+        let Some(lead) = group.first() else { return };
+        for signature in group {
+            // A workload without a more exact anomaly also fails when it runs alone.
+            let is_more_exact = |other: &Signature| {
+                !other.spoils_run()
+                    && (signature.workload.is_none() || other.workload == signature.workload)
+            };
+            let is_general =
+                signature.spoils_run() && !lead.spoils_run() && group.iter().any(is_more_exact)
+                    || signature.is_stale_read() && !lead.is_stale_read();
+            let list = if is_general { &mut self.consequences } else { &mut self.failures };
+            for form in signature.and_milder() {
+                if !list.contains(&form) {
+                    list.push(form);
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_recovery_goes_only_with_a_node_that_exited() {
+        let grouped = |failures: &[&str]| {
+            let failures = failures
+                .iter()
+                .map(|fields| Failure::new(Signature::example(fields), None, String::new()));
+            let words = |group: Group| {
+                Vec::from_iter(group.signatures().iter().map(ToString::to_string)).join(" + ")
+            };
+            Vec::from_iter(groups(failures.collect()).into_iter().map(words))
+        };
+        let all = [
+            "check = 'recovery'",
+            "check = 'crash', message = 'a'",
+            "anomaly = 'stale-read'",
+            "check = 'crash', message = 'b'",
+            "check = 'crash', message = 'b', ended = 'SIGABRT'",
+            "anomaly = 'G1a'",
+        ];
+        assert_eq!(grouped(&all[..3]), ["stale-read", "crash: a", "recovery"]);
+        assert_eq!(
+            grouped(&all),
+            ["G1a + stale-read", "crash: a", "crash: b + crash: SIGABRT: b + recovery"]
+        );
+    }
+}

@@ -1,0 +1,235 @@
+//! Finds out by experiment which faults and settings a failure needs.
+//!
+//! ```text
+//! a smaller run ──> leave out each class of fault ──> try milder classes ──> try other settings
+//! ```
+//!
+//! A class is needed if runs with just the remaining classes failed with two seeds, and runs without
+//! it passed. [`Specimen::trigger`] is pure: it answers from the attempts so far, or names the next
+//! attempt. So a search can make the attempts between its other runs.
+
+mod excerpt;
+#[cfg(test)]
+mod tests;
+mod variations;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
+
+use nemesis::FaultClass;
+
+pub(crate) use self::variations::{Baseline, in_real_world};
+use self::variations::{Variant, Variations};
+use super::oracle::{Answer, Oracle};
+use crate::campaign::evidence;
+use crate::failure::{Evidence, Failure, Faults, Needs};
+use crate::run::RunSpec;
+
+/// Seeds with which a variant is tried before it counts as passing.
+const TRIES: usize = 3;
+
+/// The result of the experiments.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Trigger {
+    pub(crate) needs: Needs,
+    /// Settings of the failed runs with whose other values no run had a verdict.
+    pub(crate) untested: BTreeSet<String>,
+}
+
+/// The next run that is needed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Wanted(Variant);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Attempt {
+    Failed(FailedRun),
+    /// The failure was absent.
+    Passed,
+    NotReached,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct FailedRun {
+    folder: PathBuf,
+    /// The classes that acted.
+    faults: BTreeSet<FaultClass>,
+}
+
+/// A failed run, with the experiments on it so far.
+pub(crate) struct Specimen {
+    oracle: Oracle,
+    variations: Variations,
+    /// The attempts with each variant, in the order of their seeds.
+    attempts: BTreeMap<Variant, Vec<Attempt>>,
+    /// The smaller runs that are still to be tried. The first that fails replaces the given run.
+    smaller: VecDeque<RunSpec>,
+}
+
+impl Specimen {
+    /// A failure of the run in this folder.
+    pub(crate) fn new(
+        run: &Path,
+        failure: &Failure,
+        baseline: &Baseline,
+    ) -> anyhow::Result<Specimen> {
+        let variations = Variations::new(run, baseline)?;
+        let smaller = variations.smaller(failure);
+        let first = FailedRun {
+            folder: run.to_owned(),
+            faults: evidence::of_run(run)?.conditions.had.faults,
+        };
+        let oracle = Oracle::new(vec![failure.signature.anywhere()], Faults::Required);
+        Ok(Specimen { smaller, ..Specimen::of(oracle, variations, first) })
+    }
+
+    fn of(oracle: Oracle, variations: Variations, first: FailedRun) -> Specimen {
+        let attempts = BTreeMap::from([(variations.whole(), vec![Attempt::Failed(first)])]);
+        Specimen { oracle, variations, attempts, smaller: VecDeque::new() }
+    }
+
+    /// The run to make.
+    pub(crate) fn spec(&self, Wanted(variant): &Wanted) -> RunSpec {
+        let next = || self.variations.spec(variant, self.attempts.get(variant).map_or(0, Vec::len));
+        self.smaller.front().cloned().unwrap_or_else(next)
+    }
+
+    /// Records that run. Returns whether it has failed again, so that its folder is needed.
+    pub(crate) fn record(
+        &mut self,
+        Wanted(variant): Wanted,
+        run: &Evidence,
+        folder: Option<&Path>,
+    ) -> bool {
+        let attempt = match (self.oracle.ask(run), folder) {
+            (Answer::Same, Some(folder)) => Attempt::Failed(FailedRun {
+                folder: folder.to_owned(),
+                faults: run.conditions.had.faults.clone(),
+            }),
+            (Answer::Passed, _) => Attempt::Passed,
+            (Answer::Other(_), _) if run.spoilers().next().is_none() => Attempt::Passed,
+            _ => Attempt::NotReached,
+        };
+        let has_failed = attempt.failed().is_some();
+        match self.smaller.pop_front() {
+            None => self.attempts.entry(variant).or_default().push(attempt),
+            Some(smaller) if has_failed => {
+                self.smaller.clear();
+                self.variations.go_on_with(smaller);
+                self.attempts = BTreeMap::from([(self.variations.whole(), vec![attempt])]);
+            }
+            Some(_) => {}
+        }
+        has_failed
+    }
+
+    /// The folders of the runs that have failed.
+    pub(crate) fn failed_runs(&self) -> impl Iterator<Item = &Path> {
+        self.attempts.values().flatten().filter_map(Attempt::failed).map(|run| run.folder.as_path())
+    }
+
+    /// The folder of the failed run with the fewest and mildest faults, and with the given settings.
+    pub(crate) fn smallest_run(&self) -> Option<&Path> {
+        let unchanged = self.attempts.iter().filter(|(variant, _)| variant.setting.is_none());
+        let failed = unchanged.flat_map(|(_, all)| all.iter().filter_map(Attempt::failed));
+        let demands =
+            |run: &&FailedRun| run.faults.iter().flat_map(|class| class.and_milder()).count();
+        failed.min_by_key(demands).map(|run| run.folder.as_path())
+    }
+
+    /// None if the experiments have ended without isolating the trigger.
+    pub(crate) fn trigger(&self) -> Result<Option<Trigger>, Wanted> {
+        let mut failing = self.variations.whole();
+        if !self.smaller.is_empty() {
+            return Err(Wanted(failing));
+        }
+        while let Some(less) = self.first_that_fails(self.variations.reductions(&failing))? {
+            failing = less;
+        }
+        for class in &failing.faults {
+            if *self.best(&self.variations.without(&failing, *class))? != Attempt::Passed {
+                return Ok(None);
+            }
+        }
+        let had_just_these =
+            |attempt: &Attempt| attempt.failed().is_none_or(|run| run.faults == failing.faults);
+        if !self.fails_twice(&failing)? || !self.attempts[&failing].iter().all(had_just_these) {
+            return Ok(None);
+        }
+        self.with_settings(&failing).map(Some)
+    }
+
+    /// Tries each other value of each setting. A setting that fails with all values is not needed.
+    fn with_settings(&self, failing: &Variant) -> Result<Trigger, Wanted> {
+        let mut trigger = Trigger {
+            needs: Needs { faults: failing.faults.clone(), ..Needs::default() },
+            untested: BTreeSet::new(),
+        };
+        for setting in self.variations.settings() {
+            let mut failing_values = vec![setting.own];
+            let mut has_passed = false;
+            for other in &setting.others {
+                match self.best(&Variant { setting: Some(other.clone()), ..failing.clone() })? {
+                    Attempt::Failed(_) => failing_values.push(other.clone()),
+                    Attempt::Passed => has_passed = true,
+                    Attempt::NotReached => {}
+                }
+            }
+            if has_passed {
+                trigger.needs.settings.extend(failing_values);
+            } else if failing_values.len() < setting.values {
+                trigger.untested.extend(failing_values);
+            }
+        }
+        Ok(trigger)
+    }
+
+    fn first_that_fails(&self, variants: Vec<Variant>) -> Result<Option<Variant>, Wanted> {
+        for variant in variants {
+            if self.best(&variant)?.failed().is_some() {
+                return Ok(Some(variant));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether it fails so often that passes of other variants mean something.
+    fn fails_twice(&self, variant: &Variant) -> Result<bool, Wanted> {
+        let mut failures = 0;
+        for number in 0..=TRIES {
+            failures += usize::from(self.attempt(variant, number)?.failed().is_some());
+            if failures == 2 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The most telling attempt with a variant: a failure, or else a pass.
+    fn best(&self, variant: &Variant) -> Result<&Attempt, Wanted> {
+        let mut best = &Attempt::NotReached;
+        for number in 0..TRIES {
+            match self.attempt(variant, number)? {
+                failed @ Attempt::Failed(_) => return Ok(failed),
+                Attempt::Passed => best = &Attempt::Passed,
+                Attempt::NotReached => {}
+            }
+        }
+        Ok(best)
+    }
+
+    fn attempt(&self, variant: &Variant, number: usize) -> Result<&Attempt, Wanted> {
+        self.attempts
+            .get(variant)
+            .and_then(|all| all.get(number))
+            .ok_or_else(|| Wanted(variant.clone()))
+    }
+}
+
+impl Attempt {
+    fn failed(&self) -> Option<&FailedRun> {
+        match self {
+            Attempt::Failed(run) => Some(run),
+            Attempt::Passed | Attempt::NotReached => None,
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Decides whether stale reads explain all that is wrong with a history.
+//!
+//! They do if the history is linearizable once each read may have begun earlier. Writes and final
+//! reads stay as they are. A read goes back no further than to the last crash of its node: a value
+//! that is older than that does not come from a cache, and may be what a lost write has left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use check::budget::CheckBudget;
+use check::promise::{self, Part, Promise};
+use nemesis::FaultClass;
+use record::{FaultOutcome, FaultRecord};
+use report::operations::{TimedOperation, pair};
+use report::recorded_run::RecordedRun;
+use workloads::checker::{Check, Verdict};
+use workloads::history::{Event, EventKind, Process};
+
+use super::LINEARIZABLE;
+use crate::run::phases::final_reads::is_plain_read;
+
+/// The budget of both checks. If it does not suffice, the failure is not called a stale read.
+const TIME_MAX: Duration = Duration::from_secs(30);
+const MEMORY_MAX: usize = 1 << 30;
+
+/// The verdict of the weakened check.
+pub(super) enum Weakened {
+    Valid,
+    /// With a counterexample that no stale read explains.
+    Invalid(Box<Check>),
+    /// Also if the workload has no linearizable model.
+    Unknown,
+}
+
+pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> Weakened {
+    let is_expected = part.expectations().iter().any(|expected| expected.property == LINEARIZABLE);
+    let promise = if is_expected {
+        part.promise
+    } else {
+        Promise { property: Some(LINEARIZABLE), ..part.promise }
+    };
+    let budget = CheckBudget::start(TIME_MAX, MEMORY_MAX);
+    let judge = |events: &[Event]| {
+        promise::checks(part.workload, promise, events, &budget)
+            .into_iter()
+            .find(|check| check.name == LINEARIZABLE)
+    };
+    let recovered =
+        run.facts.final_heal.zip(run.facts.recovery).map_or(u64::MAX, |(heal, time)| heal + time);
+    let mut reads = pair(events);
+    reads.retain(|read| {
+        let Event { f, value, time, .. } = read.invocation;
+        read.outcome() == EventKind::Ok && is_plain_read(f, value) && *time < recovered
+    });
+    if reads.is_empty() || promise.expectations(part.workload).is_empty() {
+        return Weakened::Unknown;
+    }
+    let mut weakened = with_early_reads(events, &reads, &run.faults);
+    let recorded_indexes = Vec::from_iter(weakened.iter().map(|event| event.index));
+    (0..).zip(&mut weakened).for_each(|(index, event)| event.index = index);
+    let Some(check) = judge(&weakened) else { return Weakened::Unknown };
+    match check.verdict {
+        // A check may also fail on a history that is linearizable, as for a duplicate in a read of a set.
+        Verdict::Valid if passes_without(part, events, &reads, &budget) => return Weakened::Valid,
+        Verdict::Valid | Verdict::Unknown => return Weakened::Unknown,
+        Verdict::Invalid => {}
+    }
+    // The counterexample must have the recorded times, so it is made again from the recorded events.
+    let shown = check.counterexamples.iter().take(1).flat_map(|example| &example.operations);
+    let shown = BTreeSet::from_iter(
+        shown.map(|operation| recorded_indexes[operation.invoke_index as usize]),
+    );
+    reads.retain(|read| !shown.contains(&read.invocation.index));
+    match judge(&without(events, &reads)).filter(|again| again.verdict == Verdict::Invalid) {
+        Some(again) => {
+            let summary = "no order explains the history, even if reads may be stale".to_owned();
+            Weakened::Invalid(Box::new(Check { summary, ..again }))
+        }
+        None => Weakened::Unknown,
+    }
+}
+
+/// Whether no check of the workload fails on its writes and final reads.
+fn passes_without(
+    part: &Part,
+    events: &[Event],
+    reads: &[TimedOperation<'_>],
+    budget: &CheckBudget,
+) -> bool {
+    let checks = promise::checks(part.workload, part.promise, &without(events, reads), budget);
+    checks.iter().all(|check| check.verdict != Verdict::Invalid)
+}
+
+fn indexes(operation: &TimedOperation<'_>) -> impl Iterator<Item = u64> + use<> {
+    [operation.invocation.index].into_iter().chain(operation.completion.map(|event| event.index))
+}
+
+fn without(events: &[Event], reads: &[TimedOperation<'_>]) -> Vec<Event> {
+    let left_out = BTreeSet::from_iter(reads.iter().flat_map(indexes));
+    events.iter().filter(|event| !left_out.contains(&event.index)).cloned().collect()
+}
+
+/// The history in which each of these reads begins as early as it may, in a process of its own.
+/// Events keep their indexes.
+fn with_early_reads(
+    events: &[Event],
+    reads: &[TimedOperation<'_>],
+    faults: &[FaultRecord],
+) -> Vec<Event> {
+    let by_index = BTreeMap::from_iter(
+        reads.iter().flat_map(|read| indexes(read).map(move |index| (index, read))),
+    );
+    // By node and key, the time at which a read first returned a value.
+    let mut filled = BTreeMap::new();
+    for read in reads.iter().filter(|read| !is_empty(read)) {
+        filled.entry((read.node(), &read.invocation.key)).or_insert(read.end());
+    }
+    let mut weakened = events.to_vec();
+    let mut latest = 0;
+    for event in &mut weakened {
+        // The sort must keep the order of all other events.
+        latest = event.time.max(latest);
+        event.time = latest;
+        if let Some(read) = by_index.get(&event.index) {
+            event.process = Process::Client(u64::from(u32::MAX) + read.invocation.index);
+            if event.kind == EventKind::Invoke {
+                let filled = filled.get(&(read.node(), &read.invocation.key)).copied().flatten();
+                event.time =
+                    event.time.min(last_crash(read, faults, filled.filter(|_| is_empty(read))));
+            }
+        }
+    }
+    weakened.sort_by_key(|event| event.time);
+    weakened
+}
+
+fn is_empty(read: &TimedOperation<'_>) -> bool {
+    read.completion.is_some_and(|result| result.value.is_null())
+}
+
+/// The beginning of the last fault by which the node of a read has lost its memory before it answered.
+/// If the read found a key empty that its node had shown as `filled`, a later crash of any node counts:
+/// neither a cache nor a replica that lags empties a key.
+fn last_crash(read: &TimedOperation<'_>, faults: &[FaultRecord], filled: Option<u64>) -> u64 {
+    let crashes = faults.iter().filter(|fault| {
+        fault.outcome == FaultOutcome::Installed
+            && fault.healed_time.is_some_and(|time| Some(time) <= read.end())
+            && matches!(
+                FaultClass::of(&fault.kind),
+                Some(FaultClass::Restart | FaultClass::Shutdown | FaultClass::PowerLoss)
+            )
+            && (fault.targets.iter().any(|node| Some(node.to_string().as_str()) == read.node())
+                || filled.is_some() && filled <= fault.installed_time)
+    });
+    crashes.filter_map(|fault| fault.installed_time).max().unwrap_or(0)
+}

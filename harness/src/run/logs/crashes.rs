@@ -1,0 +1,367 @@
+//! The failures of a node that its log and its exit status show.
+
+use std::path::Path;
+
+use logs::fatal_lines::{Alarm, FatalLines};
+use nix::sys::signal::Signal;
+use platform::NodeId;
+use report::log_level::{LogLevel, log_level};
+use report::log_lines::{self, Line};
+use report::words::shorten;
+use systems::LogRules;
+
+use super::crash_report::{CrashReport, LINES_MAX};
+use super::expected_errors::Expected;
+use super::node_logs::{CONTINUED, RAISED_IN, SENTENCE_MAX, plain};
+use crate::failure::{CRASH, Failure, Signature};
+
+/// Lines at the end of a log in which the cause of an exit is looked for. A stack trace follows it.
+const LAST_LINES: usize = 200;
+/// Most different failures of each severity that are listed for one node.
+const FAILURES_MAX: usize = 32;
+
+#[derive(Clone, Copy)]
+enum Severity {
+    Defect,
+    Fatal,
+    Error,
+}
+
+/// An alarming line, with the lines after it.
+struct Passage {
+    first: Line,
+    following: Vec<String>,
+    /// The last frame of the Python traceback before it.
+    function: Option<String>,
+}
+
+impl Passage {
+    fn new(first: Line, reader: &FatalLines) -> Passage {
+        Passage { first, following: Vec::new(), function: reader.raised_in().map(str::to_owned) }
+    }
+
+    fn add(&mut self, line: &str) {
+        if self.following.len() < LINES_MAX {
+            let indent = if line.starts_with(char::is_whitespace) { " " } else { "" };
+            self.following.push(format!("{indent}{}", shorten(&plain(line), SENTENCE_MAX)));
+        }
+    }
+
+    /// `deed` is the beginning of its sentence after the node, such as `logged`.
+    fn failure(&self, node: NodeId, deed: &str) -> Failure {
+        let first = shorten(&plain(&self.first.text), SENTENCE_MAX);
+        let report = CrashReport::parse(&first, &self.following, self.function.as_deref());
+        let mut sentence = format!("{node} {deed}: {first}");
+        sentence.extend(self.function.iter().map(|function| format!("{RAISED_IN}{function}]")));
+        sentence.extend(report.continuation.iter().map(|more| format!("{CONTINUED}{more}")));
+        Failure {
+            log_offset: Some(self.first.offset),
+            ..Failure::new(report.signature(), Some(node), sentence)
+        }
+    }
+}
+
+/// Each different thing in a log that a healthy node never writes, the most severe first.
+pub(in crate::run) fn in_log(
+    node: NodeId,
+    log: &Path,
+    expected: &Expected,
+    rules: &LogRules,
+) -> Vec<Failure> {
+    let mut by_severity: [Vec<Failure>; 3] = Default::default();
+    let mut close = |open: Option<(Severity, Passage)>| {
+        let Some((severity, passage)) = open else { return };
+        let listed = &mut by_severity[severity as usize];
+        if listed.len() > FAILURES_MAX {
+            return;
+        }
+        let failure = passage.failure(node, "logged");
+        if listed.iter().all(|known| known.signature != failure.signature) {
+            // The rest is a failure too, so that it cannot hide behind accepted failures.
+            let rest = || {
+                Failure::new(
+                    Signature::of_check(CRASH),
+                    Some(node),
+                    format!("{node} logged more failures than are listed"),
+                )
+            };
+            listed.push(if listed.len() < FAILURES_MAX { failure } else { rest() });
+        }
+    };
+    let mut reader = FatalLines::default();
+    let mut open: Option<(Severity, Passage)> = None;
+    for line in log_lines::all(log) {
+        open.iter_mut().for_each(|(_, passage)| passage.add(&line.text));
+        if let Some(severity) = severity(&line, reader.read(&line.text), expected, rules) {
+            close(open.replace((severity, Passage::new(line, &reader))));
+        }
+    }
+    close(open);
+    by_severity.concat()
+}
+
+fn severity(
+    line: &Line,
+    alarm: Option<Alarm>,
+    expected: &Expected,
+    rules: &LogRules,
+) -> Option<Severity> {
+    let Line { offset, text, .. } = line;
+    let has_disk_fault = expected.after_disk_faults.iter().any(|part| part.contains(offset));
+    let may_end = has_disk_fault || expected.end_from.is_some_and(|from| *offset >= from);
+    let may_fail = has_disk_fault
+        || expected.errors_outside.as_ref().is_some_and(|part| !part.contains(offset));
+    let is_error =
+        || is_error(text) || rules.never_has_errors() && log_level(text) == Some(LogLevel::Error);
+    match alarm {
+        _ if rules.is_expected(text.trim_end()) => None,
+        _ if rules.is_fatal(text.trim_end()) => Some(Severity::Defect),
+        Some(Alarm::Defect) => Some(Severity::Defect),
+        Some(Alarm::Fatal) => (!may_end).then_some(Severity::Fatal),
+        None => (!may_fail && is_error()).then_some(Severity::Error),
+    }
+}
+
+/// Matches `2026-11-22T13:05:01.123456Z ERROR server::driver: ...`. The word ERROR elsewhere in a
+/// line has no meaning.
+fn is_error(line: &str) -> bool {
+    let mut words = line.split_ascii_whitespace();
+    let time = words.next().unwrap_or_default();
+    time.starts_with(|first: char| first.is_ascii_digit()) && words.next() == Some("ERROR")
+}
+
+/// The failure of a node that has exited by itself. Its process has logged from the offset `from` on.
+pub(in crate::run) fn of_exit(node: NodeId, status: Option<i32>, log: &Path, from: u64) -> Failure {
+    let signal = status.and_then(|status| Signal::try_from(status - 128).ok());
+    let status = status.map_or("no status".to_owned(), |status| format!("status {status}"));
+    let deed = format!("ended by itself with {status}");
+    let is_on_purpose = signal.is_none_or(|signal| signal == Signal::SIGABRT);
+    let mut failure = match last_words(log, from, is_on_purpose) {
+        Some(passage) => passage.failure(node, &deed),
+        None => Failure::new(Signature::of_check(CRASH), Some(node), format!("{node} {deed}")),
+    };
+    failure.signature.ended = Some(signal.map_or(status, |signal| signal.to_string()));
+    failure
+}
+
+/// The last alarming line. A program that exits on purpose may give its reason in any form, so there
+/// its last line will do.
+fn last_words(log: &Path, from: u64, is_on_purpose: bool) -> Option<Passage> {
+    let mut lines =
+        Vec::from_iter(log_lines::last(log, LAST_LINES).filter(|line| line.offset >= from));
+    let mut reader = FatalLines::default();
+    let mut last: Option<Passage> = None;
+    for line in &lines {
+        last.iter_mut().for_each(|passage| passage.add(&line.text));
+        if reader.read(&line.text).is_some() || line.text.contains("FATAL") {
+            last = Some(Passage::new(line.clone(), &reader));
+        }
+    }
+    lines.retain(|line| !line.text.trim().is_empty());
+    // Consul and the store write one more line after their error.
+    let is_error = |line: &&Line| {
+        line.text.contains("[ERROR]") || line.text.to_lowercase().starts_with("error: ")
+    };
+    let plain =
+        lines.iter().rev().take(2).find(is_error).or(lines.last()).filter(|_| is_on_purpose);
+    last.or_else(|| Some(Passage::new(plain?.clone(), &reader)))
+}
+
+/// The failure of a node whose child process has crashed.
+pub(in crate::run) fn of_child(node: NodeId, signal: &str, program: &str) -> Failure {
+    let signature = Signature {
+        name: Some(program.to_owned()),
+        ended: Some(signal.to_owned()),
+        ..Signature::of_check(CRASH)
+    };
+    Failure::new(
+        signature,
+        Some(node),
+        format!("{node} had a child process that died of {signal}: {program}"),
+    )
+}
+
+/// The failure that a background client or a watcher has reported in these words.
+pub(in crate::run) fn reported(sentence: String) -> Failure {
+    Failure::new(CrashReport::parse(&sentence, &[], None).signature(), None, sentence)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::logs::node_logs::{excerpt, quotes, tail};
+
+    fn findings_in_log(
+        node: NodeId,
+        log: &Path,
+        expected: &Expected,
+        rules: &LogRules,
+    ) -> Vec<String> {
+        crate::failure::sentences(&in_log(node, log, expected, rules))
+    }
+
+    #[test]
+    fn repeated_failures_displace_no_other() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let known: String =
+            (0..100).map(|number| format!("panic: page {number} is free\n")).collect();
+        std::fs::write(&log, known + "panic: the log is gone\n").unwrap();
+        let found =
+            findings_in_log(NodeId(1), log.path(), &Expected::default(), &LogRules::default());
+        assert_eq!(
+            found,
+            ["n1 logged: panic: page 0 is free", "n1 logged: panic: the log is gone"]
+        );
+        // These lines are from before the last start.
+        assert_eq!(
+            of_exit(NodeId(1), Some(139), log.path(), 1 << 20).signature.to_string(),
+            "crash: SIGSEGV"
+        );
+    }
+
+    #[test]
+    fn the_cause_of_an_end_is_found_above_its_stack_trace() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        let cause = |text: &str| {
+            std::fs::write(&log, text).unwrap();
+            of_exit(NodeId(1), Some(1), &log, 0).signature.message
+        };
+        let panic = "started\npanic: page 5 is free\n\ngoroutine 1 [running]:\nmain.main()\n";
+        assert_eq!(cause(panic).unwrap(), "panic: page # is free");
+        assert_eq!(cause("[ERROR] no node ID\n[INFO] exit\n").unwrap(), "[ERROR] no node ID");
+        let structured = r#"{"level":"fatal","ts":1,"msg":"no start","error":"bad wal"}"#;
+        assert_eq!(cause(structured).unwrap(), "fatal: no start: bad wal");
+        assert_eq!(cause("[ERROR] no leader\nstarted\nserving\n").unwrap(), "serving");
+    }
+
+    #[test]
+    fn the_paths_of_a_node_begin_at_the_folder_of_its_run() {
+        let line = "error: move /tmp/a+b/7/nodes/n1/disk/data/x to \"/tmp/nodes/n12/data\"";
+        let short = "error: move nodes/n1/disk/data/x to \"nodes/n12/data\"";
+        assert_eq!(plain(line), short);
+        for quote in [line, short] {
+            assert!(quotes(&format!("n1 logged: {quote}"), line));
+        }
+        for other in
+            ["no key /registry/nodes/n1/lease", "GET http://n1/v1/nodes/n1/data", "/nodes/"]
+        {
+            assert_eq!(plain(other), other);
+        }
+    }
+
+    #[test]
+    fn an_exception_is_named_with_its_function_and_found_again() {
+        let run = tempfile::tempdir().unwrap();
+        let log = run.path().join("nodes/n1/log");
+        std::fs::create_dir_all(log.parent().unwrap()).unwrap();
+        let traceback = "Traceback (most recent call last):\n  File \"a.py\", line 1, in tick\n    \
+            apply()\n  File \"a.py\", line 9, in apply\n    assert 0\nAssertionError\npanic: late\n";
+        std::fs::write(&log, "started\n".repeat(40) + traceback).unwrap();
+        let found = findings_in_log(NodeId(1), &log, &Expected::default(), &LogRules::default());
+        assert_eq!(found, ["n1 logged: AssertionError [in apply]", "n1 logged: panic: late"]);
+        let first = in_log(NodeId(1), &log, &Expected::default(), &LogRules::default()).remove(0);
+        assert_eq!(first.signature.location.as_deref(), Some("apply"));
+        assert_eq!(excerpt(run.path(), &first).unwrap()[16..], ["AssertionError", "panic: late"]);
+    }
+
+    #[test]
+    fn only_the_level_of_a_line_makes_it_an_error() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        let lines = [
+            "2026-11-22T13:05:01.1Z  INFO server: the peer answered ERROR once, retrying",
+            "2026-11-22T13:05:01.2Z  WARN server: a key named panicked at noon",
+            "2026-11-22T13:05:01.3Z ERROR server::driver: the disk is gone",
+            "thread 'raft' (17) panicked at src/core.rs:7:9:",
+        ];
+        std::fs::write(&log, lines.join("\n")).unwrap();
+        assert_eq!(
+            findings_in_log(NodeId(2), &log, &Expected::default(), &LogRules::default()),
+            [format!("n2 logged: {}", lines[3]), format!("n2 logged: {}", lines[2])]
+        );
+        // A node may log errors while its disk fails, but must not panic.
+        let panic = [format!("n2 logged: {}", lines[3])];
+        let after_disk_faults = std::iter::once(10..u64::MAX).collect();
+        let expected = Expected { after_disk_faults, ..Expected::default() };
+        assert_eq!(findings_in_log(NodeId(2), &log, &expected, &LogRules::default()), panic);
+        // Other systems may log errors once faults have begun.
+        let expected = Expected { errors_outside: Some(0..10), ..Expected::default() };
+        assert_eq!(findings_in_log(NodeId(2), &log, &expected, &LogRules::default()), panic);
+    }
+
+    #[test]
+    fn a_description_adds_fatal_lines_and_expected_ones() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, "two leaders\nCRITICAL: no peer\n[ERROR] lost\n").unwrap();
+        let found = |rules: &str| {
+            findings_in_log(
+                NodeId(1),
+                log.path(),
+                &Expected::default(),
+                &toml::from_str(rules).unwrap(),
+            )
+        };
+        assert_eq!(found(""), ["n1 logged: CRITICAL: no peer"]);
+        assert_eq!(
+            found("fatal = ['leaders$']\nexpected = ['no peer']"),
+            ["n1 logged: two leaders"]
+        );
+        assert_eq!(found("expected = ['peer']\nerrors = 'never'"), ["n1 logged: [ERROR] lost"]);
+    }
+
+    #[test]
+    fn rules_see_lines_without_their_colours() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let lines = [
+            "\x1b[1mtwo\x1b[0m leaders\x1b[0m",
+            "\x1b[31mFATAL\x1b[0m no peer",
+            "\x1b[31mpanic: \x1b[0mlate",
+            "\x1b[2m13:05:01\x1b[0m \x1b[31mERROR\x1b[0m lost",
+        ];
+        std::fs::write(&log, lines.join("\n")).unwrap();
+        let rules = toml::from_str("fatal = ['^two leaders$']\nexpected = ['^FATAL no']").unwrap();
+        let found = findings_in_log(NodeId(1), log.path(), &Expected::default(), &rules);
+        assert_eq!(
+            found,
+            ["n1 logged: two leaders", "n1 logged: panic: late", "n1 logged: 13:05:01 ERROR lost"]
+        );
+        assert!(quotes(&found[1], lines[2]));
+    }
+
+    #[test]
+    fn a_node_that_is_removed_may_end_with_a_fatal_line() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, "started\npanic: the member was removed\n").unwrap();
+        let count = |end_from| {
+            let expected = Expected { end_from, ..Expected::default() };
+            findings_in_log(NodeId(1), log.path(), &expected, &LogRules::default()).len()
+        };
+        assert_eq!([None, Some(20), Some(8)].map(count), [1, 1, 0]);
+    }
+
+    #[test]
+    fn a_huge_line_is_cut_and_the_offsets_after_it_are_exact() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let huge = "x".repeat(4 << 20) + "\n";
+        std::fs::write(&log, format!("{huge}panic: removed")).unwrap();
+        let count = |end_from| {
+            let expected = Expected { end_from: Some(end_from), ..Expected::default() };
+            findings_in_log(NodeId(1), log.path(), &expected, &LogRules::default()).len()
+        };
+        assert_eq!([huge.len() as u64, huge.len() as u64 + 1].map(count), [0, 1]);
+        let end = tail(log.path(), 2);
+        assert!(end.len() < 1 << 20 && end.ends_with("x\npanic: removed"));
+    }
+
+    #[test]
+    fn a_defect_after_many_errors_comes_first() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let errors = "1 ERROR lost\n".repeat(100);
+        std::fs::write(&log, errors + "panic: late\nWARNING: DATA RACE\n").unwrap();
+        assert_eq!(
+            findings_in_log(NodeId(1), log.path(), &Expected::default(), &LogRules::default()),
+            ["n1 logged: WARNING: DATA RACE", "n1 logged: panic: late", "n1 logged: 1 ERROR lost"]
+        );
+    }
+}

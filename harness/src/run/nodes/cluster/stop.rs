@@ -1,0 +1,77 @@
+//! The end of a cluster, and the failures of its nodes.
+
+use platform::{NodeId, ProcessState};
+use systems::LogRules;
+
+use super::{Cluster, ClusterError, STOP_TIMEOUT};
+use crate::failure::{Failure, START, Signature, sentences};
+use crate::run::logs::crashes;
+
+impl Cluster {
+    /// Stops all nodes. Describes each node that had ended by itself, or logged something that a
+    /// healthy node never logs.
+    pub fn stop(&self) -> Vec<String> {
+        sentences(&self.stop_with_failures())
+    }
+
+    pub(in crate::run) fn stop_with_failures(&self) -> Vec<Failure> {
+        let mut failures = Vec::new();
+        let process = self.platform.process();
+        for &node in &self.nodes {
+            self.note_crashed_children(node);
+            let is_expected = self.killed().contains(&node) || self.has_expected_end(node);
+            if let ProcessState::Gone { status } = process.state(node)
+                && !is_expected
+            {
+                failures.push(self.exit_failure(node, status));
+            }
+        }
+        self.killed().extend(&self.nodes);
+        for &node in &self.nodes {
+            let offset = self.log_length(node);
+            self.with_expected_errors(node, |expected| expected.may_end(offset));
+        }
+        std::thread::scope(|scope| {
+            for &node in &self.nodes {
+                // The platform reports nodes that it could not stop; they end with the harness.
+                scope.spawn(move || process.terminate(node, STOP_TIMEOUT));
+            }
+        });
+        let usual = LogRules::default();
+        let rules = self.system.log_rules().unwrap_or(&usual);
+        for &node in &self.nodes {
+            let expected = self.with_expected_errors(node, |expected| expected.expected());
+            failures.extend(crashes::in_log(node, &self.log(node), &expected, rules));
+        }
+        failures.append(&mut self.crashed_children.lock());
+        failures.extend(self.disks.remove().into_iter().map(crashes::reported));
+        failures
+    }
+
+    fn exit_failure(&self, node: NodeId, status: Option<i32>) -> Failure {
+        let from = self.log_starts.lock().get(&node).copied().unwrap_or(0);
+        crashes::of_exit(node, status, &self.log(node), from)
+    }
+
+    /// The failure of a cluster that has not started; none if the platform is to blame.
+    pub(in crate::run) fn start_failure(&self, error: &ClusterError) -> Option<Failure> {
+        match error {
+            ClusterError::Platform(_) => None,
+            ClusterError::NodeDied { node, status, .. } => {
+                let exit = self.exit_failure(*node, Some(*status));
+                Some(Failure::new(
+                    Signature { check: START.to_owned(), ..exit.signature },
+                    exit.node,
+                    exit.check.summary,
+                ))
+            }
+            ClusterError::NotFormed { reason } | ClusterError::NotReady { detail: reason, .. } => {
+                Some(Failure::new(
+                    Signature::of_check(START),
+                    None,
+                    format!("the cluster never served: {reason}"),
+                ))
+            }
+        }
+    }
+}

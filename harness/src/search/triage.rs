@@ -1,0 +1,235 @@
+//! The runs that a search makes about its findings: experiments that isolate a trigger, and runs in
+//! the real world for a failure that the sealed world may have caused.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use platform::output;
+
+use super::finding::{Finding, Id, Stage};
+use super::findings::Findings;
+use super::state::State;
+use super::status;
+use crate::campaign::folder::RUNS;
+use crate::campaign::jobs::{EndedJob, Job, ends_by};
+use crate::campaign::pool::through_scenario;
+use crate::campaign::run_record::relative;
+use crate::failure::{RECOVERY, START};
+use crate::findings::groups;
+use crate::findings::isolate::{Baseline, Specimen, Trigger, Wanted, in_real_world};
+use crate::run::RunSpec;
+
+/// Runs in the real world for a suspect, and for a finding whose refusals valid runs have too.
+const REAL_RUNS_OF_A_SUSPECT: u32 = 3;
+const REAL_RUNS: u32 = 1;
+
+/// The times by which runs must end.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Deadlines {
+    pub(super) experiments: Instant,
+    /// For the real runs of a suspect, on which the exit code depends.
+    pub(super) suspects: Instant,
+}
+
+/// A finding whose experiments have begun.
+struct Case {
+    id: Id,
+    specimen: Specimen,
+}
+
+/// The purpose of a run.
+struct Task {
+    id: Id,
+    /// None for a run in the real world.
+    experiment: Option<Wanted>,
+}
+
+struct Due {
+    task: Task,
+    spec: RunSpec,
+    deadline: Instant,
+}
+
+pub(super) struct Triage {
+    /// The folder of the search.
+    root: PathBuf,
+    baseline: Baseline,
+    cases: Vec<Case>,
+    /// By the names of their jobs.
+    running: BTreeMap<String, Task>,
+}
+
+impl Triage {
+    pub(super) fn new(root: PathBuf, baseline: Baseline) -> Triage {
+        Triage { root, baseline, cases: Vec::new(), running: BTreeMap::new() }
+    }
+
+    /// Forgets the runs that were handed out, but never started or never returned.
+    pub(super) fn forget_running(&mut self) {
+        for name in std::mem::take(&mut self.running).into_keys() {
+            // The user may delete a folder that is left.
+            let _ = std::fs::remove_dir_all(self.root.join(RUNS).join(name));
+        }
+    }
+
+    /// The next run that ends in time, if a run is due.
+    pub(super) fn next(&mut self, state: &mut State, deadlines: Deadlines) -> Option<Job> {
+        self.advance(&mut state.findings);
+        let idle = state
+            .findings
+            .0
+            .iter()
+            .filter(|finding| self.running.values().all(|task| task.id != finding.id));
+        let due = idle.flat_map(|finding| {
+            self.real_run(finding, deadlines).into_iter().chain(self.experiment(finding, deadlines))
+        });
+        let Due { task, spec, .. } = due
+            .filter(|due| ends_by(&due.spec, due.spec.is_sealed(), due.deadline))
+            .min_by_key(|due| (due.task.experiment.is_some(), !due.spec.is_sealed()))?;
+        state.experiments += 1;
+        let name = format!("experiment-{:04}", state.experiments);
+        let written = through_scenario(&spec, String::new(), &self.root.join(RUNS).join(&name));
+        let warn = |error| output::note(&format!("warning: prepare the run {name}: {error}"));
+        let job = Job::new(
+            &name,
+            written.map_err(warn).ok()?,
+            spec.seed.unwrap_or_default(),
+            name.clone(),
+        );
+        self.running.insert(name, task);
+        Some(Job { is_short: spec.is_sealed(), ..job })
+    }
+
+    fn experiment(&self, finding: &Finding, deadlines: Deadlines) -> Option<Due> {
+        let Case { id, specimen } = self.cases.iter().find(|case| case.id == finding.id)?;
+        let wanted = specimen.trigger().err()?;
+        Some(Due {
+            spec: specimen.spec(&wanted),
+            task: Task { id: *id, experiment: Some(wanted) },
+            deadline: deadlines.experiments,
+        })
+    }
+
+    fn real_run(&self, finding: &Finding, deadlines: Deadlines) -> Option<Due> {
+        let real = finding.in_real_world;
+        let is_due = match finding.is_suspected {
+            true => real.runs < REAL_RUNS_OF_A_SUSPECT,
+            false => finding.counts() && !finding.refused.is_empty() && real.runs < REAL_RUNS,
+        };
+        let spec =
+            in_real_world(&self.root.join(finding.folder.as_ref().filter(|_| is_due)?), real.runs)
+                .ok()?;
+        let deadline =
+            if finding.is_suspected { deadlines.suspects } else { deadlines.experiments };
+        Some(Due { task: Task { id: finding.id, experiment: None }, spec, deadline })
+    }
+
+    pub(super) fn is_running(&self, job: &str) -> bool {
+        self.running.contains_key(job)
+    }
+
+    /// Records one of its runs. Returns whether it needs the folder of the run.
+    pub(super) fn end(
+        &mut self,
+        findings: &mut Findings,
+        EndedJob { run, record, evidence, .. }: &EndedJob,
+    ) -> bool {
+        let Some(Task { id, experiment }) = self.running.remove(&record.case) else { return false };
+        if let Some(wanted) = experiment {
+            let case = self.cases.iter_mut().find(|case| case.id == id);
+            return case
+                .is_some_and(|case| case.specimen.record(wanted, evidence, run.folder.as_deref()));
+        }
+        if let Some(finding) = findings.get_mut(id) {
+            // In the real world, a node that spins is a node that does not serve.
+            let has_failed =
+                evidence.failures.iter().any(|seen| {
+                    finding.is_about(seen) || finding.is_spin() && seen.check == RECOVERY
+                }) || finding.lead.check == START
+                    && evidence.gaps.iter().any(|gap| gap.check == START);
+            finding.in_real_world.runs += 1;
+            finding.in_real_world.failed += u32::from(has_failed);
+            finding.is_written = false;
+        }
+        false
+    }
+
+    /// Closes the cases whose experiments have ended, and opens the cases that are due.
+    fn advance(&mut self, findings: &mut Findings) {
+        let has_ended =
+            |case: &mut Case| findings.number(case.id).is_none() || case.specimen.trigger().is_ok();
+        for case in Vec::from_iter(self.cases.extract_if(.., has_ended)) {
+            self.close(findings, &case);
+        }
+        for finding in
+            findings.0.iter_mut().filter(|finding| finding.counts() && finding.can_be_varied())
+        {
+            if finding.is_tested || self.cases.iter().any(|case| case.id == finding.id) {
+                continue;
+            }
+            let run = self.root.join(finding.smallest().folder.as_deref().unwrap_or_default());
+            let failure = groups::named_in(&run, &finding.lead.anywhere());
+            match failure.and_then(|failure| Specimen::new(&run, &failure, &self.baseline).ok()) {
+                Some(specimen) => self.cases.push(Case { id: finding.id, specimen }),
+                None => finding.is_tested = true,
+            }
+        }
+    }
+
+    /// Keeps the smallest run of each case for which no time is left. A later command begins there.
+    pub(super) fn finish(&mut self, findings: &mut Findings) {
+        self.forget_running();
+        for case in std::mem::take(&mut self.cases) {
+            self.close(findings, &case);
+        }
+    }
+
+    fn close(&self, findings: &mut Findings, Case { id, specimen }: &Case) {
+        if let Some(finding) = findings.get_mut(*id) {
+            let shown = self.root.join(finding.smallest().folder.as_deref().unwrap_or_default());
+            if let Some(run) = specimen.smallest_run().filter(|run| *run != shown) {
+                finding.set_smallest(&self.root, run, Stage::Reduced);
+            }
+            finding.is_tested = specimen.trigger().is_ok();
+        }
+        if let Ok(Some(trigger)) = specimen.trigger() {
+            self.set_trigger(findings, *id, trigger);
+        }
+        specimen.failed_runs().for_each(|run| self.remove_unless_used(findings, run));
+    }
+
+    /// The runs that lacked a needed fault become a finding of their own.
+    fn set_trigger(&self, findings: &mut Findings, id: Id, Trigger { needs, untested }: Trigger) {
+        let Some(number) = findings.number(id) else { return };
+        let finding = &mut findings.0[number - 1];
+        let others = finding
+            .split_off(&self.root, |seen| !seen.run.conditions.had.meet_faults(&needs.faults));
+        finding.needs = Some(needs);
+        finding.untested = untested;
+        if !finding.explains(finding) {
+            finding.needs = None;
+        }
+        finding.withdraw_refuted_settings();
+        status::print(&format!("\nfinding {number} {}\n", finding.trigger().unwrap_or_default()));
+        let after = finding.after;
+        let reunited = findings.reunite(id);
+        reunited
+            .iter()
+            .chain(&others.and_then(|others| findings.add(others, after)))
+            .for_each(|text| status::print(text));
+    }
+
+    /// Removes the folder of a run with its output, unless a finding has it.
+    fn remove_unless_used(&self, findings: &Findings, run: &Path) {
+        let Some(below) = run.canonicalize().ok().and_then(|run| relative(&self.root, &run)) else {
+            return;
+        };
+        if let [RUNS, slot, ..] = Vec::from_iter(below.split('/'))[..]
+            && !findings.keep(&format!("{RUNS}/{slot}"))
+        {
+            // The user may delete a folder that is left.
+            let _ = std::fs::remove_dir_all(self.root.join(RUNS).join(slot));
+        }
+    }
+}
