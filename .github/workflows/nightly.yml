@@ -94,6 +94,14 @@ jobs:
           HUNT_BUDGET: ${{ inputs.hunt-budget }}
           BUG: ${{ inputs.bug }}
 
+      - name: Upload the runs of a failed sealed-check
+        if: failure() && hashFiles('results/sealed-check/**') != ''
+        uses: actions/upload-artifact@v7
+        with:
+          name: sealed-check-${{ github.run_attempt }}
+          path: results/sealed-check
+          retention-days: 14
+
       - name: Upload the shard
         if: always() && hashFiles('shard-*.tar.gz') != ''
         uses: actions/upload-artifact@v7

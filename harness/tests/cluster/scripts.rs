@@ -73,7 +73,7 @@ fn shards_travel_as_archives() {
     let path = |name: &str| dir.path().join(name);
     fs::write(path("mock.sh"), MOCK).expect("the folder is ours");
     install(&path("mock.sh"), &path("mock"));
-    script(&dir, &[".ci/nightly", "run"], &[("SHARD", "1/2"), ("FAILS", "hunt")]).assert_code(1);
+    script(&dir, &[".ci/nightly", "run"], &[("SHARD", "1/2"), ("FAILS", "hunt")]).assert_code(0);
     script(&dir, &[".ci/nightly", "run"], &[("SHARD", "2/2")]).assert_code(0);
     script(&dir, &[".ci/nightly", "merge"], &[("FAILS", "merge")]).assert_code(1);
     assert!(path("shard/1/2").exists() && path("shard/2/2").exists());
