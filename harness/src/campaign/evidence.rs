@@ -13,8 +13,8 @@ use workloads::history::EventKind;
 
 use super::pool::ChildRun;
 use crate::failure::{
-    ASSERTIONS, Conditions, Evidence, Failure, Gap, GapKind, Needs, RECOVERY, START, Signature,
-    judges_history,
+    ASSERTIONS, Conditions, EarlyFailure, Evidence, Failure, Gap, GapKind, Needs, RECOVERY, START,
+    Signature, judges_history,
 };
 use crate::run::{RunSpec, SETTINGS, combined, failures};
 
@@ -67,12 +67,7 @@ fn read(run: &Path, results: Option<&Results>) -> Evidence {
             .extract_if(.., is_slow_start)
             .map(|failure| Gap::new(GapKind::Missed, START, failure.check.summary)),
     );
-    let first_fault =
-        faults.iter().filter_map(|fault| Some(fault.installed_time?.min(fault.planned_time))).min();
-    let is_early =
-        |failure: &&Failure| failure.proved_at().is_some_and(|time| Some(time) < first_fault);
-    let before_faults =
-        failures.iter().filter(is_early).map(|failure| failure.signature.clone()).collect();
+    let early = failures.iter().filter_map(|failure| early(failure, &faults)).collect();
     let mut failures = Vec::from_iter(failures.into_iter().map(|failure| failure.signature));
     let unhealed =
         faults.iter().find(|fault| fault.installed_time.is_some() && fault.healed_time.is_none());
@@ -94,7 +89,20 @@ fn read(run: &Path, results: Option<&Results>) -> Evidence {
         ));
     }
     let conditions = recorded_run::info(run).map(|info| conditions(run, &info, &faults, results));
-    Evidence { conditions: conditions.unwrap_or_default(), failures, before_faults, gaps }
+    Evidence { conditions: conditions.unwrap_or_default(), failures, early, gaps }
+}
+
+fn early(failure: &Failure, faults: &[FaultRecord]) -> Option<EarlyFailure> {
+    let begun_by = |time: u64| {
+        // A fault may act between its planned time and the time of its record.
+        let begun = faults.iter().filter(|fault| {
+            fault.installed_time.is_some_and(|at| at.min(fault.planned_time) <= time)
+        });
+        BTreeSet::from_iter(begun.filter_map(|fault| FaultClass::of(&fault.kind)))
+    };
+    let faults = begun_by(failure.proved_at()?);
+    (faults != begun_by(u64::MAX))
+        .then(|| EarlyFailure { failure: failure.signature.clone(), faults })
 }
 
 /// Whether an operation has succeeded since the end of the faults.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use nemesis::FaultClass;
 use serde::{Deserialize, Serialize};
 
 use super::{Needs, Signature};
@@ -15,10 +16,18 @@ const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
 pub(crate) struct Evidence {
     pub(crate) conditions: Conditions,
     pub(crate) failures: Vec<Signature>,
-    /// The failures whose counterexample had ended when the first fault began.
+
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) before_faults: Vec<Signature>,
+    pub(crate) early: Vec<EarlyFailure>,
     pub(crate) gaps: Vec<Gap>,
+}
+
+/// A failure that was proved before some class of fault began.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct EarlyFailure {
+    pub(crate) failure: Signature,
+    /// The classes that had begun by then.
+    pub(crate) faults: BTreeSet<FaultClass>,
 }
 
 /// The things that happened in a run, whatever was planned.
@@ -72,6 +81,17 @@ impl Faults {
 }
 
 impl Evidence {
+    /// The settings of the run, and the faults that can have a part in each of these failures.
+    pub(crate) fn had_before(&self, failures: &[Signature]) -> Needs {
+        let mut had = self.conditions.had.clone();
+        for early in
+            self.early.iter().filter(|early| failures.iter().any(|own| own.names(&early.failure)))
+        {
+            had.faults.retain(|class| early.faults.contains(class));
+        }
+        had
+    }
+
     /// The failures behind which other failures could hide. A check that fails as a whole hides little if
     /// another check of its workload names each anomaly.
     pub(crate) fn spoilers(&self) -> impl Iterator<Item = &Signature> {

@@ -15,7 +15,7 @@ use record::NodeId;
 use serde::{Deserialize, Serialize};
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
 
-pub(crate) use self::evidence::{Conditions, Evidence, Faults, Gap, GapKind};
+pub(crate) use self::evidence::{Conditions, EarlyFailure, Evidence, Faults, Gap, GapKind};
 pub(crate) use self::needs::Needs;
 pub(crate) use self::signature::{ANY, Signature, without_numbers};
 

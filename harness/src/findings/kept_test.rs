@@ -11,7 +11,7 @@ use super::accepted::{Accepted, AcceptedFile};
 use super::groups::{self, Named};
 use super::{released, title};
 use crate::campaign::evidence;
-use crate::failure::{Evidence, Signature};
+use crate::failure::Signature;
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::run::sealed_world::near;
@@ -38,10 +38,7 @@ pub(crate) struct KeptTest {
 impl KeptTest {
     /// The test for a group of failures, whose lead the run in this folder has.
     pub(crate) fn of_run(run: &Path, group: &[Signature]) -> anyhow::Result<KeptTest> {
-        let Evidence { mut conditions, before_faults, .. } = evidence::of_run(run)?;
-        if group.first().is_some_and(|lead| before_faults.contains(lead)) {
-            conditions.had.faults.clear();
-        }
+        let evidence = evidence::of_run(run)?;
         let faults = faults_of(run)?;
         let lead = group.first().and_then(|lead| groups::named_in(run, lead));
         let scenario = scenario(run)?;
@@ -49,8 +46,8 @@ impl KeptTest {
         named.add(group);
         let finding = Identity {
             title: lead.map(|lead| title::of(&lead, &faults)).unwrap_or_default(),
-            system: conditions.system,
-            had: Some(conditions.had),
+            had: Some(evidence.had_before(group)),
+            system: evidence.conditions.system,
             idle_steps: idle_among(&scenario.steps, run)?,
             failures: named.failures,
             consequences: named.consequences,

@@ -254,10 +254,9 @@ impl Finding {
         // Earlier releases could shrink a run to another failure.
         let shows_lead =
             |run: &String| groups::named_in(&root.join(run), &self.lead.anywhere()).is_some();
-        self.shrunk.take_if(|shrunk| {
-            shows_lead(self.folder.as_ref().unwrap_or(&String::new()))
-                && !shrunk.folder.iter().any(shows_lead)
-        });
+        if self.folder.iter().any(shows_lead) {
+            self.shrunk.take_if(|shrunk| !shrunk.folder.iter().any(shows_lead));
+        }
     }
 
     /// Moves the runs for which `leaves` holds to a finding of their own. None if there are no such runs,
@@ -361,10 +360,8 @@ impl Finding {
 
     /// Whether all runs of the other finding had the faults that this finding is known to need.
     pub(super) fn explains(&self, other: &Finding) -> bool {
-        let had = other.occurrences.iter().map(|seen| &seen.run.conditions.had).chain(&other.needs);
-        self.needs
-            .as_ref()
-            .is_none_or(|needs| had.into_iter().all(|had| had.meet_faults(&needs.faults)))
+        let mut had = other.occurrences.iter().map(Occurrence::had).chain(other.needs.clone());
+        self.needs.as_ref().is_none_or(|needs| had.all(|had| had.meet_faults(&needs.faults)))
     }
 
     /// Adds other runs. The run that tells most stays the example, with the results of its experiments.

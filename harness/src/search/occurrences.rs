@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::failure::{Evidence, Signature};
+use crate::failure::{Evidence, Needs, Signature};
 use crate::findings::accepted::{Accepted, Label};
 
 /// Number of runs of a finding that keep their files, besides the runs that show something new.
@@ -28,6 +28,11 @@ pub(super) struct Occurrence {
 pub(super) struct Occurrences(Vec<Occurrence>);
 
 impl Occurrence {
+    /// The settings, and the faults that can have a part in its first failure.
+    pub(super) fn had(&self) -> Needs {
+        self.run.had_before(&self.own[..self.own.len().min(1)])
+    }
+
     /// The entry for its first failure, if all its failures are struck.
     pub(super) fn struck_by(&self, accepted: &Accepted) -> Option<Label> {
         let entries: Option<Vec<_>> =
@@ -60,9 +65,7 @@ impl Occurrences {
     pub(super) fn join(&mut self, other: Occurrences) {
         for mut new in other.0 {
             let kept = Vec::from_iter(self.iter().filter(|seen| seen.folder.is_some()));
-            let is_milder = kept
-                .iter()
-                .all(|seen| !new.run.conditions.had.meet_faults(&seen.run.conditions.had.faults));
+            let is_milder = kept.iter().all(|seen| !new.had().meet_faults(&seen.had().faults));
             let is_new = is_milder || new.own.iter().any(|failure| !self.has(failure));
             new.folder.take_if(|_| kept.len() >= if is_new { FOLDERS_MAX } else { FEW_RUNS });
             let has_room = self.0.len() < OCCURRENCES_MAX;

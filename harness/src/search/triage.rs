@@ -203,8 +203,7 @@ impl Triage {
     fn set_trigger(&self, findings: &mut Findings, id: Id, Trigger { needs, untested }: Trigger) {
         let Some(number) = findings.number(id) else { return };
         let finding = &mut findings.0[number - 1];
-        let others = finding
-            .split_off(&self.root, |seen| !seen.run.conditions.had.meet_faults(&needs.faults));
+        let others = finding.split_off(&self.root, |seen| !seen.had().meet_faults(&needs.faults));
         finding.needs = Some(needs);
         finding.untested = untested;
         if !finding.explains(finding) {

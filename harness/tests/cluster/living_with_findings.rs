@@ -215,7 +215,8 @@ fn an_entry_strikes_only_its_defect() {
     let runs = || DEFECTS.iter().flat_map(|defect| [1, 2].map(|seed| (*defect, seed)));
     for (defect, seed) in runs() {
         write("defect", defect);
-        let options = RUN.replace("--keys 1 --seed 1", "--keys 2");
+        let options =
+            RUN.replace("--keys 1 --seed 1", "--keys 2").replace("--nodes 3", "--nodes 2");
         let words = format!(
             "{options} --seed {seed} --time-limit 4s --recovery-limit 2s --quiet --out {defect}-{seed}"
         );

@@ -110,7 +110,6 @@ impl Entry {
 
     fn holds_for(&self, run: &Conditions) -> bool {
         self.system == run.system
-            && run.had.meet(&self.needs())
             && (self.leave_out.is_empty() || self.leave_out.iter().any(|part| part.is_in(run)))
     }
 
@@ -118,7 +117,7 @@ impl Entry {
         let lists = |list: &[Signature], seen: &Signature| list.iter().any(|own| own.names(seen));
         let has_occurred = || run.failures.iter().any(|seen| lists(&self.failures, seen));
         self.holds_for(&run.conditions)
-            && (self.faults.is_empty() || !run.before_faults.contains(failure))
+            && run.had_before(std::slice::from_ref(failure)).meet(&self.needs())
             && (lists(&self.failures, failure)
                 || lists(&self.consequences, failure) && has_occurred())
     }
@@ -333,7 +332,10 @@ mod tests {
         let accepted = Accepted { entries: vec![Entry::example(&["pause"], &[stale])] };
         let mut run = Evidence::example(&["pause"], &[stale]);
         assert_eq!(accepted.remaining(&run), []);
-        run.before_faults.clone_from(&run.failures);
+        run.early.push(crate::failure::EarlyFailure {
+            failure: run.failures[0].clone(),
+            faults: BTreeSet::new(),
+        });
         assert_eq!(accepted.remaining(&run), run.failures);
     }
 

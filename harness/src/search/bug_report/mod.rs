@@ -103,16 +103,18 @@ fn kept_test(folder: &Path, finding: &Finding, state: &State) -> Option<Scenario
     named.add(std::slice::from_ref(&finding.lead));
     for seen in finding.occurrences.iter() {
         let others = || {
-            state.findings.counting().filter(|other| {
-                other.needs.as_ref().is_none_or(|needs| seen.run.conditions.had.meet(needs))
-            })
+            state
+                .findings
+                .counting()
+                .filter(|other| other.needs.as_ref().is_none_or(|needs| seen.had().meet(needs)))
         };
         let own = seen.own.iter().filter(|failure| {
             finding.is_about(failure) || !others().any(|other| other.is_about(failure))
         });
         named.add(&Vec::from_iter(own.cloned()));
     }
-    let mut test = KeptTest::of_run(folder, &[]).ok()?;
+    let mut test =
+        KeptTest::of_run(folder, &[&named.failures[..], &named.consequences].concat()).ok()?;
     test.finding = Identity {
         title: finding.title().to_owned(),
         fixed_settings: finding.untested.clone(),
