@@ -253,8 +253,11 @@ impl Ended {
     pub(crate) fn assert_code(&self, code: i32) {
         let Ended { status, stdout, stderr } = self;
         assert_eq!(self.code(), Some(code), "{status}\n{stdout}\n{stderr}");
+        // A panic of the harness begins a line. A node's panic is quoted inside a line.
+        let is_own_panic =
+            |line: &str| line.starts_with("thread '") && line.contains(" panicked at ");
         for text in [stdout, stderr] {
-            assert!(!text.contains(" panicked at "), "{text}");
+            assert!(!text.lines().any(is_own_panic), "{text}");
         }
     }
 }
