@@ -1,4 +1,4 @@
-# The harness, for Kubernetes and other containers; docs/nightly.md has the privileges that it needs.
+# The harness, for Kubernetes and other containers; docs/reference/nightly.md has the privileges that it needs.
 # Build it from the root of the repository:
 #   docker build -f deploy/harness.Dockerfile -t breakwater-harness .
 FROM rust:1.95-bookworm AS build

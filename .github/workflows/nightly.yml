@@ -1,4 +1,4 @@
-# docs/nightly.md has the settings that the repository needs.
+# docs/reference/nightly.md has the settings that the repository needs.
 name: nightly
 
 on:

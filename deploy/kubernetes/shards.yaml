@@ -1,4 +1,4 @@
-# One shard in each pod. `night` replaces @IMAGE@, @SHARDS@ and @ROUND@; see docs/nightly.md.
+# One shard in each pod. `night` replaces @IMAGE@, @SHARDS@ and @ROUND@; see docs/reference/nightly.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

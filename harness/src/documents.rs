@@ -13,11 +13,11 @@ use crate::run::RunSpec;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::scenario::Scenario;
 
-const FAULTS_PAGE: &str = include_str!("../../docs/faults.md");
-const HISTORIES: &str = include_str!("../../docs/histories.md");
-const PLANTED_BUGS: &str = include_str!("../../docs/planted-bugs.md");
-const RUNS: &str = include_str!("../../docs/runs.md");
-const WORKLOADS_PAGE: &str = include_str!("../../docs/workloads.md");
+const FAULTS_PAGE: &str = include_str!("../../docs/reference/faults.md");
+const HISTORIES: &str = include_str!("../../docs/reference/histories.md");
+const PLANTED_BUGS: &str = include_str!("../../docs/reference/planted-bugs.md");
+const RUNS: &str = include_str!("../../docs/reference/runs.md");
+const WORKLOADS_PAGE: &str = include_str!("../../docs/reference/workloads.md");
 
 /// The rows of the first table below a heading, without its header.
 fn table(document: &'static str, heading: &str) -> Vec<Vec<&'static str>> {

@@ -25,7 +25,7 @@
 //!
 //! With `default-features = false` the crate needs neither RocksDB nor a C++ compiler. [`HuntSpec`],
 //! [`ShrinkSpec`] and [`WhySpec`] search and explain in the same way, and a [`Registry`] adds clients,
-//! workloads and checkers in Rust. `docs/library.md` is the manual, and `docs/stability.md` names the
+//! workloads and checkers in Rust. `docs/guides/rust.md` is the manual, and `docs/reference/stability.md` names the
 //! interfaces to take.
 //!
 //! `ARCHITECTURE.md` draws the layers of this crate, and `layers.rs` keeps imports from pointing upwards.

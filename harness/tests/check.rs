@@ -346,7 +346,7 @@ fn fields_functions_and_anomalies_are_chosen() {
 }
 
 /// The manual, whose first block of jq is the model of a queue.
-const MANUAL: &str = include_str!("../../docs/checker.md");
+const MANUAL: &str = include_str!("../../docs/guides/check-history.md");
 /// The same as a program, for the histories of the test.
 const QUEUE_SH: &str = r#"#!/bin/sh
 while read -r line; do

@@ -1,4 +1,4 @@
-//! Container images, without a daemon and without root. `docs/images.md` is the manual.
+//! Container images, without a daemon and without root. `docs/reference/images.md` is the manual.
 //!
 //! ```text
 //! Source ─┬─ a name: export (docker, podman, skopeo) ─┐

@@ -143,7 +143,7 @@ fn container_remedy(capabilities: u64, has_seccomp: bool) -> String {
     if needs.is_empty() {
         needs.push("the AppArmor profile Unconfined, or --privileged".to_owned());
     }
-    format!("this container needs {}; see docs/nightly.md", needs.join(", and "))
+    format!("this container needs {}; see docs/reference/nightly.md", needs.join(", and "))
 }
 
 #[cfg(test)]
@@ -175,7 +175,7 @@ mod tests {
     fn a_container_is_told_only_what_it_lacks() {
         assert_eq!(
             container_remedy(!(1 << 21), false),
-            "this container needs the user root with the capabilities SYS_ADMIN; see docs/nightly.md"
+            "this container needs the user root with the capabilities SYS_ADMIN; see docs/reference/nightly.md"
         );
         assert!(container_remedy(u64::MAX, true).contains("needs the seccomp profile Unconfined;"));
     }

@@ -6,7 +6,7 @@
 //! passing    the states of some or all members are unreadable for a while; they may be the last copies
 //! ```
 //!
-//! These are the cases in which `docs/store-damage.md` promises service. So the usual checks are those
+//! These are the cases in which `docs/store/damage.md` promises service. So the usual checks are those
 //! of protocol-aware recovery: a lost write shows as a leader without it, or as a group that does not
 //! serve after the heal.
 

@@ -1,4 +1,4 @@
-//! A test that makes `docs/commands.md` from the help. `UPDATE_EXPECT=1` rewrites the page.
+//! A test that makes `docs/reference/commands.md` from the help. `UPDATE_EXPECT=1` rewrites the page.
 
 use clap::{Arg, Command};
 
@@ -66,6 +66,6 @@ fn the_reference_is_current() {
         sections += &format!("\n## {heading}\n");
         sections.extend(names.iter().map(|name| section(program.find_subcommand(name).unwrap())));
     }
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/commands.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/commands.md");
     expect_test::expect_file![page].assert_eq(&format!("{INTRODUCTION}{contents}{sections}"));
 }

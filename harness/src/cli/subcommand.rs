@@ -73,13 +73,13 @@ pub(super) enum Subcommand {
     Doctor(doctor::DoctorArgs),
     /// Make many runs, and write one page about all of them
     Suite(SuiteSpec),
-    /// Reproduce known anomalies of other databases, each with a control run; see docs/systems.md
+    /// Reproduce known anomalies of other databases, each with a control run; see docs/reference/systems.md
     Findings(findings::FindingsSpec),
     /// Search for violations with random workloads, faults and settings
     Hunt(Box<hunt::HuntArgs>),
     /// Compare systems under partial partitions, which leave a quorum that Raft may not find
     Partial(partial::PartialSpec),
-    /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/sealed.md
+    /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/concepts/sealed.md
     SealedCheck(sealed_check::SealedCheckArgs),
     /// Measure the speed of the store, alone or against etcd
     Bench(Box<bench::BenchArgs>),

@@ -9,7 +9,7 @@ use super::measure::Unit;
 use super::series::{Conditions, Kind, MILLION, SAMPLES_MIN, Series};
 
 const METHOD: &str = "Each value is the median of a case's samples: one for each fault, or for each \
-    slice of quiet time. A difference is named by the rule for regressions in docs/suites.md.";
+    slice of quiet time. A difference is named by the rule for regressions in docs/reference/suites.md.";
 
 /// One side of the comparison.
 pub(crate) struct NightFigures {

@@ -97,13 +97,13 @@ pub enum Command {
     Doctor,
     /// Make many runs, and write one page about all of them
     Suite(suite::SuiteArgs),
-    /// Reproduce known anomalies of other databases, each with a control run; see docs/systems.md
+    /// Reproduce known anomalies of other databases, each with a control run; see docs/reference/systems.md
     Findings(findings::FindingsArgs),
     /// Search for violations with random workloads, faults and settings
     Hunt(hunt::HuntArgs),
     /// Compare systems under partial partitions, which leave a quorum that Raft may not find
     Partial(partial::PartialArgs),
-    /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/sealed.md
+    /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/concepts/sealed.md
     SealedCheck(sealed_check::SealedCheckArgs),
     /// Measure the speed of the store, alone or against etcd
     Bench(Box<bench::BenchArgs>),

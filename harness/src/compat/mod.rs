@@ -2,7 +2,7 @@
 //!
 //! Each item is an alias, or a wrapper that converts into today's types. Nothing imports this module:
 //! `lib.rs`, `cli` and `run` only export their parts of it, hidden. `.ci/api` checks it against the
-//! releases; see `docs/stability.md`.
+//! releases; see `docs/reference/stability.md`.
 
 pub(crate) mod cli;
 pub(crate) mod commands;

@@ -1,4 +1,4 @@
-//! The rules for failures that all commands share. `docs/findings.md` states them.
+//! The rules for failures that all commands share. `docs/concepts/findings.md` states them.
 //!
 //! | module | question | decides an exit code |
 //! |---|---|---|

@@ -48,7 +48,7 @@ pub struct HuntSpec {
     /// Folder for results
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     pub out: PathBuf,
-    /// TOML file that describes your system; see docs/adapters.md
+    /// TOML file that describes your system; see docs/reference/description.md
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Settings that all runs have, NAME=VALUE separated by commas; the search draws the others

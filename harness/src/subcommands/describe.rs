@@ -11,7 +11,7 @@ use crate::usage::{BadUsage, unknown};
 /// Options of `describe`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DescribeArgs {
-    /// The system, or a compose file; see `list systems` and docs/compose.md
+    /// The system, or a compose file; see `list systems` and docs/reference/compose.md
     system: String,
 }
 

@@ -1,5 +1,5 @@
 //! Replies of other systems, each with the outcome that clients record for it. A small server plays
-//! each reply to the system's own client, and `docs/replies.md` has the same cases as tables. This
+//! each reply to the system's own client, and `docs/reference/replies.md` has the same cases as tables. This
 //! writes the tables again:
 //!
 //! ```text
@@ -207,7 +207,7 @@ fn with_section(page: &str, system: &str, section: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_reply_is_recorded_as_the_page_says() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/replies.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/replies.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let (mut wrong, mut expected) = (Vec::new(), page.clone());
     let all: Vec<(Played, Vec<Row>)> = played()
@@ -233,6 +233,9 @@ async fn every_reply_is_recorded_as_the_page_says() {
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         std::fs::write(&path, &expected).unwrap();
     } else {
-        assert!(page == expected, "docs/replies.md is out of date; UPDATE_EXPECT=1 writes it");
+        assert!(
+            page == expected,
+            "docs/reference/replies.md is out of date; UPDATE_EXPECT=1 writes it"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The descriptions in `harness/examples`, used as `docs/examples.md` says.
+//! The descriptions in `harness/examples`, used as `docs/reference/examples.md` says.
 
 use std::fs;
 use std::path::{Path, PathBuf};

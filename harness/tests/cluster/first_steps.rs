@@ -39,7 +39,7 @@ pub(crate) fn tests() -> Vec<Test> {
 
 pub(crate) const CHECKOUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const README: &str = include_str!("../../../README.md");
-const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
+const TUTORIAL: &str = include_str!("../../../docs/start/tutorial.md");
 
 /// Stands in for cargo in a checkout. It runs the built program, which has `check` as a subcommand.
 const CARGO: &str = r#"#!/bin/sh

@@ -6,7 +6,7 @@ pub struct ReadGroupRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupChunk {
-    /// One record of a backup file; see docs/store-backup.md.
+    /// One record of a backup file; see docs/store/backup.md.
     #[prost(bytes = "bytes", tag = "1")]
     pub record: ::prost::bytes::Bytes,
     /// CRC-32C of the record.

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Numbers are little-endian. Each checksum covers all earlier frames too, so frames cannot be left
-//! out, repeated or exchanged. `docs/store-backup.md` has the same messages for other programs.
+//! out, repeated or exchanged. `docs/store/backup.md` has the same messages for other programs.
 
 use bytes::Bytes;
 use prost::Message;

@@ -152,7 +152,7 @@ pub enum UsageError {
     /// The option `--bug` was given.
     #[error(
         "this program cannot plant bug {0:?}\n\
-             hint: use a debug build of the harness; see docs/planted-bugs.md"
+             hint: use a debug build of the harness; see docs/reference/planted-bugs.md"
     )]
     BugsNotBuilt(String),
     /// The node's id is missing.

@@ -141,7 +141,7 @@ pub(super) fn detect(
         (None, None) => Err(ReadError::UnknownFormat {
             line: number,
             got: format!("`{}`", quoted(line.as_bytes())),
-            hint: "docs/histories.md shows the formats; --format names one",
+            hint: "docs/reference/histories.md shows the formats; --format names one",
         }),
     }
 }

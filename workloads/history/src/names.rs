@@ -4,7 +4,7 @@ use smol_str::SmolStr;
 
 use super::{Event, Value};
 
-/// Names that a history uses in place of those of docs/histories.md.
+/// Names that a history uses in place of those of docs/reference/histories.md.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Names {
     /// Fields, each as (usual name, name in the history).

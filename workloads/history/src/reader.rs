@@ -15,7 +15,7 @@ use super::times::Times;
 use super::unpack::unpack;
 use super::{Event, EventKind, Names, Process, Value};
 
-/// A format of histories; see docs/histories.md.
+/// A format of histories; see docs/reference/histories.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// JSON, one event per line, or all in an array. Also stands for CSV and for the reports of etcd's

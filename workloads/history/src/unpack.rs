@@ -31,8 +31,12 @@ const BINARY: &[(&[u8], &str, &str)] = &[
     (b"\x04\x22\x4d\x18", "a file compressed with lz4", "pipe `lz4 -dc FILE` into `check -`"),
     (b"\xff\xfe\0\0", "text in UTF-32", "pipe `iconv -f UTF-32 -t UTF-8 FILE` into `check -`"),
     (b"\0\0\xfe\xff", "text in UTF-32", "pipe `iconv -f UTF-32 -t UTF-8 FILE` into `check -`"),
-    (b"\x89PNG", "an image", "docs/histories.md shows the formats; all of them are text"),
-    (b"%PDF", "a PDF document", "docs/histories.md shows the formats; all of them are text"),
+    (b"\x89PNG", "an image", "docs/reference/histories.md shows the formats; all of them are text"),
+    (
+        b"%PDF",
+        "a PDF document",
+        "docs/reference/histories.md shows the formats; all of them are text",
+    ),
     (b"PK\x03\x04", "a zip archive", "pipe `unzip -p FILE` into `check -`"),
 ];
 
@@ -93,7 +97,7 @@ fn decode<'a>(beginning: &[u8], mut source: Source<'a>) -> Result<Source<'a>, Re
         _ if beginning.contains(&0) => Err(ReadError::UnknownFormat {
             line: 1,
             got: "binary data".to_owned(),
-            hint: "docs/histories.md shows the formats; all of them are text",
+            hint: "docs/reference/histories.md shows the formats; all of them are text",
         }),
         _ => Ok(source),
     }

@@ -51,7 +51,7 @@ pub(super) fn hint<'n>(
     if has(&["start", "call", "begin", "invoked"]) && has(&["end", "return", "finish", "completed"])
     {
         return "\nhint: this looks like a whole operation, with its start and end; \
-            docs/checker.md shows how to make two events of it"
+            docs/guides/check-history.md shows how to make two events of it"
             .to_owned();
     }
     let is_list = |value: &Value| {

@@ -15,7 +15,7 @@
 //! - A verdict rests on evidence. Where the run cannot tell a value exactly, it has two bounds: a
 //!   limit is met if the worse bound meets it, and missed if the better bound misses it.
 //!
-//! `docs/figures.md` has the definitions for users. Times are nanoseconds.
+//! `docs/reference/figures.md` has the definitions for users. Times are nanoseconds.
 
 mod client_load;
 mod due;

@@ -13,7 +13,7 @@ use crate::failure::{COMMANDS, Failure, Signature, without_numbers};
 
 const NAME: &str = COMMANDS;
 const NO_EVIDENCE: &str =
-    "the system needs test commands, assertions or a client; see docs/compose.md";
+    "the system needs test commands, assertions or a client; see docs/reference/compose.md";
 
 /// Invalid if a command has failed. Valid needs a command that succeeded after the last heal, or an
 /// assertion that was evaluated then. The check `exercised-under-fault` covers the time before.

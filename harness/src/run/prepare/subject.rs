@@ -44,7 +44,9 @@ impl Subject {
     fn built_in(name: &str) -> Result<Subject, BadUsage> {
         let entry = entry(name)?;
         let description = systems::description(name).ok_or_else(|| {
-            BadUsage(format!("--system {name} needs --adapter\nhint: docs/adapters.md"))
+            BadUsage(format!(
+                "--system {name} needs --adapter\nhint: docs/reference/description.md"
+            ))
         })?;
         Ok(Subject { entry, description, adapter: None })
     }

@@ -75,12 +75,12 @@ pub struct RunArgs {
     pub upgrade_to: Option<PathBuf>,
     /// The description of your own system; see `init`
     ///
-    /// A TOML file, or `python-example`; see docs/adapters.md.
+    /// A TOML file, or `python-example`; see docs/reference/description.md.
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Real or simulated time and network
     ///
-    /// In a sealed world the same seed gives the same history; see docs/sealed.md.
+    /// In a sealed world the same seed gives the same history; see docs/concepts/sealed.md.
     #[arg(long, value_enum, default_value_t = World::Real)]
     #[serde(skip_serializing_if = "World::is_real")]
     pub world: World,

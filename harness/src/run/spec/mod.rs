@@ -98,7 +98,7 @@ pub struct RunSpec {
     pub near: Option<String>,
     /// Let the cluster recover between faults, so that no later one can cure a stuck node
     ///
-    /// Faults that overlap or are less than 500 ms apart form an episode; see docs/faults.md.
+    /// Faults that overlap or are less than 500 ms apart form an episode; see docs/reference/faults.md.
     #[arg(long)]
     pub episodes: bool,
     /// End with a fault of all nodes, which shows damage that memory has hidden
@@ -126,7 +126,7 @@ pub struct RunSpec {
     /// A limit on a figure, such as 'failover under 2s'; may be repeated
     ///
     /// A missed limit makes the run invalid. Further examples: 'quiet p99 under 50ms', 'write
-    /// availability over 90%', 'recovery after kill under 5s'; see docs/figures.md.
+    /// availability over 90%', 'recovery after kill under 5s'; see docs/reference/figures.md.
     #[arg(long = "limit", value_parser = value::limit, value_name = "LIMIT")]
     pub limits: Vec<Limit>,
     /// Repeat a sealed run of an earlier release: leave out newer work, whose system calls would move

@@ -15,7 +15,7 @@ use super::options::{BenchArgs, Operation};
 /// Version of `bench.json`.
 pub(super) const FORMAT: u32 = 1;
 
-/// `bench.json`; see `docs/results.md`.
+/// `bench.json`; see `docs/reference/results.md`.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     pub(super) format: u32,

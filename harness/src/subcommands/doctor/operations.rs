@@ -8,7 +8,7 @@ use super::checklist::{Failure, TAIL_LINES};
 use super::session::Session;
 use super::trial::Trial;
 
-const SHAPE_HINT: &str = "docs/histories.md has the value of each operation. `ok` needs `value`: \
+const SHAPE_HINT: &str = "docs/reference/histories.md has the value of each operation. `ok` needs `value`: \
     the result, or else the argument. \"3\" is not 3";
 
 /// Succeeds if every required function of the workload succeeds, and the history is valid.

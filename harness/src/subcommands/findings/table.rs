@@ -198,7 +198,7 @@ mod tests {
 
     use super::*;
 
-    const DOCUMENT: &str = include_str!("../../../../docs/systems.md");
+    const DOCUMENT: &str = include_str!("../../../../docs/reference/systems.md");
 
     /// The row as it is written in the documentation.
     fn line(row: &Row) -> String {
@@ -222,7 +222,7 @@ mod tests {
             .map(line)
             .filter(|line| !DOCUMENT.lines().any(|documented| documented == line))
             .collect();
-        assert!(missing.is_empty(), "docs/systems.md lacks\n{}", missing.join("\n"));
+        assert!(missing.is_empty(), "docs/reference/systems.md lacks\n{}", missing.join("\n"));
     }
 
     #[test]

@@ -202,7 +202,11 @@ fn mistakes_in_format_1_are_refused() {
     let changed = |old: &str, new: &str, part: &str| refused(&RELEASED.replace(old, new), &[part]);
     changed(r#"["bash", "{here}/client.sh"]"#, "[]", "`run` of [client] is missing");
     changed("\"{data}\",", "\"{dir}\",", "line 4, node.start[5]: unknown placeholder {dir}");
-    changed("{here}/client.sh", "{ip}", "there are {here}\nhint: docs/adapters.md has the manual");
+    changed(
+        "{here}/client.sh",
+        "{ip}",
+        "there are {here}\nhint: docs/reference/description.md has the manual",
+    );
     changed("{node}", "{{ node }}", "needs `format = 2`");
     refused(&format!("{RELEASED}[external]\naddresses = ['10.0.0.1:1']"), &["not both"]);
     refused(&format!("{EXTERNAL}[logs]\nfatal = ['lost']"), &["logs.fatal", "no effect"]);

@@ -1,5 +1,5 @@
 //! The load of a system without a client: its test templates, in the form that Antithesis has published,
-//! or the work that its services do by themselves. `docs/compose.md` is the manual.
+//! or the work that its services do by themselves. `docs/reference/compose.md` is the manual.
 //!
 //! ```text
 //! templates.rs   the commands in the images; each template is a workload

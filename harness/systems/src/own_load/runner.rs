@@ -90,7 +90,7 @@ impl Shared {
         if timeout(limit, reported).await.is_err() {
             output::note(&format!(
                 "warning: no program reported `antithesis_setup` within {limit:?}, so the load begins without it\n\
-                 hint: `reports-setup = false` or a longer `setup-timeout` in [tests]; see docs/compose.md"
+                 hint: `reports-setup = false` or a longer `setup-timeout` in [tests]; see docs/reference/compose.md"
             ));
         }
     }

@@ -138,7 +138,7 @@ fn what_is_no_history_is_said() {
         "hello\n",
         expect![[r#"
             line 1: expected a history, got `hello`
-            hint: docs/histories.md shows the formats; --format names one"#]],
+            hint: docs/reference/histories.md shows the formats; --format names one"#]],
     );
     check(
         "\n[{\"process\":0}]",

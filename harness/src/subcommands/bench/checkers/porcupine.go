@@ -2,7 +2,7 @@
 //
 //	porcupine MODEL FILE
 //
-// FILE holds events as JSON lines (docs/histories.md) of reads, writes and compare-and-sets; every
+// FILE holds events as JSON lines (docs/reference/histories.md) of reads, writes and compare-and-sets; every
 // MODEL of the benchmark has these operations. Prints the CPU seconds of the check alone, without
 // reading the file, and exits with 0 if the history is linearizable, with 1 if not, else with 2.
 // The benchmark expects the program on the PATH.

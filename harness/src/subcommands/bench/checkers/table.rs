@@ -179,7 +179,7 @@ pub(super) fn table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -
             writeln!(
                 text,
                 "porcupine: no program of this name on the PATH, nothing to compare\n\
-                 hint: docs/performance.md describes the program"
+                 hint: docs/reference/performance.md describes the program"
             )
         }
     };

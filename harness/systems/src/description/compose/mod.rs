@@ -1,4 +1,4 @@
-//! Compose files. `docs/compose.md` is the manual.
+//! Compose files. `docs/reference/compose.md` is the manual.
 //!
 //! ```text
 //! compose.yaml ── docker compose config ──> JSON ── translate ──> the text of a description

@@ -60,7 +60,7 @@ pub(super) fn translate(model: &Value, here: &Path) -> Result<String, String> {
         let lines =
             Vec::from_iter(project.refusals.iter().map(|line| platform::output::one_line(line)));
         return Err(format!(
-            "it cannot be translated:\n  {}\nhint: docs/compose.md lists what is supported",
+            "it cannot be translated:\n  {}\nhint: docs/reference/compose.md lists what is supported",
             lines.join("\n  ")
         ));
     }
