@@ -238,7 +238,8 @@ fn steps(page: &'static str, programs: &[&str]) -> Vec<Step> {
     steps
 }
 
-fn exit_code(comment: &str) -> i32 {
+/// The exit code that the comment of a command names, or else 0.
+pub(crate) fn exit_code(comment: &str) -> i32 {
     comment.split_once("exit code ").map_or(0, |(_, code)| code.parse().expect("it is a number"))
 }
 

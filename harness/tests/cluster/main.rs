@@ -41,6 +41,7 @@ mod liar;
 mod lies;
 mod living_with_findings;
 mod machine;
+mod manual;
 mod named_faults;
 mod nights;
 mod own_faults;
@@ -101,6 +102,7 @@ fn tests() -> Vec<test_runner::Test> {
         doctor::tests(),
         figures::tests(),
         first_steps::tests(),
+        manual::tests(),
         program_name::tests(),
         bench::tests(),
         reruns::tests(),

@@ -25,6 +25,7 @@ const QUICK: &[&str] = &[
     "images::files_are_written",
     "lies::an_honest_system",
     "lies::no_write",
+    "manual::every_",
     "nights::other_files",
     "program_name::manuals",
     "replicas_with_different_digests",

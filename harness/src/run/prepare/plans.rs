@@ -37,7 +37,7 @@ pub(super) fn written_plan(
             fault_kind(&step.fault).map(|kind| trigger(kind, variant, spec.nodes))
         {
             return Err(BadUsage(format!(
-                "the step `{step}`: {reason}\nhint: docs/concepts/sealed.md, \"Faults at events\""
+                "the step `{step}`: {reason}\nhint: see docs/reference/faults.md#faults-at-events"
             )));
         }
     }

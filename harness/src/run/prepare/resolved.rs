@@ -466,7 +466,7 @@ fn check_faults(
     if !has_commands && let Some(kind) = faults.iter().find(|kind| kind.needs_adapter()) {
         return Err(BadUsage(format!(
             "the fault {} needs a [[fault]] in the file given by --adapter\n\
-             hint: docs/reference/description.md, \"Faults of your own\"",
+             hint: see docs/reference/description.md#custom-faults",
             kind.name
         )));
     }
