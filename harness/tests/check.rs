@@ -76,7 +76,7 @@ fn an_invalid_history_is_explained_and_drawn() {
         &["check", "stale.jsonl", "--model", "register"],
         1,
         expect![[r#"
-        stale.jsonl: Invalid  linearizable: 1 of 1 key cannot be explained by any order; still, there is an order that keeps that of each process (sequential consistency)
+        stale.jsonl: Invalid  linearizable: 1 of 1 key cannot be explained by any order; still, each such key is sequentially consistent
           3 operations on key x that no order explains:
           1. A wrote 1 and was acknowledged at event 1.
           2. B wrote 2 and was acknowledged at event 3; it began after A was done, so 1 came before 2.

@@ -75,7 +75,7 @@ impl Spending {
     }
 
     fn out_of_memory(&self) -> String {
-        format!("the memory budget of {} MiB", self.memory >> 20)
+        crate::budget::memory_budget(self.memory)
     }
 
     fn out_of_time(&self) -> String {

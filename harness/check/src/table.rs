@@ -55,7 +55,7 @@ pub(crate) fn find(
                 properties.join(", ")
             ),
             _ => anyhow!(
-                "unknown model {model:?}\nhint: one of {}, or a file with a model of your own",
+                "unknown model {model:?}\nhint: one of {}, or a file with a custom model",
                 names().join(", ")
             ),
         }

@@ -234,11 +234,11 @@ fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Op
         .map(|window| window.description.as_str())
         .collect();
     let during = match faults.as_slice() {
-        [] => "with no fault in force".to_owned(),
+        [] => "with no fault active".to_owned(),
         faults if faults.len() <= FAULTS_TOLD => {
-            format!("while this was in force: {}", faults.join("; "))
+            format!("while this was active: {}", faults.join("; "))
         }
-        faults => format!("while {} were in force", words::counted(faults.len() as u64, "fault")),
+        faults => format!("while {} were active", words::counted(faults.len() as u64, "fault")),
     };
     Some(format!(
         "The first counterexample took place from {} to {}, {during}",
@@ -262,7 +262,7 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, figures: &Figures
         .map(|counts| words::counted(counts.installed, &format!("{} fault", counts.kind)))
         .collect::<Vec<_>>();
     let under = match installed.as_slice() {
-        [] => "with no fault in force".to_owned(),
+        [] => "with no fault active".to_owned(),
         kinds => format!("with {}", words::list(kinds)),
     };
     let stopped = match &facts.proved {
@@ -362,8 +362,8 @@ mod tests {
         assert_eq!(
             named(&results, "faults").reason.as_deref(),
             Some(
-                "`partition` was never seen to act in 1 attempt: the kernel forbids it; `kill` was \
-                requested but never attempted"
+                "`partition` had no confirmed effect: the kernel forbids it; `kill` never \
+                got a turn"
             )
         );
         assert_eq!(named(&results, "exercised-under-fault").verdict, Verdict::Unknown);
@@ -410,7 +410,7 @@ mod tests {
         };
         let under_partition = op(4500, EventKind::Ok);
         let never = judge(&kill, &[under_partition]);
-        assert_eq!(never.reason.as_deref(), Some("no operation ran while `kill` was in force"));
+        assert_eq!(never.reason.as_deref(), Some("no operation ran while `kill` was active"));
         // While every node is killed no operation can succeed, but one must afterwards.
         kill.parameters = serde_json::json!({ "quorum_left": false });
         let ops = |last| [op(4500, EventKind::Ok), op(7500, EventKind::Info), op(8500, last)];

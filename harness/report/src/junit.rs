@@ -186,7 +186,7 @@ mod tests {
             But C read nothing.</failure>
                     </testcase>
                     <testcase name="faults" classname="check">
-                        <error message="kill: 1 indeterminate; partition: 1 installed: `kill` was never seen to act in 1 attempt: the kernel forbids it" type="unknown">kill: 1 indeterminate; partition: 1 installed: `kill` was never seen to act in 1 attempt: the kernel forbids it</error>
+                        <error message="kill: 1 indeterminate; partition: 1 installed: `kill` had no confirmed effect: the kernel forbids it" type="unknown">kill: 1 indeterminate; partition: 1 installed: `kill` had no confirmed effect: the kernel forbids it</error>
                     </testcase>
                     <testcase name="exercised-under-fault" classname="check"/>
                     <testcase name="crash" classname="check"/>

@@ -60,7 +60,7 @@ pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultReco
         [] => "no fault was attempted".to_owned(),
         counts => counts.iter().map(counts_text).collect::<Vec<_>>().join("; "),
     };
-    let mut reasons: Vec<String> = never.iter().map(|kind| why_never(kind, records)).collect();
+    let mut misses: Vec<Miss<'_>> = never.iter().map(|kind| never_acted(kind, records)).collect();
     // A step at an event tests one place, for which no other fault of its kind stands in.
     let missed = records.iter().filter(|fault| {
         fault.parameters.get(record::EVENT).is_some()
@@ -68,17 +68,15 @@ pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultReco
             && !never.contains(&fault.kind.as_str())
             && !is_excused(fault)
     });
-    reasons.extend(missed.map(|fault| {
-        format!(
-            "`{}` did not begin: {}",
-            fault.description,
-            fault.reason.as_deref().unwrap_or_default()
-        )
+    misses.extend(missed.map(|fault| Miss {
+        name: &fault.description,
+        outcome: "did not begin",
+        reason: fault.reason.as_deref(),
     }));
-    if reasons.is_empty() {
+    if misses.is_empty() {
         return check("faults", Verdict::Valid, summary, None);
     }
-    check("faults", Verdict::Unknown, summary, Some(reasons.join("; ")))
+    check("faults", Verdict::Unknown, summary, Some(misses_text(&misses)))
 }
 
 fn has_episodes(run: &RunInfo) -> bool {
@@ -113,21 +111,40 @@ fn counts_text(counts: &FaultCounts) -> String {
     format!("{}: {}", counts.kind, parts.join(", "))
 }
 
-fn why_never(kind: &str, records: &[FaultRecord]) -> String {
-    let of_kind = || records.iter().filter(|fault| fault.kind == kind || kind == "all");
+/// A kind of fault, or a step, that was requested and did not act.
+struct Miss<'a> {
+    name: &'a str,
+    /// A phrase that fits after one name and after several.
+    outcome: &'static str,
+    reason: Option<&'a str>,
+}
+
+fn never_acted<'a>(kind: &'a str, records: &'a [FaultRecord]) -> Miss<'a> {
+    let attempts: Vec<&FaultRecord> =
+        records.iter().filter(|fault| fault.kind == kind || kind == "all").collect();
+    let outcome = if attempts.is_empty() { "never got a turn" } else { "had no confirmed effect" };
     // Without the hint, which is in the table of faults.
-    let reason = of_kind().find_map(|fault| fault.reason.as_deref()?.lines().next());
-    match (of_kind().count(), reason) {
-        (0, _) => format!("`{kind}` was requested but never attempted"),
-        (attempts, None) => format!(
-            "`{kind}` was never seen to act in {}",
-            words::counted(attempts as u64, "attempt")
-        ),
-        (attempts, Some(reason)) => format!(
-            "`{kind}` was never seen to act in {}: {reason}",
-            words::counted(attempts as u64, "attempt")
-        ),
+    let reason = attempts.into_iter().find_map(|fault| fault.reason.as_deref()?.lines().next());
+    Miss { name: kind, outcome, reason }
+}
+
+/// Gives each reason once, after all the faults that it applies to.
+fn misses_text(misses: &[Miss<'_>]) -> String {
+    let mut sentences: Vec<String> = Vec::new();
+    for miss in misses {
+        let mut names: Vec<String> = misses
+            .iter()
+            .filter(|other| other.outcome == miss.outcome && other.reason == miss.reason)
+            .map(|other| format!("`{}`", other.name))
+            .collect();
+        names.dedup();
+        let reason = miss.reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+        let sentence = format!("{} {}{reason}", words::list(&names), miss.outcome);
+        if !sentences.contains(&sentence) {
+            sentences.push(sentence);
+        }
     }
+    sentences.join("; ")
 }
 
 /// The check `exercised-under-fault`: unknown if no operation ran under some requested kind of
@@ -147,8 +164,8 @@ pub(crate) fn exercised_under_fault(
         return Some(check(
             NAME,
             Verdict::Unknown,
-            "no fault was in force at any time".to_owned(),
-            Some("without a fault in force the run says nothing about faults".to_owned()),
+            "no fault was active at any time".to_owned(),
+            Some("without an active fault the run says nothing about faults".to_owned()),
         ));
     }
     // With `--faults all` or `--episodes` no single kind is required.
@@ -161,7 +178,7 @@ pub(crate) fn exercised_under_fault(
         by_kind.iter().filter_map(|(kind, of_kind)| gap(kind, of_kind, operations)).collect();
     let (ran, succeeded) = met(&windows, operations);
     let summary = format!(
-        "{} ran while a fault was in force, {} of them succeeded before it was healed ({} in force for {})",
+        "{} ran while a fault was active, {} of them succeeded before it was healed ({} active for {})",
         words::counted(ran, "operation"),
         words::count(succeeded),
         words::counted(windows.len() as u64, "fault"),
@@ -177,7 +194,7 @@ pub(crate) fn exercised_under_fault(
 /// Explains why a kind of fault was not really tested; none if it was.
 fn gap(kind: &str, windows: &[&FaultWindow], operations: &[TimedOperation<'_>]) -> Option<String> {
     match met(windows, operations) {
-        (0, _) => Some(format!("no operation ran while `{kind}` was in force")),
+        (0, _) => Some(format!("no operation ran while `{kind}` was active")),
         // A correct system may refuse everything until the heal; acknowledged
         // writes must still be there afterwards.
         (_, 0) if !succeeded_after(windows, operations) => Some(format!(
@@ -187,7 +204,7 @@ fn gap(kind: &str, windows: &[&FaultWindow], operations: &[TimedOperation<'_>]) 
     }
 }
 
-/// Number of operations while one of the faults was in force, and of those that succeeded in that
+/// Number of operations while one of the faults was active, and of those that succeeded in that
 /// time.
 fn met(windows: &[&FaultWindow], operations: &[TimedOperation<'_>]) -> (u64, u64) {
     let during = operations
@@ -255,4 +272,19 @@ pub(crate) fn nothing_judged() -> Check {
 
 fn check(name: &str, verdict: Verdict, summary: String, reason: Option<String>) -> Check {
     Check { reason, ..Check::new(name, verdict, summary) }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_shared_reason_is_given_once() {
+        let miss =
+            |name, reason| super::Miss { name, outcome: "did not begin", reason: Some(reason) };
+        let misses =
+            [miss("loss", "no switch"), miss("wipe", "no operator"), miss("delay", "no switch")];
+        assert_eq!(
+            super::misses_text(&misses),
+            "`loss` and `delay` did not begin: no switch; `wipe` did not begin: no operator"
+        );
+    }
 }

@@ -305,7 +305,7 @@ mod tests {
                 verdict     Valid (exit code 0)
                 checks      Valid    linearizable: the register is linearizable
                             Valid    faults: partition: 1 installed
-                            Valid    exercised-under-fault: 20 operations ran while a fault was in force, 16 of them succeeded before it was healed (1 fault in force for 2 s)
+                            Valid    exercised-under-fault: 20 operations ran while a fault was active, 16 of them succeeded before it was healed (1 fault active for 2 s)
                             Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
                 operations  100 (96 ok, 0 fail, 4 info)
                 faults      1 installed, 0 skipped, 0 indeterminate
@@ -342,7 +342,7 @@ mod tests {
                 verdict     Invalid, did not recover (exit code 1)
                 checks      Invalid  linearizable: a read was stale
                             Valid    faults: partition: 1 installed
-                            Valid    exercised-under-fault: 20 operations ran while a fault was in force, 16 of them succeeded before it was healed (1 fault in force for 2 s)
+                            Valid    exercised-under-fault: 20 operations ran while a fault was active, 16 of them succeeded before it was healed (1 fault active for 2 s)
                             Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
                 operations  100 (96 ok, 0 fail, 4 info)
                 faults      1 installed, 0 skipped, 0 indeterminate

@@ -18,10 +18,10 @@ pub struct SimulateArgs {
     /// Seeds, such as `7` or `0..1000`
     #[arg(long, default_value = "0..1000", value_parser = seeds)]
     pub seeds: Range<u64>,
-    /// Nodes of each cluster; without it three or five, drawn from the seed
+    /// Nodes of each cluster; without it three or five, at random
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=9))]
     pub nodes: Option<u64>,
-    /// How the clusters are set up and used: `drawn` from the seed, `plain`, or with parameters
+    /// How the clusters are set up and used: `drawn` (random), `plain`, or with parameters
     /// such as `groups=2,sessions=20/40` fixed, where settings with several values differ between
     /// nodes and change at restarts; see `list setups`
     #[arg(long, default_value = "drawn", value_name = "SETUP")]

@@ -1,6 +1,6 @@
 //! The layout of the help: groups of commands and of options, and examples.
 //!
-//! `-h` fits on one screen, and `--help` has everything.
+//! `-h` has one line for each command, and `--help` has everything.
 
 use std::fmt::Write;
 
@@ -8,42 +8,32 @@ use clap::Command;
 use clap::builder::StyledStr;
 use record::program;
 
-/// Commands or options under one heading.
-struct Group {
-    heading: &'static str,
-    /// Those that `-h` explains.
-    common: &'static [&'static str],
-    /// Those that only `--help` explains.
-    further: &'static [&'static str],
+/// Commands under one heading.
+pub(super) struct CommandGroup {
+    pub(super) heading: &'static str,
+    pub(super) names: &'static [&'static str],
 }
 
-/// The commands by their names. A build may lack some of them.
-const COMMANDS: &[Group] = &[
-    Group {
-        heading: "Describe a system",
-        common: &["init", "doctor", "describe", "list"],
-        further: &[],
-    },
-    Group {
+/// All commands, in the order of the help. A build may lack some of them.
+pub(super) const COMMANDS: &[CommandGroup] = &[
+    CommandGroup { heading: "Describe a system", names: &["init", "doctor", "describe", "list"] },
+    CommandGroup {
         heading: "Test it",
-        common: &["run", "hunt", "suite", "crash-points"],
-        further: &["exec", "sealed-check"],
+        names: &["run", "hunt", "suite", "crash-points", "exec", "sealed-check"],
     },
-    Group {
-        heading: "Examine results",
-        common: &["shrink", "why", "trace", "replay", "serve"],
-        further: &["accept", "confirm", "debug", "compare", "report", "merge", "site", "prune"],
+    CommandGroup {
+        heading: "Work on a failure",
+        names: &["shrink", "why", "trace", "replay", "debug", "accept", "confirm"],
     },
-    Group {
-        heading: "Judge histories",
-        common: &["check", "watch"],
-        further: &["convert", "verify"],
+    CommandGroup {
+        heading: "Manage results",
+        names: &["serve", "compare", "report", "merge", "site", "prune"],
     },
-    Group {
+    CommandGroup { heading: "Judge histories", names: &["check", "watch", "convert", "verify"] },
+    CommandGroup {
         heading: "Other commands",
-        common: &[],
-        further: &[
-            "findings",
+        names: &[
+            "known-anomalies",
             "partial",
             "bench",
             "simulate",
@@ -54,6 +44,15 @@ const COMMANDS: &[Group] = &[
         ],
     },
 ];
+
+/// Options under one heading.
+struct Group {
+    heading: &'static str,
+    /// The options that `-h` explains.
+    common: &'static [&'static str],
+    /// The options that only `--help` explains.
+    further: &'static [&'static str],
+}
 
 /// The options of a run by their fields. Options that are not named here join the last group.
 const RUN_OPTIONS: &[Group] = &[
@@ -191,60 +190,29 @@ fn with_grouped_options(command: Command) -> Command {
 /// result is not fit for completions and man pages.
 pub(crate) fn with_grouped_commands(program: Command) -> Command {
     let name = program::name();
-    let short = command_list(&program, Length::Short);
-    let long = command_list(&program, Length::Long);
+    let commands = command_list(&program);
     program
         .mut_subcommands(|command| if is_grouped(&command) { command.hide(true) } else { command })
         .override_usage(format!("{name} <COMMAND> [OPTIONS]"))
         .help_template(
             "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}{all-args}{after-help}",
         )
-        .before_help(short)
-        .before_long_help(long)
-}
-
-/// The headings of the groups, each with the names of its commands.
-#[cfg(all(test, feature = "store"))]
-pub(super) fn command_groups() -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {
-    COMMANDS.iter().map(|group| (group.heading, [group.common, group.further].concat()))
+        .before_help(commands)
 }
 
 fn is_grouped(command: &Command) -> bool {
-    let mut names = COMMANDS.iter().flat_map(|group| group.common.iter().chain(group.further));
-    names.any(|&name| name == command.get_name())
+    COMMANDS.iter().flat_map(|group| group.names).any(|&name| name == command.get_name())
 }
 
-#[derive(Clone, Copy)]
-enum Length {
-    Short,
-    Long,
-}
-
-fn command_list(program: &Command, length: Length) -> StyledStr {
+fn command_list(program: &Command) -> StyledStr {
     let header = program.get_styles().get_header();
     let literal = program.get_styles().get_literal();
-    let existing = |names: &[&str]| -> Vec<&Command> {
-        names.iter().filter_map(|name| program.find_subcommand(name)).collect()
-    };
     let mut groups = Vec::new();
     for group in COMMANDS {
-        let mut explained = existing(group.common);
-        let mut named = existing(group.further);
-        if let Length::Long = length {
-            explained.append(&mut named);
-        }
         let mut lines = vec![format!("{header}{}:{header:#}", group.heading)];
-        for command in explained {
+        for command in group.names.iter().filter_map(|name| program.find_subcommand(name)) {
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-            lines.push(format!("  {literal}{:<12}{literal:#}  {about}", command.get_name()));
-        }
-        if !named.is_empty() {
-            let style = |command: &&Command| format!("{literal}{}{literal:#}", command.get_name());
-            let also = if group.common.is_empty() { "" } else { "also: " };
-            lines.push(format!(
-                "  {also}{}",
-                named.iter().map(style).collect::<Vec<_>>().join(", ")
-            ));
+            lines.push(format!("  {literal}{:<15}{literal:#}  {about}", command.get_name()));
         }
         groups.push(lines.join("\n"));
     }
@@ -272,10 +240,10 @@ mod tests {
     }
 
     #[test]
-    fn short_help_fits_on_50_lines() {
+    fn short_help_fits_on_60_lines() {
         for line in ["-h", "run -h"] {
             let help = help(line);
-            assert!(help.lines().count() <= 50, "{help}");
+            assert!(help.lines().count() <= 60, "{help}");
             assert!(help.contains("Examples:"), "{help}");
         }
     }
@@ -288,7 +256,8 @@ mod tests {
         for command in program.get_subcommands().filter(|command| !command.is_hide_set()) {
             let name = command.get_name();
             assert!(is_grouped(command), "{name} is missing in COMMANDS");
-            assert!(short.contains(name) && long.contains(&format!("\n  {name} ")), "{name}");
+            let line = format!("\n  {name:<15}  {}\n", command.get_about().unwrap());
+            assert!(short.contains(&line) && long.contains(&line), "{name} needs one short line");
         }
         let run_help = help("run --help");
         for option in program.get_arguments().filter(|option| !option.is_hide_set()) {

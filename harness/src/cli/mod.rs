@@ -22,7 +22,7 @@ use crate::run::RunSpec;
 use crate::scenario;
 use crate::usage::BadUsage;
 
-/// Runs a replicated store, injects faults, records every operation and judges the history.
+/// Tests distributed systems: runs a cluster, injects faults, and checks what its clients saw.
 ///
 /// Without a command it makes a run, as `run` does. Exit codes: 0 valid, 1 invalid, 2 unknown,
 /// 3 not recovered in time, 254 bad usage, 255 harness failure, 130 stopped twice.
@@ -138,6 +138,14 @@ mod tests {
         let options = "--nodes 3 --settle 2s --nodes 4";
         assert_eq!(values(&format!("run {options}")), values(options));
         assert!(values(options).contains(&r#"nodes=["4"]"#.to_owned()));
+    }
+
+    #[test]
+    fn known_anomalies_keeps_its_earlier_name() {
+        for name in ["known-anomalies", "findings"] {
+            let parsed = parse(vec!["harness".into(), name.into()]);
+            assert!(matches!(parsed, Ok(Subcommand::Findings(_))), "{name}");
+        }
     }
 
     #[test]

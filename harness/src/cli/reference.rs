@@ -8,7 +8,7 @@ const INTRODUCTION: &str = "# Commands and options
 
 This page is made from the help; `breakwater COMMAND --help` prints the same.
 In a checkout, `breakwater` is `cargo run -p harness --`. Without a command the program makes a run, as `run` does.
-[Exit codes](runs.md#exit-codes) are the same for all commands.
+[Exit codes](runs.md#exit-codes) are the same for all commands but `confirm`.
 ";
 
 /// A text of the help as Markdown on one line. Only its code marks are markup.
@@ -60,7 +60,7 @@ fn the_reference_is_current() {
     program.build();
     let mut contents = String::from("\n| group | commands |\n|---|---|\n");
     let mut sections = String::new();
-    for (heading, names) in help::command_groups() {
+    for help::CommandGroup { heading, names } in help::COMMANDS {
         let links: Vec<String> = names.iter().map(|name| format!("[{name}](#{name})")).collect();
         contents += &format!("| {heading} | {} |\n", links.join(", "));
         sections += &format!("\n## {heading}\n");

@@ -45,20 +45,20 @@ pub(super) enum Subcommand {
     ///
     /// Takes an invalid run in a sealed world.
     Why(WhySpec),
-    /// Add a finding to the file of known defects, which no longer fail a night
+    /// Record a finding as a known bug, so that it no longer fails CI
     ///
-    /// `hunt`, `suite` and `merge` read that file, and exit with 0 if they find nothing else.
+    /// `hunt`, `suite` and `merge` read accepted-findings.toml, and exit with 0 if they find nothing else.
     Accept(accept::AcceptArgs),
-    /// Test whether a finding is repaired, with as many seeds as its rate needs
+    /// Test whether a finding is fixed, with enough runs to rule out luck
     ///
     /// Exits with 0 if it is, with 1 if it is still there, and with 125 if the programs cannot be
     /// tested, as `git bisect run` expects.
     Confirm(confirm::ConfirmArgs),
-    /// Crash a sealed run at every moment that matters for durability
+    /// Crash a simulated (sealed) run at every moment that matters for durability
     ///
     /// Reports the crashes that lose data.
     CrashPoints(CrashPointsSpec),
-    /// Run a command that can reach the nodes of a running run; see --hold
+    /// Run a command inside the network of a running test; see `run --hold`
     ///
     /// `server` stands for the store's own command line, as in `exec results/... -- server ctl
     /// status`.
@@ -71,25 +71,30 @@ pub(super) enum Subcommand {
     /// is missing. With one of them: tries each part of the description on a small cluster, and
     /// exits with 1 if one fails.
     Doctor(doctor::DoctorArgs),
-    /// Make many runs, and write one page about all of them
+    /// Run a fixed list of tests, and write one page about all of them
     Suite(SuiteSpec),
-    /// Reproduce known anomalies of other databases, each with a control run; see docs/reference/systems.md
+    /// Reproduce known bugs and anomalies of etcd, Redis and other databases
+    ///
+    /// Each has a control run; see docs/reference/systems.md. `findings` is an alias.
+    #[command(name = "known-anomalies", alias = "findings")]
     Findings(findings::FindingsSpec),
-    /// Search for violations with random workloads, faults and settings
+    /// Search for bugs with random workloads, faults and settings
     Hunt(Box<hunt::HuntArgs>),
-    /// Compare systems under partial partitions, which leave a quorum that Raft may not find
+    /// Compare the availability of systems under partial network partitions
     Partial(partial::PartialSpec),
-    /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/concepts/sealed.md
+    /// Check that your system is deterministic in simulation (--world sealed)
+    ///
+    /// Compares pairs of runs with the same seed; see docs/concepts/sealed.md
     SealedCheck(sealed_check::SealedCheckArgs),
-    /// Measure the speed of the store, alone or against etcd
+    /// Measure the speed of the built-in store, alone or against etcd
     Bench(Box<bench::BenchArgs>),
-    /// Simulate the store's replicas on virtual time; a seed always gives the same trace
+    /// Simulate the built-in store's replicas in one process, from a seed
     #[cfg(feature = "simulation")]
     Simulate(simulation::worlds::SimulateArgs),
-    /// Search simulated clusters of the store for a violation, guided by the states that they reach
+    /// Search simulations of the built-in store for bugs, guided by coverage
     #[cfg(feature = "simulation")]
     Explore(simulation::ExploreArgs),
-    /// Explore all interleavings of a small cluster of replicas, up to a bound
+    /// Try all interleavings of a small cluster of the built-in store, up to a bound
     #[cfg(feature = "simulation")]
     ModelCheck(simulation::worlds::ModelCheckArgs),
     /// Measure the CPU time that `hunt` needs for each planted bug of its benchmark
@@ -104,7 +109,7 @@ pub(super) enum Subcommand {
     #[cfg(feature = "store")]
     #[command(hide = true)]
     OmnipaxosNode(omnipaxos_store::NodeArgs),
-    /// Join the shards of a suite or a search to one result
+    /// Merge the results of a suite or a search that ran on several machines
     ///
     /// Writes one page, one JUnit file and one exit code for the results of `--shard I/N`. A shard that
     /// is missing, unfinished, repeated or of another version prevents exit code 0.

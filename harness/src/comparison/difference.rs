@@ -321,11 +321,11 @@ fn method(a: &Group, b: &Group) -> String {
             "One run on a side only shows how that run varies in itself: before a change is judged \
             by it, make several runs of each, in turn, and compare the folders."
         }
-        _ => "Runs are drawn first, and then the blocks of each.",
+        _ => "Runs are sampled first, and then the blocks of each.",
     };
     format!(
         "Intervals hold the middle {:.0} % of up to {REPETITIONS_MAX} repetitions in which \
-        blocks of {} s are drawn again with replacement (bootstrap). {runs} With so many \
+        blocks of {} s are resampled with replacement (bootstrap). {runs} With so many \
         measures some intervals miss \"no change\" by chance: a difference is named only if, of \
         all that are named, no more than {:.0} % are expected to be chance (Benjamini and Hochberg \
         1995). Failover, recovery and the longest time without a success, which counts writes \

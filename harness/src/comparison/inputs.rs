@@ -31,7 +31,7 @@ pub(super) fn of_run(run: &RunInfo, planned_faults: &[String]) -> BTreeMap<Strin
     inputs.insert("chosen platform".to_owned(), run.platform.clone());
     inputs.extend(run.bug.clone().map(|bug| ("bug".to_owned(), bug)));
     if inputs.get("setup").is_none_or(|setup| is_drawn(setup)) {
-        inputs.extend(run.setup.clone().map(|setup| ("drawn setup".to_owned(), setup)));
+        inputs.extend(run.setup.clone().map(|setup| ("random setup".to_owned(), setup)));
     }
     if inputs.contains_key("scenario") {
         // The file can change while its name stays.

@@ -21,7 +21,7 @@ pub(crate) struct NightFigures {
 /// Something other than the system that can change this kind of figure from night to night.
 pub(crate) fn other_cause(case: &CaseFigures, kind: Kind) -> Option<&'static str> {
     if case.inputs.are_drawn() {
-        Some("the seed draws the setup or the load")
+        Some("the setup or the load is random")
     } else if !case.inputs.is_sealed() && kind != Kind::Failover {
         Some("a real run depends on the machine")
     } else {

@@ -27,7 +27,7 @@ pub struct RerunOptions {
     /// Number of concurrent runs; 0 for one sealed run on each core, or one real run on four
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
     pub jobs: u16,
-    /// Description of the system, instead of the recorded one: a file that moved, or a repair
+    /// Description of the system, instead of the recorded one: a file that moved, or a fixed version
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Image of the harness that made a sealed run in a container, instead of the recorded name: an

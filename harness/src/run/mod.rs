@@ -383,7 +383,32 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFol
         let colour = terminal::Colour::for_stream(&std::io::stdout());
         let path = relative(run_folder.file("report.html"));
         let summary = terminal::summary_of(judged, &path, colour);
-        output::result(&format!("{summary}\n"));
+        let next = next_steps(options, judged.results.exit(), run_folder);
+        output::result(&format!("{summary}{next}\n"));
+    }
+}
+
+/// The lines that say what to do about a run that is invalid or unknown.
+fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> String {
+    let command = process::command_line::program();
+    let run = program::quoted(std::ffi::OsStr::new(&relative(run_folder.path())));
+    let why = if options.spec.is_sealed() {
+        format!("{command} why {run}  # find the deciding moment")
+    } else {
+        "with --world sealed a failure repeats exactly, and `why` finds the deciding moment"
+            .to_owned()
+    };
+    match exit {
+        Exit::Invalid => {
+            format!(
+                "next        {command} shrink {run}  # find a smaller scenario\n{:12}{why}\n",
+                ""
+            )
+        }
+        Exit::Unknown => {
+            "next        docs/guides/unknown.md has a remedy for each reason\n".to_owned()
+        }
+        _ => String::new(),
     }
 }
 

@@ -132,6 +132,9 @@ pub(super) struct Finding {
     /// Whether its files show it as it is now.
     #[serde(skip)]
     pub(super) is_written: bool,
+    /// Whether this process has printed its details, so that the last lines need not repeat them.
+    #[serde(skip)]
+    pub(super) is_announced: bool,
 }
 
 impl Finding {

@@ -126,7 +126,8 @@ impl Intake {
 
     /// Adds the findings of a run, and prints what is new.
     pub(super) fn admit(&mut self, found: Vec<Finding>) {
-        for finding in found {
+        for mut finding in found {
+            finding.is_announced = true;
             let report = finding
                 .folder
                 .as_ref()

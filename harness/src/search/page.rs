@@ -164,7 +164,7 @@ fn finding(number: usize, finding: &Finding) -> Markup {
                 "First seen after " (words::duration((finding.after * 1e9) as u64)) "; seen " (finding.frequency()) ". "
                 a href=(bug_report::file(number, "md")) { "Its text" } " is for an issue tracker."
             }
-            h3 { "Promise" }
+            h3 { "Guarantee" }
             p { (finding.promise) }
             @if !finding.explanation.is_empty() || !finding.operations.is_empty() {
                 h3 { "Observation" }
@@ -211,7 +211,7 @@ fn gap(gap: &Gap<'_>) -> Markup {
         tr {
             th scope="row" { (gap.fault) }
             @if let Some(reason) = &gap.never_acted {
-                td colspan="2" { strong { @if reason.is_empty() { "never drawn" } @else { "never acted" } } " " (reason) }
+                td colspan="2" { strong { @if reason.is_empty() { "never tried" } @else { "never acted" } } " " (reason) }
             } @else {
                 td { (gap.workloads.join(", ")) }
                 td { (gap.events.join(", ")) }

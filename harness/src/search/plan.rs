@@ -16,7 +16,7 @@ const SHORT_RUN: Duration = Duration::from_secs(14);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Technique {
-    /// Several workloads in a run, with a drawn load
+    /// Several workloads in a run, with a random load
     Workloads,
     /// Chains of episodes, and so their windows
     Episodes,

@@ -30,7 +30,7 @@ pub struct HuntSpec {
     /// Continue the search in this folder, with its system, its findings and all that it has learned
     #[arg(long = "continue", value_name = "FOLDER", conflicts_with_all = ["system", "seed", "bug", "out"])]
     pub continued: Option<PathBuf>,
-    /// Duration of each run; with 0s it depends on the faults that the run draws
+    /// Duration of each run; with 0s it depends on the run's random faults
     #[arg(long, default_value = "0s", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
     /// Make all runs in this world [default: both, if the system works in a sealed world]
@@ -51,7 +51,7 @@ pub struct HuntSpec {
     /// TOML file that describes your system; see docs/reference/description.md
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
-    /// Settings that all runs have, NAME=VALUE separated by commas; the search draws the others
+    /// Settings that all runs have, NAME=VALUE separated by commas; the other settings are random
     #[arg(long, value_name = "SETTINGS", conflicts_with = "continued")]
     pub settings: Option<String>,
     /// Start with all that the latest search of this system in --out has learned, if there is one,

@@ -303,6 +303,11 @@ impl State {
         files::write_json(&folder.join(FINDINGS), &self.findings)
     }
 
+    /// The time of the last run that showed something new, in seconds.
+    pub(super) fn last_novelty(&self) -> Option<f64> {
+        self.novelties.iter().filter(|(_, new)| *new > 0).map(|(time, _)| *time).reduce(f64::max)
+    }
+
     /// The number of new behaviours in each part of the time.
     pub(super) fn curve(&self) -> [usize; PARTS] {
         let mut parts = [0; PARTS];

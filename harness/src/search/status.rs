@@ -8,6 +8,7 @@ use report::live::{CLEAR, rewritten};
 use report::words::{count, counted, duration};
 
 use super::state::State;
+use crate::run::process::relative_paths;
 
 /// Interval of the lines if stderr is not a terminal.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(30);
@@ -59,5 +60,5 @@ pub(super) fn clear() {
 /// Prints a result in place of the line.
 pub(super) fn print(text: &str) {
     clear();
-    output::result(text);
+    relative_paths::print(text);
 }

@@ -27,7 +27,7 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
         if is_known { &mut again } else { &mut new }.push(Failure {
             title: finding.title().to_owned(),
             details: format!(
-                "Seen {}.{}{} Broken promise: {} {}",
+                "Seen {}.{}{} Violated guarantee: {} {}",
                 finding.frequency(),
                 needs.unwrap_or_default(),
                 refusal.unwrap_or_default(),

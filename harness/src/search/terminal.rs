@@ -12,6 +12,7 @@ use super::findings::{Findings, suspicion};
 use super::state::State;
 use super::{bug_report, untried};
 use crate::campaign::folder::INDEX;
+use crate::run::process::command_line;
 
 /// Most assertions that the last lines name; the page has all.
 const GOALS_SHOWN: usize = 10;
@@ -26,15 +27,18 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
             words::count(state.operations)
         );
     }
-    text += &format!(
-        "behaviours  {}, new in each tenth of the time: {}\n",
-        words::count(state.corpus.behaviours.len() as u64),
-        state.curve().map(|new| new.to_string()).join(" "),
-    );
+    text += &format!("behaviours  {}", words::count(state.corpus.behaviours.len() as u64));
+    text.extend(state.last_novelty().map(|seconds| {
+        format!(
+            "; the search last saw something new after {}",
+            words::duration((seconds * 1e9) as u64)
+        )
+    }));
+    text.push('\n');
     text.extend(
         state.corpus.function_coverage.totals().map(|totals| format!("functions   {totals}\n")),
     );
-    text.extend(state.corpus.sites.totals().map(|totals| format!("sites       {totals}\n")));
+    text.extend(state.corpus.sites.totals().map(|totals| format!("injection   {totals}\n")));
     text += &goal_lines(state);
     text += &finding_lines(state, folder);
     text += &untried_lines(state, gaps);
@@ -90,12 +94,27 @@ fn open_findings(findings: &Findings, root: &Path) -> String {
         );
     }
     text.extend(suspects.into_iter().map(|(number, finding)| lines(number, finding, root)));
+    // A finding in a simulated cluster of the store has no scenario.
+    let first = numbered().find(|(_, finding)| finding.counts() && finding.folder.is_some());
+    text.extend(first.map(|(number, _)| next_steps(&root.join(bug_report::file(number, "toml")))));
     text
+}
+
+/// The commands that deal with the finding that has this scenario.
+fn next_steps(scenario: &Path) -> String {
+    let program = command_line::program();
+    let file = command_line::quoted(scenario.as_os_str());
+    let confirm = format!("{program} confirm {file}  # test your fix");
+    let accept = format!("{program} accept {file} --issue LINK  # or record it as a known bug");
+    format!("next        {confirm}\n            {accept}\n")
 }
 
 fn lines(number: usize, finding: &Finding, root: &Path) -> String {
     let mut text = format!("  {number}. {}\n", output::one_line(finding.title()));
-    text += &format!("    {} ({})\n", output::one_line(&finding.summary), finding.frequency());
+    if !finding.is_announced && finding.summary != finding.title() {
+        text += &format!("    {}\n", output::one_line(&finding.summary));
+    }
+    text += &format!("    seen {}\n", finding.frequency());
     text.extend(finding.trigger().map(|trigger| format!("    {trigger}\n")));
     text.extend(finding.also.keys().map(|failure| format!("    also {failure}\n")));
     text.extend(suspicion(finding).map(|sentence| format!("    {sentence}\n")));

@@ -44,7 +44,7 @@ pub(super) fn sentences(state: &State, gaps: &[Gap<'_>]) -> Vec<String> {
         list("workloads that met no fault", idle.iter().map(ToString::to_string)),
         list("faults and workloads never combined", with_workloads),
         list("faults never combined", with_faults),
-        list("windows and workloads never combined", of_windows),
+        list("faults at injection points and workloads never combined", of_windows),
         list("faults that never met a change of the leader", without_event(ELECTION))
             .filter(|_| coverage.elections > 0),
         list("faults that never met the installation of a snapshot", without_event(INSTALLATION))
@@ -81,12 +81,15 @@ fn list(what: &str, names: impl Iterator<Item = String>) -> Option<String> {
 
 fn windows(progress: &[Progress]) -> String {
     if progress.is_empty() {
-        return "faults at places in the code: only sealed runs find such sites".to_owned();
+        return "faults at injection points: only sealed runs find such points".to_owned();
     }
     let part = |progress: &Progress| {
         let [left, all] =
             [progress.all - progress.opened, progress.all].map(|count| words::count(count as u64));
         format!("{} at {left} of {all}", progress.window.words())
     };
-    format!("windows at sites: {}", progress.iter().map(part).collect::<Vec<_>>().join(", "))
+    format!(
+        "faults at injection points: {}",
+        progress.iter().map(part).collect::<Vec<_>>().join(", ")
+    )
 }

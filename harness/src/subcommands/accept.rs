@@ -40,7 +40,7 @@ pub(crate) struct AcceptArgs {
     #[arg(long, value_name = "TRIGGER")]
     leave_out: Vec<LeftOut>,
 
-    /// Time limit for the runs that show what it needs, if that is not known yet
+    /// Time limit for the runs that isolate its trigger, if that is not known yet
     #[arg(long, default_value = "20m", value_parser = duration, value_name = "TIME")]
     budget: Duration,
 
@@ -144,8 +144,8 @@ fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
 fn lines(entry: &Entry, needs: Option<String>) -> String {
     let mut text = format!("accepted    {}\n", entry.label());
     text += &format!("needs       {}\n", needs.as_deref().unwrap_or("not isolated"));
-    text.extend(entry.failures.iter().map(|failure| format!("strikes     {failure}\n")));
-    text.extend(entry.consequences.iter().map(|failure| format!("beside that {failure}\n")));
+    text.extend(entry.failures.iter().map(|failure| format!("matches     {failure}\n")));
+    text.extend(entry.consequences.iter().map(|failure| format!("and with it {failure}\n")));
     text += &format!("in runs     that had {}\n", entry.needs())
         .replace("that had no fault", "with any faults");
     text.extend(

@@ -19,6 +19,7 @@ use crate::findings::kept_test::{self, KeptTest};
 use crate::findings::oracle::{Answer, Oracle};
 use crate::findings::seeds::{Seeds, is_measured};
 use crate::run::prepare::subject::Subject;
+use crate::run::process::relative_paths;
 use crate::search::confirm::{Confirmed, Question, confirm};
 use crate::usage::{BadUsage, duration};
 
@@ -145,7 +146,7 @@ fn measure(runs: &ChildRuns, seeds: &Seeds<'_>, mut test: KeptTest) -> anyhow::R
 }
 
 fn end(text: &str, tally: Tally) -> Tally {
-    output::result(&format!("{text}exit code {}\n", tally.exit_code()));
+    relative_paths::print(&format!("{text}exit code {}\n", tally.exit_code()));
     tally
 }
 

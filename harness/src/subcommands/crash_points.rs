@@ -1,15 +1,15 @@
 //! The subcommand `crash-points`.
 
-use platform::output;
 use report::exit_code::Tally;
 
 use crate::campaign::child_runs::ChildRuns;
 use crate::explain::crash_points::{CrashPointsSpec, crash_points};
+use crate::run::process::relative_paths;
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &CrashPointsSpec) -> anyhow::Result<Tally> {
     spec.rerun.enter_image(&spec.run)?;
     let crashed = crash_points(&ChildRuns::prepare()?, spec)?;
-    output::result(&crashed.summary);
+    relative_paths::print(&crashed.summary);
     Ok(crashed.tally)
 }

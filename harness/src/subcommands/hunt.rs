@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use platform::output;
 use report::exit_code::Tally;
 
+use crate::run::process::relative_paths;
 use crate::search::{self, HuntSpec};
 
 /// Options of `hunt`.
@@ -28,6 +28,6 @@ impl HuntArgs {
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &HuntSpec) -> anyhow::Result<Tally> {
     let hunted = search::hunt(spec)?;
-    output::result(&hunted.summary);
+    relative_paths::print(&hunted.summary);
     Ok(hunted.tally)
 }

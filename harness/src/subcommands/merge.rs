@@ -14,6 +14,7 @@ use crate::campaign::folder::{FolderLock, INDEX, Night, Nights};
 use crate::campaign::shards::round::{Round, rounds, without_earlier};
 use crate::campaign::shards::{MERGED, Merged, MergedNight, Part, SHARD, ShardRecord};
 use crate::findings::accepted::{Accepted, AcceptedFile};
+use crate::run::process::relative_paths;
 use crate::suites::regressions::RegressionArgs;
 use crate::usage::BadUsage;
 use crate::{search, suites};
@@ -145,7 +146,7 @@ fn merge_round(
         .iter()
         .map(|problem| format!("incomplete  {}\n", output::one_line(problem)))
         .collect();
-    output::result(&format!(
+    relative_paths::print(&format!(
         "{}: {}{}\n{text}{problems}index       {}\n",
         output::one_line(group),
         report::words::counted(parts.len() as u64, "shard"),

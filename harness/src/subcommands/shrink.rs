@@ -1,12 +1,12 @@
 //! The subcommand `shrink`.
 
-use platform::output;
 use report::exit_code::Tally;
 use report::files::WriteError;
 
 use crate::campaign::child_runs::ChildRuns;
 use crate::explain::Progress;
 use crate::explain::shrink::{ShrinkSpec, shrink};
+use crate::run::process::relative_paths;
 use crate::usage::bad_usage;
 
 /// Must be called while the process has one thread.
@@ -16,6 +16,6 @@ pub(crate) fn run(spec: &ShrinkSpec) -> anyhow::Result<Tally> {
     let of_output =
         |error: anyhow::Error| if error.is::<WriteError>() { bad_usage(error) } else { error };
     let shrunk = shrink(&ChildRuns::prepare()?, spec, Progress::Shown).map_err(of_output)?;
-    output::result(&shrunk.summary);
+    relative_paths::print(&shrunk.summary);
     Ok(shrunk.tally)
 }

@@ -3,6 +3,7 @@
 use platform::output;
 use report::exit_code::Tally;
 
+use crate::run::process::relative_paths;
 use crate::suites::definition::{self, BUILT_IN, BuiltInSuite};
 use crate::suites::night::{Selection, SuiteSpec};
 
@@ -20,6 +21,6 @@ pub(crate) fn run(spec: &SuiteSpec) -> anyhow::Result<Tally> {
         return Ok(Tally::done());
     }
     let ended = selection.run(spec)?;
-    output::result(&ended.summary);
+    relative_paths::print(&ended.summary);
     Ok(ended.tally)
 }

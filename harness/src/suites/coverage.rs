@@ -53,7 +53,7 @@ pub(super) fn section(record: &Record) -> Markup {
                 }
             } }
             p.note {
-                "Operations in flight when a fault came into force, and those started while it lasted."
+                "Operations in flight when a fault began, and those started while it lasted."
             }
         }
     }

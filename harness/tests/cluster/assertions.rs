@@ -107,7 +107,8 @@ fn a_search_has_a_finding_for_each() {
     let missed = r#"not reached: reachable "a snapshot is taken" at asserting.py:7"#;
     assert!(first.stdout.contains(missed), "{}", first.stdout);
     let (_, folder) = first.stdout.rsplit_once("--continue ").expect("a command");
-    let folder = folder.trim();
+    let folder = dir.path().join(folder.trim());
+    let folder = folder.to_str().expect("the path is text");
 
     let elsewhere = folder_with("real-only");
     let other = elsewhere.expect_run(254, &["hunt", "--continue", folder, "--adapter=mine.toml"]);

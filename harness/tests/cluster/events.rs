@@ -155,6 +155,9 @@ fn search_short_window(seed: u32) -> bool {
         "hunt --adapter=saver.toml --world=sealed --seed={seed} --jobs=1 --findings=1 --budget=10m"
     );
     let ended = dir.expect_run(1, &Vec::from_iter(hunt.split(' ')));
+    for next in [" confirm results/hunt/", " accept results/hunt/"] {
+        assert!(ended.stdout.contains(next), "{}", ended.stdout);
+    }
     let (_, folder) = ended.stdout.rsplit_once("--continue ").expect("a command");
     let folder = dir.path().join(folder.trim());
     let read = |name| fs::read_to_string(folder.join(name)).expect("the search has it");
@@ -162,7 +165,7 @@ fn search_short_window(seed: u32) -> bool {
         [", before ", ", after "].iter().any(|word| read("findings/1.toml").contains(word));
     // Only a fault at an event has a stack.
     let stack = ["The stack at the fault", "saver::Store"].into_iter().filter(|_| is_aimed);
-    for part in ["### Promise", "lost", "power loss", "[[step]]"].into_iter().chain(stack) {
+    for part in ["### Guarantee", "lost", "power loss", "[[step]]"].into_iter().chain(stack) {
         assert!(read("findings/1.md").contains(part), "{part}: {}", read("findings/1.md"));
     }
     for part in ["What the nodes did", "What the last power losses took", "last operation: "] {
@@ -173,7 +176,10 @@ fn search_short_window(seed: u32) -> bool {
 
     let scenario = folder.join("findings/1.toml");
     let again = TestFolder::new();
-    again.expect_run(1, &["--scenario", &scenario.to_string_lossy()]);
+    let repeated = again.expect_run(1, &["--scenario", &scenario.to_string_lossy()]);
+    for next in [" shrink results/", " why results/"] {
+        assert!(repeated.stdout.contains(next), "{}", repeated.stdout);
+    }
     let run = again.only_run();
     again.expect_run(0, &["trace", run.path()]);
     assert_eq!(run.text("report.html").contains("Without this fault the same run is"), is_aimed);

@@ -367,7 +367,7 @@ fn a_page_has_the_last_words() {
     project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
     let findings = project.night("results/hunt").join("findings");
     for page in ["1.md", "1.html"].map(|name| project.read(findings.join(name))) {
-        let top = page.split("Promise").next().unwrap_or_default();
+        let top = page.split("Guarantee").next().unwrap_or_default();
         assert_has(
             top,
             &["Crash of n1 after a kill", "segment 7 is missing", "last error", "--scenario"],

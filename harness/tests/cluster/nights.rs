@@ -50,7 +50,7 @@ fn night(dir: &TestFolder, code: i32, arguments: &str) -> (PathBuf, String) {
     let ended = dir.start_command(command).wait();
     ended.assert_code(code);
     let index = ended.stdout.lines().find_map(|line| line.strip_prefix("index")).expect("a page");
-    let folder = Path::new(index.trim()).parent().expect("its folder").to_owned();
+    let folder = dir.path().join(index.trim()).parent().expect("its folder").to_owned();
     assert_eq!(text(&folder.join("summary.md")), text(page.path()));
     (folder, text(page.path()))
 }

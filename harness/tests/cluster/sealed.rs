@@ -436,7 +436,7 @@ fn a_search_is_continued() {
         ["--world=sealed", "--side-by-side=1", "--time-limit=7s", "--budget=10s", "--grace=5m"];
     let first = dir.run(&[&["hunt", "--system=etcd", "--seed=1"][..], &limits].concat());
     let (_, folder) = first.stdout.rsplit_once("--continue ").expect("a command");
-    let folder = std::path::Path::new(folder.trim());
+    let folder = dir.path().join(folder.trim());
     let runs = || fs::read_dir(folder.join("runs")).expect("it has runs").count();
     let before = runs();
     let second =

@@ -48,9 +48,9 @@ fn expect(dir: &TestFolder, code: i32, line: &str) -> Ended {
 }
 
 /// The folder of the page that a command names.
-fn folder(ended: &Ended) -> PathBuf {
+fn folder(dir: &TestFolder, ended: &Ended) -> PathBuf {
     let index = ended.stdout.lines().find_map(|line| line.strip_prefix("index")).expect("a page");
-    Path::new(index.trim()).parent().expect("its folder").to_owned()
+    dir.path().join(index.trim()).parent().expect("its folder").to_owned()
 }
 
 fn cases(folder: &Path) -> Vec<String> {
@@ -66,8 +66,8 @@ const ALL: [&str; 4] = ["counter none", "kv none", "register none", "set none"];
 fn a_night_passes_only_with_every_shard() {
     let dir = with_suite();
     expect(&dir, 0, "suite small.toml --shard 1/2 --out a");
-    let second = folder(&expect(&dir, 0, "suite small.toml --shard 2/2 --out b"));
-    let night = folder(&expect(&dir, 0, "merge a b"));
+    let second = folder(&dir, &expect(&dir, 0, "suite small.toml --shard 2/2 --out b"));
+    let night = folder(&dir, &expect(&dir, 0, "merge a b"));
     assert_eq!(cases(&night), ALL);
     let reports = reachable(&night.join("index.html"))
         .into_iter()
@@ -83,8 +83,8 @@ fn a_night_passes_only_with_every_shard() {
         let ended = expect(&dir, 2, &format!("merge {folders}"));
         for shown in [
             ended.stdout.clone(),
-            text(&folder(&ended).join("index.html")),
-            text(&folder(&ended).join("junit.xml")),
+            text(&folder(&dir, &ended).join("index.html")),
+            text(&folder(&dir, &ended).join("junit.xml")),
         ] {
             assert!(shown.contains(problem), "{problem} in {shown}");
         }
@@ -111,13 +111,13 @@ fn a_stopped_shard_continues() {
     kill(running.pid(), Signal::SIGTERM).expect("it runs");
     let stopped = running.wait();
     stopped.assert_code(130);
-    let made = json(&folder(&stopped).join("record.json"))["runs"][0].clone();
+    let made = json(&folder(&dir, &stopped).join("record.json"))["runs"][0].clone();
     assert!(expect(&dir, 2, "merge results").stdout.contains("is unfinished"));
 
-    assert_eq!(folder(&expect(&dir, 0, line)), folder(&stopped));
-    let night = folder(&expect(&dir, 0, "merge results"));
+    assert_eq!(folder(&dir, &expect(&dir, 0, line)), folder(&dir, &stopped));
+    let night = folder(&dir, &expect(&dir, 0, "merge results"));
     assert_eq!(cases(&night), ALL);
-    assert_eq!(json(&folder(&stopped).join("record.json"))["runs"][0], made);
+    assert_eq!(json(&folder(&dir, &stopped).join("record.json"))["runs"][0], made);
 }
 
 fn searches_share_findings_and_knowledge() {
@@ -127,12 +127,12 @@ fn searches_share_findings_and_knowledge() {
     write_saver(&dir, ["missing-sync", "broken"], ranges);
     let hunt = "hunt --adapter saver.toml --world sealed --findings 1 --budget 5m --explain-budget 0s --jobs 1";
     let shard = |index: u8, more: &str| {
-        folder(&expect(&dir, 1, &format!("{hunt} --shard {index}/2 {more}")))
+        folder(&dir, &expect(&dir, 1, &format!("{hunt} --shard {index}/2 {more}")))
     };
     let shards =
         [shard(1, "--seed 1"), shard(2, "--seed 1")].map(|folder| json(&folder.join("hunt.json")));
     assert_ne!(shards[0]["seed"], shards[1]["seed"]);
-    let night = folder(&expect(&dir, 1, "merge results"));
+    let night = folder(&dir, &expect(&dir, 1, "merge results"));
     let merged = json(&night.join("hunt.json"));
 
     let names = |list: &Value, field: &str| -> BTreeSet<String> {

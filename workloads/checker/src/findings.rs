@@ -254,12 +254,6 @@ pub(super) fn measured(name: &str, value: impl Into<Value>) -> Measurement {
     Measurement { name: name.to_owned(), value: value.into() }
 }
 
-/// A duration in seconds, such as `0.0028 s`, for texts with times in seconds.
-pub(super) fn seconds(nanoseconds: u64) -> String {
-    let text = format!("{:.9}", nanoseconds as f64 / 1e9);
-    format!("{} s", text.trim_end_matches('0').trim_end_matches('.'))
-}
-
 /// Checks the budget at intervals.
 pub(super) struct Spending<'a> {
     budget: &'a dyn Budget,

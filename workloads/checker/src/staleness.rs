@@ -10,7 +10,6 @@
 
 use history::{Operation, Value};
 
-use super::findings::seconds;
 use super::linearizable::{Meter, decide, describe_operation, minimise, partition};
 use super::{
     Anomaly, Budget, Check, CheckOptions, CounterexampleOperation, Measurement, PartitionCounts,
@@ -119,12 +118,14 @@ fn witness<M: Model>(
         .collect()
 }
 
-/// Formats a bound, such as `at most 0.12 s stale`.
+/// Formats a bound, such as `at most 120 ms stale`. It is rounded up to three digits, so it stays true.
 pub(super) fn at_most(time: u64) -> String {
-    match time {
-        0 => "fresh".to_owned(),
-        _ => format!("at most {} stale", seconds(time)),
+    if time == 0 {
+        return "fresh".to_owned();
     }
+    let last_digit = 10_u64.pow(time.ilog10().saturating_sub(2));
+    let rounded = time.checked_next_multiple_of(last_digit).unwrap_or(time);
+    format!("at most {} stale", history::moments::duration(rounded))
 }
 
 /// The bound of one object. The `id` of an entry is the position of its operation. The error names
@@ -237,5 +238,11 @@ mod tests {
         assert_eq!(staleness_ms("p0 w1 ; p1 c1:2 ; p2 c1:3"), None);
         assert_eq!(staleness_ms("p1 r1 ; p0 w1"), None);
         assert_eq!(staleness_ms("p1 r7"), None);
+    }
+
+    #[test]
+    fn a_bound_is_rounded_up_to_three_digits() {
+        assert_eq!(super::at_most(1_552_192_422), "at most 1.56 s stale");
+        assert_eq!(super::at_most(120_000_000), "at most 120 ms stale");
     }
 }

@@ -335,7 +335,7 @@ const fn object(
 /// The row of a sequentially consistent object.
 const fn sequential(models: &'static [&'static str], check: CheckFn) -> CheckerInfo {
     let about =
-        "On each key there is an order that keeps that of each process; time does not count.";
+        "On each key there is a legal order that respects program order; time does not count.";
     CheckerInfo { models, property: "sequential", about, check }
 }
 

@@ -26,13 +26,13 @@ pub const BANDWIDTH: FaultKind = FaultKind {
     about: "Limits each link between nodes to 0.25 to 4 Mbit/s, with a short queue. Finds \
             followers that never catch up, and queues without a limit.",
     help: "\
-How: a switch in the harness carries the packets of the affected links at the drawn rate, each \
+How: a switch in the harness carries the packets of the affected links at a random rate, each \
 direction of a link separately. At most 200 ms of packets wait in a queue; the switch drops the \
 rest. Needs --platform namespaces --fabric nftables.
 Values: 256 kbit/s, 1 Mbit/s or 4 Mbit/s.
 Links: all links of the leader, the links towards the leader, all links of one node, one link, \
 one direction of one link, or all links.
-Evidence: a burst of probe packets arrives no faster than the drawn rate.
+Evidence: a burst of probe packets arrives no faster than that rate.
 Finds: followers that never catch up, snapshots that are sent again from their beginning, \
 heartbeats that wait behind data, and growing queues in memory. With --snapshot-entries 50, slow \
 followers receive snapshots.

@@ -14,7 +14,7 @@ pub const CLOCK_DRIFT: FaultKind = FaultKind {
             corrects them when the fault heals. Finds durations that are measured on the wall \
             clock.",
     help: "\
-How: as clock-jump, but the clock gets a rate, drawn for each affected node: between 1.05 and 2 \
+How: as clock-jump, but the clock gets a rate, random for each affected node: between 1.05 and 2 \
 times (fast), or between 0.5 and 0.95 times (slow) the rate of real time. When the fault heals, \
 the clock is right at once, so it jumps by the accumulated deviation.
 Evidence: the clock that was set is in the node's processes. If the node reports its wall clock, that \

@@ -16,7 +16,7 @@ pub const CLOCK_STROBE: FaultKind = FaultKind {
 How: as clock-jump, but the clock has an offset (200 ms to 10 s, forward or backward) in every \
 second half of a period, and none in the other half. It changes every 1 to 100 ms. The node \
 computes the time whenever it reads the clock, so no thread of the harness has to keep up. Offset \
-and period are drawn for each affected node.
+and period are random for each affected node.
 Evidence: the clock that was set is in the node's processes. A node that reports its wall clock shows \
 both times during the fault, and only the right one after it.
 Finds: elapsed times that are negative or huge, waits for a time that has passed already, and \

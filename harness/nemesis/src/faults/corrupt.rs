@@ -13,7 +13,7 @@ pub const CORRUPT: FaultKind = FaultKind {
             them for their wrong checksum, and TCP repeats them.",
     help: "\
 How: a switch in the harness carries the packets of the affected links and flips one random bit \
-after the Ethernet header of some packets, drawn from the seed. It fills in the checksums before, \
+after the Ethernet header of some packets, chosen at random. It fills in the checksums before, \
 and a checksum detects every single flipped bit. Needs --platform namespaces --fabric nftables.
 Values: 5%, 20% or 40%.
 Links: all links of the leader, the links towards the leader, all links of one node, one link, \

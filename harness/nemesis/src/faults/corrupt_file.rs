@@ -50,7 +50,7 @@ lagging nodes have the old data and the logs of the others have the new writes, 
 serve with the damage in place. A node that has taken another snapshot meanwhile is spared.
 `last-copy`: all members but one are removed, and that one restarts with a flipped bit in its state. \
 When the fault heals, the bit is put right and the members are added again; nothing may be lost.
-Systems other than the store get `others-away` for these two. All these variants are drawn only for a turn of \
+Systems other than the store get `others-away` for these two. All these variants are chosen only for a turn of \
 2.8 s without other faults, and not with --keep-quorum.
 Evidence: the file on the disk differs, or is gone. The record also has whether the node started on it. \
 Damage in a place that is never read rightly stays unnoticed.

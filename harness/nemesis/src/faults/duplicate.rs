@@ -13,7 +13,7 @@ pub const DUPLICATE: FaultKind = FaultKind {
             UDP must handle it themselves.",
     help: "\
 How: a switch in the harness carries the packets of the affected links and sends some packets \
-twice, drawn from the seed. Needs --platform namespaces --fabric nftables.
+twice, chosen at random. Needs --platform namespaces --fabric nftables.
 Values: 10%, 50% or 90%.
 Links: all links of the leader, the links towards the leader, all links of one node, one link, \
 one direction of one link, or all links.

@@ -26,7 +26,7 @@ pub const FLAPPING: FaultKind = FaultKind {
     about: "Cuts and restores the same links every tenth of a second to a second, like a loose \
             cable. Finds defects that show only at the moment when links come back.",
     help: "\
-How: the same links are cut and restored again and again, each time for 0.1 to 1.2 s, drawn from \
+How: the same links are cut and restored again and again, each time for 0.1 to 1.2 s, chosen by \
 the seed.
 Evidence: probes over every link after the first cut and after the heal. The record has the \
 number of steps and of dropped packets.

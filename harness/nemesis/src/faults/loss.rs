@@ -13,7 +13,7 @@ pub const LOSS: FaultKind = FaultKind {
             so connections stall. Finds wrong timeouts and retries.",
     help: "\
 How: a switch in the harness carries the packets of the affected links and drops some packets \
-independently, drawn from the seed. Segments are split to the size of a packet before, as on a \
+independently, chosen at random. Segments are split to the size of a packet before, as on a \
 wire. Needs --platform namespaces --fabric nftables.
 Values: 5%, 20%, 40% or 60%.
 Links: all links of the leader, the links towards the leader, all links of one node, one link, \

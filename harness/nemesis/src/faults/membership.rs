@@ -30,7 +30,7 @@ another fault prevents a change, it is made when that fault heals.
 `newcomer-leads`, with five nodes or more: a voter is killed; another node is replaced by an empty \
 one with an id that no other command line has, and gets the leadership. When the fault heals, the \
 voter starts with its old command line and must catch up. Only the store gets new ids; other \
-systems get `replace` instead. It is drawn only for a turn of 2.8 s without other faults.
+systems get `replace` instead. It is chosen only for a turn of 2.8 s without other faults.
 Evidence: the leader's list of members, before, during and after the fault.
 Finds: removed nodes that still answer, vote or disturb; new members that count before they have \
 all data; voters that refuse a leader whose addition they missed; and configurations that are lost by a change of leaders or a snapshot.

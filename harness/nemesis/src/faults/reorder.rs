@@ -13,7 +13,7 @@ pub const REORDER: FaultKind = FaultKind {
             overtake them. TCP restores the order, but treats the packets as lost at first.",
     help: "\
 How: a switch in the harness carries the packets of the affected links and holds some packets \
-back for 20 ms, drawn from the seed. Needs --platform namespaces --fabric nftables.
+back for 20 ms, chosen at random. Needs --platform namespaces --fabric nftables.
 Values: 5%, 20% or 50%.
 Links: all links of the leader, the links towards the leader, all links of one node, one link, \
 one direction of one link, or all links.

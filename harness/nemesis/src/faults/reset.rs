@@ -16,8 +16,8 @@ pub const RESET: FaultKind = FaultKind {
             forgotten.",
     help: "\
 How: a switch in the harness carries the packets of the affected links. For segments that are \
-drawn from the seed, it sends a reset to both ends of the connection instead, like a rejecting \
-firewall. New connections work until one of their segments is drawn. Needs --platform namespaces \
+chosen at random, it sends a reset to both ends of the connection instead, like a rejecting \
+firewall. New connections work until one of their segments is chosen. Needs --platform namespaces \
 --fabric nftables.
 Values: 1%, 5% or 20%.
 Links: all links of the leader, the links towards the leader, all links of one node, one link, \

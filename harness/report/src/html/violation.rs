@@ -140,13 +140,13 @@ fn faults_around(operations: &[CounterexampleOperation], faults: &[FaultWindow])
     html! {
         h3 { "Faults around it" }
         @if near.is_empty() {
-            p { "No fault was in force from " (moment(from)) " to " (moment(to)) ", nor shortly before." }
+            p { "No fault was active from " (moment(from)) " to " (moment(to)) ", nor shortly before." }
         } @else {
             ul.plain {
                 @for window in near {
                     li {
                         a href={ "#fault-" (window.index) } { "Fault " (window.index) } ": "
-                        (window.description) ", in force from " (words::moment(window.start))
+                        (window.description) ", active from " (words::moment(window.start))
                         " to " (words::moment(window.end))
                         span.muted { (relation(window, from, to)) }
                     }

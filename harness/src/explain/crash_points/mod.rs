@@ -32,7 +32,7 @@ use crate::campaign::folder::FolderLock;
 use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::pool::{ChildRun, NotMade, Pool, Request};
 use crate::run::RunSpec;
-use crate::run::process::command_line;
+use crate::run::process::{command_line, relative_paths};
 use crate::run::sealed_world::{self, Observation};
 use crate::scenario::{self, Step, StepSeed};
 use crate::usage::{BadUsage, duration};
@@ -180,7 +180,7 @@ impl Search {
         match outcome {
             Outcome::Valid => {}
             Outcome::Undecided(_) => {
-                output::result(&format!(
+                relative_paths::print(&format!(
                     "no moment was tried: the run is {outcome} without a crash\n"
                 ));
                 return Ok(None);

@@ -16,7 +16,7 @@ use crate::usage::BadUsage;
 const USUAL_FILE: &str = "accepted-findings.toml";
 const FORMAT: u32 = 1;
 /// The beginning of a new file.
-const HEAD: &str = "# Known defects that do not fail `hunt`, `suite` and `merge`. An entry strikes its failures from\n\
+const HEAD: &str = "# Known defects that do not fail `hunt`, `suite` and `merge`. An entry accepts its failures in\n\
     # the runs that had its faults and settings. Delete it once `confirm` no longer sees the defect.\nformat = 1\n";
 
 /// The option that names the file.

@@ -150,14 +150,14 @@ impl Entry {
             self.failures.iter().find(is_silent).and_then(|crash| crash.ended.as_ref())
         {
             return Some(format!(
-                "it is wide: it strikes every silent crash with {ended}; let the node print a stack trace"
+                "it is wide: it accepts every silent crash with {ended}; let the node print a stack trace"
             ));
         }
         let whole = self.failures.iter().find(|failure| failure.is_whole_check());
         if let Some(whole) = whole.filter(|_| self.released.is_none() && self.leave_out.is_empty())
         {
             return Some(format!(
-                "it is wide: in runs with {} it strikes “{whole}”, whatever the defect; `leave-out` avoids that",
+                "it is wide: in runs with {} it accepts “{whole}”, whatever the defect; `leave-out` avoids that",
                 self.needs()
             ));
         }

@@ -58,7 +58,7 @@ pub(crate) fn beside_others(
                 || forgets && is_ok(&operation) && operation.invocation.time < window.start
         })
     };
-    let summary = "no operation ran while a fault was in force".to_owned();
+    let summary = "no operation ran while a fault was active".to_owned();
     (!windows.is_empty() && !windows.iter().any(has_met))
         .then(|| Check::new("exercised-under-fault", Verdict::Unknown, summary))
 }
@@ -100,7 +100,7 @@ fn gap(
     let succeeded = quiet.iter().copied().filter(is_ok).count();
     (succeeded < quiet.len() / OPERATIONS_PER_SUCCESS_MAX).then(|| {
         format!(
-            "only {} of {} succeeded while no fault was in force{}",
+            "only {} of {} succeeded while no fault was active{}",
             words::count(succeeded as u64),
             words::counted(quiet.len() as u64, "operation"),
             errors(&quiet)

@@ -2,5 +2,6 @@
 
 pub(crate) mod command_line;
 pub(crate) mod progress;
+pub(crate) mod relative_paths;
 pub(crate) mod start;
 pub(crate) mod stop;

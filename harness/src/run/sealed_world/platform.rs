@@ -37,10 +37,10 @@ pub(super) const NOTES: [&str; 7] = [
     "exact: faults begin and end at the planned moment of virtual time",
     "not exact: computing takes no time, so overload and long pauses of a garbage collector never \
      show",
-    "threads change and stall for up to 51 ms at system calls, as the seed draws it; races between \
+    "threads change and stall for up to 51 ms at system calls, at random; races between \
      two system calls are not explored",
     "for TCP a lost or damaged packet is a delay, and acknowledgements are never lost",
-    "the data of the nodes is in memory, and a sync takes a time that the seed draws, mostly 0.1 to \
+    "the data of the nodes is in memory, and a sync takes a random time, mostly 0.1 to \
      3 ms",
 ];
 

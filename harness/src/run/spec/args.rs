@@ -18,9 +18,9 @@ use crate::usage::{bytes, duration};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum World {
-    /// Those of this machine.
+    /// The time and network of this machine.
     Real,
-    /// Virtual ones, which the same seed repeats exactly.
+    /// Deterministic simulation: virtual time and network, which a seed repeats exactly.
     Sealed,
 }
 
@@ -47,7 +47,7 @@ pub struct RunArgs {
     pub workload: String,
     /// Faults, separated by commas; see `list faults`
     ///
-    /// `all` draws as many kinds as fit into the run, `clock` is clock-jump,clock-drift, and `none`
+    /// `all` picks as many kinds as fit into the run, `clock` is clock-jump,clock-drift, and `none`
     /// injects none.
     #[arg(long, default_value = "partition")]
     pub faults: String,
@@ -80,7 +80,7 @@ pub struct RunArgs {
     pub adapter: Option<PathBuf>,
     /// Real or simulated time and network
     ///
-    /// In a sealed world the same seed gives the same history; see docs/concepts/sealed.md.
+    /// `sealed` is deterministic simulation: the same seed gives the same history; see docs/concepts/sealed.md.
     #[arg(long, value_enum, default_value_t = World::Real)]
     #[serde(skip_serializing_if = "World::is_real")]
     pub world: World,
@@ -118,7 +118,7 @@ pub struct RunArgs {
     /// Order and number of the faults
     #[arg(long = "fault-order", alias = "program", value_name = "ORDER", value_enum, default_value_t = Program::Mix)]
     pub program: Program,
-    /// Most faults in force at the same time; one with --keep-quorum
+    /// Most faults active at the same time; one with --keep-quorum
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=16))]
     pub faults_at_once: u8,
     /// Never leave fewer than a majority of the nodes connected and running
@@ -179,7 +179,7 @@ pub struct RunArgs {
     /// Number of log entries between two snapshots of a node
     #[arg(long, default_value_t = SNAPSHOT_ENTRIES, value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_entries: u64,
-    /// How the store or etcd is set up and used: `plain`, `drawn` from the seed, or with parameters such as
+    /// How the store or etcd is set up and used: `plain`, `drawn` (random), or with parameters such as
     /// `sessions=60/200` fixed, where settings with several values differ between nodes and change
     /// at restarts
     #[arg(long, default_value = "plain", value_name = "SETUP")]

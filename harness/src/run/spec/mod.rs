@@ -117,7 +117,7 @@ pub struct RunSpec {
     #[arg(long, value_name = "NAMES")]
     pub without_operations: Option<String>,
 
-    /// Draw the shares of operations and their sizes from the seed
+    /// Use a random mix of operations, with random sizes
     #[arg(long)]
     pub vary_load: bool,
     /// Concentrate the load on the faults: little between them, and volleys as they begin and heal

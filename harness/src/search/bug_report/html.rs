@@ -79,7 +79,7 @@ fn details(report: &BugReport<'_>) -> Markup {
     let shown = report.shown;
     html! {
         section {
-            h2 { "Promise" }
+            h2 { "Guarantee" }
             p { (report.finding.promise) }
             h3 { "Observation" }
             p { (shown.summary) }

@@ -29,7 +29,7 @@ pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
     block(&mut text, "Command", &[report.command(None)]);
     add_trace(&mut text, report);
 
-    block(&mut text, "Promise", std::slice::from_ref(&report.finding.promise));
+    block(&mut text, "Guarantee", std::slice::from_ref(&report.finding.promise));
     let operations = shown.operations.iter().map(|operation| operation.trim().to_owned());
     let steps = (1..).zip(&shown.explanation).map(|(number, step)| format!("{number}. {step}"));
     let observation: Vec<String> =

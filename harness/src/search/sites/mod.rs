@@ -309,10 +309,10 @@ impl Sites {
         !self.0.values().any(is_open)
     }
 
-    /// Such as `120 of 3,400 had a fault`; none without sites.
+    /// Such as `120 of 3,400 injection points had a fault`; none without sites.
     pub(super) fn totals(&self) -> Option<String> {
         let hit = self.0.values().filter(|site| !site.opened.is_empty()).count();
         let [hit, all] = [hit, self.0.len()].map(|count| report::words::count(count as u64));
-        (!self.0.is_empty()).then(|| format!("{hit} of {all} had a fault"))
+        (!self.0.is_empty()).then(|| format!("{hit} of {all} injection points had a fault"))
     }
 }

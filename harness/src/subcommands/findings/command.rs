@@ -1,4 +1,4 @@
-//! The subcommand `findings`.
+//! The subcommand `known-anomalies`.
 
 use std::path::PathBuf;
 
@@ -18,13 +18,14 @@ use crate::campaign::seeds::SEEDS;
 use crate::run::World;
 use crate::run::prepare::fit::refusal;
 use crate::run::prepare::subject::Subject;
+use crate::run::process::relative_paths;
 use crate::usage::{BadUsage, unknown};
 use systems::seed::stream;
 
 /// Name of the folder in the results directory.
 const GROUP: &str = "findings";
 
-/// Options of `findings`.
+/// Options of `known-anomalies`.
 #[derive(Debug, Args)]
 pub(crate) struct FindingsSpec {
     /// Only this row, or the rows of this system; may be given several times
@@ -90,7 +91,7 @@ pub(crate) fn run(args: &FindingsSpec) -> anyhow::Result<Tally> {
     }
     record.finished = (!runs.is_stopped()).then(now);
     save(&night, &record)?;
-    output::result(&summary(&record, &night));
+    relative_paths::print(&summary(&record, &night));
     Ok(record.tally())
 }
 
@@ -103,7 +104,7 @@ fn rows_on(subject: &Subject, all: Vec<Row>, only: &[String]) -> Result<Vec<Row>
         ([], None) => {
             return Err(BadUsage(format!(
                 "no row is about a system with the name or the protocol of {}\n\
-                 hint: --only NAME chooses rows of `{} findings --list`",
+                 hint: --only NAME chooses rows of `{} known-anomalies --list`",
                 subject.name(),
                 program::command()
             )));

@@ -14,7 +14,7 @@ use crate::campaign::page::{page, report_link, sign};
 /// Renders the page.
 pub(super) fn render(record: &FindingsRecord) -> String {
     page(
-        "Findings",
+        "Known anomalies",
         html! {
             (hero(record))
             (table(record))
@@ -37,7 +37,7 @@ fn hero(record: &FindingsRecord) -> Markup {
     };
     html! {
         header class={ "hero " (verdict_class(verdict)) } {
-            p.run { "Breakwater findings" }
+            p.run { "Breakwater: known anomalies" }
             div.verdict {
                 (verdict_mark(verdict))
                 h1 {

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::ArgPredicate;
-use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::files;
 use serde::Serialize;
@@ -14,6 +13,7 @@ use super::measure::{Cell, Effect};
 use super::page;
 use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
 use crate::run::RunSpec;
+use crate::run::process::relative_paths;
 
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::{INDEX, Nights, now};
@@ -135,7 +135,11 @@ pub(crate) fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
     }
     let code = tally.exit_code();
     let index = folder.path.join(INDEX);
-    output::result(&format!("{}exit code {code}\nindex       {}\n", text(&table), index.display()));
+    relative_paths::print(&format!(
+        "{}exit code {code}\nindex       {}\n",
+        text(&table),
+        index.display()
+    ));
     Ok(tally)
 }
 

@@ -15,8 +15,8 @@ const OPERATIONS_MAX: usize = 2_000;
 /// Most steps for each guarantee.
 const STEPS_MAX: u64 = 20_000;
 
-/// A clause for the end of the summary, such as `; still, there is an order that keeps that of each
-/// process (sequential consistency), and every read is at most 0.12 s stale`. None if no guarantee
+/// A clause for the end of the summary, such as `; still, each such key is sequentially
+/// consistent, and every read is at most 120 ms stale`. None if no guarantee
 /// is known to hold for all objects.
 pub(super) fn weaker_guarantees<M: ObjectModel>(
     invalid: &[&[&Operation]],
@@ -47,9 +47,7 @@ pub(super) fn weaker_guarantees<M: ObjectModel>(
     }
     let mut clauses = Vec::new();
     if is_sequential {
-        clauses.push(
-            "there is an order that keeps that of each process (sequential consistency)".to_owned(),
-        );
+        clauses.push("each such key is sequentially consistent".to_owned());
     }
     // A bound of 0 means that the times are not meaningful.
     if let Some(worst) = worst.filter(|worst| *worst > 0) {

@@ -86,7 +86,9 @@ pub fn check_sequential<M: ObjectModel>(
     let (verdict, summary) = match partitions {
         PartitionCounts { invalid, .. } if invalid > 0 => (
             Verdict::Invalid,
-            format!("{invalid} of {total} {objects} have no order that keeps that of each process"),
+            format!(
+                "{invalid} of {total} {objects} have no legal order that respects program order"
+            ),
         ),
         PartitionCounts { unknown, .. } if unknown > 0 => {
             (Verdict::Unknown, format!("{unknown} of {total} {objects} could not be decided"))
@@ -94,7 +96,7 @@ pub fn check_sequential<M: ObjectModel>(
         _ => (
             Verdict::Valid,
             format!(
-                "{total} {objects}, each with an order that keeps that of each process{}",
+                "{total} {objects}, each with a legal order that respects program order{}",
                 unanswered(operations)
             ),
         ),
