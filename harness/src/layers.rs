@@ -95,7 +95,7 @@ const INNER: [Inner; 3] = [
                 "replica",
                 "seed",
                 "service",
-                "settings",
+                "settings", "traits",
             ],
         ],
     },

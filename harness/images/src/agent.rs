@@ -8,6 +8,7 @@
 //! The launcher leaves the agent behind as a process of the node. So a command has the files, the
 //! network and the faults of its node, in both worlds, and ends with it.
 
+use std::path::{Path, PathBuf};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -19,17 +20,16 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{ForkResult, Pid, fork, setsid};
 use serde::{Deserialize, Serialize};
 
+use crate::name_server::NameServer;
+use crate::command_output::Output;
 use crate::user::User;
 use crate::{Container, Image, ImageError};
 
-/// Longest request, and the bytes at the end of each output that are kept.
+/// Longest request.
 const REQUEST_BYTES_MAX: u64 = 4 << 20;
-const OUTPUT_BYTES_MAX: usize = 32 << 10;
 /// Longest wait for output before the process is checked again, in milliseconds. A process that it has
 /// left behind may keep its pipes open.
 const POLL_MS: u16 = 250;
-/// Enough reads to empty a full pipe.
-const LAST_READS_MAX: usize = 16;
 /// The status of a program that cannot be started, as in a shell.
 const CANNOT_START: i32 = 127;
 
@@ -42,6 +42,8 @@ pub struct LiveCommand {
     pub environment: Vec<(String, String)>,
     /// By default that of the container.
     pub working_folder: Option<String>,
+/// A path in the container. With the extensions `stdout` and `stderr`, it names the files for its output.
+pub output: Option<PathBuf>,
 }
 
 /// The answer of the agent.
@@ -80,7 +82,8 @@ impl LiveCommand {
 /// Starts the agent as a process that is no child of this one. Must be called while the process has one
 /// thread.
 pub(crate) fn leave_behind(listener: UnixListener, container: &Container) -> io::Result<()> {
-    // SAFETY: this process has one thread.
+    let names = container.zone.as_ref().map(NameServer::listen).transpose()?;
+// SAFETY: this process has one thread.
     if let ForkResult::Parent { child } = unsafe { fork() }? {
         return Ok(nix::sys::wait::waitpid(child, None).map(drop)?);
     }
@@ -88,7 +91,8 @@ pub(crate) fn leave_behind(listener: UnixListener, container: &Container) -> io:
     if let Ok(ForkResult::Child) = unsafe { fork() } {
         let _ = setsid();
         std::thread::scope(|scope| {
-            for stream in listener.incoming().map_while(Result::ok) {
+            names.iter().for_each(|names| names.serve(scope));
+for stream in listener.incoming().map_while(Result::ok) {
                 // The harness takes a missing answer for the end of the node.
                 scope.spawn(move || serve(&stream, container));
             }
@@ -103,7 +107,7 @@ fn serve(mut stream: &UnixStream, container: &Container) -> io::Result<()> {
     BufReader::new(stream.take(REQUEST_BYTES_MAX)).read_line(&mut line)?;
     let command: LiveCommand = serde_json::from_str(&line)?;
     let ended = match command.spawn(container) {
-        Ok(child) => follow(child, stream)?,
+        Ok(child) => follow(child, stream, command.output.as_deref())?,
         Err(error) => {
             let stderr =
                 format!("execute {}: {error}", command.argv.first().map_or("", String::as_str));
@@ -113,47 +117,12 @@ fn serve(mut stream: &UnixStream, container: &Container) -> io::Result<()> {
     stream.write_all(&serde_json::to_vec(&ended)?)
 }
 
-/// One output of a command.
-struct Output {
-    /// None once it has ended.
-    pipe: Option<io::PipeReader>,
-    kept: Vec<u8>,
-}
 
-impl Output {
-    fn new(pipe: Option<impl Into<std::os::fd::OwnedFd>>) -> Output {
-        Output { pipe: pipe.map(|pipe| pipe.into().into()), kept: Vec::new() }
-    }
-
-    /// Reads once, if the pipe has something. Returns whether it had.
-    fn read(&mut self) -> bool {
-        let Some(pipe) = &mut self.pipe else { return false };
-        if poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)], 0_u8) != Ok(1) {
-            return false;
-        }
-        let mut buffer = [0; 16 << 10];
-        match pipe.read(&mut buffer) {
-            Ok(0) | Err(_) => self.pipe = None,
-            Ok(length) => self.kept.extend(&buffer[..length]),
-        }
-        self.kept.drain(..self.kept.len().saturating_sub(OUTPUT_BYTES_MAX));
-        true
-    }
-
-    /// Reads the rest without waiting. A thread drops the output of a process that is left behind, which
-    /// SIGPIPE would end.
-    fn finish(mut self) -> String {
-        (0..LAST_READS_MAX).take_while(|_| self.read()).count();
-        if let Some(mut pipe) = self.pipe {
-            let _ = std::thread::Builder::new().spawn(move || io::copy(&mut pipe, &mut io::sink()));
-        }
-        String::from_utf8_lossy(&self.kept).trim().to_owned()
-    }
-}
 
 /// Waits for the end of a command, and kills it if the harness closes the socket.
-fn follow(mut child: Child, stream: &UnixStream) -> io::Result<Ended> {
-    let mut outputs = [Output::new(child.stdout.take()), Output::new(child.stderr.take())];
+fn follow(mut child: Child, stream: &UnixStream, output: Option<&Path>) -> io::Result<Ended> {
+    let file = |extension| output.map(|path| path.with_extension(extension));
+let mut outputs = [Output::new(child.stdout.take(), file("stdout")), Output::new(child.stderr.take(), file("stderr"))];
     let mut pause = 1;
     let status = loop {
         if let Some(status) = child.try_wait()? {

@@ -2,18 +2,19 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::os::unix::process::CommandExt;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::unistd::gethostname;
+use platform::hosts::Hosts;
 use platform::{LAUNCHER_ARGUMENT, machine, own_process};
 use serde::{Deserialize, Serialize};
 
 use crate::context::shared_folder;
-use crate::enter::OF_THE_KERNEL;
+use crate::name_server::Zone;
 use crate::user::User;
-use crate::{AddedFile, DiskRoot, Image, ImageError, refuse};
+use crate::{AddedFile, DiskRoot, Image, ImageError, kernel_files, refuse, sdk};
 
 /// A folder of the machine that a container sees.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -64,6 +65,15 @@ pub struct Container {
     /// The Unix socket on the machine at which it takes a [`LiveCommand`](crate::LiveCommand).
     #[serde(default)]
     pub agent: Option<PathBuf>,
+    /// The names that its agent resolves. Without them it has the /etc/hosts of its caller.
+    #[serde(default)]
+    pub(crate) zone: Option<Zone>,
+    /// Whether it gets the files of [`sdk`].
+    #[serde(default)]
+    pub has_sdk_library: bool,
+    /// Whether it can write only to its binds.
+    #[serde(default)]
+    pub has_read_only_root: bool,
 }
 
 impl Container {
@@ -88,8 +98,24 @@ impl Container {
             read_only: Vec::new(),
             foreign: Vec::new(),
             disk_root: None,
-            agent: None,
+            agent: None, zone: None, has_sdk_library: false, has_read_only_root: false,
         })
+    }
+
+    /// Gives it a name server for these hosts. It needs an agent, and a network of its own.
+    pub fn resolve(&mut self, hosts: &Hosts) {
+        self.zone = Some(Zone::new(hosts));
+    }
+
+    /// Puts its user into a further group of the image.
+    pub fn add_group(&mut self, image: &Image, group: &str) -> Result<(), ImageError> {
+        self.user.groups.push(image.group(group)?);
+        Ok(())
+    }
+
+    /// Whether a mount at this path would hide the library for the SDKs.
+    pub(crate) fn replaces(&self, path: &Path) -> bool {
+        self.has_sdk_library && path == Path::new(sdk::LIBRARY_LINK)
     }
 
     /// Whether its user is root.
@@ -116,8 +142,7 @@ impl Container {
         command.args(arguments).env_clear().env("HOSTNAME", gethostname()?);
         command.envs(self.environment.iter().cloned());
         if self.has_all_users {
-            let user = user.unwrap_or(&self.user);
-            command.uid(user.uid).gid(user.gid);
+            user.unwrap_or(&self.user).apply_to(&mut command);
         }
         Ok(command)
     }
@@ -127,9 +152,9 @@ impl Container {
         self.binds.iter().any(|bind| bind.inside == bind.outside && path.starts_with(&bind.inside))
     }
 
-    /// Whether a path leads to the machine in every container, as those below /dev do.
+    /// Whether a path is below /dev, /proc or /sys, which no container takes from its image.
     pub fn is_of_kernel(path: &Path) -> bool {
-        OF_THE_KERNEL.iter().any(|folder| path.starts_with(folder))
+        kernel_files::FOLDERS.iter().any(|folder| path.starts_with(folder))
     }
 
     /// Shows a folder of the machine under its own path, unless that would hide files of the image.

@@ -6,7 +6,7 @@
 //! ```
 
 use std::fs;
-use std::io;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,10 @@ use crate::Image;
 /// The entries of the root that hold programs and settings, or that the launcher writes.
 const OF_THE_SYSTEM: [&str; 11] =
     ["bin", "boot", "etc", "lib", "lib32", "lib64", "libx32", "nix", "run", "sbin", "usr"];
+/// The launcher writes there, which must work on a full disk too.
+pub(crate) const ALWAYS_MOUNTED: [&str; 2] = ["etc", "usr"];
+/// Largest single file that is copied. A mounted file cannot be renamed or removed.
+const FILE_BYTES_MAX: u64 = 256 << 20;
 /// Limits of a folder that is copied as a whole.
 const ENTRIES_MAX: usize = 100;
 const BYTES_MAX: u64 = 1 << 20;
@@ -43,7 +47,9 @@ impl DiskRoot {
     pub fn new(image: &Image, folder: PathBuf) -> io::Result<DiskRoot> {
         let mut root = DiskRoot { folder, ..DiskRoot::default() };
         root.split(&image.root(), Path::new(""))?;
-        Ok(root)
+        let missing = ALWAYS_MOUNTED.into_iter().filter(|name| image.root().join(name).symlink_metadata().is_err());
+root.mounted.extend(missing.map(PathBuf::from));
+Ok(root)
     }
 
     /// The same division for a root in another folder.
@@ -61,7 +67,7 @@ impl DiskRoot {
             let is_of_system = OF_THE_SYSTEM.iter().any(|name| path == Path::new(name));
             let is_narrow =
                 || fs::read_dir(&place).is_ok_and(|mut all| all.nth(SPLIT_ENTRIES_MAX).is_none());
-            if place.is_symlink() || !is_of_system && is_small(&place)? {
+            if place.is_symlink() || !is_of_system && (is_small(&place)? || is_data_file(&place)?) {
                 self.copied.push(path);
             } else if !is_of_system && path.iter().count() <= SPLIT_DEPTH_MAX && is_narrow() {
                 self.split(image, &path)?;
@@ -71,6 +77,17 @@ impl DiskRoot {
         }
         Ok(())
     }
+}
+
+/// A program stays in the image, where the tracer and debuggers find its symbols.
+fn is_data_file(place: &Path) -> io::Result<bool> {
+    let metadata = place.metadata()?;
+    if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
+        return Ok(false);
+    }
+    let mut magic = [0; 4];
+    fs::File::open(place)?.read_exact(&mut magic)?;
+    Ok(magic != *b"\x7fELF")
 }
 
 fn is_small(place: &Path) -> io::Result<bool> {

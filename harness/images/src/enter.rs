@@ -4,38 +4,33 @@
 //! The overlay is mounted on the unpacked image itself. So the paths that /proc shows to other
 //! processes lead to the real programs, for breakpoints, checksums and debuggers.
 
-use std::ffi::{CString, OsString};
-use std::fs;
+use std::ffi::OsString;
+use std::fs::{self, Permissions};
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::{Mode, fchmod, fstat};
-use nix::sys::statvfs::{FsFlags, statvfs};
-use nix::unistd::{chroot, getegid, geteuid};
+use nix::unistd::{chroot, getegid, geteuid, gethostname};
 use platform::{LAUNCHER_ARGUMENT, output};
 
+use crate::disk_root::ALWAYS_MOUNTED;
 use crate::extras::Extras;
 use crate::image::{LAYER, ROOT};
 use crate::layers::create_folders;
-use crate::{AddedFile, Bind, Container, agent, failed, refuse, users};
+use crate::mounts::{NONE, attach, copy_tree, make_read_only};
+use crate::{AddedFile, Container, agent, failed, kernel_files, name_server, refuse, sdk, users};
 
 /// The exit code of a program that cannot be started, as in a shell.
 const CANNOT_START: i32 = 127;
-pub(crate) const OF_THE_KERNEL: [&str; 3] = ["/dev", "/proc", "/sys"];
-const KERNEL_SETTINGS: [&str; 3] = ["/proc/sys", "/proc/sysrq-trigger", "/sys"];
-const HOSTS: &str = "/etc/hosts";
-const RESOLVER: &str = "/etc/resolv.conf";
-/// Flags of move_mount(2).
-const FROM_DESCRIPTOR: u32 = 0x04;
-const FOLLOW_LINKS_OF_TARGET: u32 = 0x10;
-const NONE: Option<&str> = None;
+pub(crate) const NAME_FILES: [&str; 3] = ["/etc/hosts", "/etc/resolv.conf", "/etc/hostname"];
+const LOOPBACK_HOSTS: &str = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n";
 
 /// Starts the program if this process is a launcher. Returns an exit code if it does not, and none if
 /// it is no launcher. Must be called while the process has one thread.
@@ -50,13 +45,8 @@ pub fn enter_if_asked() -> Option<i32> {
 fn start(words: &[OsString]) -> io::Result<()> {
     let [settings, argv @ ..] = words else { return refuse("the settings are missing") };
     let container: Container = serde_json::from_slice(settings.as_bytes())?;
-    let read = |path| fs::read_to_string(path).unwrap_or_default();
-    let of_machine = read(HOSTS);
-    let own = Vec::from_iter(container.hosts.iter().map(String::as_str));
-    let further = of_machine.lines().filter(|line| !own.contains(line));
-    let hosts = own.iter().copied().chain(further).flat_map(|line| [line, "\n"]).collect();
-    let name_files = [(HOSTS, hosts), (RESOLVER, read(RESOLVER))];
-    let files = container.files.iter().map(AddedFile::load).collect::<io::Result<Vec<_>>>()?;
+    let names = name_files(&container)?;
+let files = container.files.iter().map(AddedFile::load).collect::<io::Result<Vec<_>>>()?;
 
     let extras =
         (container.has_all_users && container.is_new).then(|| Extras::read(&container.image));
@@ -67,44 +57,88 @@ fn start(words: &[OsString]) -> io::Result<()> {
             "{error}\nhint: images need user namespaces; see the command `doctor`"
         ))
     })?;
-    let mut binds = container.binds.clone();
-    binds
-        .extend(OF_THE_KERNEL.map(|folder| Bind { inside: folder.into(), outside: folder.into() }));
-    binds.sort();
-    let trees = binds.iter().map(|bind| {
-        copy_tree(&bind.outside).map_err(failed(format!("share {}", bind.outside.display())))
-    });
-    let trees = trees.collect::<io::Result<Vec<OwnedFd>>>()?;
-    change_root(&container).map_err(failed("mount its overlay, which needs Linux 5.11"))?;
-    // From here on the kernel keeps all paths within the image, whatever links it has.
-    create_folders("/etc".as_ref())?;
-    for (path, text) in name_files {
-        // It may be missing, or a link.
-        let _ = fs::remove_file(path);
-        fs::write(path, text).map_err(failed(format!("write {path}")))?;
-    }
-    for (bind, tree) in binds.iter().zip(trees) {
-        attach(&tree, &bind.inside).map_err(failed(format!("mount {}", bind.inside.display())))?;
-    }
-    for path in &container.read_only {
-        make_read_only(path).map_err(failed(format!("protect {}", path.display())))?;
-    }
+    mount_files(&container, names)?;
     if container.has_all_users {
         prepare_for_all_users(&container, extras.as_ref())?;
     }
     for file in files {
         file.install()?;
     }
-    let folder = &container.working_folder;
+let folder = &container.working_folder;
     create_folders(folder)
         .and_then(|()| std::env::set_current_dir(folder))
         .map_err(failed(format!("enter {}", folder.display())))?;
 
-    let Some(program) = argv.first() else { return Ok(()) };
+    restrict(&container)?;
+let Some(program) = argv.first() else { return Ok(()) };
     if let Some(listener) = listener {
         agent::leave_behind(listener, &container).map_err(failed("start its agent"))?;
     }
     Err(failed(format!("execute {}", program.display()))(container.program(argv, None)?.exec()))
+}
+
+/// The texts of the [`NAME_FILES`].
+fn name_files(container: &Container) -> io::Result<[String; 3]> {
+    let lines = |lines: Vec<&str>| String::from_iter(lines.into_iter().flat_map(|line| [line, "\n"]));
+    let own = Vec::from_iter(container.hosts.iter().map(String::as_str));
+    let host_name = format!("{}\n", gethostname()?.display());
+    if container.zone.is_some() {
+        return Ok([LOOPBACK_HOSTS.to_owned() + &lines(own), name_server::RESOLVER.to_owned(), host_name]);
+    }
+    let [hosts, resolver] = [NAME_FILES[0], NAME_FILES[1]].map(|path| fs::read_to_string(path).unwrap_or_default());
+    let further = hosts.lines().filter(|line| !own.contains(line)).collect();
+    Ok([lines(own) + &lines(further), resolver, host_name])
+}
+
+/// Enters the image, and adds all that is not a part of it.
+fn mount_files(container: &Container, names: [String; 3]) -> io::Result<()> {
+    let mut binds = [kernel_files::binds(container), container.binds.clone()].concat();
+    binds.retain(|bind| !container.replaces(&bind.inside));
+    binds.sort();
+    let trees = binds.iter().map(|bind| {
+        copy_tree(&bind.outside).map_err(failed(format!("share {}", bind.outside.display())))
+    });
+    let trees = trees.collect::<io::Result<Vec<OwnedFd>>>()?;
+    change_root(container).map_err(failed("mount its overlay, which needs Linux 5.11"))?;
+
+    // From here on the kernel keeps all paths within the image, whatever links it has.
+    create_folders("/etc".as_ref())?;
+    for (path, text) in NAME_FILES.into_iter().zip(names) {
+        // It may be missing, or a link.
+        let _ = fs::remove_file(path);
+        fs::write(path, text).map_err(failed(format!("write {path}")))?;
+        fs::set_permissions(path, Permissions::from_mode(0o644))?;
+    }
+    if !container.allows_namespaces {
+        kernel_files::create_dev().map_err(failed("create its /dev"))?;
+    }
+    for (bind, tree) in binds.iter().zip(trees) {
+        attach(&tree, &bind.inside).map_err(failed(format!("mount {}", bind.inside.display())))?;
+    }
+    if container.has_sdk_library {
+        sdk::install().map_err(failed(format!("install {}", sdk::LIBRARY_LINK)))?;
+    }
+    Ok(())
+}
+
+/// Takes away the rights that only the launcher has needed.
+fn restrict(container: &Container) -> io::Result<()> {
+    let mut read_only = container.read_only.clone();
+    read_only.retain(|path| !container.replaces(path));
+    if container.has_read_only_root {
+        let parts = container.disk_root.iter().flat_map(|root| &root.mounted);
+        let is_covered = |part: &PathBuf| container.binds.iter().any(|bind| part.starts_with(&bind.inside));
+        read_only.extend(parts.map(|part| Path::new("/").join(part)).filter(|part| !is_covered(part)));
+        read_only.push("/".into());
+    }
+    for path in read_only {
+        make_read_only(&path).map_err(failed(format!("protect {}", path.display())))?;
+    }
+    if container.allows_namespaces {
+        return Ok(());
+    }
+    kernel_files::protect().map_err(failed("protect the settings of the machine"))?;
+    users::limit_capabilities().map_err(failed("limit its capabilities"))
 }
 
 fn listen(socket: &Path) -> io::Result<UnixListener> {
@@ -117,31 +151,18 @@ fn listen(socket: &Path) -> io::Result<UnixListener> {
 /// Must be called within the container, after its mounts.
 fn prepare_for_all_users(container: &Container, extras: Option<&Extras>) -> io::Result<()> {
     let shared = container.binds.iter().filter(|bind| bind.inside == bind.outside);
-    let foreign = shared.map(|bind| bind.inside.as_path()).chain(OF_THE_KERNEL.map(Path::new));
+    let foreign = shared.map(|bind| bind.inside.as_path()).chain(kernel_files::FOLDERS.map(Path::new));
     let foreign = Vec::from_iter(foreign.chain(container.foreign.iter().map(AsRef::as_ref)));
     if let Some(extras) = extras {
         users::restore_owners(extras, |path| foreign.iter().any(|bind| path.starts_with(bind)));
-    }
-    // Otherwise root could change the settings of the machine.
-    for settings in KERNEL_SETTINGS.map(Path::new).into_iter().filter(|settings| settings.exists())
-    {
-        mount(Some(settings), settings, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)?;
-        make_read_only(settings).map_err(failed(format!("protect {}", settings.display())))?;
     }
     // Every user may open /dev/stdout, unless that is a file.
     if fstat(io::stdout())?.st_mode & libc::S_IFMT == libc::S_IFIFO {
         fchmod(io::stdout(), Mode::from_bits_truncate(0o666))?;
     }
-    users::limit_capabilities().map_err(failed("limit its capabilities"))
+    Ok(())
 }
 
-fn make_read_only(mount_point: &Path) -> io::Result<()> {
-    // A user namespace must keep these flags.
-    let locked = FsFlags::ST_NOSUID | FsFlags::ST_NODEV | FsFlags::ST_NOEXEC;
-    let kept = MsFlags::from_bits_truncate((statvfs(mount_point)?.flags() & locked).bits());
-    let flags = kept | MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
-    Ok(mount(NONE, mount_point, NONE, flags, NONE)?)
-}
 
 fn enter_namespaces(container: &Container) -> io::Result<()> {
     if container.has_all_users {
@@ -184,7 +205,8 @@ fn change_root(container: &Container) -> io::Result<()> {
     mount(Some("overlay"), ROOT, Some("overlay"), MsFlags::empty(), Some(options.as_str()))?;
     let mut parts = Vec::new();
     if let Some(root) = &container.disk_root {
-        for path in &root.mounted {
+        ALWAYS_MOUNTED.iter().try_for_each(|name| create_folders(&Path::new(ROOT).join(name)))?;
+for path in &root.mounted {
             parts.push((Path::new("/").join(path), copy_tree(&Path::new(ROOT).join(path))?));
         }
         mount(Some(&root.folder), ROOT, NONE, MsFlags::MS_BIND, NONE)?;
@@ -198,40 +220,4 @@ fn change_root(container: &Container) -> io::Result<()> {
     parts.iter().try_for_each(|(path, tree)| attach(tree, path))
 }
 
-/// A detached copy of a folder with the mounts below it.
-fn copy_tree(folder: &Path) -> io::Result<OwnedFd> {
-    let path = CString::new(folder.as_os_str().as_bytes())?;
-    let flags =
-        libc::OPEN_TREE_CLONE | libc::OPEN_TREE_CLOEXEC | libc::AT_RECURSIVE.cast_unsigned();
-    // SAFETY: the path ends with a zero, and lives until the call returns.
-    let tree = Errno::result(unsafe {
-        libc::syscall(libc::SYS_open_tree, libc::AT_FDCWD, path.as_ptr(), flags)
-    })?;
-    // SAFETY: the kernel has just created the descriptor.
-    Ok(unsafe { OwnedFd::from_raw_fd(tree as i32) })
-}
 
-fn attach(tree: &OwnedFd, place: &Path) -> io::Result<()> {
-    if !place.exists() {
-        if fstat(tree)?.st_mode & libc::S_IFMT == libc::S_IFDIR {
-            create_folders(place)?;
-        } else {
-            place.parent().map_or(Ok(()), create_folders)?;
-            fs::File::create(place)?;
-        }
-    }
-    let path = CString::new(place.as_os_str().as_bytes())?;
-    let flags = FROM_DESCRIPTOR | FOLLOW_LINKS_OF_TARGET;
-    // SAFETY: both paths end with a zero, and live until the call returns.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_move_mount,
-            tree.as_raw_fd(),
-            c"".as_ptr(),
-            libc::AT_FDCWD,
-            path.as_ptr(),
-            flags,
-        )
-    };
-    Ok(Errno::result(result).map(drop)?)
-}

@@ -10,7 +10,7 @@ use oci_spec::image::Config;
 
 use crate::extras::Extras;
 use crate::limits::JSON_BYTES_MAX;
-use crate::user::User;
+use crate::user::{User, group_id};
 use crate::{HealthCheck, ImageError, Source, paths};
 
 /// The names in the folder of an image.
@@ -132,14 +132,18 @@ impl Image {
 
     /// The given user, or else its own.
     pub(crate) fn user(&self, given: Option<&str>) -> Result<User, ImageError> {
-        let table = |path: &str| {
-            let file = self.find(path.as_ref()).and_then(|place| File::open(place).ok());
-            file.and_then(|file| io::read_to_string(file.take(JSON_BYTES_MAX)).ok())
-                .unwrap_or_default()
-        };
         let text = given.or(self.config.user().as_deref()).unwrap_or_default();
-        User::parse(text, &table("/etc/passwd"), &table("/etc/group"))
+        User::parse(text, &self.table("/etc/passwd"), &self.table("/etc/group"))
             .map_err(|error| ImageError::new(&self.source, error))
+    }
+
+    pub(crate) fn group(&self, name: &str) -> Result<u32, ImageError> {
+        group_id(name, &self.table("/etc/group")).map_err(|error| ImageError::new(&self.source, error))
+    }
+
+    fn table(&self, path: &str) -> String {
+        let file = self.find(path.as_ref()).and_then(|place| File::open(place).ok());
+        file.and_then(|file| io::read_to_string(file.take(JSON_BYTES_MAX)).ok()).unwrap_or_default()
     }
 }
 

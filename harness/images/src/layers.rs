@@ -63,6 +63,10 @@ fn damaged(error: io::Error) -> io::Error {
 pub(crate) fn create_folders(folder: &Path) -> io::Result<()> {
     let missing = Vec::from_iter(folder.ancestors().take_while(|folder| !folder.is_dir()));
     missing.into_iter().rev().try_for_each(|folder| {
+        // A path that ends with `..` exists once its parent does.
+        if folder.file_name().is_none() {
+            return Ok(());
+        }
         fs::create_dir(folder)?;
         fs::set_permissions(folder, Permissions::from_mode(0o755))
     })

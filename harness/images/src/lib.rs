@@ -5,7 +5,7 @@
 //!         └─ an archive or a layout ──────────────────┴─> bundle ──> manifest ──> layers ──> cache
 //!
 //! Image ──> Container ──> the command `harness enter-image ...` ──> enter: mounts, chroot, exec
-//!                                                                  └─> agent: further commands
+//!                                                                  └─> agent: further commands, name_server
 //! ```
 //!
 //! An image is unpacked once for each digest. A process keeps the first digest that it finds for a
@@ -14,6 +14,7 @@
 mod agent;
 mod bundle;
 mod cache;
+mod command_output;
 mod container;
 mod context;
 mod disk_root;
@@ -22,10 +23,14 @@ mod export;
 mod extras;
 mod files;
 mod image;
+mod kernel_files;
 mod layers;
 mod limits;
 mod manifest;
+mod mounts;
+mod name_server;
 mod paths;
+pub mod sdk;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -47,7 +52,7 @@ pub use enter::enter_if_asked;
 pub use extras::HealthCheck;
 pub use files::AddedFile;
 pub use image::Image;
-pub use written::written_folders;
+pub use written::{file_versions, written_folders};
 
 /// Endings that make a relative path out of a text that could be a name.
 const ARCHIVE_ENDINGS: [&str; 5] = [".tar", ".tar.gz", ".tgz", ".tar.zst", ".oci"];

@@ -1,7 +1,10 @@
 //! Finds the ids of a user in the files of an image.
 
+use std::process::Command;
+use std::os::unix::process::CommandExt;
 use std::io;
 
+use nix::unistd::{Gid, setgid, setgroups, setuid};
 use serde::{Deserialize, Serialize};
 
 use crate::refuse;
@@ -12,6 +15,9 @@ pub(crate) struct User {
     pub(crate) uid: u32,
     pub(crate) gid: u32,
     pub(crate) home: String,
+/// All its groups.
+#[serde(default)]
+pub(crate) groups: Vec<u32>,
 }
 
 /// The fields of the line that has this name or this number.
@@ -31,14 +37,38 @@ impl User {
             return refuse(format!("its /etc/passwd has no user {user:?}"));
         };
         let gid = match group {
-            "" => Some(number(&fields, 3).unwrap_or(0)),
-            _ => group.parse().ok().or_else(|| number(&find(groups, group)?, 2)),
+            "" => number(&fields, 3).unwrap_or(0),
+            _ => group_id(group, groups)?,
         };
-        let Some(gid) = gid else {
-            return refuse(format!("its /etc/group has no group {group:?}"));
+        let if_member = |line: &str| {
+            let entry = Vec::from_iter(line.split(':'));
+            entry.get(3)?.split(',').find(|member| fields.first() == Some(member))?;
+            number(&entry, 2).filter(|other| *other != gid)
         };
-        Ok(User { uid, gid, home: fields.get(5).unwrap_or(&"/").to_string() })
+        // As in Docker, a group that is named is the only group.
+        let further = groups.lines().filter(|_| group.is_empty()).filter_map(if_member);
+        let home = fields.get(5).unwrap_or(&"/").to_string();
+        Ok(User { uid, gid, home, groups: [gid].into_iter().chain(further).collect() })
     }
+
+    /// Lets a command run as this user. `Command::uid` would drop the further groups.
+    pub(crate) fn apply_to(&self, command: &mut Command) {
+        let User { uid, gid, .. } = *self;
+        let groups = Vec::from_iter(self.groups.iter().copied().map(Gid::from_raw));
+        let change = move || {
+            setgroups(&groups)?;
+            setgid(gid.into())?;
+            Ok(setuid(uid.into())?)
+        };
+        // SAFETY: the closure makes three system calls, and allocates nothing.
+        unsafe { command.pre_exec(change) };
+    }
+}
+
+/// The id of a group that is given by its name or number.
+pub(crate) fn group_id(group: &str, groups: &str) -> io::Result<u32> {
+    let id = group.parse().ok().or_else(|| find(groups, group)?.get(2)?.parse().ok());
+    id.map_or_else(|| refuse(format!("its /etc/group has no group {group:?}")), Ok)
 }
 
 #[cfg(test)]
@@ -51,7 +81,7 @@ mod tests {
             User::parse(
                 text,
                 "root:x:0:0::/root:/bin/sh\ndb:x:999:998::/var/db:\n",
-                "staff:x:50:\n",
+                "staff:x:50:\ncerts:x:101:web,db\n",
             )
         };
         let shown = |text| {
@@ -61,6 +91,7 @@ mod tests {
             ["", "db", "999", "db:staff", "7", "7:8"].map(shown),
             ["0:0 /root", "999:998 /var/db", "999:998 /var/db", "999:50 /var/db", "7:0 /", "7:8 /"]
         );
-        assert!(parse("nobody").is_err() && parse("db:wheel").is_err());
+        assert_eq!(["db", "db:staff", "7"].map(|text| parse(text).unwrap().groups), [vec![998, 101], vec![50], vec![0]]);
+assert!(parse("nobody").is_err() && parse("db:wheel").is_err());
     }
 }

@@ -1,36 +1,65 @@
-//! The places in which a container has written outside of its volumes.
+//! The files that a container has written outside of its disk.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, Metadata};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
+use crate::Bind;
+use crate::enter::NAME_FILES;
+
 /// Most entries that are looked at.
-const ENTRIES_MAX: usize = 10_000;
-/// The launcher writes these.
-const OF_THE_LAUNCHER: [&str; 2] = ["/etc/hosts", "/etc/resolv.conf"];
+const ENTRIES_MAX: usize = 200_000;
+/// Files of a layer up to this size are compared by their content.
+const COMPARED_BYTES_MAX: u64 = 256 << 10;
+
+/// Calls `visit` for each ordinary file in these places, apart from those that the launcher writes.
+fn walk(mut unread: Vec<Bind>, mut visit: impl FnMut(Bind, Metadata)) {
+    for _ in 0..ENTRIES_MAX {
+        let Some(place) = unread.pop() else { return };
+        let Ok(metadata) = place.outside.symlink_metadata() else { continue };
+        if metadata.is_dir() {
+            let entries = fs::read_dir(&place.outside).into_iter().flatten().flatten();
+            unread.extend(entries.map(|entry| Bind { inside: place.inside.join(entry.file_name()), outside: entry.path() }));
+        } else if metadata.is_file() && !NAME_FILES.map(Path::new).contains(&&*place.inside) {
+            visit(place, metadata);
+        }
+    }
+}
+
+fn changes_in(layer: &Path) -> Bind {
+    Bind { inside: "/".into(), outside: layer.join("upper") }
+}
 
 /// The folders with files in the writable layers and the /tmp of a container, as it names them. Those with
 /// the most bytes come first.
 pub fn written_folders(layers: &[PathBuf], tmp: &Path) -> Vec<PathBuf> {
     let mut bytes: BTreeMap<PathBuf, u64> = BTreeMap::new();
-    let roots = layers.iter().map(|layer| (layer.join("upper"), PathBuf::from("/")));
-    let mut unread: Vec<(PathBuf, PathBuf)> = roots.collect();
-    unread.push((tmp.to_owned(), PathBuf::from("/tmp")));
-    let mut room = ENTRIES_MAX;
-    while let Some((outside, folder)) = unread.pop() {
-        for entry in fs::read_dir(outside).into_iter().flatten().flatten().take(room) {
-            room -= 1;
-            let Ok(metadata) = entry.metadata() else { continue };
-            let inside = folder.join(entry.file_name());
-            if metadata.is_dir() {
-                unread.push((entry.path(), inside));
-            } else if metadata.is_file() && !OF_THE_LAUNCHER.map(Path::new).contains(&&*inside) {
-                *bytes.entry(folder.clone()).or_default() += metadata.len();
-            }
-        }
-    }
+    let mut places = Vec::from_iter(layers.iter().map(|layer| changes_in(layer)));
+    places.push(Bind { inside: "/tmp".into(), outside: tmp.to_owned() });
+    walk(places, |Bind { mut inside, .. }, metadata| {
+        inside.pop();
+        *bytes.entry(inside).or_default() += metadata.len();
+    });
     let mut folders = Vec::from_iter(bytes);
     folders.sort_by_key(|(_, bytes)| Reverse(*bytes));
     folders.into_iter().map(|(folder, _)| folder).collect()
+}
+
+/// For each file in a writable layer and in these mounts, a number that changes with the file. An entry
+/// point that writes the same settings into the layer at each start changes nothing.
+pub fn file_versions(layer: &Path, mounts: Vec<Bind>) -> BTreeMap<PathBuf, u64> {
+    let mut versions = BTreeMap::new();
+    walk([mounts, vec![changes_in(layer)]].concat(), |Bind { inside, outside }, metadata| {
+        let mut hasher = DefaultHasher::new();
+        metadata.len().hash(&mut hasher);
+        if outside.starts_with(layer) && metadata.len() <= COMPARED_BYTES_MAX {
+            fs::read(outside).ok().hash(&mut hasher);
+        } else {
+            metadata.modified().ok().hash(&mut hasher);
+        }
+        versions.insert(inside, hasher.finish());
+    });
+    versions
 }

@@ -75,6 +75,8 @@ fn exposed<'a>(kind: &FaultKind, services: &'a [Service]) -> impl Iterator<Item 
     services.iter().filter(move |service| {
         needed.iter().all(|class| service.exposures.contains(class))
             && (service.is_served || !is_for_served)
+// These faults change the files of one node while the others run.
+&& !(is_for_served && needed.contains(&Exposure::Disk) && service.shares_disk())
     })
 }
 

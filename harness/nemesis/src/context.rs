@@ -168,6 +168,15 @@ pub trait NodeControl: Send + Sync {
     /// Starts a node again if it outlived errors of its disk, and has given up since.
     fn restart_if_given_up(&self, _node: NodeId) {}
 
+    /// Whether some node is started again as soon as it ends.
+    fn has_restart_policies(&self) -> bool { false }
+
+    /// Starts such a node if it has ended.
+    fn follow_restart_policy(&self, _node: NodeId) {}
+
+    /// The running nodes that share a volume with this node, and so get its disk faults too.
+    fn disk_sharers(&self, _node: NodeId) -> Vec<NodeId> { Vec::new() }
+
     /// Notes that a fault has begun at an event, perhaps before the first planned one.
     fn note_strike(&self) {}
 }
@@ -252,12 +261,18 @@ pub struct FaultContext<'a> {
 impl FaultContext<'_> {
     /// The leader among its nodes. Any of them stands in for that of a service whose leader is not known.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        if self.aim.is_none() {
-            return self.control.leader();
-        }
+        
         let drawn =
             || self.nodes.get(self.plan.get(self.index)?.seed as usize % self.nodes.len()).copied();
-        self.control.leader_among(self.nodes).or_else(drawn)
+        self.known_leader().or_else(|| self.aim.and_then(|_| drawn()))
+    }
+
+    /// The same without a stand-in, so that no description calls a stateless replica the leader.
+    pub(super) fn known_leader(&self) -> Option<NodeId> {
+        match self.aim {
+            None => self.control.leader(),
+            Some(_) => self.control.leader_among(self.nodes),
+        }
     }
 
     /// The nodes that other faults hold now.

@@ -23,6 +23,7 @@ mod network;
 pub mod pausable;
 pub mod plan;
 pub mod sequence;
+mod quiet;
 mod side_by_side;
 pub mod spec;
 mod strikes;

@@ -9,7 +9,7 @@
 //! A timed step asks for its permission in its own thread. The tracer holds a step at an event until it
 //! is armed from here. The run measures the recoveries, and says when the time of an episode has come.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use platform::NodeId;
@@ -19,6 +19,7 @@ use tokio::sync::watch;
 
 use crate::faults::{names_same, strike};
 use crate::plan::PlannedFault;
+use crate::quiet::{self, QuietPeriods};
 use crate::record::{FaultOutcome, FaultRecord, OPTIONAL};
 
 /// Least time between the planned end of an episode and the start of the next one.
@@ -57,10 +58,11 @@ pub struct Sequence {
     state: Mutex<State>,
     changed: Condvar,
     unconfirmed: watch::Sender<Option<Healed>>,
+pub(crate) quiet: QuietPeriods,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Step {
+struct Step { start: Duration,
     episode: usize,
     /// The step whose node it takes.
     before: Option<usize>,
@@ -135,7 +137,7 @@ impl Sequence {
         let timed = positions.len();
         positions.extend(at_events);
         let step = |(index, &position): (usize, &usize)| Step {
-            episode: episode_of[position],
+            start: plan[position].start, episode: episode_of[position],
             before: names_same(&plan[position].fault.variant())
                 .then(|| positions.iter().position(|other| other + 1 == position))
                 .flatten(),
@@ -193,6 +195,16 @@ impl Sequence {
         self.advance(&mut state);
     }
 
+    /// Heals all faults of a run that `began` at this time, and skips those that are due before `until`.
+    /// Returns whether the heal came in time.
+    pub fn stop_faults(&self, began: Instant, until: Instant) -> bool {
+        let due = self.steps.iter().filter(|step| began + step.start < until);
+        for index in due.filter_map(|step| step.strike) {
+            give_up(index, Some(quiet::REASON));
+        }
+        self.quiet.begin(until)
+    }
+
     /// Whether a step takes the node of the one before, so that its times are not the planned ones.
     pub(crate) fn follows_another(&self, index: usize) -> bool {
         self.steps.get(index).is_some_and(|step| step.before.is_some())
@@ -227,7 +239,8 @@ impl Sequence {
             state.progress[index].node = record.targets.first().copied();
             self.advance(&mut state);
         }
-        if self.episodes.is_empty() || record.outcome == FaultOutcome::Installed {
+        if record.reason.as_deref() == Some(quiet::REASON) { record.parameters[OPTIONAL] = true.into(); }
+if self.episodes.is_empty() || record.outcome == FaultOutcome::Installed {
             return;
         }
         let is_disturbed = self.steps.iter().enumerate().any(|(other, of_other)| {

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Weak};
 use std::thread::ScopedJoinHandle;
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::footprint::LENGTH_MIN;
 use crate::injector::{Action, Injector};
 use crate::plan::PlannedFault;
+use crate::quiet;
 use crate::record::{FaultOutcome, FaultRecord};
 
 /// Longest wait for an action before the next one begins. Quick actions thus keep their order.
@@ -26,6 +28,8 @@ const ORDER_TIMEOUT: Duration = Duration::from_millis(50);
 const INSTALL_RETRY: Duration = Duration::from_millis(200);
 /// Pause before a deferred heal is attempted again.
 const HEAL_RETRY: Duration = Duration::from_millis(500);
+/// Pause between two looks for nodes that have ended.
+const RESTART_INTERVAL: Duration = Duration::from_millis(100);
 /// A fault that waited so long for its turn is skipped if its heal is due.
 const LATE: Duration = Duration::from_secs(1);
 
@@ -42,7 +46,7 @@ pub enum Report {
 /// The thread of a fault.
 struct FaultThread<'scope> {
     /// A message asks for the heal. Without this sender, the thread ends after one attempt at it.
-    heal: Sender<()>,
+    heal: Arc<Sender<()>>,
     /// Has a message for each reported record.
     reported: Receiver<()>,
     handle: ScopedJoinHandle<'scope, ()>,
@@ -64,6 +68,10 @@ impl Injector {
         };
         std::thread::scope(|scope| {
             let mut threads: BTreeMap<usize, FaultThread<'_>> = BTreeMap::new();
+            let (_is_serving, served) = mpsc::channel();
+            if self.control.has_restart_policies() {
+                scope.spawn(move || self.follow_restart_policies(&served));
+            }
             let is_sealed = self.platform.name() == "sealed";
             let mut strikes = is_sealed.then(|| scope.spawn(move || self.follow_strikes(record)));
             let mut end_strikes = || {
@@ -78,9 +86,11 @@ impl Injector {
                 match action {
                     Action::Install(index) => {
                         let (heal, signals) = mpsc::channel();
-                        let (notify, reported) = mpsc::channel();
+                        let heal = Arc::new(heal);
+let early_heal = Arc::downgrade(&heal);
+let (notify, reported) = mpsc::channel();
                         let handle = scope.spawn(move || {
-                            self.follow(index, turns, &signals, |latest| {
+                            self.follow(index, turns, &signals, early_heal, |latest| {
                                 record(latest);
                                 let _ = notify.send(());
                             });
@@ -114,12 +124,20 @@ impl Injector {
         });
     }
 
+    /// Runs until the sender is dropped. A node that a fault holds waits for the heal, because the fault
+    /// may be changing its disk.
+    fn follow_restart_policies(&self, served: &Receiver<()>) {
+        while served.recv_timeout(RESTART_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            self.holds.for_each_free(&self.nodes, |node| self.control.follow_restart_policy(node));
+        }
+    }
+
     /// Installs and heals one fault.
     fn follow(
         &self,
         index: usize,
         turns: &Turns,
-        signals: &Receiver<()>,
+        signals: &Receiver<()>, early_heal: Weak<Sender<()>>,
         report: impl Fn(FaultRecord),
     ) {
         let Some(planned) = self.plan.get(index) else { return };
@@ -128,6 +146,10 @@ impl Injector {
             report(self.skip(index, reason));
             return finish();
         }
+        let Some(permit) = self.sequence.quiet.permit(index, early_heal) else {
+            report(self.skip(index, quiet::REASON));
+            return finish();
+        };
         let follows_another = self.sequence.follows_another(index);
         let start = if follows_another { self.began.elapsed() } else { planned.start };
         let stop = start + (planned.stop - planned.start);
@@ -166,6 +188,7 @@ impl Injector {
         if !self.is_deferred(index) {
             finish();
         }
+drop(permit);
         // Checked now, because the next fault that needs the answer may find the node cut off.
         if planned.fault.footprint(self.nodes.len()).takes_copies() {
             while may_retry(HEAL_RETRY) && self.context(index).check_caught_up().is_err() {}

@@ -7,6 +7,7 @@
 //! They are not in the plan of this injector, and get the indexes after it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
@@ -34,9 +35,13 @@ impl Injector {
                     self.control.note_strike();
                 }
                 let (end, ended) = mpsc::channel();
-                ends.push(end);
+                let end = Arc::new(end);
+let permit = self.sequence.quiet.permit(self.plan.len() + struck.index, Arc::downgrade(&end));
+// Without its sender, a strike is healed at once.
+ends.extend(permit.is_some().then_some(end));
                 scope.spawn(move || {
                     self.follow_strike(&struck, &ended, report);
+drop(permit);
                     self.sequence.finish(self.plan.len() + struck.index, || self.began.elapsed());
                 });
             }

@@ -3,6 +3,8 @@
 //! The crates that make runs and those that read them share these types. A program that only reads
 //! runs therefore needs none of the crates that make them.
 
+#[doc(hidden)]
+pub mod commands;
 mod fault;
 pub mod hosts;
 mod node_id;
@@ -15,3 +17,10 @@ pub mod refusal;
 pub use fault::{EVENT, FaultOutcome, FaultRecord, OPTIONAL, replace_or_push};
 pub use node_id::NodeId;
 pub use read_mode::ReadMode;
+
+/// Whether a container writes assertions to this path. Some versions of the Go SDK write nothing if
+/// ftruncate(2) fails, as it does on a pipe. So both worlds let that call succeed.
+pub fn is_assertion_pipe(path: &std::path::Path) -> bool {
+    path.extension() == Some("sdk".as_ref())
+        && path.parent().is_some_and(|folder| folder.ends_with("dev/.breakwater/channels"))
+}

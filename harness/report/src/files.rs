@@ -12,7 +12,7 @@ use workloads::history::Event;
 use crate::analysis::Judged;
 use crate::figures::{Recording, interval_log};
 use crate::results::{Results, RunFacts, RunInfo};
-use crate::trace::Trace;
+
 use crate::{html, junit, node_log};
 
 /// A file of a run that could not be written.
@@ -115,7 +115,7 @@ fn write_page(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError>
     let lines = node_log::of_run(folder, facts);
     let input =
         html::ReportInput { run, facts, results, events, faults, logs: &logs, lines: &lines };
-    let page = html::render_with(&input, measurement, Trace::read(folder).as_ref());
+    let page = html::render_with(&input, measurement, Some(folder));
     let path = folder.join("report.html");
     write_atomically(&path, page.as_bytes())?;
     Ok(path)

@@ -18,6 +18,8 @@ pub mod analysis;
 pub mod assertions;
 mod background;
 pub mod combined;
+#[doc(hidden)]
+pub mod commands;
 pub mod coverage;
 pub mod disk_losses;
 pub mod exit_code;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use workloads::history::EventKind;
 
-use crate::figures::Measurement;
+use crate::figures::{Measurement, Pacing};
 use crate::numbers::{Recovery, RecoveryOutcome};
 use crate::operations::TimedOperation;
 use crate::results::RunFacts;
@@ -59,7 +59,9 @@ pub(crate) fn judge(
     let since = served_since(last.map_or(probed_from, |last| last.start), operations);
     let summary = match last {
         None => format!("the final probes passed {took}; {since}"),
-        Some(last) if last.time > limit => format!(
+        // Only the probes at the end show whether services work.
+Some(_) if measurement.load.pacing == Pacing::Commands => format!("recovered at most {took}; {since}"),
+Some(last) if last.time > limit => format!(
             "recovered between {} and {took}: the load was too sparse to tell; {since}",
             words::duration(last.at_least)
         ),

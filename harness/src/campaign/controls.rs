@@ -11,6 +11,7 @@ use nix::sys::signal::Signal;
 use report::files;
 use serde::{Deserialize, Serialize};
 
+use crate::run::prepare::resolved::ResolvedRun;
 use super::child_runs::{ChildRuns, WaitEnd, pass_on};
 use super::file_tree::empty_folder;
 use crate::run::RunSpec;
@@ -39,7 +40,9 @@ pub(crate) enum Observed {
     Noticed { verdict: String },
     /// No operation succeeded without the nodes. The loss of their data need not show.
     OutageOnly { reason: String },
-    /// The test passes on a broken system.
+    /// A test template has noticed that its servers were killed, or cannot run without them.
+OfTemplate { sentence: String },
+/// The test passes on a broken system.
     Unnoticed { reason: String, hint: String },
     /// The cluster did not get so far that it could be broken.
     NotMade { reason: String },
@@ -57,7 +60,8 @@ impl Control {
                 format!("fails without the nodes; without their data it is {verdict}")
             }
             Observed::OutageOnly { reason } => format!("fails without the nodes; {reason}"),
-            Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
+            Observed::OfTemplate { sentence } => sentence.clone(),
+Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
             Observed::NotMade { reason } => format!("not made: {reason}"),
         }
     }
@@ -68,6 +72,10 @@ impl Control {
             _ => None,
         }
     }
+}
+
+fn timeout(spec: &RunSpec) -> Duration {
+    TIMEOUT + ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services()).unwrap_or_default()
 }
 
 /// Makes the controls of each specification. Keeps the logs in `folder` if one fails.
@@ -81,7 +89,7 @@ pub(crate) fn make(
     let output = File::create(folder.join(OUTPUT))?;
     let arguments = [OsString::from("doctor"), "--controls-in".into(), folder.into()];
     let mut child = runs.start(arguments, Some((output.try_clone()?.into(), output.into())))?;
-    let mut deadline = Some(Instant::now() + TIMEOUT * u32::try_from(specs.len())?);
+    let mut deadline = Some(Instant::now() + specs.iter().map(timeout).sum::<Duration>());
     let status = loop {
         if let Some(status) = child.try_wait()? {
             break status;

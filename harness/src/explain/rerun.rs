@@ -15,7 +15,7 @@ use crate::findings::kept_test;
 use crate::run::RunSpec;
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
-use crate::run::records::recorded_images;
+use crate::run::records::{recorded_images, recorded_variables};
 
 /// Cores for each run in the real world, whose result depends on its timing.
 const CORES_OF_A_REAL_RUN: usize = 4;
@@ -69,7 +69,8 @@ impl RerunOptions {
             Some(subject) => spec = subject.applied_to(spec),
             None => recorded_images::pin(&info),
         }
-        Ok(Rerun { info, jobs: self.jobs_for(&spec), spec, subject })
+        spec.adapter.iter().for_each(|description| recorded_variables::warn_of_changes(run, description));
+Ok(Rerun { info, jobs: self.jobs_for(&spec), spec, subject })
     }
 
     pub(crate) fn jobs_for(&self, spec: &RunSpec) -> usize {

@@ -68,7 +68,7 @@ use self::process::progress::ProgressPrinter;
 
 use self::process::stop::Stop;
 use self::records::live_run::LiveRun;
-use self::records::recorded_images;
+use self::records::{recorded_images, recorded_variables};
 use self::records::run_folder::{RunFolder, RunFolderError};
 pub use self::spec::RunSpec;
 #[doc(hidden)]
@@ -105,8 +105,6 @@ pub enum RunError {
     Prepare(#[from] std::io::Error),
 }
 
-/// The description that stands for the compose file of a run, in its folder.
-pub(crate) const TRANSLATION: &str = "compose.toml";
 /// The entry of [`DESCRIPTION`] with all settings of a run, defaults included.
 pub(crate) const SETTINGS: &str = "settings";
 /// Time for removing the data of a run from a cluster that the harness does not run.
@@ -154,10 +152,8 @@ pub(crate) fn begin(
         info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
     }
     files::write_run(&run_folder.path(), &info)?;
-    if let Some(translation) = options.description().translation() {
-        files::write_atomically(&run_folder.file(TRANSLATION), translation.as_bytes())?;
-    }
-    combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
+    recorded_variables::record(&run_folder.path(), &options.description())?;
+combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
     let kept = scenario::of_run(&info.options, options.seed);
     let about = match spec.world {
         World::Real => format!("The faults of {}.", info.run),
@@ -267,6 +263,7 @@ pub(crate) async fn operate(
         vec![logs::crashes::reported("the harness panicked while it stopped the nodes".to_owned())]
     });
     let mut recorded = recorded?;
+recorded.facts.harness_failures.extend(system.flush_assertions().err());
     recorded.facts.node_findings.extend(crate::failure::sentences(&crashes));
     recorded.node_failures.extend(crashes);
     failures::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;

@@ -11,7 +11,7 @@ use workloads::workload::Workload;
 use super::plan::Plan;
 use super::preflight;
 use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::controls::{self, Control};
+use crate::campaign::controls::{self, Control, Observed};
 use crate::run::{RunSpec, World};
 
 /// The folder in that of the search with the logs of controls that failed.
@@ -31,7 +31,7 @@ impl Controls {
         plan: &Plan,
     ) -> anyhow::Result<Option<Controls>> {
         let description = &plan.space.description;
-        if runs.is_stopped() || description.external.is_some() || description.has_own_load() {
+        if runs.is_stopped() || description.external.is_some()  {
             return Ok(None);
         }
         let spec = |workload: &&Workload| {
@@ -81,7 +81,11 @@ impl Controls {
         if workloads.is_empty() {
             return String::new();
         }
-        format!("controls    passed with {}\n", words::list(&workloads))
+        if self.0.iter().all(|control| matches!(control.observed, Observed::OfTemplate { .. })) {
+    let lines = self.0.iter().map(|control| output::one_line(&format!("{}: {}", control.workload, control.sentence())));
+    return format!("controls    {}\n", Vec::from_iter(lines).join("\n            "));
+}
+format!("controls    passed with {}\n", words::list(&workloads))
     }
 }
 
@@ -92,7 +96,8 @@ fn workloads(plan: &Plan) -> Vec<&'static Workload> {
     let offered = description.offered_workloads();
     let searched = plan.space.workloads.iter();
     let searched = searched.filter_map(|name| offered.iter().find(|known| known.name == *name));
-    let is_own = |workload: &Workload| registry::workload(workload.name).is_none();
+    if description.has_own_load() { return searched.copied().collect(); }
+let is_own = |workload: &Workload| registry::workload(workload.name).is_none();
     let mut built_in: Vec<&Workload> = Vec::new();
     let mut chosen = Vec::new();
     for &workload in searched {

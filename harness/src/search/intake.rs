@@ -319,7 +319,7 @@ impl Intake {
             &self.search.plan.space,
             is_lost,
         );
-        state.test_commands.add(&read.events);
+        state.test_commands.add(&report::commands::executions(folder));
         let installed = node_log::snapshots_installed(folder, &read.facts);
         state.corpus.coverage.add(
             &started.trial.spec.workload,

@@ -23,9 +23,9 @@ pub(super) fn render(state: &State) -> Result<String, SerializeError> {
         let reasons: Vec<String> =
             state.unjudged.reasons().into_iter().map(|reason| reason.sentence).collect();
         let refusals = state.findings.0.iter().filter_map(suspicion).collect();
-        let commands = state.test_commands.without_success();
+        
         status.set_description(
-            [state.controls.failures(), commands, state.lack_of_verdicts(), reasons, refusals]
+            [state.controls.failures(), state.lack_of_verdicts(), reasons, refusals]
                 .concat()
                 .join("\n"),
         );

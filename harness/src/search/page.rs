@@ -47,10 +47,10 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
                 ul { @for failure in &failed_controls { li { (words::sentence(failure)) } } }
             }
         }
-        @let commands = state.test_commands.without_success();
+        @let commands = state.test_commands.lines();
         @if !commands.is_empty() {
             section #commands {
-                h2 { "Test commands without a success" }
+                h2 { "Test commands" }
                 ul { @for command in &commands { li { (command) } } }
             }
         }
@@ -66,11 +66,7 @@ pub(super) fn render(state: &State, gaps: &[Gap<'_>], has_ended: bool) -> String
         @if let Some(totals) = state.goals.totals() {
             section #assertions {
                 h2 { "Assertions " span.muted { (totals) } }
-                @let never_reached = state.goals.never_reached();
-                @if !never_reached.is_empty() {
-                    p { "No run reached these, or made their condition true:" }
-                    ul { @for assertion in &never_reached { li { (assertion) } } }
-                }
+                ul { @for line in state.goals.lines() { li { (line) } } }
             }
         }
         section #progress {

@@ -14,6 +14,7 @@ use record::program;
 use report::words;
 use systems::setup::SetupSpec;
 
+use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use super::finding::{Finding, JudgedRun};
 use super::plan::Plan;
 use super::trial::{INTERVAL_MIN, Trial};
@@ -198,8 +199,14 @@ fn attempt(
     let mut deadline = timeout.map(|timeout| Instant::now() + timeout);
     let mut pool = Pool::new(runs, 1);
     pool.start((), Request::new(spec, &out))?;
-    let run = loop {
-        pool.wait(deadline)?;
+    let mut awaited = String::new();
+let run = loop {
+    let next_look = Instant::now() + REPORT_INTERVAL / 4;
+    pool.wait(Some(deadline.map_or(next_look, |deadline| deadline.min(next_look))))?;
+    if let Ok(line) = std::fs::read_to_string(out.join("latest").join(WAITING)) && line != awaited {
+        output::note(&line);
+        awaited = line;
+    }
         if let Some(((), run)) = pool.take_ended() {
             break run;
         }

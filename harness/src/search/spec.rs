@@ -65,7 +65,11 @@ pub struct HuntSpec {
     /// quarter of the budget, at least 1m]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub explain_budget: Option<Duration>,
-    #[command(flatten)]
+    /// Fail for each `sometimes`, `reachable` or `always` assertion that no run reaches, as Antithesis does
+#[arg(long)]
+#[serde(default)]
+pub fail_unreached: bool,
+#[command(flatten)]
     #[serde(default)]
     pub(crate) accepted: AcceptedFile,
     /// The same as --without windows

@@ -69,7 +69,8 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
             lock = Some(open.lock);
         }
     }
-    let accepted = spec
+    state.fails_unreached |= spec.fail_unreached;
+let accepted = spec
         .accepted
         .or_beside(subject.adapter.as_deref())
         .read()?

@@ -94,6 +94,9 @@ pub(super) struct State {
     pub(super) goals: Goals,
     #[serde(default)]
     pub(super) test_commands: TestCommands,
+/// Whether only the checks of the user judge the runs. Searches of earlier releases do not say so.
+#[serde(default)] pub(super) has_own_load: bool,
+#[serde(default)] pub(super) fails_unreached: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) origin: Option<Origin>,
     /// The kinds of fault and the workloads from which it draws.
@@ -207,7 +210,7 @@ impl State {
         self.findings.mark_suspects(&self.harmless_refusals);
         self.corpus.join(other.corpus);
         self.goals.join(other.goals);
-        self.test_commands.join(other.test_commands);
+        self.test_commands.join(other.test_commands); self.has_own_load |= other.has_own_load; self.fails_unreached |= other.fails_unreached;
     }
 
     fn tally_of_runs(&self) -> Tally {
@@ -233,7 +236,8 @@ impl State {
         tally.add_gaps(self.controls.failures().len());
         tally.add_gaps(self.findings.0.iter().filter(|finding| finding.is_suspected).count());
 
-        tally.add_gaps(self.test_commands.has_gaps().into());
+        tally.add_gaps(self.unproved_checks().len());
+if self.fails_unreached && !self.is_unfinished { tally.add_many(Exit::Invalid, self.goals.never_reached().len() as u64); }
         if self.is_unfinished {
             tally.stop();
         }
@@ -251,11 +255,23 @@ impl State {
         self.tally_of_runs().count(Exit::Valid) > 0 || self.valid > 0 || !self.findings.0.is_empty()
     }
 
-    /// A sentence for each workload without a valid run, unless a finding fails the search anyway.
+    /// A sentence for each workload or check that proved nothing, unless a finding fails the search anyway.
     pub(super) fn lack_of_verdicts(&self) -> Vec<String> {
         let ledger = self.ledger.as_ref().filter(|_| self.findings.counting().next().is_none());
-        ledger.map(Ledger::gaps).unwrap_or_default()
+        ledger.map(|ledger| [ledger.gaps(), self.unproved_checks()].concat()).unwrap_or_default()
+}
+
+/// The reasons why the user's commands and assertions do not let the search pass.
+fn unproved_checks(&self) -> Vec<String> {
+    let mut reasons = self.test_commands.gaps(self.has_own_load);
+    if self.has_own_load && self.goals.lacks_any_sometimes() {
+        reasons.push("no `sometimes` assertion was ever true, so the load may never have arrived".to_owned());
     }
+    if self.fails_unreached {
+        reasons.extend(self.goals.never_reached().iter().map(|name| format!("--fail-unreached: no run reached {name}")));
+    }
+    reasons
+}
 
     /// Its result in a few words.
     pub(super) fn word(&self) -> &'static str {

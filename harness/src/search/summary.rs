@@ -51,11 +51,6 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
     }
     let failures = state.controls.failures();
     summary.list("Controls that failed", &failures.iter().map(String::as_str).collect::<Vec<_>>());
-    let commands = state.test_commands.without_success();
-    summary.list(
-        "Test commands without a success",
-        &Vec::from_iter(commands.iter().map(String::as_str)),
-    );
     summary.list("Not tested", &state.lack_of_verdicts());
     summary.list(
         "Runs without a verdict",
@@ -76,10 +71,9 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
         .map(Finding::title)
         .collect();
     summary.list("Found by the search before, and not seen now", &unseen);
-    let never_reached = state.goals.never_reached();
-    let never_reached: Vec<&str> = never_reached.iter().map(String::as_str).collect();
-    summary.list("Assertions that no run reached", &never_reached);
-    let new_behaviours: usize = state.curve().iter().sum();
+    summary.list("Test commands", &state.test_commands.lines());
+summary.list("Assertions", &state.goals.lines());
+let new_behaviours: usize = state.curve().iter().sum();
     let behaviours = state.corpus.behaviours.len();
     summary.paragraph(&match &state.origin {
         Some(origin) => format!(

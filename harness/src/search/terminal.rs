@@ -15,7 +15,7 @@ use crate::campaign::folder::INDEX;
 use crate::run::process::command_line;
 
 /// Most assertions that the last lines name; the page has all.
-const GOALS_SHOWN: usize = 10;
+const GOALS_SHOWN: usize = 20;
 
 pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String {
     let mut text = format!("\nruns        {}\n{}", state.effort(), unjudged_lines(state));
@@ -70,7 +70,7 @@ pub(super) fn finding_lines(state: &State, folder: &Path) -> String {
         let standings = state.acceptance.standings(&state.findings);
         text.extend(standings.iter().map(|standing| format!("  {standing}\n")));
     }
-    for (position, command) in state.test_commands.without_success().iter().enumerate() {
+    for (position, command) in state.test_commands.lines().iter().enumerate() {
         text += &format!("{:12}{command}\n", if position == 0 { "commands" } else { "" });
     }
     text + &open_findings(&state.findings, folder)
@@ -137,12 +137,12 @@ pub(super) fn unjudged_lines(state: &State) -> String {
 fn goal_lines(state: &State) -> String {
     let Some(totals) = state.goals.totals() else { return String::new() };
     let mut text = format!("assertions  {totals}\n");
-    let never_reached = state.goals.never_reached();
+    let lines = state.goals.lines();
     text.extend(
-        never_reached.iter().take(GOALS_SHOWN).map(|goal| format!("  not reached: {goal}\n")),
+        lines.iter().take(GOALS_SHOWN).map(|goal| format!("  {goal}\n")),
     );
-    if never_reached.len() > GOALS_SHOWN {
-        text += &format!("  and {} more in the index\n", never_reached.len() - GOALS_SHOWN);
+    if lines.len() > GOALS_SHOWN {
+        text += &format!("  and {} more in the index\n", lines.len() - GOALS_SHOWN);
     }
     text
 }

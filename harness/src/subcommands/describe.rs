@@ -4,7 +4,7 @@ use std::path::Path;
 
 use platform::output;
 use report::exit_code::Tally;
-use systems::{SYSTEMS, description_text, translate_compose_file};
+use systems::{SYSTEMS, description_text, explain_compose_file};
 
 use crate::usage::{BadUsage, unknown};
 
@@ -20,7 +20,7 @@ pub(crate) fn run(DescribeArgs { system }: &DescribeArgs) -> anyhow::Result<Tall
         Some(text) => output::result(text),
         None if system.contains(['.', '/']) => {
             let path = std::path::absolute(Path::new(system))?;
-            let text = translate_compose_file(&path, path.parent().unwrap_or(&path));
+            let text = explain_compose_file(&path, path.parent().unwrap_or(&path));
             output::result(&text.map_err(|reason| BadUsage(format!("{system}: {reason}")))?);
         }
         None => {

@@ -1,10 +1,14 @@
 //! The services of a system, as a run needs to know them. A description with `[node]` has one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use platform::NodeId;
 use serde::Deserialize;
+
+/// Heals all faults, and lets none begin before this time. Returns whether the heal has succeeded.
+pub type StopFaults = Arc<dyn Fn(Instant) -> bool + Send + Sync>;
 
 /// Nodes with one program.
 #[derive(Debug, Clone)]
@@ -22,6 +26,12 @@ pub struct Service {
     pub is_served: bool,
     /// Whether it must end with status 0 before the load begins.
     pub is_job: bool,
+    /// Whether it only runs test commands against other services.
+    pub is_load: bool,
+    /// Whether a node that was started again has recovered only once it stays up.
+    pub must_stay_up: bool,
+    /// The nodes that get disk faults together with its nodes, because they share a volume.
+    pub disk_sharers: Vec<NodeId>,
     /// Whether it may end with status 0 at any time, and then stays down.
     pub may_finish: bool,
     /// The services that its first start waits for.
@@ -34,6 +44,8 @@ pub struct Service {
     pub exposures: BTreeSet<Exposure>,
     /// The ends after which a node is started again.
     pub restarts: RestartPolicy,
+/// Most such starts in a row, if there is a limit.
+pub restart_limit: Option<u32>,
     /// The signal that asks the main process of a node to end; none for SIGTERM to all its processes.
     pub stop_signal: Option<i32>,
     /// Time that it may take for that, if the description says so.
@@ -111,7 +123,7 @@ impl Service {
             nodes: (1..=nodes).map(NodeId).collect(),
             port: None,
             is_served: true,
-            is_job: false,
+            is_job: false, is_load: false, must_stay_up: false, disk_sharers: Vec::new(), restart_limit: None,
             may_finish: false,
             after: BTreeMap::new(),
             has_health_check: false,
@@ -123,7 +135,10 @@ impl Service {
         }
     }
 
-    /// Whether a node that has ended with this status has done its work.
+    /// Whether other nodes use the disks of its nodes, or the other way round.
+pub fn shares_disk(&self) -> bool { !self.disk_sharers.is_empty() }
+
+/// Whether a node that has ended with this status has done its work.
     pub fn is_finished_by(&self, status: i32) -> bool {
         status == 0
             && (self.is_job

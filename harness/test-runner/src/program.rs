@@ -39,7 +39,9 @@ pub(crate) const PROGRAMS: &[Program] = &[
     program(Requirement::Nats, "nats-server", Place::Packaged("/usr/sbin"), "--tests"),
     program(Requirement::Go, "go", Place::OnPath, "--tests"),
     program(Requirement::Gdb, "gdb", Place::OnPath, "--tests"),
-    program(Requirement::Dqlite, "dqlite-demo", Place::OnPath, "--full"),
+    program(Requirement::Busybox, "busybox", Place::OnPath, "--tests"),
+program(Requirement::DockerCompose, "docker-compose", Place::Tools("compose"), "--tests"),
+program(Requirement::Dqlite, "dqlite-demo", Place::OnPath, "--full"),
     program(Requirement::MongoDb, "mongod", Place::Tools("mongodb"), "--full"),
     program(Requirement::Consul, "consul", Place::Tools("consul"), "--full"),
 ];

@@ -35,7 +35,7 @@ pub enum Requirement {
     Redis,
     Nats,
     Go,
-    Gdb,
+    Gdb, Busybox, DockerCompose,
     Dqlite,
     MongoDb,
     Consul,

@@ -9,6 +9,7 @@ use test_runner::Test;
 
 use crate::binary::TestFolder;
 use crate::images::{archive, expect, latest, programs, texts, write_archives};
+use crate::project::IS_SET_UP;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
@@ -49,10 +50,8 @@ fi
 exec "$@"
 "#;
 
-/// Reports an evaluation, and the end of the set-up.
+/// Reports an evaluation.
 const ASSERTS: &str = r#"echo '{"antithesis_assert": {"message": "it works", "assert_type": "always", "must_hit": true, "hit": true, "condition": true}}' >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"#;
-const IS_SET_UP: &str =
-    r#"echo '{"antithesis_setup": {"status": "complete"}}' >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"#;
 
 /// A folder with `compose.json`. Each service gets the one image, and its `command` is a script.
 fn project(mut model: Value) -> TestFolder {
@@ -71,7 +70,7 @@ fn project(mut model: Value) -> TestFolder {
         "/bin/cat",
         "/bin/chown",
         "/bin/sync",
-        "/usr/bin/id",
+        "/usr/bin/id", "/usr/bin/getent",
         "/usr/bin/setpriv",
     ]);
     let own = texts(&[
@@ -123,7 +122,7 @@ fn a_file_means_the_same_in_both_worlds() {
             },
             "probe": {
                 "command": format!("cat /common/order /common/hook /app/settings; echo changed >/app/settings; \
-                    while read -r line; do case $line in *store*) echo $line;; esac; done </etc/hosts; \
+                    set -- $(getent ahostsv4 store); echo $1; \
                     while :; do {ASSERTS}; sleep 0.2; done"),
                 "depends_on": {"db": {"condition": "service_healthy"}},
                 "volumes": [common, {"type": "bind", "source": "./app", "target": "/app"}],
@@ -132,20 +131,16 @@ fn a_file_means_the_same_in_both_worlds() {
         },
     }));
     write_program(&dir, "app/settings", "of the machine");
-    write_program(&dir, "bin/docker-compose", "exec cat \"${0%/*}/../compose.json\"");
-    write_program(&dir, "bin/docker", "exit 1");
-    fs::write(dir.path().join("compose.yaml"), "services: {}\n").expect("the folder is ours");
-    let path = format!("{}/bin:/usr/bin:/bin", dir.path().display());
     for world in ["real", "sealed"] {
         expect(
             &dir,
             0,
-            &format!("--adapter compose.yaml --faults none --time-limit 1s --world {world}"),
-            &[("PATH", &path)],
+            &format!("--adapter compose.json --faults none --time-limit 1s --world {world}"),
+            &[],
         );
         let run = latest(&dir);
         assert_eq!(run.text("nodes/n1/log"), "primary\n{{ x }} {ip}\nasked to end\n", "{world}");
-        let seen = "setup\ndb\nhook\n#!/bin/sh\nof the machine\n10.20.20.5 primary db store n1\n";
+        let seen = "setup\ndb\nhook\n#!/bin/sh\nof the machine\n10.20.20.5\n";
         assert_eq!(run.text("nodes/n2/log"), seen, "{world}");
     }
     expect(&dir, 0, "replay results/latest", &[]);
@@ -236,7 +231,9 @@ fn test_commands_give_verdicts_and_findings() {
 
     write_program(&dir, "tests/eventually_check", "true");
     write_program(&dir, "tests/anytime_hang", "exec sleep 1000");
-    let search = "hunt compose.json --world sealed --budget 5m --cpu-budget 6s --seed 1 --jobs 1 --out hangs";
+    let description = "format = 2\ncompose = 'compose.json'\ntests.command-timeout = '10s'";
+fs::write(dir.path().join("test.toml"), description).expect("the folder is ours");
+let search = "hunt test.toml --world sealed --budget 5m --cpu-budget 6s --seed 1 --jobs 1 --out hangs";
     let ended = expect(&dir, 2, search, &[]);
     assert!(ended.stdout.contains("main/anytime_hang never exited with 0"), "{}", ended.stdout);
 

@@ -58,6 +58,9 @@ mod sealed;
 mod sealed_host;
 mod services;
 mod shards;
+mod containers;
+mod project;
+mod templates;
 mod upgrades;
 mod valid_runs;
 
@@ -119,7 +122,7 @@ fn tests() -> Vec<test_runner::Test> {
         own_faults::tests(),
         images::tests(),
         services::tests(),
-        compose::tests(),
+        compose::tests(), containers::tests(), templates::tests(),
         machine::tests(),
         shards::tests(),
         exit_codes::tests(),

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::{DISK_ERROR, DISK_FULL, KILL, PAUSE, POWER_LOSS, SLOW_DISK, STUCK_DISK};
 use crate::context::FaultContext;
-use crate::fault::{ClusterShape, FaultKind};
+use crate::fault::{ClusterShape, FaultKind, Requirement};
 use crate::record::FaultRecord;
 
 /// Set of nodes, drawn when the fault is installed.
@@ -91,18 +91,30 @@ impl Selector {
             record.description = format!("{what} {self}");
         }
         let leader = self.leader(context);
-        let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
+        let known_leader = leader.filter(|_| context.aim.is_none() || context.known_leader().is_some());
+let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
         let named = if same.is_some() { same.as_slice() } else { context.named };
         // A fault that can choose among free nodes leaves the nodes of other faults alone.
         let has_choice = named.is_empty()
             && self != Selector::Leader
             && self.count(context.nodes.len()) <= context.nodes_left(0);
         let yields = |holder| !has_choice && self.takes_over_from(holder, context);
-        let chosen = context.holds.take_over(context.index, yields, |held| match named {
-            [] => self.draw(context.nodes, held, leader, rng),
-            named => unless_held(named, held),
+        let chosen = context.holds.take_over(context.index, yields, |held| {
+            let mut nodes = match named {
+                [] => self.draw(context.nodes, held, leader, rng)?,
+                named => named.to_vec(),
+            };
+            record.description = self.describe(what, &nodes, context.nodes, known_leader);
+            let sharers = disk_sharers(&nodes, context);
+            if !sharers.is_empty() {
+                let names = Vec::from_iter(sharers.iter().map(NodeId::to_string));
+                record.description += &format!(", with {} on the same volume", names.join(", "));
+                nodes.extend(sharers);
+                nodes.sort_unstable();
+            }
+            unless_held(&nodes, held)
         })?;
-        record.description = self.describe(what, &chosen, context.nodes, leader);
+        
         record.targets.clone_from(&chosen);
         Ok(chosen)
     }
@@ -189,6 +201,14 @@ impl Selector {
             Selector::Same => "same",
         }
     }
+}
+
+/// The further nodes that a disk fault of these nodes hits.
+fn disk_sharers(nodes: &[NodeId], context: &FaultContext<'_>) -> BTreeSet<NodeId> {
+    let planned = context.plan.get(context.index);
+    let is_of_disks = planned.is_some_and(|planned| planned.kind.requirements.contains(&Requirement::Disk));
+    let sharers = nodes.iter().filter(|_| is_of_disks).flat_map(|node| context.control.disk_sharers(*node));
+    sharers.filter(|node| !nodes.contains(node)).collect()
 }
 
 fn unless_held(nodes: &[NodeId], held: &BTreeSet<NodeId>) -> Result<Vec<NodeId>, String> {

@@ -42,7 +42,8 @@ pub struct Assertion {
     kind: Kind,
     location: String,
     is_evaluated: bool,
-    was_true: bool,
+    /// The reports with each result. An `unreachable` that is reached counts as false.
+times_true: u64, times_false: u64,
     violation: Option<Violation>,
 }
 
@@ -60,6 +61,8 @@ enum Kind {
 struct Violation {
     /// The program of the first one that was read, such as `n2 (start 1)`.
     program: String,
+/// The number of that program, if it is a test command.
+command: Option<u64>,
     /// Its details, such as `term = 4`.
     details: Vec<String>,
     other_programs: BTreeSet<String>,
@@ -83,12 +86,27 @@ impl Assertion {
         &self.location
     }
 
+    /// The number of reports that it was true.
+    pub fn times_true(&self) -> u64 { self.times_true }
+
+    /// The number of reports that it was false.
+    pub fn times_false(&self) -> u64 { self.times_false }
+
+    /// Whether it must be true in some run, and may be false.
+    pub fn is_sometimes(&self) -> bool { self.kind == Kind::Sometimes }
+
+    /// Whether it makes the run invalid.
+    pub fn is_violated(&self) -> bool { self.violation.is_some() }
+
+    /// The number of the test command that violated it, if no node did.
+    pub fn violating_command(&self) -> Option<u64> { self.violation.as_ref()?.command }
+
     /// Whether the run reached it; for `sometimes`, with a true condition. None for the kinds that
     /// no run needs to reach.
     pub fn is_reached(&self) -> Option<bool> {
         match self.kind {
             Kind::Always | Kind::Reachable => Some(self.is_evaluated),
-            Kind::Sometimes => Some(self.was_true),
+            Kind::Sometimes => Some(self.times_true > 0),
             Kind::AlwaysOrUnreachable | Kind::Unreachable => None,
         }
     }

@@ -88,6 +88,7 @@ impl Assertions {
             self.unread.get_or_insert(format!("{NAME}/{name}: {reason}"));
         }
         let program = program(name);
+let command = name.trim_end_matches(".jsonl").split_once("-command-").and_then(|(_, number)| number.parse().ok());
         let mut reader = BufReader::new(file.take(limit));
         let mut line = Vec::new();
         for number in 1_u64.. {
@@ -109,7 +110,7 @@ impl Assertions {
                 }
             };
             match entry {
-                Ok(Some(entry)) => self.add(&entry, &program),
+                Ok(Some(entry)) => self.add(&entry, &program, command),
                 Ok(None) => {}
                 Err(reason) => {
                     let place = || format!("{NAME}/{name}, line {number}: {reason}");
@@ -120,7 +121,7 @@ impl Assertions {
         Ok(())
     }
 
-    fn add(&mut self, entry: &Entry, program: &str) {
+    fn add(&mut self, entry: &Entry, program: &str, command: Option<u64>) {
         let kind = match (entry.assert_type, entry.must_hit) {
             (AssertType::Always, true) => Kind::Always,
             (AssertType::Always, false) => Kind::AlwaysOrUnreachable,
@@ -140,11 +141,13 @@ impl Assertions {
             kind,
             location: location(&entry.location),
             is_evaluated: false,
-            was_true: false,
+            times_true: 0, times_false: 0,
             violation: None,
         });
         assertion.is_evaluated |= entry.hit;
-        assertion.was_true |= entry.hit && entry.condition;
+        let is_true = kind == Kind::Reachable || entry.condition && !is_violated;
+assertion.times_true += u64::from(entry.hit && is_true);
+assertion.times_false += u64::from(entry.hit && !is_true);
         if !is_violated {
             return;
         }
@@ -156,7 +159,7 @@ impl Assertions {
                 // Several places may have the same message.
                 assertion.location = location(&entry.location);
                 assertion.violation = Some(Violation {
-                    program: program.to_owned(),
+                    program: program.to_owned(), command,
                     details: details(&entry.details),
                     other_programs: BTreeSet::new(),
                 });

@@ -10,6 +10,7 @@
 //!  ├─ service ── distribution                latency, availability and errors
 //!  ├─ checks, facts                          verdicts; options and files
 //!  ├─ logs ── roles                          what the nodes reported
+//!  ├─ commands                               the output of test commands
 //!  └─ all_operations                         the history, packed for the script
 //! check_page ── violation, recorded_faults   one judged history, without a run
 //! ```
@@ -25,6 +26,7 @@ mod anomaly;
 mod cause;
 mod check_page;
 mod checks;
+mod commands;
 mod counterexample;
 mod disks;
 mod distribution;

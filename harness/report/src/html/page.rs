@@ -1,6 +1,8 @@
 //! The page of a run: verdict, counterexamples, measurements and faults, in the order of a reader's
 //! questions.
 
+use std::path::Path;
+
 use maud::{Markup, html};
 use workloads::checker::{Check, Verdict};
 
@@ -10,7 +12,7 @@ use crate::html::document::document;
 use crate::html::plot::Size;
 use crate::html::violation::{self, Violation};
 use crate::html::{
-    ReportInput, all_operations, cause, checks, disks, evidence, facts, faults, logs, overview,
+    ReportInput, all_operations, cause, checks, commands, disks, evidence, facts, faults, logs, overview,
     service,
 };
 use crate::numbers::RecoveryOutcome;
@@ -36,12 +38,14 @@ struct Part {
     body: Markup,
 }
 
-/// The same with the figures of the run, and its trace if it has one.
+/// The same with the figures of the run, and the trace and the output of commands in its folder.
 pub(crate) fn render_with(
     input: &ReportInput<'_>,
     measurement: &Measurement<'_>,
-    trace: Option<&Trace>,
-) -> String {
+    folder: Option<&Path>) -> String {
+let trace = folder.and_then(Trace::read);
+let trace = trace.as_ref();
+let commands = folder.map(|run| commands::section(run, input.facts.began_at.unwrap_or(0)));
     let ReportInput { run, results, .. } = input;
     let figures = &measurement.figures;
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
@@ -52,7 +56,8 @@ pub(crate) fn render_with(
     let mut parts = vec![
         part("overview", "Overview", first_screen(input, measurement, &invalid, &violations)),
         part("cause", "Cause", trace.map(traced_cause).unwrap_or_default()),
-        part("faults", "Faults", faults::section(input, figures)),
+        part("commands", "Test commands", commands.unwrap_or_default()),
+part("faults", "Faults", faults::section(input, figures)),
         part("disks", "Power losses", disks::section(input)),
         part("latency", "Latency and availability", service::latency(input, measurement)),
         part("errors", "Errors", service::errors(figures)),

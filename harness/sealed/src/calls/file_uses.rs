@@ -13,7 +13,7 @@ use super::{answer, refuse};
 use crate::api::fixed_places::{is_input, is_own_bytecode};
 use crate::api::places::SHARED_TEMPORARY;
 use crate::clock::SECOND;
-use crate::enclosure::roots::is_of_proc;
+use crate::enclosure::roots::{as_inside, is_of_proc};
 use crate::events::Kind;
 use crate::record::cache::LARGE;
 use crate::record::host_files::Use;
@@ -90,7 +90,7 @@ fn named(number: i64, arguments: [u64; 6]) -> Option<(Name, Effect)> {
 
 fn is_missing(path: &Path) -> bool {
     // These lead to the descriptors of the caller, and nowhere for the tracer.
-    !is_of_proc(path) && !path.starts_with("/dev/fd") && path.symlink_metadata().is_err()
+    !is_of_proc(path) && !as_inside(path).starts_with("/dev/fd") && path.symlink_metadata().is_err()
 }
 
 impl World {
@@ -106,7 +106,8 @@ impl World {
             SYS_write | SYS_pwrite64 | SYS_writev | SYS_pwritev | SYS_pwritev2 if third != 0 => {
                 self.note_modified(id, first)?;
             }
-            SYS_ftruncate | SYS_fallocate => self.note_modified(id, first)?,
+            SYS_ftruncate if second == 0 && self.is_assertion_pipe(id, first) => return answer(0).map(Some),
+SYS_ftruncate | SYS_fallocate => self.note_modified(id, first)?,
             SYS_sendfile | SYS_splice | SYS_copy_file_range => {
                 let (from, to) =
                     if number == SYS_sendfile { (second, first) } else { (first, third) };
@@ -126,6 +127,12 @@ impl World {
             }
         }
         Ok(None)
+    }
+
+    fn is_assertion_pipe(&self, id: Id, descriptor: u64) -> bool {
+        let Ok(thread) = self.caller(id) else { return false };
+        let file = self.enclosure.link(thread.tracee.0, &format!("fd/{}", descriptor as i32));
+        file.is_ok_and(|path| ::record::is_assertion_pipe(&path))
     }
 
     /// The operation on a file that a call is going to be, unless it is a sync or will surely fail.
@@ -150,7 +157,7 @@ impl World {
             _ => return None,
         };
         let path = kinds.iter().any(Option::is_some).then(|| self.absolute(id, name))??;
-        let is_special = path.starts_with("/dev") || is_of_proc(&path);
+        let is_special = as_inside(&path).starts_with("/dev") || is_of_proc(&path);
         Some((kinds[usize::from(!is_missing(&path))].filter(|_| !is_special)?, path))
     }
 

@@ -2,6 +2,7 @@
 
 mod control;
 mod crashed_children;
+mod restarts;
 mod services;
 mod stop;
 
@@ -25,6 +26,7 @@ use systems::{
 use tokio::runtime::Handle;
 
 pub use self::control::ClusterControl;
+pub(crate) use self::services::{REPORT_INTERVAL, WAITING};
 use super::first_change::demote_and_promote;
 use crate::run::logs::expected_errors::ExpectedErrors;
 use crate::run::prepare::upgrade::{NodeProgram, NodePrograms, Upgrade};
@@ -75,9 +77,8 @@ pub enum ClusterError {
     },
     /// The nodes run, but do not serve.
     #[error(
-        "the cluster does not serve after {limit:?}: {detail}\n\
-         hint: a slow start needs a longer `node.start-timeout` in the description of the system\n\
-         hint: the nodes' logs are in {logs}"
+        "the cluster does not serve after {limit:?}: {detail}\n{}hint: the nodes' logs are in {logs}",
+        if .detail.contains("\nhint: ") { "" } else { "hint: a slow start needs a longer `node.start-timeout` in the description of the system\n" }
     )]
     NotReady {
         /// The time limit.
@@ -129,7 +130,12 @@ pub struct Cluster {
     log_starts: Mutex<BTreeMap<NodeId, u64>>,
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
-    runtime: Handle,
+    lives: Mutex<BTreeMap<NodeId, restarts::Life>>,
+/// Held while a policy starts a node, because several threads follow the policies.
+restarting: Mutex<()>,
+/// The nodes whose first start is not complete, each with the reason.
+starting: Mutex<BTreeMap<NodeId, String>>,
+runtime: Handle,
 }
 
 impl Cluster {
@@ -165,7 +171,7 @@ impl Cluster {
             expected_errors: Mutex::default(),
             crashed_children: Mutex::default(),
             log_starts: Mutex::default(),
-            known_leaders: Mutex::default(),
+            known_leaders: Mutex::default(), lives: Mutex::default(), restarting: Mutex::default(), starting: Mutex::default(),
             runtime,
         }
     }
@@ -327,8 +333,7 @@ impl Cluster {
             if all_answer && !formed {
                 self.form(limit.saturating_sub(began.elapsed())).await?;
                 formed = true;
-            } else if all_answer && has_leader && self.are_ready().await {
-                return Ok(());
+            } else if all_answer && has_leader && self.are_ready().await { return self.await_setup().await;
             }
             if began.elapsed() > limit {
                 let mut detail = format!(
@@ -399,7 +404,9 @@ impl Cluster {
     /// Starts a node again if it gave up on its disk after the fault had been healed, or ended with a
     /// status that its system expects.
     pub(in crate::run) fn restart_if_given_up(&self, node: NodeId) {
-        if !self.killed().contains(&node) && self.has_expected_end(node) && !self.has_finished(node)
+        if self.try_restart_policy(node) { return; }
+let _turn = self.restarting.lock();
+if !self.killed().contains(&node) && self.has_expected_end(node) && !self.has_finished(node)
         {
             tracing::info!("{node} ended in an expected way, and is started again");
             if !self.is_of_earlier_release {
@@ -420,7 +427,7 @@ impl Cluster {
         let service = self.service_of(node);
         self.system.may_end_with(status)
             || service.is_finished_by(status)
-            || service.restarts_after(status)
+            || self.restarts_after(node, status)
             || (may_give_up && self.system.gives_up_with(status))
     }
 
@@ -508,7 +515,8 @@ impl Cluster {
         // A node has no log before its first start.
         self.log_starts.lock().insert(node, if offset == u64::MAX { 0 } else { offset });
         let state = self.platform.process().start(node, &command)?;
-        self.killed().remove(&node);
+        self.note_start(node);
+self.killed().remove(&node);
         Ok(state)
     }
 

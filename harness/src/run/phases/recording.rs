@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use systems::own_load::is_final_check;
+use futures_util::future::join;
 use nemesis::Injector;
 use nemesis::faults::strike;
 use nemesis::pausable::PausableClients;
@@ -115,7 +117,7 @@ pub(in crate::run) async fn record(
     let mut workers = Workers::start(&clients, &factory, options.limits());
     tokio::select! {
         biased;
-        () = async { system.before_load().await; workers.opened().await } => {}
+        () = async { cluster.supervise(system.before_load()).await; workers.opened().await } => {}
         () = stop.wait() => {}
     }
     let addresses = cluster.addresses();
@@ -133,9 +135,11 @@ pub(in crate::run) async fn record(
     } else {
         Sequence::new(&options.plan)
     });
-    cluster.note_serving();
+    let data_in_memory = unused_disks::DataInMemory::read(system.as_ref(), cluster);
+cluster.note_serving();
     let began = Instant::now();
     cluster.tell_world(&Request::Begin);
+system.stop_faults_with({ let sequence = sequence.clone(); Arc::new(move |until| sequence.stop_faults(began, until)) });
     let injector = Injector::new(
         chosen.platform.clone(),
         Arc::new(ClusterControl { cluster: cluster.clone(), clients }),
@@ -171,12 +175,9 @@ pub(in crate::run) async fn record(
         },
         scheduler,
         workers,
-        history,
-        schedule,
-        stop,
-    );
+        history, schedule, stop.clone());
     dispatcher.follow(following);
-    dispatcher.tell_end_of_load(system.clone());
+    if description.has_own_load() { dispatcher.leave_operations_open(); }
     if !spec.earlier_release {
         dispatcher.read_first_after_outages(cluster.clone());
     }
@@ -195,11 +196,12 @@ pub(in crate::run) async fn record(
         }
         None => dispatcher.run_main(&mut nemesis, &mut dispatched).await,
     };
-    if let Err(error) = main {
+    system.end_load();
+if let Err(error) = main {
         facts.harness_failures.push(output::chain(&error));
     }
     let mut untested =
-        untested_faults::untested(&dispatched.faults, &plan, dispatcher.events(), spec.time_limit);
+        untested_faults::untested(&dispatched.faults, &plan, &test_commands::without_idle_waits(dispatcher.events(), options), spec.time_limit);
     if spec.episodes {
         untested.iter_mut().for_each(|fault| fault.parameters[OPTIONAL] = true.into());
     }
@@ -221,7 +223,18 @@ pub(in crate::run) async fn record(
     let waited = episodes
         .as_mut()
         .map_or(Some(Duration::ZERO), |episodes| episodes.hand_over(&mut facts, &mut recovery));
-    if let Some(waited) = waited
+    if description.has_own_load() {
+        let measured = async {
+            if let Some(waited) = waited {
+                recovery::measure_services(system.as_ref(), cluster, options, waited, &mut recovery).await;
+            }
+        };
+        let commands = until_stopped(system.as_ref(), &mut stop, dispatcher.await_open_operations());
+        if let ((), Err(error)) = join(measured, commands).await {
+            facts.harness_failures.push(output::chain(&error));
+        }
+        facts.interrupted |= stop.requested();
+    } else if let Some(waited) = waited
         && let Err(error) = recovery::measure(
             system.as_ref(),
             cluster,
@@ -249,7 +262,7 @@ pub(in crate::run) async fn record(
             // Test commands are not repeated, and may wait for minutes.
             recovery if description.has_own_load() => match recovery.filter(|_| !facts.interrupted)
             {
-                Some(_) => dispatcher.run_final().await.map(|()| Vec::new()),
+                Some(_) => until_stopped(system.as_ref(), &mut stop, dispatcher.run_final()).await.map(|()| Vec::new()),
                 None => Ok(Vec::new()),
             },
             Some(_) => {
@@ -279,7 +292,7 @@ pub(in crate::run) async fn record(
     }
     // Nodes that do not serve again had no second chance to write.
     if facts.recovery.is_some() {
-        let untested = unused_disks::untested(&dispatched.faults, cluster, options);
+        let untested = unused_disks::untested(&dispatched.faults, cluster, options, &data_in_memory.changed(system.as_ref(), cluster));
         if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
             facts.harness_failures.push(output::chain(&error));
         }
@@ -306,7 +319,7 @@ pub(in crate::run) async fn record(
         node_checks.extend(client_programs::check(&events, &dispatched.faults, facts.end));
     }
     if description.has_own_load() {
-        node_checks.insert(0, test_commands::check(&events, &dispatched.faults));
+        node_checks.insert(0, test_commands::check(&events, &dispatched.faults, description.test_commands(&spec.workload).any(is_final_check)));
     }
     let mut replicas = replicas::check(system.as_ref(), &addresses).await;
     if let Some(compared) = compared {
@@ -330,6 +343,17 @@ pub(in crate::run) async fn record(
         node_checks,
         node_failures,
     })
+}
+
+/// Waits for test commands, and ends them if the user stops the run.
+async fn until_stopped<T>(system: &dyn System, stop: &mut Stop, commands: impl Future<Output = T>) -> T {
+    let mut commands = std::pin::pin!(commands);
+    tokio::select! {
+        biased;
+        result = &mut commands => return result,
+        () = stop.wait() => system.abandon_load(),
+    }
+    commands.await
 }
 
 fn load_record(

@@ -3,7 +3,8 @@
 //!
 //! 1. every node answers the probe of its system;
 //! 2. a write and a read of the workload succeed;
-//! 3. every replica reaches the position of the most advanced one, where the system tells it.
+//! 3. every replica reaches the position of the most advanced one, where the system tells it;
+//! 4. at the end of the run, every service that was started again stays up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -92,7 +93,7 @@ pub(in crate::run) async fn measure(
     if serves {
         cluster.note_serving();
     }
-    if serves && options.ending().is_some() && !options.description().has_own_load() {
+    if serves && options.ending().is_some()  {
         final_reads::read_first(dispatcher, &options.parts, cluster.served().len()).await?;
     }
     let mut time = waited + began.elapsed();
@@ -108,7 +109,39 @@ pub(in crate::run) async fn measure(
         }
     }
     conclude(system, cluster, options, time, recovery).await;
+    await_stability(system, cluster, options, recovery).await;
     Ok(())
+}
+
+/// The same for a system without a client, whose test commands may still be running.
+pub(in crate::run) async fn measure_services(system: &dyn System, cluster: &Cluster, options: &ResolvedRun, waited: Duration, recovery: &mut Recovery) {
+    let began = Instant::now();
+    let limit = options.spec.recovery_limit.saturating_sub(waited);
+    recovery.failures.extend(after_heal(system, cluster, options, limit).await);
+    probe(system, cluster, options, limit, recovery).await;
+    if recovery.failures.is_empty() {
+        cluster.note_serving();
+        recovery.time = Some(waited + began.elapsed());
+    }
+    await_stability(system, cluster, options, recovery).await;
+}
+
+/// The wait counts only up to the last start that a node has needed.
+async fn await_stability(system: &dyn System, cluster: &Cluster, options: &ResolvedRun, recovery: &mut Recovery) {
+    let is_needed = cluster.nodes().iter().any(|node| cluster.service_of(*node).must_stay_up);
+    let Some(time) = recovery.time.filter(|_| is_needed) else { return };
+    let began = Instant::now();
+    match cluster.await_stability(began + recovery.limit.saturating_sub(time)).await {
+        Ok(Some(restart)) if restart > began => {
+            let time = time + (restart - began);
+            conclude(system, cluster, options, time, recovery).await;
+        }
+        Ok(_) => {}
+        Err(failures) => {
+            recovery.failures = failures;
+            recovery.time = None;
+        }
+    }
 }
 
 /// The same after an episode, while the operations go on.

@@ -1,6 +1,7 @@
 //! The check `commands` of a system that brings its own load. Pure.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::record::FaultRecord;
 use report::operations::{TimedOperation, pair};
@@ -9,16 +10,31 @@ use systems::own_load::{ASSERT, FIRST, failed_command, is_failure};
 use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict, commonest_error};
 use workloads::history::{Event, EventKind};
 
+use crate::run::prepare::resolved::ResolvedRun;
 use crate::failure::{COMMANDS, Failure, Signature, without_numbers};
 
 const NAME: &str = COMMANDS;
 const NO_EVIDENCE: &str =
     "the system needs test commands, assertions or a client; see docs/reference/compose.md";
 
-/// Invalid if a command has failed. Valid needs a command that succeeded after the last heal, or an
-/// assertion that was evaluated then. The check `exercised-under-fault` covers the time before.
-pub(super) fn check(events: &[Event], faults: &[FaultRecord]) -> Check {
-    let operations = pair(events);
+const SINGLETON: &str = "singleton_driver";
+
+/// The events without the waits for an assertion that saw none. A fault after the end of a singleton has
+/// met only those.
+pub(super) fn without_idle_waits<'a>(events: &'a [Event], options: &ResolvedRun) -> Cow<'a, [Event]> {
+    if options.description().test_commands(&options.spec.workload).next().is_none() {
+        return events.into();
+    }
+    let idle = pair(events).into_iter().filter(|operation| operation.invocation.f == ASSERT && operation.outcome() != EventKind::Ok);
+    let idle = BTreeSet::from_iter(idle.flat_map(|operation| operation.completion.into_iter().chain([operation.invocation])).map(|event| event.index));
+    events.iter().filter(|event| !idle.contains(&event.index)).cloned().collect()
+}
+
+/// Invalid if a command has failed. Valid needs the final check of the template. If the template has none,
+/// it needs a singleton that succeeded, or else a command or an assertion after the last heal. The check
+/// `exercised-under-fault` covers the time before.
+pub(super) fn check(events: &[Event], faults: &[FaultRecord], has_final_check: bool) -> Check {
+let operations = pair(events);
     let mut failures = BTreeMap::new();
     for operation in operations.iter().filter(|operation| error(operation).is_some_and(is_failure))
     {
@@ -38,11 +54,11 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord]) -> Check {
         operations.iter().filter(is_ok).partition(|operation| operation.invocation.f == ASSERT);
     let last_heal = faults.iter().filter_map(|fault| fault.healed_time).max();
     let is_late = |time: u64| last_heal.is_none_or(|heal| time >= heal);
-    let has_evidence = commands.iter().any(|command| is_late(command.invocation.time))
+    let has_evidence = commands.iter().any(|command| command.invocation.f == SINGLETON || is_late(command.invocation.time))
         || assertions.iter().filter_map(|seen| seen.end()).any(is_late);
     let unfinished = operations.last().filter(|last| {
         last.outcome() != EventKind::Ok
-            && matches!(&*last.invocation.f, FIRST | "eventually" | "finally")
+            && (last.invocation.f == FIRST || is_final(last))
     });
     let mut summary =
         format!("{} succeeded", words::counted(commands.len() as u64, "test command"));
@@ -54,7 +70,12 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord]) -> Check {
     }
     let reason = match unfinished {
         Some(last) => format!("{} has no result: {}", name(last), error(last).unwrap_or_default()),
-        None if has_evidence => return Check::new(NAME, Verdict::Valid, summary),
+        None if has_final_check && !commands.iter().copied().any(is_final) => {
+    let killed = operations.iter().find(|operation| operation.outcome() == EventKind::Info);
+    let cause = killed.map(|killed| format!(", because {} has no result: {}", name(killed), error(killed).unwrap_or_default()));
+    format!("the final check did not run{}", cause.unwrap_or_default())
+}
+None if has_evidence => return Check::new(NAME, Verdict::Valid, summary),
         None => {
             let when = if last_heal.is_some() { " after the last heal" } else { "" };
             let has_commands = operations.iter().any(|operation| operation.invocation.f != ASSERT);
@@ -67,6 +88,10 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord]) -> Check {
         }
     };
     Check { reason: Some(reason), ..Check::new(NAME, Verdict::Unknown, summary) }
+}
+
+fn is_final(operation: &TimedOperation<'_>) -> bool {
+    matches!(&*operation.invocation.f, "eventually" | "finally")
 }
 
 fn error<'a>(operation: &TimedOperation<'a>) -> Option<&'a str> {
@@ -83,7 +108,7 @@ fn name<'a>(operation: &TimedOperation<'a>) -> &'a str {
         .unwrap_or(&operation.invocation.f)
 }
 
-/// A failure for each command that has failed, with its status and the last line of its output.
+/// A failure for each command that has failed, with its status and the last line of each output.
 pub(in crate::run) fn failures(events: &[Event]) -> Vec<Failure> {
     let failure = |operation: &TimedOperation<'_>| {
         let error = error(operation)?;
@@ -91,7 +116,7 @@ pub(in crate::run) fn failures(events: &[Event]) -> Vec<Failure> {
         let signature = Signature {
             name: Some(name(operation).to_owned()),
             ended: Some(format!("status {}", ended.status)),
-            message: ended.last_line.map(without_numbers),
+            message: Some(without_numbers(&ended.last_lines.join(" | "))).filter(|lines| !lines.is_empty()),
             ..Signature::of_check(NAME)
         };
         let check = Check::new(NAME, Verdict::Invalid, format!("{} {error}", name(operation)));
@@ -160,7 +185,10 @@ mod tests {
             healed_time: Some(5_000 * MS),
             ..fixtures::fault("kill", FaultOutcome::Installed)
         };
-        check(&events, &[fault]).verdict
+        let verdict = |has_final_check| check(&events, std::slice::from_ref(&fault), has_final_check).verdict;
+let has_checked = operations.iter().any(|(f, ..)| *f == "finally");
+assert!(has_checked || verdict(true) != Verdict::Valid, "no other command replaces the final check");
+verdict(has_checked)
     }
 
     #[test]
@@ -169,6 +197,8 @@ mod tests {
         let late = ("anytime", 6_000, None);
         assert_eq!(verdict(&[]), Verdict::Unknown);
         assert_eq!(verdict(&[early]), Verdict::Unknown);
+assert_eq!(verdict(&[(SINGLETON, 1_000, None)]), Verdict::Valid);
+assert_eq!(verdict(&[early, ("finally", 7_000, None)]), Verdict::Valid);
         assert_eq!(verdict(&[early, late]), Verdict::Valid);
         assert_eq!(verdict(&[(ASSERT, 4_950, None)]), Verdict::Valid);
         assert_eq!(

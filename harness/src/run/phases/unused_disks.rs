@@ -1,4 +1,4 @@
-//! Finds the faults of disks on which the nodes keep no data. They test nothing, and so do not count.
+//! Finds the disk faults that missed the data of their nodes. They test nothing, and so do not count.
 //!
 //! A pid file or a line in a log is no data, so some node must have changed its disk after its start. The
 //! nodes of the fault need only have changed theirs at all: one may have been down or cut off.
@@ -12,6 +12,8 @@ use platform::NodeId;
 use platform::disk::Usage;
 use platform::machine::own_tmp;
 use report::words;
+use systems::System;
+use systems::service::Exposure;
 
 use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -22,12 +24,41 @@ const FOLDERS_MAX: usize = 3;
 /// Longest list of folders, in characters.
 const TEXT_MAX: usize = 200;
 
+/// For each node with a disk, the versions of the files that no disk fault reaches.
+pub(super) struct DataInMemory(BTreeMap<NodeId, BTreeMap<PathBuf, u64>>);
+
+impl DataInMemory {
+    pub(super) fn read(system: &dyn System, cluster: &Cluster) -> DataInMemory {
+        let exposed = cluster.disks().filter(|(node, _)| cluster.service_of(*node).exposures.contains(&Exposure::Disk));
+        DataInMemory(exposed.map(|(node, _)| (node, system.data_in_memory(node))).collect())
+    }
+
+    /// The files that are new or different now.
+    pub(super) fn changed(&self, system: &dyn System, cluster: &Cluster) -> DataInMemory {
+        let mut now = DataInMemory::read(system, cluster);
+        for (node, files) in &mut now.0 {
+            files.retain(|path, version| self.0[node].get(path) != Some(version));
+        }
+        now
+    }
+
+    /// A sentence if a node has such files.
+    fn reason(&self, node: NodeId, cluster: &Cluster) -> Option<String> {
+        let files = Vec::from_iter(self.0.get(&node)?.keys().take(FOLDERS_MAX).map(|file| file.to_string_lossy()));
+        let shown = words::shorten(&files.join(", ").replace(char::is_control, "?"), TEXT_MAX);
+        let name = &cluster.service_of(node).name;
+        (!files.is_empty()).then(|| format!(
+            "no disk fault reaches {shown} of {node}, which changed during the run; give {name} a volume of its own there, \
+             or name the path in `service.{name}.not-data`"
+        ))
+    }
+}
+
 /// New records for these faults, with the outcome `indeterminate`.
 pub(super) fn untested(
     faults: &[FaultRecord],
     cluster: &Cluster,
-    options: &ResolvedRun,
-) -> Vec<FaultRecord> {
+    options: &ResolvedRun, in_memory: &DataInMemory) -> Vec<FaultRecord> {
     let usages = cluster.disks().filter_map(|(node, disk)| Some((node, disk.usage()?))).collect();
     let needed = match options.spec.first_start {
         FirstStart::Synced => Usage::InService,
@@ -39,8 +70,9 @@ pub(super) fn untested(
                 .is_ok_and(|kind| kind.requirements.contains(&Requirement::Disk))
     };
     let indeterminate = |fault: &FaultRecord| {
-        let node = unproved(&fault.targets, &usages, needed)?;
-        let reason = Some(reason(node, usages[&node], cluster, options));
+        let unused = || unproved(&fault.targets, &usages, needed).map(|node| reason(node, usages[&node], cluster, options));
+let missed = fault.targets.iter().find_map(|node| in_memory.reason(*node, cluster));
+let reason = Some(missed.or_else(unused)?);
         Some(FaultRecord { outcome: FaultOutcome::Indeterminate, reason, ..fault.clone() })
     };
     faults.iter().filter(is_of_disks).filter_map(indeterminate).collect()

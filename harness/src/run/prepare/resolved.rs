@@ -10,7 +10,7 @@ use nemesis::plan::{PlannedFault, left_out};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
 use record::program;
-use systems::{Adapter, Operator, ReadMode, Settings, StorageMode, SystemEntry, own_load};
+use systems::{Adapter, Operator, ReadMode, Settings, StorageMode, SystemEntry};
 use workloads::workload::Workload;
 
 use super::operation_limits::Limits;
@@ -279,7 +279,7 @@ impl ResolvedRun {
     pub(crate) fn limits(&self) -> Limits {
         let running = match self.description().has_own_load() {
             // Its client ends a command.
-            true => self.spec.time_limit + 2 * own_load::COMMAND_TIMEOUT,
+            true => self.spec.time_limit + self.time_of_services(),
             false => self.spec.operation_timeout,
         };
         if self.needs(Requirement::Clients) {
@@ -289,17 +289,6 @@ impl ResolvedRun {
         }
     }
 
-    /// The time that its services may need to start, and that its test commands need beside the load.
-    pub(crate) fn time_of_services(&self) -> Duration {
-        let description = self.description();
-        let services = description
-            .services(self.spec.nodes)
-            .into_iter()
-            .filter(|_| description.has_services());
-        let commands =
-            if description.has_own_load() { 2 * own_load::COMMAND_TIMEOUT } else { Duration::ZERO };
-        services.map(|service| service.start_timeout).sum::<Duration>() + commands
-    }
 
     /// The faults whose effect must be proved: the requested kinds, or `all`, which stands for as
     /// many kinds as fit into the run.

@@ -1,5 +1,7 @@
 //! Fits a run to a system of several services, and to one that brings its own load.
 
+use std::time::Duration;
+
 use nemesis::aim::exposures;
 use nemesis::spec::FaultSpec;
 use systems::Adapter;
@@ -71,4 +73,15 @@ pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+impl ResolvedRun {
+    /// The time that its services may need to start, and that its test commands need beside the load.
+    pub(crate) fn time_of_services(&self) -> Duration {
+        let description = self.description();
+        let services = description.services(self.spec.nodes).into_iter().filter(|_| description.has_services());
+        // The first command, those that outlast the load, and the last command.
+        let commands = if description.has_own_load() { 3 * description.command_timeout() } else { Duration::ZERO };
+        services.map(|service| service.start_timeout).sum::<Duration>() + description.setup_timeout().unwrap_or_default() + commands
+    }
 }

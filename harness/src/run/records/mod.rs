@@ -3,4 +3,5 @@
 pub(crate) mod find_runs;
 pub(crate) mod live_run;
 pub(crate) mod recorded_images;
+pub(crate) mod recorded_variables;
 pub(crate) mod run_folder;

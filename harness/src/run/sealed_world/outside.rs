@@ -1,5 +1,7 @@
 //! The part of a run that happens outside of its sealed world.
 
+use std::os::unix::fs::OpenOptionsExt;
+use std::io::Write;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
@@ -42,6 +44,8 @@ pub(crate) const WORLD: &str = "world.json";
 /// The scenario for the harness inside. It lacks the steps at events, so that they change nothing
 /// before they begin, unless the run has episodes or dependent steps.
 const INSIDE: &str = "inside.toml";
+/// The description that stands for a compose file. It may have passwords, so the harness inside removes it.
+pub(super) const TRANSLATION: &str = "inside-compose.toml";
 /// Virtual time that a run may need beyond its time limit: for its start, the recovery and the end.
 const MORE_TIME: Duration = Duration::from_secs(600);
 /// Lines of the output that are printed if the harness inside fails.
@@ -158,7 +162,13 @@ fn trace(
     inside.options.unset(LIMIT);
     places::move_inside(&places, &mut inside.options);
     inside.write(&folder.join(INSIDE))?;
-    let outcome = sealed::trace_world(world, setup);
+    if let Some(translation) = options.description().translation() {
+    let mut file = fs::File::options().write(true).create_new(true).mode(0o600).open(folder.join(TRANSLATION))?;
+    file.write_all(translation.as_bytes())?;
+}
+let outcome = sealed::trace_world(world, setup);
+// It is left only if the world has failed early.
+let _ = fs::remove_file(folder.join(TRANSLATION));
     fs::remove_file(folder.join(INSIDE))?;
     rename_paths(&folder)?;
     let (outcome, data) = outcome.map_err(|error| match error {
@@ -275,6 +285,8 @@ fn groups(services: &[Service]) -> Vec<NodeGroup> {
     for service in services {
         let is_exposed = |effect: &Effect| {
             exposures(kind_of(*effect)).iter().all(|class| service.exposures.contains(class))
+// The tracer would take the power of only some of the nodes on a disk.
+&& !(*effect == Effect::PowerLoss && service.shares_disk())
         };
         let effects = Vec::from_iter(
             [Effect::Kill, Effect::PowerLoss, Effect::Pause, Effect::Cut]
@@ -352,7 +364,7 @@ fn environment(folders: &str, description: &Adapter) -> Vec<(OsString, OsString)
     if description.translation().is_some() {
         variables.push((
             systems::RECORDED_TRANSLATION.into(),
-            format!("{}/{}", sealed::RUN, run::TRANSLATION).into(),
+            format!("{}/{TRANSLATION}", sealed::RUN).into(),
         ));
     }
     let of_images = images::environment_within(sealed::IMAGES.as_ref(), sealed::ROOT.as_ref());

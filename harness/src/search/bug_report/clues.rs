@@ -10,6 +10,7 @@ use report::recorded_run::RecordedRun;
 use report::words;
 use workloads::history::{Event, EventKind};
 
+use super::service_clues;
 use crate::failure::{CRASH, Failure};
 use crate::run::logs::node_logs;
 use crate::run::logs::pattern::pattern;
@@ -51,15 +52,20 @@ impl Clues {
             .flat_map(|fault| &fault.targets);
         let concerned: Vec<String> =
             failure.node.iter().chain(targets).map(ToString::to_string).collect();
-        let node = concerned.first();
+        // Among several services, the target of the last fault says little.
+let has_services = run.info.services().is_some();
+let node = concerned.first().filter(|_| failure.node.is_some() || !has_services);
         let last = node.and_then(|node| match failure.check.name.as_str() {
             CRASH => at_crash(folder, node, failure).or_else(|| end_of_log(folder, node)),
             _ => last_lines(&lines, node, end)
                 .or_else(|| failure.span.is_none().then(|| end_of_log(folder, node))?),
         });
-        let rare = rare_lines(&lines, &concerned, end, last.as_ref());
+        let further = match has_services {
+    true => service_clues::unusual_lines(folder, run, &lines, end),
+    false => Vec::from_iter(rare_lines(&lines, &concerned, end, last.as_ref())),
+};
         Clues {
-            logs: last.into_iter().chain(rare).collect(),
+            logs: service_clues::command_output(folder, failure).into_iter().chain(last).chain(further).collect(),
             client_error: client_error(run, node, failure),
         }
     }

@@ -6,6 +6,7 @@
 mod clues;
 mod html;
 mod markdown;
+mod service_clues;
 mod sketch;
 
 use std::path::{Path, PathBuf};

@@ -21,6 +21,7 @@ use workloads::workload::Interface;
 
 use super::session::{Session, Success};
 use super::stray_files::ChangedFiles;
+use super::templates;
 use super::trial::Trial;
 use crate::campaign::controls::{Control, Observed};
 use crate::run::ChosenPlatform;
@@ -89,7 +90,13 @@ pub(super) fn observe(trial: &Trial) -> Observed {
 
 /// The error is the reason why nothing could be broken.
 fn attempt(trial: &Trial) -> Result<Observed, String> {
-    let start_time = start(trial)?;
+    let is_template = trial.description.has_own_load();
+if is_template && templates::servers(trial).is_empty() {
+    let sentence = "has no control, because no test command runs apart from the servers".to_owned();
+    return Ok(Observed::OfTemplate { sentence });
+}
+let start_time = start(trial)?;
+if is_template { return templates::control(trial); }
     let began = SystemTime::now();
     let mut session = Session::new(trial);
     // Some systems refuse writes for a while after an election.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nemesis::NodeControl;
 use platform::{NodeId, ProcessState};
+use systems::service::Exposure;
 use systems::short_command;
 use workloads::checker::Verdict;
 
@@ -95,7 +96,7 @@ pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
 
 /// Kills the leader, and starts it again.
 pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
-    let node = trial.leader();
+    let node = trial.target(trial.leader(), Exposure::Kill);
     trial.platform.process().kill(node).map_err(Failure::new)?;
     start_again(trial, node)?;
     Ok(format!("{node} serves again after SIGKILL"))
@@ -103,7 +104,7 @@ pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
 
 /// Ends a node by SIGTERM, and starts it again.
 pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
-    let node = trial.cluster.served().last().copied().unwrap_or(NodeId(1));
+    let node = trial.target(trial.cluster.served().last().copied().unwrap_or(NodeId(1)), Exposure::Stop);
     trial.control.excuse_end(node);
     let ended = trial.platform.process().terminate(node, SHUTDOWN_TIMEOUT).map_err(Failure::new)?;
     let status = match ended {

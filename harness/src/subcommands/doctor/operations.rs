@@ -13,9 +13,6 @@ const SHAPE_HINT: &str = "docs/reference/histories.md has the value of each oper
 
 /// Succeeds if every required function of the workload succeeds, and the history is valid.
 pub(super) fn check(trial: &Trial) -> Result<String, Failure> {
-    if trial.description.has_own_load() {
-        return Ok("found; only a run starts its commands".to_owned());
-    }
     let mut session = Session::new(trial);
     let missing = session.operate();
     if !missing.is_empty() {

@@ -11,12 +11,13 @@ use platform::{NodeId, Platform, ProcessState};
 use report::log_level::{LogLevel, log_level};
 use report::log_text::log_text;
 use report::{log_lines, words};
+use systems::service::Exposure;
 use systems::{Adapter, Client, ClientFailure, System};
 use tokio::runtime::Handle;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::session;
-use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError, FOREGROUND_HINT};
+use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError, FOREGROUND_HINT, WAITING};
 
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -68,9 +69,7 @@ pub(super) struct Trial {
     pub(super) system: Arc<dyn System>,
     pub(super) cluster: Arc<Cluster>,
     pub(super) control: ClusterControl,
-    pub(super) stop: Stop,
-    folder: RunFolder,
-}
+    pub(super) stop: Stop, pub(super) folder: RunFolder, }
 
 impl Trial {
     /// Prepares a cluster whose files are below `root`. The thread must have entered a runtime.
@@ -116,6 +115,13 @@ impl Trial {
         self.control.leader().unwrap_or(self.first_served())
     }
 
+    /// The node on which a fault of this class is tried: `usual`, or a server in place of the load.
+    pub(super) fn target(&self, usual: NodeId, class: Exposure) -> NodeId {
+        let is_exposed = |node: &NodeId| self.cluster.service_of(*node).exposures.contains(&class) && !self.cluster.has_finished(*node);
+        let server = self.cluster.nodes().iter().copied().find(is_exposed);
+        server.filter(|_| self.cluster.service_of(usual).is_load).unwrap_or(usual)
+    }
+
     pub(super) fn first_served(&self) -> NodeId {
         self.cluster.served()[0]
     }
@@ -136,14 +142,20 @@ impl Trial {
     pub(super) fn start(&self, checklist: &mut Checklist, is_first: bool) -> Result<(), Halted> {
         let mut stop = self.stop.clone();
         let report_delay = async {
-            tokio::time::sleep(SLOW_START).await;
-            let reason = self.system.status_failure().map(|reason| format!("; {reason}"));
-            let limit = self.system.start_limit();
-            checklist
-                .waiting(&format!("up to {limit:?} for the cluster{}", reason.unwrap_or_default()));
-            std::future::pending().await
+            let mut shown = String::new();
+            loop {
+                tokio::time::sleep(SLOW_START).await;
+                let text = std::fs::read_to_string(self.folder.file(WAITING)).unwrap_or_else(|_| {
+                    let reason = self.system.status_failure().map(|reason| format!("; {reason}"));
+                    format!("up to {:?} for the cluster{}", self.system.start_limit(), reason.unwrap_or_default())
+                });
+                if text != shown {
+                    checklist.waiting(&text);
+                    shown = text;
+                }
+            }
         };
-        let started = self.block_on(async {
+let started = self.block_on(async {
             tokio::select! {
                 started = self.cluster.start() => Ok(started),
                 () = stop.wait() => Err(Halted),
@@ -242,12 +254,8 @@ impl Trial {
                 let hint = "the nodes answer, but `client.protocol` cannot set them up";
                 (Stage::Leader, self.with_log(Failure::from_error(error), first).hint(hint))
             }
-            ClusterError::NotReady { detail, .. } if detail.starts_with("the service ") => (
-                Stage::Start,
-                Failure::new(detail)
-                    .hint("a slow start needs a longer `start-timeout` of the service"),
-            ),
-            ClusterError::NotReady { limit, detail, .. } => {
+            ClusterError::NotReady { detail, .. } if detail.contains("\nhint: ") => (Stage::Start, Failure::new(detail)),
+ClusterError::NotReady { limit, detail, .. } => {
                 if let Err(reason) =
                     self.block_on(self.system.initialize(&self.cluster.addresses()))
                 {

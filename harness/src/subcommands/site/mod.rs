@@ -1,5 +1,6 @@
 //! The subcommand `site`.
 
+mod exported;
 mod install;
 mod page;
 
@@ -22,7 +23,7 @@ use crate::campaign::folder::{FolderLock, Nights};
 use crate::usage::{BadUsage, bytes};
 use crate::{search, suites};
 
-/// Levels of a run that are exported: down to `nodes/n1/log`, without the nodes' data.
+/// Levels of a run that have exported files: down to `nodes/n1/log`, without the nodes' data.
 const RUN_DEPTH: usize = 2;
 
 /// Options of `site`.
@@ -145,7 +146,9 @@ fn runs_by_priority(groups: &[Group]) -> Vec<PathBuf> {
 
 /// The files of a run, and the bytes that they add to the site, if these are at most `free`.
 fn run_files(results: &Path, run: &Path, free: u64) -> anyhow::Result<(Vec<PathBuf>, u64)> {
-    let files = files_below(&results.join(run), RUN_DEPTH)?;
+    let run = results.join(run);
+let mut files = files_below(&run, RUN_DEPTH)?;
+files.retain(|file| exported::is_exported(&run, file));
     let size = install::size_of(&files, results)?;
     anyhow::ensure!(size <= free, "its {} bytes do not fit into --max-size", words::count(size));
     Ok((files, size))

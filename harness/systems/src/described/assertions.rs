@@ -1,11 +1,12 @@
 //! The files to which the Antithesis SDKs in nodes and client programs write their assertions.
 //!
-//! The SDKs truncate their file at the start, so each start of a process gets a new one.
+//! The SDKs truncate their file at the start, so each start of a process gets a new file. A node in a
+//! container gets pipes instead; see `channels`.
 
 use std::fmt::Display;
-use std::fs::Permissions;
+
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+
 use std::path::{Path, PathBuf};
 
 use crate::{Adapter, SystemOptions};
@@ -14,6 +15,9 @@ use crate::{Adapter, SystemOptions};
 pub const FOLDER: &str = "assertions";
 /// The variable that names the file of an SDK.
 pub(crate) const FILE_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+pub(super) const FOLDER_VARIABLE: &str = "ANTITHESIS_OUTPUT_DIR";
+/// The same file for our libvoidstar.so. Entry points may set the SDKs' variable themselves.
+pub(super) const LIBRARY_VARIABLE: &str = "BREAKWATER_ASSERTIONS";
 /// The Python SDK prints a line with this beginning and an empty one to stdout when it is imported.
 pub(crate) const PYTHON_BANNER: &str = "Assertion output will be sent to: ";
 
@@ -35,13 +39,15 @@ pub(crate) fn environment(
     let file = folder.join(format!("{program}-{start}.jsonl"));
     Ok(vec![
         (FILE_VARIABLE.to_owned(), file.display().to_string()),
-        ("ANTITHESIS_OUTPUT_DIR".to_owned(), shared.display().to_string()),
+        (FOLDER_VARIABLE.to_owned(), shared.display().to_string()),
     ])
 }
 
-/// Lets every user of a container create the files of this node or client.
-pub(crate) fn open_to_all_users(folder: &Path, program: &str) -> io::Result<()> {
-    [folder, &folder.join(program)]
-        .into_iter()
-        .try_for_each(|folder| std::fs::set_permissions(folder, Permissions::from_mode(0o777)))
+/// Lets the container of a client report through our libvoidstar.so, if it has a file for assertions.
+pub(crate) fn add_library(container: &mut images::Container) {
+    let file = container.environment.iter().rfind(|(name, _)| name == FILE_VARIABLE);
+    if let Some((_, file)) = file.cloned() {
+        container.environment.push((LIBRARY_VARIABLE.to_owned(), file));
+        container.has_sdk_library = true;
+    }
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use platform::NodeId;
 
 use super::temporary::Owners;
-use super::{assertions, live};
+use super::live;
 use crate::command::shortened;
 use crate::description::scope::{Scope, peer};
 use crate::description::sections::Argument;
@@ -77,7 +77,7 @@ impl Commands {
         argv: Vec<String>,
         timeout: Duration,
     ) -> Result<String, String> {
-        match tokio::time::timeout(timeout, live::run(node, &without_assertions(argv))).await {
+        match tokio::time::timeout(timeout, live::run(node, &LiveCommand::new(argv))).await {
             Ok(Ok(ended)) => live::success(ended).map_err(|reason| format!("{field} {reason}")),
             Ok(Err(reason)) => Err(format!("{field}: {reason}")),
             Err(_) => Err(format!("{field} did not end within {timeout:.1?}")),
@@ -126,9 +126,3 @@ impl Commands {
     }
 }
 
-/// An SDK in the command would truncate the file of its node.
-pub(super) fn without_assertions(argv: Vec<String>) -> LiveCommand {
-    let mut command = LiveCommand::new(argv);
-    command.environment.push((assertions::FILE_VARIABLE.to_owned(), "/dev/null".to_owned()));
-    command
-}

@@ -1,16 +1,18 @@
 //! Renders a description to the files and the command of one start of a node.
 
+use std::sync::Arc;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
-use images::{AddedFile, Container, DiskRoot, Image, Source};
+use images::{AddedFile, Bind, Container, DiskRoot, Image, Source};
 use parking_lot::Mutex;
 use platform::NodeId;
 use platform::machine::{TMP, own_tmp};
 
+use super::channels::Channels;
 use super::volumes::{self, Volumes};
 use super::{assertions, live, temporary};
 use crate::description::containers::Stage;
@@ -40,6 +42,14 @@ pub(super) struct Launcher {
     fresh_starts: Mutex<BTreeMap<NodeId, u64>>,
     /// The division of each image whose containers have their root on a disk, by its digest.
     roots: Mutex<BTreeMap<String, DiskRoot>>,
+    in_memory: Mutex<BTreeMap<NodeId, InMemory>>,
+    channels: Option<Arc<Channels>>,
+}
+
+/// The places in which the container of a service can write, and that are not on its disk.
+struct InMemory {
+    layer: PathBuf,
+    mounts: Vec<Bind>,
 }
 
 /// One start of a node.
@@ -63,6 +73,20 @@ impl From<Mistake> for io::Error {
 }
 
 impl Launcher {
+    pub(super) fn new(channels: Option<Arc<Channels>>) -> Launcher {
+        Launcher { channels, ..Launcher::default() }
+    }
+
+    pub(super) fn data_in_memory(&self, node: NodeId, service: &Declared) -> BTreeMap<PathBuf, u64> {
+        let versions = |places: &InMemory| images::file_versions(&places.layer, places.mounts.clone());
+        let mut files = self.in_memory.lock().get(&node).map(versions).unwrap_or_default();
+        // No machine keeps /run, and Python compiles its modules again.
+        let not_data = || service.section.not_data.iter().map(String::as_str).chain(["/run"]);
+        files.retain(|path, _| !not_data().any(|folder| path.starts_with(folder)) && !path.iter().any(|name| name == "__pycache__"));
+        files
+    }
+
+
     pub(super) fn upgrade(&self, node: NodeId, programs: &Path) {
         self.upgrades.lock().insert(node, programs.to_owned());
     }
@@ -106,14 +130,6 @@ impl Launcher {
         let argv = scope.command(field, command)?;
         let mut environment = scope.environment(&format!("{}.env", service.field), &node.env)?;
         let files = files(adapter, service, &scope, &own.data)?;
-        let assertions = assertions::folder(adapter, options);
-        if let Some(folder) = &assertions {
-            environment.extend(assertions::environment(
-                folder,
-                &context.node.to_string(),
-                starts + 1,
-            )?);
-        }
         let mut migrate = match adapter.upgrade.as_ref().filter(|_| upgrade.is_some()) {
             Some(section) => scope.command("upgrade.migrate", &section.migrate)?,
             None => Vec::new(),
@@ -134,7 +150,10 @@ impl Launcher {
             if !adapter.is_built_in() && !is_found_later(&argv) {
                 find_program(field, argv.first().map_or("", String::as_str))?;
             }
-            let mut files = files;
+            if let Some(channels) = &self.channels {
+    environment.extend(assertions::environment(&channels.assertions, &context.node.to_string(), starts + 1)?);
+}
+let mut files = files;
             environment.extend(place_in_tmp(&mut files, &own_tmp(&context.log)));
             let argv = with_environment(environment, after_migration(migrate, &marker, argv));
             let argv = argv.into_iter().map(OsString::from).collect();
@@ -142,9 +161,6 @@ impl Launcher {
             return Ok(Launch { files, volumes: None, argv });
         };
         let volumes = self.furnish(&mut stage, adapter, context, starts, &options.cluster)?;
-        if let Some(folder) = assertions.filter(|_| stage.container.has_all_users) {
-            assertions::open_to_all_users(&folder, &context.node.to_string())?;
-        }
         if stage.container.is_new && own.data.is_dir() {
             stage.container.give_to_user(&own.data)?;
         }
@@ -155,6 +171,7 @@ impl Launcher {
             stage.check_program(field, &argv)?;
         }
         stage.container.environment.extend(environment);
+if let Some(channels) = &self.channels { channels.connect(&mut stage.container, context.node, starts + 1)?; }
         let texts = context.log.with_file_name(FOR_CONTAINER);
         let files = files.into_iter().map(|file| file.placed(&mut stage, &volumes, &texts));
         let files = files.collect::<io::Result<_>>()?;
@@ -199,16 +216,18 @@ impl Launcher {
         if tmp.is_dir() && !layer.exists() {
             std::fs::remove_dir_all(&tmp).and_then(|()| std::fs::create_dir(&tmp))?;
         }
-        container.layer = Some(layer);
+        container.layer = Some(layer.clone());
         for folder in context.log.parent().into_iter().chain([context.data.as_path()]) {
             container.share(image, folder);
         }
         let shared = images::layers_folder().join(format!("shared-{run}"));
-        let volumes = Volumes::new(adapter, service, image, context, &shared)?;
+        let volumes = Volumes::new(adapter, service, image, context, &shared, is_new)?;
         if !service.is_of_node_section() {
             let volumes = volumes.with_root(image, self.disk_root(image, &context.data)?);
             volumes.mount_in(container);
-            return Ok(volumes);
+            self.in_memory.lock().insert(context.node, InMemory { layer, mounts: volumes.writable_in_memory.clone() });
+adapter.add_names(container, service, context.node);
+return Ok(volumes);
         }
         container
             .hosts

@@ -70,16 +70,22 @@ pub(crate) fn success(ended: Ended) -> Result<String, String> {
     if ended.status == 0 {
         return Ok(ended.stdout);
     }
-    let output = if ended.stderr.is_empty() { &ended.stdout } else { &ended.stderr };
-    let left_out = output.chars().count().saturating_sub(SHOWN_MAX);
-    let end: String = output.chars().skip(left_out).collect();
-    let colon = match left_out {
-        _ if end.is_empty() => "",
-        0 => ": ",
-        _ => ": ...",
+    let output = match [&ended.stdout, &ended.stderr].map(|output| shown_end(output)) {
+        [stdout, stderr] if stdout.is_empty() || stderr.is_empty() => stdout + &stderr,
+        [stdout, stderr] => format!("{stdout}{STDERR}{stderr}"),
     };
-    Err(format!("{FAILED} {}{colon}{}", ended.status, end.replace('\n', " | ")))
+    let colon = if output.is_empty() { "" } else { ": " };
+    Err(format!("{FAILED} {}{colon}{output}", ended.status))
 }
 
+/// The end of an output, on one line.
+fn shown_end(output: &str) -> String {
+    let left_out = output.chars().count().saturating_sub(SHOWN_MAX);
+    let end: String = output.chars().skip(left_out).collect();
+    format!("{}{}", if left_out == 0 { "" } else { "..." }, end.replace('\n', " | "))
+}
+
+/// Stands between the two outputs in an error.
+pub(crate) const STDERR: &str = " | on stderr: ";
 /// The beginning of the error of a command that has ended by itself.
 pub(crate) const FAILED: &str = "ended with status";

@@ -11,9 +11,15 @@
 //! operators.rs   members, leadership and snapshots by such commands
 //! running_cluster.rs  the data of a run in a cluster that it does not start
 //! assertions.rs  the files of the Antithesis SDKs
+//! channels.rs    the same for a container: assertion_pipe.rs, stop_requests.rs
+//! copies.rs      the first files of a volume
 //! ```
 
+mod assertion_pipe;
 pub mod assertions;
+pub(crate) mod channels;
+mod copies;
+mod stop_requests;
 pub(crate) mod commands;
 mod launch;
 pub(crate) mod live;
@@ -27,7 +33,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -36,6 +42,7 @@ use parking_lot::Mutex;
 use platform::{NodeCommand, NodeId};
 use workloads::workload::{Interface, Workload};
 
+use self::channels::Channels;
 use self::commands::{Addresses, Commands};
 use self::launch::{Launch, Launcher};
 use self::operators::CommandOperators;
@@ -43,6 +50,7 @@ use self::running_cluster::Tenancy;
 use crate::command::ClientPrograms;
 use crate::command::shortened;
 use crate::own_load::TestCommands;
+use crate::service::StopFaults;
 use crate::{
     Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, CommandCall, FaultCommand,
     LogRules, NodeContext, NodeStatus, Nodes, OwnFault, ReplicaState, System, SystemOptions,
@@ -56,17 +64,18 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// Creates the system that a description describes.
 pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
-    let wire: Arc<dyn System> = match adapter.wire() {
+    let channels = Channels::new(&adapter, &options).map(Arc::new);
+let wire: Arc<dyn System> = match adapter.wire() {
         Some(protocol) => Arc::from((protocol.build)(options.clone())),
         None if let Some(load) = adapter.own_load() => {
-            Arc::new(TestCommands::new(load.clone(), &adapter, &options))
+            Arc::new(TestCommands::new(load.clone(), &adapter, &options, channels.clone()))
         }
         None => Arc::new(ClientPrograms::new(&adapter, &options)),
     };
     let has_commands = adapter.operators.commands().iter().any(|(_, command)| !command.is_empty());
     let origin = match adapter.external {
         Some(_) => Origin::Running(Tenancy::new(&adapter, &options)),
-        None => Origin::Launched(Launcher::default()),
+        None => Origin::Launched(Launcher::new(channels.clone())),
     };
     let commands = Arc::new(Commands::new(adapter.clone(), options));
     let operators = CommandOperators { commands: commands.clone(), wire: wire.clone() };
@@ -75,8 +84,7 @@ pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
         wire,
         commands,
         operators: has_commands.then_some(operators),
-        origin,
-        prepared: Mutex::default(),
+        origin, channels, prepared: Mutex::default(),
         is_initialized: AtomicBool::new(false),
         replica_failure: Mutex::default(),
     })
@@ -87,7 +95,7 @@ struct Described {
     wire: Arc<dyn System>,
     commands: Arc<Commands>,
     operators: Option<CommandOperators>,
-    origin: Origin,
+    origin: Origin, channels: Option<Arc<Channels>>,
     /// The command of each node that was prepared and not started yet.
     prepared: Mutex<BTreeMap<NodeId, Vec<OsString>>>,
     is_initialized: AtomicBool,
@@ -213,6 +221,10 @@ impl Nodes for Described {
         Some(Box::pin(async move { commands.post_start(node, address).await }))
     }
 
+    fn awaited_setup(&self) -> Option<Duration> {
+        self.wire.awaited_setup()
+    }
+
     fn start_hint(&self, node: NodeId) -> Option<String> {
         self.adapter.user_hint(self.adapter.service_of(node).ok()?)
     }
@@ -297,6 +309,27 @@ impl Nodes for Described {
 impl System for Described {
     fn before_load(&self) -> BoxFuture<'_, ()> {
         self.wire.before_load()
+    }
+
+    fn abandon_load(&self) {
+        self.wire.abandon_load();
+    }
+
+    fn stop_faults_with(&self, handler: StopFaults) {
+        if let Some(channels) = &self.channels {
+            channels.stop_requests.handle_with(handler);
+        }
+    }
+
+    fn flush_assertions(&self) -> Result<(), String> {
+        self.channels.as_ref().map_or(Ok(()), |channels| channels.flush())
+    }
+
+    fn data_in_memory(&self, node: NodeId) -> BTreeMap<PathBuf, u64> {
+        match (&self.origin, self.adapter.service_of(node)) {
+            (Origin::Launched(launcher), Ok(service)) => launcher.data_in_memory(node, service),
+            _ => BTreeMap::new(),
+        }
     }
 
     fn end_load(&self) {

@@ -95,7 +95,7 @@ impl Commands {
         hook: &Hook,
     ) -> std::io::Result<LiveCommand> {
         let mut command =
-            super::commands::without_assertions(scope.command(&format!("{field}.run"), &hook.run)?);
+            LiveCommand::new(scope.command(&format!("{field}.run"), &hook.run)?);
         command.environment.extend(scope.environment(&format!("{field}.env"), &hook.env)?);
         command.working_folder.clone_from(&hook.working_folder);
         Ok(match self.adapter.image_of(service)?.zip(hook.user.as_ref()) {

@@ -4,28 +4,29 @@
 //! data/own                    `{{ data }}` of the templates
 //! data/volumes/var_lib_etcd   mounted on /var/lib/etcd
 //! data/root                   for a service: the other files that it writes
-//! in memory                   volumes of several nodes, copies that are only read, and `memory`
+//! data/shared/1-backups       a volume that other nodes mount too; see `description::storage`
+//! in memory                   other shared volumes, copies that are only read, and `memory`
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
 use images::{Bind, Container, DiskRoot, Image};
+use platform::NodeId;
 
+use super::copies::{Copier, install_root};
 use crate::description::sections::Mount;
 use crate::description::services::Declared;
+use crate::description::storage::Origin;
 use crate::{Adapter, NodeContext};
 
+const SHARED: &str = "shared";
 const OWN: &str = "own";
 const VOLUMES: &str = "volumes";
 pub(super) const ROOT: &str = "root";
-/// The folder beside a description that has the runs, and so is never copied.
-const RESULTS: &str = "results";
-/// Most bytes of one copy from the machine.
-const COPY_BYTES_MAX: u64 = 2 << 30;
 
 /// The context that templates and protocols see. Programs such as `initdb` want an empty folder, so
 /// the volumes are beside theirs.
@@ -48,12 +49,17 @@ enum Content {
     None,
     OfImage(PathBuf),
     OfMachine(PathBuf),
-    /// None at each start.
+    /// Those that an earlier container has left there.
+Existing,
+/// None at each start.
     Memory,
 }
 
 struct Volume {
     bind: Bind,
+    /// The place of its content. The bind may show only a part of it.
+    place: PathBuf,
+    is_on_disk: bool,
     content: Content,
     is_read_only: bool,
 }
@@ -65,6 +71,8 @@ pub(super) struct Volumes {
     /// The files of its image, and those of them that its disk gets.
     root: Option<(PathBuf, DiskRoot)>,
     results: PathBuf,
+/// The shared mounts that no disk fault reaches.
+pub(super) writable_in_memory: Vec<Bind>,
 }
 
 /// The name of a folder for a path, which no other path has.
@@ -72,10 +80,11 @@ fn flat(path: &str) -> String {
     path.trim_start_matches('/').replace('_', "__").replace('/', "_")
 }
 
-/// The name under which several mounts mean the same files.
-fn identity(mount: &Mount) -> Option<String> {
-    let of_volume = mount.volume.as_ref().map(|name| format!("volume-{}", flat(name)));
-    of_volume.or_else(|| Some(format!("copy-{}", flat(mount.copy.as_ref()?))))
+
+/// The data folder of another node, which lies in its folder as this node's does.
+fn data_of(node: NodeId, context: &NodeContext) -> PathBuf {
+    let own = context.log.parent().unwrap_or(&context.log);
+    own.with_file_name(node.to_string()).join(context.data.strip_prefix(own).unwrap_or("data".as_ref()))
 }
 
 impl Volumes {
@@ -85,12 +94,12 @@ impl Volumes {
         service: &Declared,
         image: &Image,
         context: &NodeContext,
-        shared: &Path,
+        shared: &Path, is_new: bool,
     ) -> io::Result<Volumes> {
         let plain = image.volumes().iter().chain(&service.section.volumes);
         let plain = plain.map(|path| Mount { path: path.clone(), ..Mount::default() });
         let here = adapter.folder().unwrap_or(Path::new(""));
-        let mut all = BTreeMap::new();
+        let mut all = BTreeMap::new(); let mut writable_in_memory = Vec::new();
         for mount in plain.chain(service.section.mounts.iter().cloned()) {
             let inside: PathBuf = Path::new("/").join(&mount.path).components().collect();
             if inside.parent().is_none()
@@ -99,32 +108,36 @@ impl Volumes {
                 return Err(io::Error::other(format!("{:?} cannot be a volume", mount.path)));
             }
             let name = flat(&inside.to_string_lossy());
-            let is_shared = |own: &String| mount.read_only || users(adapter, own) > 1;
-            let outside = match identity(&mount).filter(is_shared) {
-                Some(identity) => shared.join(identity),
+            let common = adapter.storage().shared(service, &mount);
+            let place = match common {
+                Some(common) => common.disk.map_or_else(|| shared.to_owned(), |owner| data_of(owner, context).join(SHARED)).join(&common.name),
                 None if mount.memory => shared.join(format!("{}-{name}", context.node)),
                 None => context.data.join(VOLUMES).join(name),
             };
-            let content = match &mount.copy {
-                Some(source) => {
-                    here.join(source).canonicalize().map_or(Content::None, Content::OfMachine)
-                }
-                None if mount.memory => Content::Memory,
-                None => image
-                    .find(&inside)
-                    .filter(|_| !mount.empty)
-                    .map_or(Content::None, Content::OfImage),
+            let source = match common.map(|common| &common.origin) {
+                Some(Origin::Copy(outermost)) => Some(outermost.clone()),
+                _ => mount.copy.as_ref().map(|source| here.join(source)),
             };
-            all.insert(
-                inside.clone(),
-                Volume { bind: Bind { inside, outside }, content, is_read_only: mount.read_only },
-            );
+            let of_image = image.find(&inside).filter(|_| !mount.empty && source.is_none());
+            // As in Docker, a new container fills a volume that is still empty.
+            let fills = || is_new && of_image.is_some() && place.read_dir().is_ok_and(|mut files| files.next().is_none());
+            let content = match source {
+                _ if mount.memory => Content::Memory,
+                _ if place.exists() && !fills() => Content::Existing,
+                Some(source) => source.canonicalize().map_or(Content::None, Content::OfMachine),
+                None => of_image.map_or(Content::None, Content::OfImage),
+            };
+            let outside = place.iter().chain(common.into_iter().flat_map(|common| &common.below)).collect();
+            let bind = Bind { inside: inside.clone(), outside };
+            let is_on_disk = !place.starts_with(shared);
+            writable_in_memory.extend((!is_on_disk && !mount.read_only && !mount.memory).then(|| bind.clone()));
+            all.insert(inside, Volume { bind, place, is_on_disk, content, is_read_only: mount.read_only });
         }
         Ok(Volumes {
             data: context.data.clone(),
             all: all.into_values().collect(),
             root: None,
-            results: here.join(RESULTS),
+            results: here.join("results"), writable_in_memory,
         })
     }
 
@@ -139,7 +152,7 @@ impl Volumes {
     }
 
     pub(super) fn mount_in(&self, container: &mut Container) {
-        for Volume { bind, content, is_read_only } in &self.all {
+        for Volume { bind, content, is_read_only, .. } in &self.all {
             container.binds.push(bind.clone());
             container.read_only.extend(is_read_only.then(|| bind.inside.clone()));
             container
@@ -152,120 +165,53 @@ impl Volumes {
     /// Creates the missing ones with their first files, so that no power loss takes them away.
     pub(super) fn install(&self) -> io::Result<()> {
         let folder = self.data.join(VOLUMES);
-        let is_due = |volume: &&Volume| {
-            matches!(volume.content, Content::Memory) || !volume.bind.outside.exists()
-        };
-        let missing = Vec::from_iter(self.all.iter().filter(is_due));
-        if missing.is_empty() && folder.exists() {
-            return Ok(());
-        }
-        if let Some((image, root)) = self.root.as_ref().filter(|_| !folder.exists()) {
+        let is_new = !folder.exists();
+        if let Some((image, root)) = self.root.as_ref().filter(|_| is_new) {
             install_root(image, root, &self.data.join(ROOT))?;
         }
         fs::create_dir_all(&folder)?;
-        for Volume { bind: Bind { inside, outside }, content, .. } in missing {
-            self.create(outside, content).map_err(|error| {
-                io::Error::new(
-                    error.kind(),
-                    format!("create its mount {}: {error}", inside.display()),
-                )
+        for volume in &self.all {
+            self.create(volume).and_then(|()| volume.create_part()).map_err(|error| {
+                io::Error::new(error.kind(), format!("create its mount {}: {error}", volume.bind.inside.display()))
             })?;
         }
-        folder.ancestors().take(3).try_for_each(|folder| File::open(folder)?.sync_all())
+        if is_new { sync_with_parents(&folder) } else { Ok(()) }
     }
 
-    fn create(&self, place: &Path, content: &Content) -> io::Result<()> {
-        place
-            .parent()
-            .filter(|parent| !parent.starts_with(&self.data))
-            .map_or(Ok(()), fs::create_dir_all)?;
+    fn create(&self, Volume { place, content, is_on_disk, .. }: &Volume) -> io::Result<()> {
+        let parent = place.parent().unwrap_or(place);
+        fs::create_dir_all(parent)?;
         match content {
-            Content::None => fs::create_dir(place),
-            Content::OfImage(source) => Copier::of_image().copy(source, place),
-            Content::OfMachine(source) => {
-                let mut copier = Copier {
-                    bytes_left: COPY_BYTES_MAX,
-                    left_out: Some(&self.results),
-                    keeps_owners: images::has_all_users(),
-                };
-                copier.copy(source, place)
-            }
+            Content::Existing => return Ok(()),
+            Content::None => fs::create_dir_all(place)?,
+            Content::OfImage(source) => Copier::of_image(*is_on_disk).copy(source, place)?,
+            // Another mount of this container has the same source.
+            Content::OfMachine(_) if place.exists() => return Ok(()),
+            Content::OfMachine(source) => Copier::of_machine(&self.results, *is_on_disk).copy(source, place)?,
             Content::Memory => {
                 if place.exists() {
                     fs::remove_dir_all(place)?;
                 }
                 fs::create_dir(place)?;
-                fs::set_permissions(place, Permissions::from_mode(0o1777))
+                fs::set_permissions(place, Permissions::from_mode(0o1777))?;
             }
         }
+        if *is_on_disk { sync_with_parents(parent) } else { Ok(()) }
     }
 }
 
-/// The number of mounts of all nodes that have these files.
-fn users(adapter: &Adapter, wanted: &String) -> usize {
-    let of_service = |service: &Declared| {
-        let mounts =
-            service.section.mounts.iter().filter(|mount| identity(mount).as_ref() == Some(wanted));
-        mounts.count() * service.numbers.len()
-    };
-    adapter.declared_services().iter().map(of_service).sum()
-}
-
-fn install_root(image: &Path, root: &DiskRoot, place: &Path) -> io::Result<()> {
-    for folder in &root.folders {
-        fs::create_dir_all(place.join(folder))?;
-        fs::set_permissions(place.join(folder), image.join(folder).metadata()?.permissions())?;
-    }
-    for path in &root.copied {
-        Copier::of_image().copy(&image.join(path), &place.join(path))?;
-    }
-    // Programs expect it, and an engine would mount memory there if the image lacks it.
-    let tmp = place.join("tmp");
-    if tmp.symlink_metadata().is_err() {
-        fs::create_dir(&tmp)?;
-        fs::set_permissions(&tmp, Permissions::from_mode(0o1777))?;
-    }
-    root.folders.iter().try_for_each(|folder| File::open(place.join(folder))?.sync_all())
-}
-
-/// Copies files durably.
-struct Copier<'a> {
-    bytes_left: u64,
-    left_out: Option<&'a Path>,
-    keeps_owners: bool,
-}
-
-impl Copier<'_> {
-    fn of_image() -> Copier<'static> {
-        Copier { bytes_left: u64::MAX, left_out: None, keeps_owners: false }
-    }
-
-    fn copy(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        let metadata = from.symlink_metadata()?;
-        self.bytes_left = self.bytes_left.checked_sub(metadata.len()).ok_or_else(|| {
-            io::Error::other(format!("its source has more than {} MiB", COPY_BYTES_MAX >> 20))
-        })?;
-        if metadata.is_symlink() {
-            return symlink(fs::read_link(from)?, to);
+impl Volume {
+    /// Creates the part that it shows, if that is missing.
+    fn create_part(&self) -> io::Result<()> {
+        let part = &self.bind.outside;
+        // A container may have put it there, and it would lead to the files of the machine.
+        if part.ancestors().take_while(|step| *step != self.place).any(Path::is_symlink) {
+            return Err(io::Error::other("its source has become a symbolic link"));
         }
-        if metadata.is_dir() {
-            fs::create_dir(to)?;
-            // Sorted, because the order of a folder differs between machines.
-            let names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name()));
-            for name in names.collect::<io::Result<BTreeSet<_>>>()? {
-                if self.left_out != Some(&from.join(&name)) {
-                    self.copy(&from.join(&name), &to.join(&name))?;
-                }
-            }
-            fs::set_permissions(to, metadata.permissions())?;
-        } else if metadata.is_file() {
-            fs::copy(from, to)?;
-        } else {
-            return Ok(());
-        }
-        if self.keeps_owners {
-            lchown(to, Some(metadata.uid()), Some(metadata.gid()))?;
-        }
-        File::open(to)?.sync_all()
+        if part.exists() { Ok(()) } else { fs::create_dir_all(part) }
     }
+}
+
+fn sync_with_parents(folder: &Path) -> io::Result<()> {
+    folder.ancestors().take(3).try_for_each(|folder| File::open(folder)?.sync_all())
 }

@@ -12,6 +12,9 @@
 pub(crate) mod compose;
 pub(crate) mod containers;
 mod field_check;
+mod hosts;
+mod roles;
+pub(crate) mod storage;
 pub(crate) mod mistake;
 mod own_fault;
 mod own_workload;
@@ -40,14 +43,14 @@ use workloads::history::decode_text;
 use workloads::registry;
 use workloads::workload::Workload;
 
-pub use self::compose::{RECORDED_TRANSLATION, translate_compose_file};
+pub use self::compose::{RECORDED_TRANSLATION, VariableHashes, explain_compose_file, translate_compose_file};
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;
 use self::own_workload::{OwnWorkload, WorkloadSection};
 pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
 use self::services::Declared;
 use crate::access::{Login, Tls};
-use crate::own_load::OwnLoad;
+use crate::own_load::{Images, OwnLoad};
 use crate::protocol::{self, Protocol};
 use crate::setup::Parameter;
 use crate::{Operator, Setting, SystemEntry};
@@ -143,7 +146,7 @@ struct Facts {
     fault_commands: Vec<FaultCommand>,
     tls: Option<Tls>,
     services: Vec<Declared>,
-    hosts: Option<Hosts>,
+    hosts: Option<Hosts>, storage: storage::Storage,
     /// The description that stands for the compose file.
     translation: Option<String>,
     own_load: Option<Arc<OwnLoad>>,
@@ -254,8 +257,8 @@ impl Adapter {
         field_check::check(self)?;
         self.facts.hosts = self.assign_hosts()?;
         if self.has_own_load() {
-            self.facts.own_load = Some(Arc::new(OwnLoad::discover(self)?));
-        }
+            self.facts.own_load = Some(Arc::new(OwnLoad::discover(self, Images::Read)?)); }
+self.facts.storage = storage::Storage::new(self);
         let stem = Path::new(origin).file_stem().unwrap_or_default().to_string_lossy();
         self.facts.name = leak(self.name.as_deref().unwrap_or(&stem));
         let install = self.version.install.as_deref();
@@ -397,22 +400,13 @@ impl Adapter {
         self.facts.own_load.as_ref()
     }
 
-    /// The names of the test commands of a workload, such as `bank/first_open`.
-    pub fn test_commands<'a>(&'a self, workload: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-        let commands = self.own_load().map_or(&[][..], |load| load.commands(workload));
-        commands.iter().map(|command| command.name.as_str())
-    }
 
-    /// Most test commands that begin in a second.
-    pub fn command_rate(&self) -> f64 {
-        self.tests.rate.unwrap_or(crate::own_load::RATE)
-    }
 
     /// Sentences about the ways in which a run differs from what the description asks for.
     pub fn remarks(&self) -> Vec<String> {
         let of_users =
             self.declared_services().iter().filter_map(|service| self.user_remark(service));
-        of_users.chain(self.facts.own_load.iter().flat_map(|load| load.remarks.clone())).collect()
+        of_users.chain(self.ignored_keys()).chain(self.facts.own_load.iter().flat_map(|load| load.remarks.clone())).collect()
     }
 
     /// Whether this is a workload of the description whose operations have no key.

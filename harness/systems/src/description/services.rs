@@ -1,6 +1,6 @@
-//! The services of a description: their sections, the numbers of their nodes, and their machines.
+//! The services of a description: their sections, and the numbers of their nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -8,13 +8,13 @@ use std::str::FromStr;
 use images::{HealthCheck, Image};
 use nix::sys::signal::Signal;
 use platform::NodeId;
-use platform::hosts::{Host, Hosts, Subnet};
+use platform::hosts::Hosts;
 use serde::Deserialize;
 
 use super::Adapter;
 use super::mistake::Mistake;
 use super::sections::{Argument, Command, Node};
-use crate::service::{Exposure, Service};
+use crate::service::{RestartPolicy, Service};
 
 /// The port in the addresses of a service that names none, as on the platforms.
 const USUAL_PORT: u16 = 7000;
@@ -131,62 +131,6 @@ impl Adapter {
         Ok(all)
     }
 
-    /// Gives each node its address and its names; none for `[node]`.
-    pub(super) fn assign_hosts(&self) -> Result<Option<Hosts>, Mistake> {
-        if !self.has_services() {
-            return Ok(None);
-        }
-        let given = self.network.subnet.as_deref().map(Subnet::from_str).transpose();
-        let given = given.map_err(|reason| Mistake::new("network.subnet", reason))?;
-        let subnet = given.unwrap_or(Subnet::USUAL);
-        let mut fixed = BTreeSet::new();
-        for Declared { field, section, .. } in self.declared_services() {
-            if let Some(address) = section
-                .addresses
-                .iter()
-                .find(|address| !subnet.contains(**address) || !fixed.insert(**address))
-            {
-                let reason = format!("{address} is taken, or no address of the subnet {subnet}");
-                return Err(Mistake::new(format!("{field}.addresses"), reason));
-            }
-        }
-        let mut free = subnet.addresses().filter(|address| !fixed.contains(address));
-        let too_small =
-            || Mistake::new("network.subnet", "it is too small for the nodes and the harness");
-        // In a subnet of Docker the machine has the first address.
-        let harness =
-            if given.is_some() { free.next() } else { free.next_back() }.ok_or_else(too_small)?;
-        let mut nodes = Vec::new();
-        for service in self.declared_services() {
-            let Declared { name, section, numbers, .. } = service;
-            for (index, node) in service.nodes().enumerate() {
-                let address = section
-                    .addresses
-                    .get(index)
-                    .copied()
-                    .or_else(|| free.next())
-                    .ok_or_else(too_small)?;
-                let numbered = || {
-                    if numbers.len() == 1 { name.clone() } else { format!("{name}-{}", index + 1) }
-                };
-                let mut host =
-                    Host::new(address, section.host_name.clone().unwrap_or_else(numbered));
-                for alias in [name.clone()]
-                    .into_iter()
-                    .chain(section.names.clone())
-                    .chain([node.to_string()])
-                {
-                    // A service may be named like a node.
-                    let is_taken = alias != *name && self.service_named(&alias).is_some();
-                    if alias != host.name && !host.aliases.contains(&alias) && !is_taken {
-                        host.aliases.push(alias);
-                    }
-                }
-                nodes.push(host);
-            }
-        }
-        Ok(Some(Hosts::new(subnet, nodes, harness)))
-    }
 
     pub(crate) fn declared_services(&self) -> &[Declared] {
         &self.facts.services
@@ -256,16 +200,6 @@ impl Adapter {
         // A run has loaded its images before, and reported their errors.
         let image = self.image_of(declared).ok().flatten();
         let usual = Service::single(nodes);
-        // Test commands keep their state in files that they do not sync.
-        let has_commands = self
-            .facts
-            .own_load
-            .iter()
-            .any(|load| declared.nodes().any(|node| load.has_commands_on(node)));
-        let is_exposed = |(word, exposure): &(&str, Exposure)| {
-            let is_spared = section.spare.iter().any(|spared| spared == word || spared == "all");
-            !(is_spared || section.job || has_commands && *exposure == Exposure::Disk)
-        };
         Service {
             name: name.clone(),
             group: section.group.clone().unwrap_or_else(|| name.clone()),
@@ -277,7 +211,10 @@ impl Adapter {
             port: section.port,
             is_served: self.is_served(declared),
             is_job: section.job,
-            may_finish: section.may_finish && !has_commands && !self.client.services.contains(name),
+            may_finish: self.may_finish(declared),
+is_load: self.is_load(declared),
+must_stay_up: section.restarts != RestartPolicy::Never || self.has_own_load(),
+disk_sharers: self.storage().machine_of(declared),
             after: section.after.clone(),
             has_health_check: !section.job
                 && (section.ready.is_none() && section.port.is_some()
@@ -286,12 +223,7 @@ impl Adapter {
                 .start_timeout
                 .or(self.node.start_timeout)
                 .unwrap_or(usual.start_timeout),
-            exposures: Exposure::ALL
-                .into_iter()
-                .filter(is_exposed)
-                .map(|(_, exposure)| exposure)
-                .collect(),
-            restarts: section.restarts,
+            exposures: self.exposures(declared), restart_limit: section.restart_limit,restarts: section.restarts,
             stop_signal: declared.stop_signal(image.as_deref()),
             stop_timeout: section.stop_timeout,
         }

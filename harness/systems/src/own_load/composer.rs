@@ -11,7 +11,7 @@ use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, EventKind, Value};
 
 use super::templates::{Kind, TestCommand};
-use super::{ASSERT, FIRST};
+use super::{ASSERT, FIRST, PlacedCommand};
 
 /// Choices for the number of parallel drivers at once, and for the weight of a command.
 const AT_ONCE: [usize; 4] = [1, 2, 3, 5];
@@ -59,12 +59,28 @@ pub(crate) struct Composer {
     last: Option<(usize, Invocation)>,
 }
 
-fn invocation(command: &TestCommand) -> Invocation {
+pub(super) fn invocation(command: &TestCommand) -> Invocation {
     Invocation { f: command.kind.prefix(), key: None, value: command.name.clone().into() }
 }
 
 fn plain(f: &'static str) -> Invocation {
     Invocation { f, key: None, value: Value::Null }
+}
+
+/// Each sequence has one `first_`, either one singleton or all other drivers, every `anytime_`, and one
+/// final check.
+pub(super) fn sequences(commands: &[TestCommand]) -> Vec<Vec<PlacedCommand>> {
+    let by_name = BTreeMap::from_iter(commands.iter().rev().map(|command| (&command.name, command)));
+    let all = |kinds: &[Kind]| Vec::from_iter(by_name.values().copied().filter(|command| kinds.contains(&command.kind)));
+    let each = |kinds: &[Kind]| Vec::from_iter(all(kinds).into_iter().map(|command| vec![command]));
+    let drivers = [vec![all(&[Kind::Parallel, Kind::Serial])], each(&[Kind::Singleton])].concat();
+    let mut stages = [each(&[Kind::First]), drivers, vec![all(&[Kind::Anytime])], each(&[Kind::Eventually, Kind::Finally])];
+    stages.iter_mut().for_each(|choices| choices.retain(|choice| !choice.is_empty()));
+    let sequence = |turn: usize| {
+        let chosen = stages.iter().filter_map(|choices| choices.get(turn % choices.len().max(1))).flatten();
+        chosen.map(|command| PlacedCommand { node: command.node, invocation: invocation(command) }).collect()
+    };
+    (0..stages.iter().map(Vec::len).max().unwrap_or(0)).map(sequence).collect()
 }
 
 impl Composer {
@@ -133,15 +149,16 @@ impl Composer {
 
     /// A command that checks the end of the run, or else one that shows that the system works again.
     fn draw_last(&mut self) -> (usize, Invocation) {
-        let checks_end =
-            |kind: Kind| kind == Kind::Eventually || kind == Kind::Finally && !self.has_killed;
-        let repeats = |kind: Kind| matches!(kind, Kind::Parallel | Kind::Serial | Kind::Anytime);
-        let has_check = self.choices.iter().any(|choice| checks_end(choice.command.kind));
-        let fits = |choice: &&Choice| {
-            if has_check { checks_end(choice.command.kind) } else { repeats(choice.command.kind) }
+        let preference = |choice: &Choice| match choice.command.kind {
+            Kind::Finally if self.has_killed => None,
+            Kind::Eventually | Kind::Finally => Some(2),
+            Kind::Anytime => Some(1),
+            Kind::Parallel | Kind::Serial => Some(0),
+            Kind::First | Kind::Singleton => None,
         };
-        let fitting = Vec::from_iter(self.choices.iter().filter(fits));
-        let Some(Choice { command, .. }) = fitting.choose(&mut self.rng) else {
+        let best = self.choices.iter().filter_map(preference).max();
+        let fitting = Vec::from_iter(self.choices.iter().filter(|choice| best.is_some() && preference(choice) == best));
+let Some(Choice { command, .. }) = fitting.choose(&mut self.rng) else {
             return (0, plain(ASSERT));
         };
         (self.nodes.iter().position(|node| *node == command.node).unwrap_or(0), invocation(command))
@@ -189,7 +206,9 @@ impl Generator for Composer {
     }
 
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        if self.last.is_none() && self.phase == Phase::Load {
+        // A singleton that has run is a whole test, so no assertion is awaited after it.
+let is_complete = self.choices.iter().all(|choice| matches!(choice.command.kind, Kind::First | Kind::Singleton)) && self.has_begun_driver && !self.has_killed;
+if self.last.is_none() && self.phase == Phase::Load && !is_complete {
             self.last = Some(self.draw_last());
         }
         Vec::from_iter(

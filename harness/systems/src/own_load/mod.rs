@@ -15,15 +15,22 @@ mod templates;
 
 use std::time::Duration;
 
+use platform::NodeId;
+use workloads::generator::Invocation;
+
 pub(crate) use self::runner::TestCommands;
-pub(crate) use self::templates::OwnLoad;
+pub(crate) use self::templates::{FOLDER as TEMPLATES, Images, OwnLoad};
+use self::templates::Kind;
+use crate::Adapter;
 
 /// The function of the operation that waits until an assertion is evaluated.
 pub const ASSERT: &str = "assert";
 /// The function of the operation that reports the command `first_`, which precedes the load.
 pub const FIRST: &str = "first";
-/// Time limit of a command before the load or after it.
+/// Time limit of a command before the load or after it, unless the description has a limit.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(240);
+/// The same for the report that the set-up is complete.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(600);
 /// Commands in a second, unless the description has a rate.
 pub(crate) const RATE: f64 = 4.0;
 
@@ -38,8 +45,8 @@ pub fn is_failure(error: &str) -> bool {
 pub struct FailedCommand<'a> {
     /// Its exit status.
     pub status: &'a str,
-    /// The last line that it printed.
-    pub last_line: Option<&'a str>,
+    /// The last line of its stdout and of its stderr, where it printed any.
+pub last_lines: Vec<&'a str>,
 }
 
 /// Decodes the error of an operation, which is all that a history has of such a command.
@@ -48,6 +55,59 @@ pub fn failed_command(error: &str) -> Option<FailedCommand<'_>> {
     let (status, output) = rest.split_once(": ").unwrap_or((rest, ""));
     Some(FailedCommand {
         status,
-        last_line: output.rsplit(" | ").find(|line| !line.trim().is_empty()),
+        last_lines: output.splitn(2, crate::described::live::STDERR).filter_map(|part| part.rsplit(" | ").find(|line| !line.trim().is_empty())).collect(),
     })
+}
+
+/// Whether a command such as `bank/finally_total` ends a run.
+#[doc(hidden)]
+pub fn is_final_check(command: &str) -> bool {
+    Kind::of(command).is_some_and(Kind::is_final)
+}
+
+/// Whether a command checks the system, and makes no load.
+#[doc(hidden)]
+pub fn is_check(command: &str) -> bool {
+    is_final_check(command) || Kind::of(command) == Some(Kind::Anytime)
+}
+
+/// A test command in its container.
+#[derive(Debug)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct PlacedCommand {
+    pub node: NodeId,
+    pub invocation: Invocation,
+}
+
+impl Adapter {
+    /// The names of the test commands of a workload, such as `bank/first_open`.
+    pub fn test_commands<'a>(&'a self, workload: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+        let commands = self.own_load().map_or(&[][..], |load| load.commands(workload));
+        commands.iter().map(|command| command.name.as_str())
+    }
+
+    /// Most test commands that begin in a second.
+    pub fn command_rate(&self) -> f64 {
+        self.tests.rate.unwrap_or(RATE)
+    }
+
+    /// The time limit for the report that the set-up is complete; none if the load does not wait for it.
+    pub fn setup_timeout(&self) -> Option<Duration> {
+        let has_commands = self.own_load()?.has_commands();
+        let waits = self.tests.reports_setup.unwrap_or(has_commands) && self.node.assertions != Some(false);
+        waits.then(|| self.tests.setup_timeout.unwrap_or(SETUP_TIMEOUT))
+    }
+
+    /// The time that a test command gets before the load, or after it.
+    pub fn command_timeout(&self) -> Duration {
+        self.tests.command_timeout.unwrap_or(COMMAND_TIMEOUT)
+    }
+
+    /// Sequences that together have every command of a template. The rules allow each sequence on a new
+    /// cluster. Empty without commands.
+    #[doc(hidden)]
+    pub fn command_sequences(&self, workload: &str) -> Vec<Vec<PlacedCommand>> {
+        composer::sequences(self.own_load().map_or(&[], |load| load.commands(workload)))
+    }
 }

@@ -1,5 +1,8 @@
 //! Runs test commands as the operations of clients.
 
+use std::io::{self, Write};
+use std::fs::File;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,29 +11,27 @@ use std::time::Duration;
 
 use images::LiveCommand;
 use parking_lot::Mutex;
-use platform::{NodeId, output};
+use platform::NodeId;
+use record::commands::{self, CommandRecord};
 use rand::SeedableRng;
 use rand::seq::IteratorRandom;
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 use workloads::workload::Interface;
 
 use super::reports::Reports;
 use super::templates::{FOLDER, Kind, OwnLoad};
-use super::{ASSERT, COMMAND_TIMEOUT, FIRST};
-use crate::described::assertions;
+use super::{ASSERT, FIRST, composer};
+use crate::described::channels::Channels;
 use crate::described::live::{self, NoStatus};
 use crate::{Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, SystemOptions};
 
-/// Time for the report that the set-up is complete, unless the description has one.
-const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two looks at the files of the SDKs.
 const POLL: Duration = Duration::from_millis(250);
-/// Time in which a command may still end by itself after the load, and in which an assertion must be
-/// evaluated then.
+/// Time after the load in which an assertion must be evaluated.
 const GRACE: Duration = Duration::from_secs(10);
 
 /// The clients of a system that brings its own load.
@@ -42,11 +43,13 @@ struct Shared {
     seed: u64,
     /// The time for which it waits for the report of the set-up; none if there is no report.
     setup_timeout: Option<Duration>,
-    assertions: Option<PathBuf>,
+    command_timeout: Duration,
+/// The folder of the run.
+folder: Option<PathBuf>, channels: Option<Arc<Channels>>,
     reports: Mutex<Reports>,
     /// The result of `first_`.
     first: Mutex<Option<Completion>>,
-    has_load_ended: watch::Sender<bool>,
+    has_load_ended: watch::Sender<bool>, is_abandoned: watch::Sender<bool>,
     /// Number of commands so far.
     started: AtomicU64,
 }
@@ -55,17 +58,13 @@ impl TestCommands {
     pub(crate) fn new(
         load: Arc<OwnLoad>,
         adapter: &Adapter,
-        options: &SystemOptions,
+        options: &SystemOptions, channels: Option<Arc<Channels>>,
     ) -> TestCommands {
-        let reports_setup = adapter.tests.reports_setup.unwrap_or(load.has_commands());
         TestCommands(Arc::new(Shared {
             load,
             workload: options.workload,
             seed: options.seed,
-            setup_timeout: reports_setup
-                .then(|| adapter.tests.setup_timeout.unwrap_or(SETUP_TIMEOUT)),
-            assertions: assertions::folder(adapter, options),
-            reports: Mutex::default(),
+            setup_timeout: adapter.setup_timeout(), command_timeout: adapter.command_timeout(), folder: options.folder.clone(), channels, is_abandoned: watch::Sender::new(false),reports: Mutex::default(),
             first: Mutex::default(),
             has_load_ended: watch::Sender::new(false),
             started: AtomicU64::new(0),
@@ -77,23 +76,10 @@ impl Shared {
     /// Reads the new reports, and looks at all so far.
     fn with_reports<T>(&self, look: impl FnOnce(&mut Reports) -> T) -> T {
         let mut reports = self.reports.lock();
-        self.assertions.iter().for_each(|folder| reports.update(folder));
+        self.channels.iter().for_each(|channels| reports.update(&channels.assertions));
         look(&mut reports)
     }
 
-    async fn await_setup(&self, limit: Duration) {
-        let reported = async {
-            while !self.with_reports(|reports| reports.is_set_up) {
-                sleep(POLL).await;
-            }
-        };
-        if timeout(limit, reported).await.is_err() {
-            output::note(&format!(
-                "warning: no program reported `antithesis_setup` within {limit:?}, so the load begins without it\n\
-                 hint: `reports-setup = false` or a longer `setup-timeout` in [tests]; see docs/reference/compose.md"
-            ));
-        }
-    }
 
     async fn await_evaluation(&self) -> Completion {
         loop {
@@ -105,45 +91,64 @@ impl Shared {
         }
     }
 
-    async fn run(&self, node: NodeId, invocation: &Invocation) -> Completion {
-        let mut command = LiveCommand::new(vec![format!(
-            "{FOLDER}/{}",
-            invocation.value.as_str().unwrap_or_default()
-        )]);
-        if let Some(folder) = &self.assertions {
-            let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
-            match assertions::environment(
-                folder,
-                &node.to_string(),
-                format_args!("command-{number}"),
-            ) {
-                Ok(environment) => command.environment = environment,
-                Err(error) => {
-                    return Completion::fail(
-                        invocation,
-                        format!("prepare its assertions: {error}"),
-                    );
-                }
+    /// Runs a command, and kills it if it is still running at the `deadline`.
+    async fn run(&self, node: NodeId, invocation: &Invocation, deadline: impl Future<Output = ()>) -> Completion {
+        let mut record = CommandRecord {
+            number: self.started.fetch_add(1, Ordering::Relaxed) + 1,
+            name: invocation.value.as_str().unwrap_or_default().to_owned(),
+            node,
+            began_at: jiff::Timestamp::now().as_nanosecond() as u64,
+            status: None,
+        };
+        let mut is_abandoned = self.is_abandoned.subscribe();
+        let completion = tokio::select! {
+            biased;
+            ended = self.execute(&mut record, invocation) => {
+                ended.unwrap_or_else(|error| Completion::fail(invocation, format!("prepare its files: {error}")))
             }
+            () = deadline => {
+                let reason = format!("it did not end within the {:?} of `tests.command-timeout`", self.command_timeout);
+                Completion::info(invocation, reason)
+            }
+            _ = is_abandoned.wait_for(|is_abandoned| *is_abandoned) => Completion::info(invocation, "the run was stopped"),
+        };
+        if let Err(error) = self.append(&record) {
+            tracing::warn!("write {}: {error}", commands::FILE);
         }
-        match live::run(node, &command).await.map(live::success) {
+        completion
+    }
+
+    async fn execute(&self, record: &mut CommandRecord, invocation: &Invocation) -> io::Result<Completion> {
+        let mut command = LiveCommand::new(vec![format!("{FOLDER}/{}", record.name)]);
+        let channel = self.channels.as_ref().map(|channels| channels.for_command(record.node, record.number)).transpose()?;
+        command.environment.extend(channel.iter().flat_map(|channel| channel.environment.clone()));
+        if let Some(folder) = self.folder.as_ref().map(|run| run.join(commands::FOLDER)) {
+            std::fs::create_dir_all(&folder)?;
+            command.output = Some(folder.join(record.number.to_string()));
+        }
+        let ended = live::run(record.node, &command).await;
+        record.status = ended.as_ref().ok().map(|ended| ended.status);
+        Ok(match ended.map(live::success) {
             Ok(Ok(_)) => Completion::ok(invocation.value.clone()),
             Ok(Err(reason)) => Completion::fail(invocation, reason),
             Err(reason @ NoStatus::NotRunning) => Completion::fail(invocation, reason),
             Err(reason @ NoStatus::NodeEnded) => Completion::info(invocation, reason),
-        }
+        })
+    }
+
+    fn append(&self, record: &CommandRecord) -> io::Result<()> {
+        let Some(run) = &self.folder else { return Ok(()) };
+        let mut file = File::options().create(true).append(true).open(run.join(commands::FILE))?;
+        file.write_all((serde_json::to_string(record)? + "\n").as_bytes())
     }
 
     /// Runs a command that no fault and no other command accompanies.
     async fn run_alone(&self, node: NodeId, invocation: &Invocation) -> Completion {
         live::await_agent(node).await;
-        let ended = timeout(COMMAND_TIMEOUT, self.run(node, invocation)).await;
-        ended.unwrap_or_else(|_| {
-            Completion::info(invocation, format!("it did not end within {COMMAND_TIMEOUT:?}"))
-        })
+        self.run(node, invocation, sleep(self.command_timeout)).await
     }
 
-    async fn apply(&self, node: NodeId, invocation: &Invocation) -> Completion {
+async fn apply(&self, node: NodeId, invocation: &Invocation) -> Completion {
         let mut has_ended = self.has_load_ended.subscribe();
         let is_last = *has_ended.borrow();
         let mut end = async |more: Duration| {
@@ -153,7 +158,7 @@ impl Shared {
         };
 
         match invocation.f {
-            FIRST => self
+            FIRST if invocation.value == Value::Null => self
                 .first
                 .lock()
                 .clone()
@@ -164,18 +169,16 @@ impl Shared {
                 () = end(if is_last { GRACE } else { POLL }) => Completion::fail(invocation, "no assertion was evaluated"),
             },
             _ if is_last => self.run_alone(node, invocation).await,
-            _ => tokio::select! {
-                biased;
-                ended = self.run(node, invocation) => ended,
-                () = end(GRACE) => Completion::info(invocation, "it was killed at the end of the load"),
-            },
-        }
-    }
-}
+            _ => self.run(node, invocation, end(self.command_timeout)).await,
+}}}
 
 impl Nodes for TestCommands {
     fn name(&self) -> &'static str {
         crate::command::ENTRY.name
+    }
+
+    fn awaited_setup(&self) -> Option<Duration> {
+        self.0.setup_timeout.filter(|_| !self.0.with_reports(|reports| reports.is_set_up))
     }
 
     /// Only its health check says whether a node works, and no node is known to lead.
@@ -190,18 +193,17 @@ impl System for TestCommands {
     fn before_load(&self) -> BoxFuture<'_, ()> {
         let shared = &self.0;
         Box::pin(async move {
-            if let Some(limit) = shared.setup_timeout {
-                shared.await_setup(limit).await;
-            }
-            let all = shared
+            for node in BTreeSet::from_iter(shared.load.commands(shared.workload).iter().map(|command| command.node)) {
+    live::await_agent(node).await;
+}
+let all = shared
                 .load
                 .commands(shared.workload)
                 .iter()
                 .filter(|command| command.kind == Kind::First);
             let chosen = all.choose(&mut ChaCha8Rng::seed_from_u64(shared.seed));
             if let Some(command) = chosen {
-                let invocation =
-                    Invocation { f: FIRST, key: None, value: command.name.clone().into() };
+                let invocation = composer::invocation(command);
                 let completion = shared.run_alone(command.node, &invocation).await;
                 *shared.first.lock() = Some(completion);
             }
@@ -211,6 +213,10 @@ impl System for TestCommands {
 
     fn end_load(&self) {
         self.0.has_load_ended.send_replace(true);
+    }
+
+    fn abandon_load(&self) {
+        self.0.is_abandoned.send_replace(true);
     }
 
     fn client(&self, node: NodeId, _: SocketAddr, _: Interface) -> Box<dyn Client> {
@@ -228,7 +234,7 @@ struct CommandClient {
 }
 
 impl Client for CommandClient {
-    /// A command has no timeout but the end of the load.
+    /// The timeout of a command counts from the end of the load.
     fn invoke<'a>(
         &'a mut self,
         invocation: &'a Invocation,

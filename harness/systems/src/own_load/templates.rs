@@ -1,5 +1,6 @@
 //! Finds the test commands in the containers of a description.
 
+use std::io::Read;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -16,7 +17,7 @@ use crate::description::mistake::Mistake;
 use crate::description::services::Declared;
 
 /// The folder of the templates in a container.
-pub(super) const FOLDER: &str = "/opt/antithesis/test/v1";
+pub(crate) const FOLDER: &str = "/opt/antithesis/test/v1";
 /// The beginning of the files there that are no commands.
 const HELPER: &str = "helper_";
 /// The workload of a system without templates.
@@ -62,7 +63,13 @@ impl Kind {
         matches!(self, Kind::Parallel | Kind::Serial | Kind::Singleton)
     }
 
-    fn of(name: &str) -> Option<Kind> {
+    pub(super) fn is_final(self) -> bool {
+        matches!(self, Kind::Eventually | Kind::Finally)
+    }
+
+    /// The kind of a file, which may have its template in front.
+    pub(super) fn of(name: &str) -> Option<Kind> {
+        let name = name.rsplit('/').next()?;
         Kind::ALL
             .into_iter()
             .find(|kind| name.strip_prefix(kind.prefix()).is_some_and(|rest| rest.starts_with('_')))
@@ -96,9 +103,16 @@ impl std::fmt::Debug for OwnLoad {
     }
 }
 
+/// Whether commands are sought in images too, which may have to be fetched.
+#[derive(Clone, Copy)]
+pub(crate) enum Images {
+    Read,
+    Ignored,
+}
+
 /// The files of a container before its start.
 struct Files<'a> {
-    image: &'a Image,
+    image: Option<&'a Image>,
     /// The source of each mount that is a copy, by its path.
     copies: BTreeMap<PathBuf, PathBuf>,
 }
@@ -108,7 +122,7 @@ impl Files<'_> {
         let mounted = self.copies.iter().rev().find_map(|(point, source)| {
             Some(source.iter().chain(path.strip_prefix(point).ok()?).collect())
         });
-        mounted.or_else(|| self.image.find(path))
+        mounted.or_else(|| self.image?.find(path))
     }
 
     fn names(&self, folder: &Path) -> BTreeSet<String> {
@@ -123,20 +137,25 @@ impl Files<'_> {
 }
 
 impl OwnLoad {
-    pub(crate) fn discover(adapter: &Adapter) -> Result<OwnLoad, Mistake> {
+    pub(crate) fn discover(adapter: &Adapter, images: Images) -> Result<OwnLoad, Mistake> {
         let mut found: BTreeMap<String, Vec<TestCommand>> = BTreeMap::new();
         let mut remarks = BTreeSet::new();
         for service in adapter.declared_services().iter().filter(|service| !service.section.job) {
             let failed = |reason: String| Mistake::new(&service.field, reason);
-            let Some(image) =
-                adapter.image_of(service).map_err(|error| failed(error.to_string()))?
-            else {
-                continue;
-            };
+            let image = match images {
+    Images::Read => adapter.image_of(service).map_err(|error| failed(error.to_string()))?,
+    Images::Ignored => None,
+};
             let copies = service.section.mounts.iter().filter_map(|mount| {
                 Some((PathBuf::from(&mount.path), adapter.folder()?.join(mount.copy.as_ref()?)))
             });
-            let files = Files { image: &image, copies: copies.collect() };
+            for mount in service.section.mounts.iter().filter(|mount| mount.path.starts_with(FOLDER)) {
+    let source = mount.copy.as_ref().and_then(|source| Some(adapter.folder()?.join(source)));
+    if let Some(source) = source.filter(|source| !source.exists()) {
+        return Err(failed(format!("{}, the source of its test commands, is missing", source.display())));
+    }
+}
+let files = Files { image: image.as_deref(), copies: copies.collect() };
             for template in files.names(FOLDER.as_ref()) {
                 let commands =
                     commands(&files, &template, service, &mut remarks).map_err(failed)?;
@@ -172,6 +191,10 @@ impl OwnLoad {
         self.all_commands().any(|command| command.node == node)
     }
 
+    pub(crate) fn has_drivers_on(&self, node: NodeId) -> bool {
+        self.all_commands().any(|command| command.node == node && command.kind.is_driver())
+    }
+
     pub(crate) fn commands(&self, workload: &str) -> &[TestCommand] {
         let template = self.templates.iter().find(|template| template.workload.name == workload);
         template.map_or(&[], |template| &template.commands)
@@ -198,7 +221,8 @@ fn commands(
     let folder = Path::new(FOLDER).join(template);
     let mut all = Vec::new();
     for file in files.names(&folder).into_iter().filter(|file| !file.starts_with(HELPER)) {
-        let metadata = files.find(&folder.join(&file)).and_then(|place| place.metadata().ok());
+        let place = files.find(&folder.join(&file));
+let metadata = place.as_ref().and_then(|place| place.metadata().ok());
         let name = format!("{template}/{file}");
         match Kind::of(&file) {
             _ if metadata.as_ref().is_some_and(std::fs::Metadata::is_dir) => {}
@@ -210,7 +234,10 @@ fn commands(
             {
                 return Err(format!("the test command {name:?} is not executable"));
             }
-            Some(kind) => all.extend(service.nodes().map(|node| TestCommand {
+            Some(_) if let Some(flaw) = place.as_deref().and_then(script_flaw) => {
+    return Err(format!("the test command {name:?} cannot be executed: it has {flaw}"));
+}
+Some(kind) => all.extend(service.nodes().map(|node| TestCommand {
                 kind,
                 name: name.clone(),
                 node,
@@ -218,6 +245,17 @@ fn commands(
         }
     }
     Ok(all)
+}
+
+/// The reason why the kernel would not find the interpreter of a script, which would look like a failed test.
+fn script_flaw(script: &Path) -> Option<&'static str> {
+    let mut beginning = [0; 256];
+    let length = std::fs::File::open(script).ok()?.read(&mut beginning).ok()?;
+    match beginning[..length].split(|byte| *byte == b'\n').next()? {
+        [b'#', b'!', .., b'\r'] => Some("Windows line endings (CRLF)"),
+        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] => Some("a byte order mark"),
+        _ => None,
+    }
 }
 
 impl Template {

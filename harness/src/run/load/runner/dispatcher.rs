@@ -10,7 +10,7 @@ use nemesis::faults::{KILL, POWER_LOSS};
 use nemesis::record::{FaultRecord, replace_or_push};
 use report::figures::LoadRecord;
 use systems::Completion;
-use systems::System;
+
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Process};
 
@@ -87,8 +87,8 @@ pub struct Dispatcher {
     cluster: Option<Arc<Cluster>>,
     /// The proof of service between episodes.
     proof_under_load: Option<Arc<ProofUnderLoad>>,
-    /// The system, until it was told that the load has ended.
-    system: Option<Arc<dyn System>>,
+    /// Whether the main phase ends while operations are still open.
+leaves_operations_open: bool,
     stalls: Stalls,
 }
 
@@ -121,7 +121,7 @@ impl Dispatcher {
             ending: None,
             cluster: None,
             proof_under_load: None,
-            system: None,
+            leaves_operations_open: false,
             stalls: Stalls::default(),
         }
     }
@@ -141,9 +141,14 @@ impl Dispatcher {
         self.proof_under_load = Some(proof);
     }
 
-    /// Tells this system when the load ends.
-    pub(crate) fn tell_end_of_load(&mut self, system: Arc<dyn System>) {
-        self.system = Some(system);
+    /// Lets operations outlast the main phase, until [`Dispatcher::await_open_operations`].
+    pub(crate) fn leave_operations_open(&mut self) {
+        self.leaves_operations_open = true;
+    }
+
+    pub(crate) async fn await_open_operations(&mut self) -> Result<(), RunnerError> {
+        self.scheduler.stop();
+        self.drive(None, &mut Dispatched::default()).await
     }
 
     /// Lets no operation start after this fault, so that reads come first when it has healed.
@@ -161,7 +166,7 @@ impl Dispatcher {
         out: &mut Dispatched,
     ) -> Result<(), RunnerError> {
         let mut result = self.drive(Some(nemesis), out).await;
-        self.system.take().iter().for_each(|system| system.end_load());
+        
         nemesis.perform(Action::HealAll);
         while nemesis.outstanding() > 0 {
             let records = nemesis.done().await.ok_or(RunnerError::Nemesis)?;
@@ -280,9 +285,7 @@ impl Dispatcher {
                 let writes_from = demand.writes_from.saturating_duration_since(self.options.began);
                 self.scheduler.hurry(now, writes_from, &demand.workers);
             }
-            if let Some(system) = self.system.take_if(|_| self.scheduler.is_over(now)) {
-                system.end_load();
-            }
+            if self.leaves_operations_open && nemesis.is_some() && self.scheduler.is_over(now) { return Ok(()); }
             let wake = match self.scheduler.next(now) {
                 Decision::Invoke { worker, process, invocation, scheduled } => {
                     self.invoke(worker, process, invocation, scheduled)?;

@@ -1,9 +1,10 @@
 //! The services of a cluster: the order of their first start, their health, and their planned ends.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use futures_util::future::{join_all, try_join_all};
-use platform::{NodeId, ProcessState};
+use platform::{NodeId, ProcessState, output};
 use systems::service::{Condition, Service};
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep, timeout};
@@ -15,6 +16,12 @@ use crate::run::logs::node_logs::tail;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Lines of its log that explain the end of a node.
 const TAIL_LINES: usize = 10;
+/// The time for which an awaited node may keep ending at the start.
+const CRASH_LOOP_MAX: Duration = Duration::from_secs(15);
+/// Pause between two sentences about a slow start, and the file in a run that has the latest sentence.
+pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const WAITING: &str = "waiting.txt";
+const SETUP_HINT: &str = "if none does, set `tests.reports-setup = false`";
 
 /// How far the first start of a service has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,7 +73,9 @@ impl Cluster {
             return Ok(());
         }
         match self.platform.process().state(node) {
-            ProcessState::Gone { status } => {
+// A worker between two starts.
+ProcessState::Gone { status: Some(0) } if !service.has_health_check && self.restarts_after(node, 0) => Ok(()),
+ProcessState::Gone { status } => {
                 Err(format!("it has ended with status {}", status.unwrap_or(-1)))
             }
             _ if service.has_health_check => {
@@ -93,19 +102,91 @@ impl Cluster {
             .iter()
             .zip(&stages)
             .map(|(service, own)| self.start_service(service, own, &stages));
-        let watch_ends = async {
+        self.watch_start(try_join_all(all)).await.map(drop)
+    }
+
+    /// Waits for the report that the set-up is complete, if the system makes one.
+    pub(super) async fn await_setup(&self) -> Result<(), ClusterError> {
+        let Some(limit) = self.system.awaited_setup() else { return Ok(()) };
+        let reported = async {
+            while self.system.awaited_setup().is_some() {
+                sleep(CHECK_INTERVAL / 2).await;
+            }
+            Ok(())
+        };
+        let detail = format!("no program has reported `antithesis_setup`\nhint: {SETUP_HINT}, or give it a longer `tests.setup-timeout`");
+        let late = ClusterError::NotReady { limit, detail, logs: self.root.display().to_string() };
+        timeout(limit, self.watch_start(reported)).await.unwrap_or(Err(late))
+    }
+
+    /// Handles the nodes that end during a part of the start, and says what a slow start waits for.
+    async fn watch_start<T>(&self, part: impl Future<Output = Result<T, ClusterError>>) -> Result<T, ClusterError> {
+        let file = self.root.with_file_name(WAITING);
+        let mut shown = String::new();
+        let watch = async {
+            let mut report_due = Instant::now() + REPORT_INTERVAL;
+            let mut alone_since = Instant::now();
             loop {
-                sleep(CHECK_INTERVAL).await;
-                if let Err(error) = self.handle_early_ends() {
-                    return error;
+                sleep(CHECK_INTERVAL / 2).await;
+                // A node may rightly fail until a service that it needs is there.
+                if self.starting.lock().keys().any(|node| self.failing_since(*node).is_none()) {
+                    alone_since = Instant::now();
+                }
+                self.refuse_crash_loops(alone_since)?;
+                self.handle_early_ends()?;
+                if Instant::now() >= report_due {
+                    report_due += REPORT_INTERVAL;
+                    let line = output::one_line(&self.awaited());
+                    if line != shown {
+                        output::note(&line);
+                        // Only the progress output of other processes needs it.
+                        let _ = std::fs::write(&file, &line);
+                        shown = line;
+                    }
                 }
             }
         };
-        tokio::select! {
+        let result = tokio::select! {
             biased;
-            started = try_join_all(all) => started.map(drop),
-            error = watch_ends => Err(error),
+            result = part => result,
+            error = watch => error,
+        };
+        if !shown.is_empty() {
+            let _ = std::fs::remove_file(file);
         }
+        result
+    }
+
+    /// A sentence about the things that the start waits for.
+    fn awaited(&self) -> String {
+        let starting = self.starting.lock().clone();
+        let of_node = |node: &NodeId| {
+            let failing = self.failing_since(*node).map(|_| format!("it keeps ending: {}", tail(&self.log(*node), 1)));
+            let reason = failing.or_else(|| starting.get(node).cloned())?;
+            Some(format!("{node} of {} ({reason})", self.service_of(*node).name))
+        };
+        let mut parts = Vec::from_iter(self.nodes.iter().filter_map(of_node));
+        if let Some(limit) = self.system.awaited_setup().filter(|_| starting.is_empty()) {
+            parts.push(format!("a program to report `antithesis_setup`, up to {limit:?} ({SETUP_HINT})"));
+        }
+        format!("waiting for {}", parts.join(", and for "))
+    }
+
+    /// Fails if a node keeps ending, although no other service has been starting since this time.
+    fn refuse_crash_loops(&self, alone_since: Instant) -> Result<(), ClusterError> {
+        for &node in &self.nodes {
+            let Some(since) = self.failing_since(node) else { continue };
+            // A node that nothing waits for may itself wait for the set-up.
+            let is_awaited = self.starting.lock().contains_key(&node);
+            let limit = if is_awaited { CRASH_LOOP_MAX } else { self.service_of(node).start_timeout };
+            if since.max(alone_since).elapsed() >= limit
+                && let ProcessState::Gone { status: Some(status @ 1..) } = self.platform.process().state(node)
+            {
+                let hint = format!("it has kept ending for {limit:?}; if it needs another service, let it wait for that service's health check");
+                return Err(self.death(node, status, Some(hint)));
+            }
+        }
+        Ok(())
     }
 
     async fn start_service(
@@ -124,6 +205,7 @@ impl Cluster {
         for &node in &service.nodes {
             self.start_node(node)?;
             self.started.lock().insert(node);
+self.starting.lock().insert(node, "`post-start` has not ended".to_owned());
         }
         let hooks = Vec::from_iter(
             service
@@ -141,7 +223,8 @@ impl Cluster {
             try_join_all(service.nodes.iter().map(|&node| self.await_completion(service, node)))
                 .await?;
         }
-        own.send_replace(Stage::Complete);
+        self.starting.lock().retain(|node, _| !service.nodes.contains(node));
+own.send_replace(Stage::Complete);
         Ok(())
     }
 
@@ -151,6 +234,7 @@ impl Cluster {
                 .to_owned();
         let complete = async {
             loop {
+self.starting.lock().insert(node, reason.clone());
                 sleep(CHECK_INTERVAL / 2).await;
                 match self.check_health(node).await {
                     Ok(()) if !service.is_job || self.has_finished(node) => return,
@@ -161,14 +245,19 @@ impl Cluster {
             }
         };
         let completed = timeout(service.start_timeout, complete).await;
-        completed.map_err(|_| self.not_ready(service, &format!("{node}: {reason}")))
+        self.starting.lock().remove(&node);
+completed.map_err(|_| {
+    let lines = tail(&self.log(node), TAIL_LINES);
+    let heading = if lines.is_empty() { "" } else { "; its log ends with:\n" };
+    self.not_ready(service, &format!("{node}: {reason}{heading}{lines}"))
+})
     }
 
     fn not_ready(&self, service: &Service, reason: &str) -> ClusterError {
         // The end of a node is the better reason.
         self.handle_early_ends().err().unwrap_or_else(|| ClusterError::NotReady {
             limit: service.start_timeout,
-            detail: format!("the service {}: {reason}", service.name),
+            detail: format!("the service {}: {reason}\nhint: a slow start needs a longer `start-timeout` of the service", service.name),
             logs: self.root.display().to_string(),
         })
     }
@@ -182,23 +271,18 @@ impl Cluster {
                 ProcessState::Gone { status } => status.unwrap_or(-1),
                 _ => continue,
             };
-            if service.restarts_after(status) && !service.is_finished_by(status) {
-                self.start_node(node)?;
-            } else if !service.is_finished_by(status) {
-                let log = self.log(node);
-                let of_service = (self.services.len() > 1)
-                    .then(|| format!("{node} is of the service {}", service.name));
-                let hints = of_service.into_iter().chain(self.system.start_hint(node));
-                let tail = tail(&log, TAIL_LINES)
-                    + &hints.map(|hint| format!("\nhint: {hint}")).collect::<String>();
-                return Err(ClusterError::NodeDied {
-                    node,
-                    status,
-                    tail,
-                    log: log.display().to_string(),
-                });
+            if !self.follow_restart_policy(node)? && !service.is_finished_by(status) {
+                return Err(self.death(node, status, None));
             }
         }
         Ok(())
+    }
+
+    fn death(&self, node: NodeId, status: i32, hint: Option<String>) -> ClusterError {
+        let log = self.log(node);
+        let of_service = (self.services.len() > 1).then(|| format!("{node} is of the service {}", self.service_of(node).name));
+        let hints = of_service.into_iter().chain(hint).chain(self.system.start_hint(node));
+        let tail = tail(&log, TAIL_LINES) + &String::from_iter(hints.map(|hint| format!("\nhint: {hint}")));
+        ClusterError::NodeDied { node, status, tail, log: log.display().to_string() }
     }
 }

@@ -4,20 +4,27 @@
 //! compose.yaml ── docker compose config ──> JSON ── translate ──> the text of a description
 //! ```
 
+mod privileges;
 mod service;
 #[cfg(test)]
 mod tests;
 mod translate;
+mod variables;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use platform::{find_program, short_command};
+use platform::{find_program, output, short_command};
 use serde::Deserialize;
 use workloads::history::decode_text;
 
+use self::translate::NOTE;
+pub use self::variables::VariableHashes;
+use super::storage::Storage;
+use crate::own_load::{Images, OwnLoad};
 use super::mistake::Mistake;
 use super::{Adapter, FILE_BYTES_MAX, sections};
 
@@ -25,6 +32,9 @@ use super::{Adapter, FILE_BYTES_MAX, sections};
 pub const RECORDED_TRANSLATION: &str = "BREAKWATER_COMPOSE";
 /// The programs that read the YAML of a compose file.
 pub(super) const READERS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
+/// The files that `docker compose` finds by itself. It merges the first of the overrides into them.
+const USUAL_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+const OVERRIDES: [&str; 4] = ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The translations so far, because a search reads its description for every run.
@@ -61,8 +71,42 @@ pub fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String
     if let Some(known) = translated.get(&key) {
         return Ok(known.clone());
     }
-    let text = translate::translate(&model(path)?, here)?;
+    let merged = files(path).into_iter().skip(1);
+let note = |file: PathBuf| format!("{NOTE}{} is merged in\n", file.file_name().unwrap_or_default().display());
+let text = String::from_iter(merged.map(note)) + &translate::translate(&model(path)?, here)?;
     Ok(translated.entry(key).or_insert(text).clone())
+}
+
+/// The same below comments on the role of each service. No image is needed.
+#[doc(hidden)]
+pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> {
+    let text = translate_compose_file(path, here)?;
+    let roles = || -> Result<Vec<String>, Mistake> {
+        let mut adapter = Adapter { here: here.to_owned(), ..Adapter::default() };
+        let inherited = adapter.inherit_translation(text.clone())?;
+        adapter.facts.services = adapter.read_services(inherited)?;
+        adapter.facts.own_load = OwnLoad::discover(&adapter, Images::Ignored).ok().map(Arc::new);
+        adapter.facts.storage = Storage::new(&adapter);
+        Ok(adapter.roles())
+    };
+    let roles = roles().unwrap_or_else(|mistake| vec![mistake.to_string()]);
+    let roles = String::from_iter(roles.iter().map(|role| format!("# - {}\n", output::one_line(role))));
+    let name = toml::Value::from(output::one_line(&path.file_name().unwrap_or_default().to_string_lossy()));
+    Ok(format!(
+        "# These roles are guesses. `doctor` also sees the test commands in images.\n{roles}\
+         # To overrule a guess, put its line into a TOML file with `format = 2` and `compose = {name}`.\n{text}"
+    ))
+}
+
+/// A compose file, and the file that overrides it.
+fn files(path: &Path) -> Vec<PathBuf> {
+    let is_usual = USUAL_FILES.iter().any(|name| path.ends_with(name));
+    let merged = OVERRIDES.iter().map(|name| path.with_file_name(name)).find(|file| is_usual && file.is_file());
+    [path.to_owned()].into_iter().chain(merged).collect()
+}
+
+fn is_json(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
 }
 
 fn read(path: &Path) -> Result<String, String> {
@@ -78,8 +122,7 @@ fn read(path: &Path) -> Result<String, String> {
 /// The model of a compose file, with its anchors, variables, profiles and `env_file`s settled.
 fn model(path: &Path) -> Result<serde_json::Value, String> {
     let text = read(path)?;
-    let is_json = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"));
-    let json = if is_json { text } else { config(path)? };
+    let json = if is_json(path) { text } else { config(path)? };
     serde_json::from_str(&json).map_err(|error| {
         format!("it is not the JSON of `docker compose config --format json`: {error}")
     })
@@ -89,7 +132,13 @@ fn config(path: &Path) -> Result<String, String> {
     let run = |reader: &[&str], arguments: &[&str]| {
         let argv = Vec::from_iter(reader.iter().chain(arguments).map(|word| (*word).to_owned()));
         let finished = short_command::run_keeping(&argv, TIMEOUT, FILE_BYTES_MAX as usize);
-        finished.map_err(|error| error.to_string())?.success()
+        let finished = finished.map_err(|error| error.to_string())?;
+// Such as `time="..." level=warning msg="The \"X\" variable is not set."`.
+for line in finished.stderr.lines().filter(|_| finished.status == Some(0)) {
+    let message = line.split_once(" msg=").map_or(line, |(_, message)| message.trim_matches('"'));
+    output::note(&format!("warning: {}: {}", reader.join(" "), message.replace("\\\"", "\"")));
+}
+finished.success()
     };
     let is_installed = |reader: &&[&str]| {
         find_program(reader[0].as_ref()).is_ok() && run(reader, &["version"]).is_ok()
@@ -98,7 +147,8 @@ fn config(path: &Path) -> Result<String, String> {
         "`docker compose` reads this file, and is not installed\n\
          hint: it needs no daemon. Or give the output of `docker compose config --format json` as a file FILE.json",
     )?;
-    let output = run(reader, &[&format!("--file={}", path.display()), "config", "--format=json"]);
+    let files = Vec::from_iter(files(path).iter().map(|file| format!("--file={}", file.display())));
+let output = run(reader, &Vec::from_iter(files.iter().map(String::as_str).chain(["config", "--format=json"])));
     output.map_err(|reason| format!("`{} config` {reason}", reader.join(" ")))
 }
 
@@ -110,7 +160,15 @@ impl Adapter {
             Some(recorded) => read(recorded.as_ref()),
             None => translate_compose_file(&self.here.join(file), &self.here),
         };
-        let text = text.map_err(|reason| Mistake::new("compose", reason))?;
+        self.inherit_translation(text.map_err(|reason| Mistake::new("compose", reason))?)
+    }
+
+    /// The notes of the translation, such as a key that is ignored.
+    pub(super) fn ignored_keys(&self) -> impl Iterator<Item = String> {
+        self.translation().unwrap_or_default().lines().map_while(|line| Some(line.strip_prefix(NOTE)?.to_owned()))
+    }
+
+    fn inherit_translation(&mut self, text: String) -> Result<toml::Table, Mistake> {
         let inherited: Inherited =
             toml::from_str(&text).map_err(|error| Mistake::new("compose", error))?;
         self.name = self.name.take().or(inherited.name);

@@ -6,10 +6,11 @@ use std::time::Duration;
 use images::HealthCheck;
 use serde_json::{Map, Value, json};
 
+use super::privileges;
 use super::translate::{Project, elements, entries};
 
 /// The keys that are translated.
-const TRANSLATED: [&str; 27] = [
+const TRANSLATED: [&str; 34] = [
     "image",
     "build",
     "entrypoint",
@@ -36,16 +37,15 @@ const TRANSLATED: [&str; 27] = [
     "deploy",
     "scale",
     "init",
-    "profiles",
+    "profiles", "cap_add", "cap_drop", "security_opt", "sysctls", "extra_hosts", "read_only", "group_add",
 ];
 /// Those that concern only the way in from outside, the engine, or limits of resources.
-const IGNORED: [&str; 18] = [
+const IGNORED: [&str; 17] = [
     "ports",
     "expose",
     "platform",
     "pull_policy",
     "ulimits",
-    "group_add",
     "tty",
     "stdin_open",
     "attach",
@@ -106,7 +106,7 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         own.project.allow_only(
             &own.key("deploy."),
             &service["deploy"],
-            &["replicas", "resources", "labels", "placement", "mode"],
+            &["replicas", "resources", "labels", "placement", "mode", "restart_policy"],
         );
         let nodes =
             service["deploy"]["replicas"].as_u64().or(service["scale"].as_u64()).unwrap_or(1);
@@ -117,7 +117,9 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         own.mounts();
         own.order();
         own.health();
-        own.lifecycle();
+        own.restart_policy();
+own.lifecycle();
+privileges::check(own.project, &format!("services.{name}."), service);
         (nodes > 0).then_some(Value::Object(own.section))
     }
 
@@ -193,6 +195,8 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         let variables = self.variables("environment", &service["environment"]);
         self.set("env", variables.filter(|variables| !variables.is_empty()));
         self.set("user", text(&service["user"]));
+self.set_list("user-groups", elements(&service["group_add"]).filter_map(text).collect());
+self.set("read-only", (service["read_only"] == true).then_some(true));
         self.set("working-folder", text(&service["working_dir"]));
         let mut hooks = Vec::new();
         for hook in elements(&service["post_start"]) {
@@ -246,12 +250,19 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         self.set_list("names", names);
         self.set_list("addresses", addresses);
         self.set("host-name", text(&service["hostname"]));
+
+let listed = elements(&service["extra_hosts"]).filter_map(text);
+let listed = listed.map(|entry| if entry.contains('=') { entry } else { entry.replacen(':', "=", 1) });
+let mapped = entries(&service["extra_hosts"]).flat_map(|(name, addresses)| {
+    elements(addresses).chain([addresses]).filter_map(text).map(move |address| format!("{name}={address}"))
+});
+self.set_list("extra-hosts", listed.chain(mapped).map(|entry| entry.replace(['[', ']'], "")).collect());
     }
 
     /// The path of a source, relative to the description if it lies below that.
     fn source(&self, path: &str) -> String {
-        let below = Path::new(path).strip_prefix(self.project.here);
-        below.map_or_else(|_| path.to_owned(), |below| format!("./{}", below.display()))
+        // A sealed world moves the folder of the file, which would take it out of a bind above it.
+let below = Path::new(path).strip_prefix(self.project.here).ok().filter(|_| !self.project.mounts_parent); below.map_or_else(|| path.to_owned(), |below| format!("./{}", below.display()))
     }
 
     fn mounts(&mut self) {
@@ -366,19 +377,33 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         );
     }
 
-    fn lifecycle(&mut self) {
-        let service = self.service;
-        match service["restart"].as_str().map(|policy| policy.split(':').next().unwrap_or_default())
-        {
-            None | Some("no") => {}
-            Some("always" | "unless-stopped") => {
+    /// As in `docker compose up`, `deploy.restart_policy` comes before `restart`.
+    fn restart_policy(&mut self) {
+        let deployed = &self.service["deploy"]["restart_policy"];
+        let prefix = self.key("deploy.restart_policy.");
+        self.project.allow_only(&prefix, deployed, &["condition", "max_attempts", "delay", "window"]);
+        for key in ["delay", "window"].into_iter().filter(|key| !deployed[key].is_null()) {
+            self.project.ignore(&format!("{prefix}{key}"), "only Docker Swarm uses it");
+        }
+        let plain = self.service["restart"].as_str().unwrap_or("no");
+        let (policy, limit) = plain.split_once(':').unwrap_or((plain, ""));
+        let policy = if deployed.is_object() { deployed["condition"].as_str().unwrap_or("any") } else { policy };
+        let limit = if deployed.is_object() { deployed["max_attempts"].as_u64() } else { limit.parse().ok() };
+        match policy {
+            "no" | "none" => return,
+            "always" | "unless-stopped" | "any" => {
                 self.section.remove("may-finish");
                 self.set("restarts", Some("always"));
             }
-            Some("on-failure") => self.set("restarts", Some("on-failure")),
-            Some(unknown) => self.refuse("restart", &format!("`{unknown}` is not supported")),
+            "on-failure" => self.set("restarts", Some("on-failure")),
+            unknown => self.refuse("restart", &format!("`{unknown}` is not supported")),
         }
-        self.set("stop-signal", text(&service["stop_signal"]));
+        self.set("restart-limit", limit.filter(|limit| *limit > 0));
+    }
+
+    fn lifecycle(&mut self) {
+        let service = self.service;
+self.set("stop-signal", text(&service["stop_signal"]));
         let timeout = self.time("stop_grace_period", &service["stop_grace_period"]);
         self.set("stop-timeout", timeout.map(seconds));
         let marks = ["labels", "annotations"]

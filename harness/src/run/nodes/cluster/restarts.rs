@@ -1,0 +1,158 @@
+//! Restart policies, and the rule that a node has recovered only if it stays up.
+
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use platform::{NodeId, PlatformError, ProcessState};
+use systems::service::RestartPolicy;
+
+use super::Cluster;
+use crate::failure::Failure;
+use crate::run::logs::node_logs::tail;
+
+/// The time for which a node must run. Docker too counts a start as successful from then on.
+const STAY_UP: Duration = Duration::from_secs(10);
+/// Least time between two starts by a policy, so that a node that keeps ending leaves the processor to others.
+const START_INTERVAL_MIN: Duration = Duration::from_millis(500);
+const POLL: Duration = Duration::from_millis(100);
+
+/// The latest start of a node whose service must stay up.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Life {
+    started: Instant,
+    cause: Cause,
+    /// The starts by its policy since the harness last started it.
+    restarts: u32,
+    /// The first of the failures after which it has not stayed up.
+    failing_since: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    FirstStart,
+    Heal,
+    Exit { status: i32 },
+}
+
+impl Life {
+    /// A worker that exits with 0 again and again does so on purpose.
+    fn is_stable(&self) -> bool {
+        matches!(self.cause, Cause::FirstStart | Cause::Exit { status: 0 }) || self.started.elapsed() >= STAY_UP
+    }
+}
+
+impl Cluster {
+    pub(super) fn has_restart_policies(&self) -> bool {
+        self.services.iter().any(|service| service.restarts != RestartPolicy::Never)
+    }
+
+    pub(super) fn note_start(&self, node: NodeId) {
+        if self.service_of(node).must_stay_up {
+            let mut lives = self.lives.lock();
+            let cause = if lives.contains_key(&node) { Cause::Heal } else { Cause::FirstStart };
+            lives.insert(node, Life { started: Instant::now(), cause, restarts: 0, failing_since: None });
+        }
+    }
+
+    fn life(&self, node: NodeId) -> Option<Life> {
+        self.lives.lock().get(&node).copied()
+    }
+
+    /// The first of its recent failures, if a node has not stayed up since.
+    pub(super) fn failing_since(&self, node: NodeId) -> Option<Instant> {
+        self.life(node).filter(|life| !life.is_stable())?.failing_since
+    }
+
+    /// Whether its policy covers this end of a node.
+    pub(super) fn restarts_after(&self, node: NodeId, status: i32) -> bool {
+        let service = self.service_of(node);
+        let restarts = self.life(node).map_or(0, |life| life.restarts);
+        service.restarts_after(status) && !service.is_finished_by(status) && service.restart_limit.is_none_or(|limit| restarts < limit)
+    }
+
+    /// Starts a node that has ended, if its policy says so. Returns whether the policy covers its end.
+    pub(super) fn follow_restart_policy(&self, node: NodeId) -> Result<bool, PlatformError> {
+        if self.service_of(node).restarts == RestartPolicy::Never {
+            return Ok(false);
+        }
+        let _turn = self.restarting.lock();
+        let (ProcessState::Gone { status: Some(status) }, Some(last)) = (self.platform.process().state(node), self.life(node)) else {
+            return Ok(false);
+        };
+        if self.killed().contains(&node) || !self.restarts_after(node, status) {
+            return Ok(false);
+        }
+        if last.started.elapsed() >= START_INTERVAL_MIN {
+            let started = Instant::now();
+            let failing_since = (status != 0).then(|| self.failing_since(node).unwrap_or(started));
+            self.start_node(node)?;
+            let life = Life { started, cause: Cause::Exit { status }, restarts: last.restarts + 1, failing_since };
+            self.lives.lock().insert(node, life);
+        }
+        Ok(true)
+    }
+
+    /// The same for callers that try again.
+    pub(super) fn try_restart_policy(&self, node: NodeId) -> bool {
+        self.follow_restart_policy(node).unwrap_or_else(|error| {
+            tracing::warn!("start {node}: {error}");
+            true
+        })
+    }
+
+    /// Follows the policies during some work. Once there is a nemesis, it does that instead.
+    pub(crate) async fn supervise<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        while self.has_restart_policies() {
+            if let Ok(result) = tokio::time::timeout(POLL, &mut work).await {
+                return result;
+            }
+            for &node in &self.nodes {
+                self.try_restart_policy(node);
+            }
+        }
+        work.await
+    }
+
+    /// Waits until each node has stayed up after a start before the deadline. Returns the latest start that
+    /// followed a failure, or the nodes that keep ending.
+    pub(in crate::run) async fn await_stability(&self, deadline: Instant) -> Result<Option<Instant>, Vec<Failure>> {
+        let mut latest = None;
+        let mut failures = Vec::new();
+        for result in join_all(self.nodes.iter().map(|&node| self.await_stable_node(node, deadline))).await {
+            match result {
+                Ok(start) => latest = latest.max(start),
+                Err(failure) => failures.push(*failure),
+            }
+        }
+        if failures.is_empty() { Ok(latest) } else { Err(failures) }
+    }
+
+    async fn await_stable_node(&self, node: NodeId, deadline: Instant) -> Result<Option<Instant>, Box<Failure>> {
+        while self.service_of(node).must_stay_up && !self.has_finished(node) {
+            self.restart_if_given_up(node);
+            let (state, life) = {
+                let _turn = self.restarting.lock();
+                (self.platform.process().state(node), self.life(node))
+            };
+            let Some(life) = life else { break };
+            let is_late = life.started > deadline || Instant::now() > deadline + 2 * STAY_UP;
+            let status = match (state, life.cause) {
+                (ProcessState::Gone { status: Some(0) }, _) if self.restarts_after(node, 0) => break,
+                (ProcessState::Gone { status }, _) if is_late || !self.has_expected_end(node) => status.unwrap_or(-1),
+                (ProcessState::Running { .. }, _) if life.is_stable() => return Ok(life.failing_since.map(|_| life.started)),
+                (_, Cause::Exit { status }) if is_late => status,
+                _ if is_late => -1,
+                _ => {
+                    tokio::time::sleep(POLL).await;
+                    continue;
+                }
+            };
+            let line = platform::output::one_line(&tail(&self.log(node), 1));
+            let error = format!("it ends with status {status}{}{line}", if line.is_empty() { "" } else { ": " });
+            let sentence = format!("{node} of {} does not stay up for {STAY_UP:?} ({error})", self.service_of(node).name);
+            return Err(Box::new(Failure::unrecovered(Some(node), "stay up", Some(&error), sentence)));
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,75 @@
+//! The clues in a system of several services: the output of the test command that failed, and the unusual
+//! log lines of every service.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use platform::NodeId;
+use record::commands::CommandRecord;
+use report::assertions::Assertions;
+use report::node_log::{self, Level, LogLine};
+use report::recorded_run::RecordedRun;
+use report::{commands, words};
+
+use super::clues::Excerpt;
+use crate::failure::Failure;
+use crate::run::logs::pattern::pattern;
+
+const OUTPUT_LINES_MAX: usize = 15;
+/// Most kinds of line of one service.
+const UNUSUAL_MAX: usize = 6;
+/// A service may log the cause a moment after the failure, in nanoseconds.
+const AFTERMATH: u64 = 1_000_000_000;
+
+/// The output of the command that has failed, or has violated the assertion.
+pub(super) fn command_output(folder: &Path, failure: &Failure) -> Vec<Excerpt> {
+    let Some(name) = &failure.signature.name else { return Vec::new() };
+    let violating = Assertions::read(folder).iter().find(|assertion| assertion.name() == name).and_then(|assertion| assertion.violating_command());
+    let is_it = |execution: &CommandRecord| {
+        let ended = execution.status.map(|status| format!("status {status}"));
+        violating == Some(execution.number) || execution.name == *name && ended == failure.signature.ended
+    };
+    let Some(execution) = commands::executions(folder).into_iter().find(is_it) else { return Vec::new() };
+    let excerpt = |output: commands::OutputEnd| Excerpt {
+        heading: format!("The {} of {}", output.stream, execution.name),
+        lines: output.lines,
+        marked: None,
+    };
+    commands::outputs(folder, &execution, OUTPUT_LINES_MAX).into_iter().map(excerpt).collect()
+}
+
+/// For each service its errors, and the lines unlike any that it logged before the first fault.
+pub(super) fn unusual_lines(folder: &Path, run: &RecordedRun, lines: &[LogLine], end: u64) -> Vec<Excerpt> {
+    let begun = run.faults.iter().filter_map(|fault| Some(fault.installed_time?.min(fault.planned_time)));
+    let healthy_until = begun.filter(|time| *time < end).min().unwrap_or(0);
+    let of_service = |legend: &str| {
+        let (service, nodes) = legend.split_once(": ")?;
+        let nodes = Vec::from_iter(nodes.split(", "));
+        let ids = nodes.iter().filter_map(|node| NodeId::try_from((*node).to_owned()).ok());
+        let usual = BTreeSet::from_iter(ids.flat_map(|node| node_log::texts_until(folder, node, healthy_until)).map(|text| pattern(&text)));
+        let mut alike: BTreeMap<String, Vec<&LogLine>> = BTreeMap::new();
+        for line in lines.iter().filter(|line| nodes.contains(&line.node.as_str()) && line.time <= end + AFTERMATH) {
+            alike.entry(pattern(&line.text)).or_default().push(line);
+        }
+        alike.retain(|pattern, lines| !usual.contains(pattern) || lines[0].level == Level::Error);
+        excerpt(service, alike.into_values().collect())
+    };
+    run.info.services().unwrap_or_default().split("; ").filter_map(of_service).collect()
+}
+
+/// The first line of each kind. The most severe kinds come first, and of those the latest.
+fn excerpt(service: &str, mut kinds: Vec<Vec<&LogLine>>) -> Option<Excerpt> {
+    kinds.sort_by_key(|lines| Reverse((lines[0].level, lines.last().map(|line| line.time))));
+    kinds.truncate(UNUSUAL_MAX);
+    kinds.sort_by_key(|lines| lines[0].time);
+    let text = |lines: &Vec<&LogLine>| {
+        let again = if lines.len() > 1 { "  [and more such lines]" } else { "" };
+        format!("{}  {}  {}{again}", words::moment(lines[0].time), lines[0].node, lines[0].text)
+    };
+    (!kinds.is_empty()).then(|| Excerpt {
+        heading: format!("Unusual log lines of {service}"),
+        lines: kinds.iter().map(text).collect(),
+        marked: kinds.iter().rposition(|lines| lines[0].level == Level::Error),
+    })
+}

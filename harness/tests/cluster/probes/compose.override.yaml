@@ -1,0 +1,3 @@
+services:
+  probe:
+    environment: {WORD: overridden}
