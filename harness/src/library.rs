@@ -155,7 +155,7 @@ pub fn before_main(registry: fn() -> Registry) {
 #[derive(Serialize, Deserialize)]
 enum Task {
     Run(Box<RunSpec>),
-    Hunt(HuntSpec),
+    Hunt(Box<HuntSpec>),
     Shrink(ShrinkSpec),
     Why(WhySpec),
 }
@@ -253,7 +253,7 @@ impl RunSpec {
 impl HuntSpec {
     /// Searches in a child process until the budget is used up. Findings are a result, not an error.
     pub fn run(&self) -> Result<Hunted, NoVerdict> {
-        Task::Hunt(self.clone()).perform(&[])
+        Task::Hunt(Box::new(self.clone())).perform(&[])
     }
 }
 

@@ -8,11 +8,11 @@
 //! The launcher leaves the agent behind as a process of the node. So a command has the files, the
 //! network and the faults of its node, in both worlds, and ends with it.
 
-use std::path::{Path, PathBuf};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
 use nix::poll::{PollFd, PollFlags, poll};
@@ -20,8 +20,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{ForkResult, Pid, fork, setsid};
 use serde::{Deserialize, Serialize};
 
-use crate::name_server::NameServer;
 use crate::command_output::Output;
+use crate::name_server::NameServer;
 use crate::user::User;
 use crate::{Container, Image, ImageError};
 
@@ -42,8 +42,8 @@ pub struct LiveCommand {
     pub environment: Vec<(String, String)>,
     /// By default that of the container.
     pub working_folder: Option<String>,
-/// A path in the container. With the extensions `stdout` and `stderr`, it names the files for its output.
-pub output: Option<PathBuf>,
+    /// A path in the container. With the extensions `stdout` and `stderr`, it names the files for its output.
+    pub output: Option<PathBuf>,
 }
 
 /// The answer of the agent.
@@ -83,7 +83,7 @@ impl LiveCommand {
 /// thread.
 pub(crate) fn leave_behind(listener: UnixListener, container: &Container) -> io::Result<()> {
     let names = container.zone.as_ref().map(NameServer::listen).transpose()?;
-// SAFETY: this process has one thread.
+    // SAFETY: this process has one thread.
     if let ForkResult::Parent { child } = unsafe { fork() }? {
         return Ok(nix::sys::wait::waitpid(child, None).map(drop)?);
     }
@@ -92,7 +92,7 @@ pub(crate) fn leave_behind(listener: UnixListener, container: &Container) -> io:
         let _ = setsid();
         std::thread::scope(|scope| {
             names.iter().for_each(|names| names.serve(scope));
-for stream in listener.incoming().map_while(Result::ok) {
+            for stream in listener.incoming().map_while(Result::ok) {
                 // The harness takes a missing answer for the end of the node.
                 scope.spawn(move || serve(&stream, container));
             }
@@ -117,12 +117,13 @@ fn serve(mut stream: &UnixStream, container: &Container) -> io::Result<()> {
     stream.write_all(&serde_json::to_vec(&ended)?)
 }
 
-
-
 /// Waits for the end of a command, and kills it if the harness closes the socket.
 fn follow(mut child: Child, stream: &UnixStream, output: Option<&Path>) -> io::Result<Ended> {
     let file = |extension| output.map(|path| path.with_extension(extension));
-let mut outputs = [Output::new(child.stdout.take(), file("stdout")), Output::new(child.stderr.take(), file("stderr"))];
+    let mut outputs = [
+        Output::new(child.stdout.take(), file("stdout")),
+        Output::new(child.stderr.take(), file("stderr")),
+    ];
     let mut pause = 1;
     let status = loop {
         if let Some(status) = child.try_wait()? {

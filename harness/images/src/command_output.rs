@@ -51,7 +51,11 @@ impl Output {
     fn append(&self, bytes: &[u8]) {
         if let Some(path) = self.file.as_ref().filter(|_| !bytes.is_empty()) {
             // The result of the command matters more, and has the end of the output too.
-            let _ = File::options().create(true).append(true).open(path).and_then(|mut file| file.write_all(bytes));
+            let _ = File::options()
+                .create(true)
+                .append(true)
+                .open(path)
+                .and_then(|mut file| file.write_all(bytes));
         }
     }
 
@@ -89,6 +93,9 @@ mod tests {
         for whole in ["short".to_owned(), format!("{head}z"), format!("{head}{tail}")] {
             assert_eq!(kept(&whole), whole);
         }
-        assert_eq!(kept(&format!("{head}middle{tail}")), format!("{head}\n[6 bytes are left out]\n{tail}"));
+        assert_eq!(
+            kept(&format!("{head}middle{tail}")),
+            format!("{head}\n[6 bytes are left out]\n{tail}")
+        );
     }
 }

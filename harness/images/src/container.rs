@@ -98,7 +98,10 @@ impl Container {
             read_only: Vec::new(),
             foreign: Vec::new(),
             disk_root: None,
-            agent: None, zone: None, has_sdk_library: false, has_read_only_root: false,
+            agent: None,
+            zone: None,
+            has_sdk_library: false,
+            has_read_only_root: false,
         })
     }
 

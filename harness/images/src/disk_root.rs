@@ -47,9 +47,11 @@ impl DiskRoot {
     pub fn new(image: &Image, folder: PathBuf) -> io::Result<DiskRoot> {
         let mut root = DiskRoot { folder, ..DiskRoot::default() };
         root.split(&image.root(), Path::new(""))?;
-        let missing = ALWAYS_MOUNTED.into_iter().filter(|name| image.root().join(name).symlink_metadata().is_err());
-root.mounted.extend(missing.map(PathBuf::from));
-Ok(root)
+        let missing = ALWAYS_MOUNTED
+            .into_iter()
+            .filter(|name| image.root().join(name).symlink_metadata().is_err());
+        root.mounted.extend(missing.map(PathBuf::from));
+        Ok(root)
     }
 
     /// The same division for a root in another folder.

@@ -46,7 +46,7 @@ fn start(words: &[OsString]) -> io::Result<()> {
     let [settings, argv @ ..] = words else { return refuse("the settings are missing") };
     let container: Container = serde_json::from_slice(settings.as_bytes())?;
     let names = name_files(&container)?;
-let files = container.files.iter().map(AddedFile::load).collect::<io::Result<Vec<_>>>()?;
+    let files = container.files.iter().map(AddedFile::load).collect::<io::Result<Vec<_>>>()?;
 
     let extras =
         (container.has_all_users && container.is_new).then(|| Extras::read(&container.image));
@@ -64,13 +64,13 @@ let files = container.files.iter().map(AddedFile::load).collect::<io::Result<Vec
     for file in files {
         file.install()?;
     }
-let folder = &container.working_folder;
+    let folder = &container.working_folder;
     create_folders(folder)
         .and_then(|()| std::env::set_current_dir(folder))
         .map_err(failed(format!("enter {}", folder.display())))?;
 
     restrict(&container)?;
-let Some(program) = argv.first() else { return Ok(()) };
+    let Some(program) = argv.first() else { return Ok(()) };
     if let Some(listener) = listener {
         agent::leave_behind(listener, &container).map_err(failed("start its agent"))?;
     }
@@ -79,13 +79,19 @@ let Some(program) = argv.first() else { return Ok(()) };
 
 /// The texts of the [`NAME_FILES`].
 fn name_files(container: &Container) -> io::Result<[String; 3]> {
-    let lines = |lines: Vec<&str>| String::from_iter(lines.into_iter().flat_map(|line| [line, "\n"]));
+    let lines =
+        |lines: Vec<&str>| String::from_iter(lines.into_iter().flat_map(|line| [line, "\n"]));
     let own = Vec::from_iter(container.hosts.iter().map(String::as_str));
     let host_name = format!("{}\n", gethostname()?.display());
     if container.zone.is_some() {
-        return Ok([LOOPBACK_HOSTS.to_owned() + &lines(own), name_server::RESOLVER.to_owned(), host_name]);
+        return Ok([
+            LOOPBACK_HOSTS.to_owned() + &lines(own),
+            name_server::RESOLVER.to_owned(),
+            host_name,
+        ]);
     }
-    let [hosts, resolver] = [NAME_FILES[0], NAME_FILES[1]].map(|path| fs::read_to_string(path).unwrap_or_default());
+    let [hosts, resolver] =
+        [NAME_FILES[0], NAME_FILES[1]].map(|path| fs::read_to_string(path).unwrap_or_default());
     let further = hosts.lines().filter(|line| !own.contains(line)).collect();
     Ok([lines(own) + &lines(further), resolver, host_name])
 }
@@ -127,8 +133,10 @@ fn restrict(container: &Container) -> io::Result<()> {
     read_only.retain(|path| !container.replaces(path));
     if container.has_read_only_root {
         let parts = container.disk_root.iter().flat_map(|root| &root.mounted);
-        let is_covered = |part: &PathBuf| container.binds.iter().any(|bind| part.starts_with(&bind.inside));
-        read_only.extend(parts.map(|part| Path::new("/").join(part)).filter(|part| !is_covered(part)));
+        let is_covered =
+            |part: &PathBuf| container.binds.iter().any(|bind| part.starts_with(&bind.inside));
+        read_only
+            .extend(parts.map(|part| Path::new("/").join(part)).filter(|part| !is_covered(part)));
         read_only.push("/".into());
     }
     for path in read_only {
@@ -151,7 +159,8 @@ fn listen(socket: &Path) -> io::Result<UnixListener> {
 /// Must be called within the container, after its mounts.
 fn prepare_for_all_users(container: &Container, extras: Option<&Extras>) -> io::Result<()> {
     let shared = container.binds.iter().filter(|bind| bind.inside == bind.outside);
-    let foreign = shared.map(|bind| bind.inside.as_path()).chain(kernel_files::FOLDERS.map(Path::new));
+    let foreign =
+        shared.map(|bind| bind.inside.as_path()).chain(kernel_files::FOLDERS.map(Path::new));
     let foreign = Vec::from_iter(foreign.chain(container.foreign.iter().map(AsRef::as_ref)));
     if let Some(extras) = extras {
         users::restore_owners(extras, |path| foreign.iter().any(|bind| path.starts_with(bind)));
@@ -162,7 +171,6 @@ fn prepare_for_all_users(container: &Container, extras: Option<&Extras>) -> io::
     }
     Ok(())
 }
-
 
 fn enter_namespaces(container: &Container) -> io::Result<()> {
     if container.has_all_users {
@@ -206,7 +214,7 @@ fn change_root(container: &Container) -> io::Result<()> {
     let mut parts = Vec::new();
     if let Some(root) = &container.disk_root {
         ALWAYS_MOUNTED.iter().try_for_each(|name| create_folders(&Path::new(ROOT).join(name)))?;
-for path in &root.mounted {
+        for path in &root.mounted {
             parts.push((Path::new("/").join(path), copy_tree(&Path::new(ROOT).join(path))?));
         }
         mount(Some(&root.folder), ROOT, NONE, MsFlags::MS_BIND, NONE)?;
@@ -219,5 +227,3 @@ for path in &root.mounted {
     std::env::set_current_dir("/")?;
     parts.iter().try_for_each(|(path, tree)| attach(tree, path))
 }
-
-

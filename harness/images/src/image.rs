@@ -138,7 +138,8 @@ impl Image {
     }
 
     pub(crate) fn group(&self, name: &str) -> Result<u32, ImageError> {
-        group_id(name, &self.table("/etc/group")).map_err(|error| ImageError::new(&self.source, error))
+        group_id(name, &self.table("/etc/group"))
+            .map_err(|error| ImageError::new(&self.source, error))
     }
 
     fn table(&self, path: &str) -> String {

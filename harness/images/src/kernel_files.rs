@@ -26,7 +26,13 @@ const LINKS: [[&str; 2]; 5] = [
 const SHARED_MEMORY: &str = "/dev/shm";
 /// The parts of /proc through which root could change the machine.
 const SETTINGS: [&str; 7] = [
-    "/proc/acpi", "/proc/bus", "/proc/fs", "/proc/irq", "/proc/scsi", "/proc/sys", "/proc/sysrq-trigger",
+    "/proc/acpi",
+    "/proc/bus",
+    "/proc/fs",
+    "/proc/irq",
+    "/proc/scsi",
+    "/proc/sys",
+    "/proc/sysrq-trigger",
 ];
 
 fn existing<'a>(paths: impl IntoIterator<Item = &'a str>) -> impl Iterator<Item = &'a Path> {

@@ -68,17 +68,32 @@ pub(crate) fn make_read_only(mount_point: &Path) -> io::Result<()> {
 /// The same with all mounts below it, such as /sys/fs/cgroup.
 pub(crate) fn make_tree_read_only(mount_point: &Path) -> io::Result<()> {
     let path = CString::new(mount_point.as_os_str().as_bytes())?;
-    let attributes = libc::mount_attr { attr_set: libc::MOUNT_ATTR_RDONLY, attr_clr: 0, propagation: 0, userns_fd: 0 };
+    let attributes = libc::mount_attr {
+        attr_set: libc::MOUNT_ATTR_RDONLY,
+        attr_clr: 0,
+        propagation: 0,
+        userns_fd: 0,
+    };
     // SAFETY: the path ends with a zero, and the size is that of the attributes.
     let result = unsafe {
-        libc::syscall(libc::SYS_mount_setattr, libc::AT_FDCWD, path.as_ptr(), libc::AT_RECURSIVE, &raw const attributes, size_of_val(&attributes))
+        libc::syscall(
+            libc::SYS_mount_setattr,
+            libc::AT_FDCWD,
+            path.as_ptr(),
+            libc::AT_RECURSIVE,
+            &raw const attributes,
+            size_of_val(&attributes),
+        )
     };
     match Errno::result(result) {
         // The call came with Linux 5.12.
         Err(Errno::ENOSYS) => {
             let table = fs::read_to_string("/proc/self/mountinfo")?;
             let points = table.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new);
-            points.filter(|point| point.starts_with(mount_point)).chain([mount_point]).try_for_each(make_read_only)
+            points
+                .filter(|point| point.starts_with(mount_point))
+                .chain([mount_point])
+                .try_for_each(make_read_only)
         }
         result => Ok(result.map(drop)?),
     }

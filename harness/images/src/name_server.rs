@@ -52,13 +52,16 @@ impl Zone {
         let mut records = Vec::from_iter(addresses.map(|address| RData::A((*address).into())));
         let first = RandomState::new().hash_one(0) as usize % records.len().max(1);
         records.rotate_left(first);
-        records.extend(self.pointers.get(name).map(|host| RData::PTR(Name::new_unchecked(host).into())));
+        records.extend(
+            self.pointers.get(name).map(|host| RData::PTR(Name::new_unchecked(host).into())),
+        );
         records
     }
 
     /// None for bytes that are no query.
     fn answer(&self, query: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
-        let query = Packet::parse(query).ok().filter(|query| !query.has_flags(PacketFlag::RESPONSE))?;
+        let query =
+            Packet::parse(query).ok().filter(|query| !query.has_flags(PacketFlag::RESPONSE))?;
         let question = query.questions.first()?;
         let mut reply = Packet::new_reply(query.id());
         reply.set_flags(PacketFlag::RECURSION_DESIRED | PacketFlag::RECURSION_AVAILABLE);
@@ -67,8 +70,11 @@ impl Zone {
         if records.is_empty() {
             *reply.rcode_mut() = RCODE::NameError;
         }
-        let record = |data| ResourceRecord::new(question.qname.clone(), CLASS::IN, TIME_TO_LIVE, data);
-        reply.answers.extend(records.into_iter().map(record).filter(|record| record.match_qtype(question.qtype)));
+        let record =
+            |data| ResourceRecord::new(question.qname.clone(), CLASS::IN, TIME_TO_LIVE, data);
+        reply.answers.extend(
+            records.into_iter().map(record).filter(|record| record.match_qtype(question.qtype)),
+        );
         loop {
             let bytes = reply.build_bytes_vec_compressed().ok()?;
             if bytes.len() <= bytes_max {
@@ -88,7 +94,11 @@ pub(crate) struct NameServer<'a> {
 
 impl<'a> NameServer<'a> {
     pub(crate) fn listen(zone: &'a Zone) -> io::Result<NameServer<'a>> {
-        Ok(NameServer { zone, datagrams: UdpSocket::bind(ADDRESS)?, connections: TcpListener::bind(ADDRESS)? })
+        Ok(NameServer {
+            zone,
+            datagrams: UdpSocket::bind(ADDRESS)?,
+            connections: TcpListener::bind(ADDRESS)?,
+        })
     }
 
     /// Starts threads that answer until the container ends.
@@ -116,7 +126,8 @@ impl<'a> NameServer<'a> {
             stream.read_exact(&mut length)?;
             let mut query = vec![0; u16::from_be_bytes(length).into()];
             stream.read_exact(&mut query)?;
-            let answer = self.zone.answer(&query, u16::MAX.into()).ok_or(io::ErrorKind::InvalidData)?;
+            let answer =
+                self.zone.answer(&query, u16::MAX.into()).ok_or(io::ErrorKind::InvalidData)?;
             stream.write_all(&[&(answer.len() as u16).to_be_bytes()[..], &answer].concat())?;
         }
     }
@@ -134,8 +145,14 @@ mod tests {
         let mut hosts = Hosts::usual(replicas);
         hosts.nodes.iter_mut().for_each(|host| host.aliases.push("app".to_owned()));
         let mut query = Packet::new_query(7);
-        query.questions.push(Question::new(Name::new_unchecked(name), kind.into(), CLASS::IN.into(), false));
-        let answer = Zone::new(&hosts).answer(&query.build_bytes_vec().unwrap(), DATAGRAM_BYTES_MAX);
+        query.questions.push(Question::new(
+            Name::new_unchecked(name),
+            kind.into(),
+            CLASS::IN.into(),
+            false,
+        ));
+        let answer =
+            Zone::new(&hosts).answer(&query.build_bytes_vec().unwrap(), DATAGRAM_BYTES_MAX);
         Packet::parse(answer.unwrap().leak()).unwrap()
     }
 

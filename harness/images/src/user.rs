@@ -1,8 +1,8 @@
 //! Finds the ids of a user in the files of an image.
 
-use std::process::Command;
-use std::os::unix::process::CommandExt;
 use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 
 use nix::unistd::{Gid, setgid, setgroups, setuid};
 use serde::{Deserialize, Serialize};
@@ -15,9 +15,9 @@ pub(crate) struct User {
     pub(crate) uid: u32,
     pub(crate) gid: u32,
     pub(crate) home: String,
-/// All its groups.
-#[serde(default)]
-pub(crate) groups: Vec<u32>,
+    /// All its groups.
+    #[serde(default)]
+    pub(crate) groups: Vec<u32>,
 }
 
 /// The fields of the line that has this name or this number.
@@ -91,7 +91,10 @@ mod tests {
             ["", "db", "999", "db:staff", "7", "7:8"].map(shown),
             ["0:0 /root", "999:998 /var/db", "999:998 /var/db", "999:50 /var/db", "7:0 /", "7:8 /"]
         );
-        assert_eq!(["db", "db:staff", "7"].map(|text| parse(text).unwrap().groups), [vec![998, 101], vec![50], vec![0]]);
-assert!(parse("nobody").is_err() && parse("db:wheel").is_err());
+        assert_eq!(
+            ["db", "db:staff", "7"].map(|text| parse(text).unwrap().groups),
+            [vec![998, 101], vec![50], vec![0]]
+        );
+        assert!(parse("nobody").is_err() && parse("db:wheel").is_err());
     }
 }

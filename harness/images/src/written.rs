@@ -21,7 +21,10 @@ fn walk(mut unread: Vec<Bind>, mut visit: impl FnMut(Bind, Metadata)) {
         let Ok(metadata) = place.outside.symlink_metadata() else { continue };
         if metadata.is_dir() {
             let entries = fs::read_dir(&place.outside).into_iter().flatten().flatten();
-            unread.extend(entries.map(|entry| Bind { inside: place.inside.join(entry.file_name()), outside: entry.path() }));
+            unread.extend(entries.map(|entry| Bind {
+                inside: place.inside.join(entry.file_name()),
+                outside: entry.path(),
+            }));
         } else if metadata.is_file() && !NAME_FILES.map(Path::new).contains(&&*place.inside) {
             visit(place, metadata);
         }

@@ -169,13 +169,17 @@ pub trait NodeControl: Send + Sync {
     fn restart_if_given_up(&self, _node: NodeId) {}
 
     /// Whether some node is started again as soon as it ends.
-    fn has_restart_policies(&self) -> bool { false }
+    fn has_restart_policies(&self) -> bool {
+        false
+    }
 
     /// Starts such a node if it has ended.
     fn follow_restart_policy(&self, _node: NodeId) {}
 
     /// The running nodes that share a volume with this node, and so get its disk faults too.
-    fn disk_sharers(&self, _node: NodeId) -> Vec<NodeId> { Vec::new() }
+    fn disk_sharers(&self, _node: NodeId) -> Vec<NodeId> {
+        Vec::new()
+    }
 
     /// Notes that a fault has begun at an event, perhaps before the first planned one.
     fn note_strike(&self) {}
@@ -261,7 +265,6 @@ pub struct FaultContext<'a> {
 impl FaultContext<'_> {
     /// The leader among its nodes. Any of them stands in for that of a service whose leader is not known.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        
         let drawn =
             || self.nodes.get(self.plan.get(self.index)?.seed as usize % self.nodes.len()).copied();
         self.known_leader().or_else(|| self.aim.and_then(|_| drawn()))

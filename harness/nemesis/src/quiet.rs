@@ -50,7 +50,8 @@ impl QuietPeriods {
             // The fault may have ended meanwhile.
             let _ = heal.send(());
         }
-        let remains = |state: &mut State| active.keys().any(|index| state.active.contains_key(index));
+        let remains =
+            |state: &mut State| active.keys().any(|index| state.active.contains_key(index));
         !self.healed.wait_while_for(&mut state, remains, HEAL_TIMEOUT).timed_out()
     }
 }

@@ -58,11 +58,12 @@ pub struct Sequence {
     state: Mutex<State>,
     changed: Condvar,
     unconfirmed: watch::Sender<Option<Healed>>,
-pub(crate) quiet: QuietPeriods,
+    pub(crate) quiet: QuietPeriods,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Step { start: Duration,
+struct Step {
+    start: Duration,
     episode: usize,
     /// The step whose node it takes.
     before: Option<usize>,
@@ -137,7 +138,8 @@ impl Sequence {
         let timed = positions.len();
         positions.extend(at_events);
         let step = |(index, &position): (usize, &usize)| Step {
-            start: plan[position].start, episode: episode_of[position],
+            start: plan[position].start,
+            episode: episode_of[position],
             before: names_same(&plan[position].fault.variant())
                 .then(|| positions.iter().position(|other| other + 1 == position))
                 .flatten(),
@@ -239,8 +241,10 @@ impl Sequence {
             state.progress[index].node = record.targets.first().copied();
             self.advance(&mut state);
         }
-        if record.reason.as_deref() == Some(quiet::REASON) { record.parameters[OPTIONAL] = true.into(); }
-if self.episodes.is_empty() || record.outcome == FaultOutcome::Installed {
+        if record.reason.as_deref() == Some(quiet::REASON) {
+            record.parameters[OPTIONAL] = true.into();
+        }
+        if self.episodes.is_empty() || record.outcome == FaultOutcome::Installed {
             return;
         }
         let is_disturbed = self.steps.iter().enumerate().any(|(other, of_other)| {

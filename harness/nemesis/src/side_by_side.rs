@@ -87,8 +87,8 @@ impl Injector {
                     Action::Install(index) => {
                         let (heal, signals) = mpsc::channel();
                         let heal = Arc::new(heal);
-let early_heal = Arc::downgrade(&heal);
-let (notify, reported) = mpsc::channel();
+                        let early_heal = Arc::downgrade(&heal);
+                        let (notify, reported) = mpsc::channel();
                         let handle = scope.spawn(move || {
                             self.follow(index, turns, &signals, early_heal, |latest| {
                                 record(latest);
@@ -137,7 +137,8 @@ let (notify, reported) = mpsc::channel();
         &self,
         index: usize,
         turns: &Turns,
-        signals: &Receiver<()>, early_heal: Weak<Sender<()>>,
+        signals: &Receiver<()>,
+        early_heal: Weak<Sender<()>>,
         report: impl Fn(FaultRecord),
     ) {
         let Some(planned) = self.plan.get(index) else { return };
@@ -188,7 +189,7 @@ let (notify, reported) = mpsc::channel();
         if !self.is_deferred(index) {
             finish();
         }
-drop(permit);
+        drop(permit);
         // Checked now, because the next fault that needs the answer may find the node cut off.
         if planned.fault.footprint(self.nodes.len()).takes_copies() {
             while may_retry(HEAL_RETRY) && self.context(index).check_caught_up().is_err() {}

@@ -36,12 +36,15 @@ impl Injector {
                 }
                 let (end, ended) = mpsc::channel();
                 let end = Arc::new(end);
-let permit = self.sequence.quiet.permit(self.plan.len() + struck.index, Arc::downgrade(&end));
-// Without its sender, a strike is healed at once.
-ends.extend(permit.is_some().then_some(end));
+                let permit = self
+                    .sequence
+                    .quiet
+                    .permit(self.plan.len() + struck.index, Arc::downgrade(&end));
+                // Without its sender, a strike is healed at once.
+                ends.extend(permit.is_some().then_some(end));
                 scope.spawn(move || {
                     self.follow_strike(&struck, &ended, report);
-drop(permit);
+                    drop(permit);
                     self.sequence.finish(self.plan.len() + struck.index, || self.began.elapsed());
                 });
             }

@@ -34,7 +34,9 @@ pub fn outputs(run: &Path, execution: &CommandRecord, lines: usize) -> Vec<Outpu
         let file = format!("{FOLDER}/{}.{stream}", execution.number);
         let path = run.join(&file);
         path.symlink_metadata().ok().filter(std::fs::Metadata::is_file)?;
-        let lines = log_lines::last(&path, lines).map(|line| words::shorten(&log_text(&line.text), LINE_MAX)).collect();
+        let lines = log_lines::last(&path, lines)
+            .map(|line| words::shorten(&log_text(&line.text), LINE_MAX))
+            .collect();
         Some(OutputEnd { stream, file, lines })
     };
     ["stdout", "stderr"].into_iter().filter_map(end).collect()

@@ -118,7 +118,11 @@ pub fn snapshots_installed(folder: &Path, facts: &RunFacts) -> Vec<(u64, NodeId)
 #[doc(hidden)]
 pub fn texts_until(folder: &Path, node: NodeId, time: u64) -> Vec<String> {
     let own = Vec::from_iter(arrivals(folder).into_iter().filter(|arrival| arrival.node == node));
-    let length = own.iter().rfind(|arrival| arrival.time <= time).or(own.first()).map_or(0, |arrival| arrival.length);
+    let length = own
+        .iter()
+        .rfind(|arrival| arrival.time <= time)
+        .or(own.first())
+        .map_or(0, |arrival| arrival.length);
     let log = folder.join(format!("nodes/{node}/log"));
     let lines = log_lines::all(&log).take(READ_MAX).take_while(|line| line.offset < length);
     lines.filter_map(|line| Some(parse(&line.text, "", 0, Some(0))?.text)).collect()

@@ -60,8 +60,10 @@ pub(crate) fn judge(
     let summary = match last {
         None => format!("the final probes passed {took}; {since}"),
         // Only the probes at the end show whether services work.
-Some(_) if measurement.load.pacing == Pacing::Commands => format!("recovered at most {took}; {since}"),
-Some(last) if last.time > limit => format!(
+        Some(_) if measurement.load.pacing == Pacing::Commands => {
+            format!("recovered at most {took}; {since}")
+        }
+        Some(last) if last.time > limit => format!(
             "recovered between {} and {took}: the load was too sparse to tell; {since}",
             words::duration(last.at_least)
         ),

@@ -11,11 +11,11 @@ use nix::sys::signal::Signal;
 use report::files;
 use serde::{Deserialize, Serialize};
 
-use crate::run::prepare::resolved::ResolvedRun;
 use super::child_runs::{ChildRuns, WaitEnd, pass_on};
 use super::file_tree::empty_folder;
 use crate::run::RunSpec;
 use crate::run::logs::node_logs;
+use crate::run::prepare::resolved::ResolvedRun;
 
 /// The files in the folder of the child: a list of [`RunSpec`], and one of [`Control`].
 pub(crate) const SPECS: &str = "specs.json";
@@ -41,8 +41,8 @@ pub(crate) enum Observed {
     /// No operation succeeded without the nodes. The loss of their data need not show.
     OutageOnly { reason: String },
     /// A test template has noticed that its servers were killed, or cannot run without them.
-OfTemplate { sentence: String },
-/// The test passes on a broken system.
+    OfTemplate { sentence: String },
+    /// The test passes on a broken system.
     Unnoticed { reason: String, hint: String },
     /// The cluster did not get so far that it could be broken.
     NotMade { reason: String },
@@ -61,7 +61,7 @@ impl Control {
             }
             Observed::OutageOnly { reason } => format!("fails without the nodes; {reason}"),
             Observed::OfTemplate { sentence } => sentence.clone(),
-Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
+            Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
             Observed::NotMade { reason } => format!("not made: {reason}"),
         }
     }
@@ -75,7 +75,8 @@ Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
 }
 
 fn timeout(spec: &RunSpec) -> Duration {
-    TIMEOUT + ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services()).unwrap_or_default()
+    TIMEOUT
+        + ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services()).unwrap_or_default()
 }
 
 /// Makes the controls of each specification. Keeps the logs in `folder` if one fails.

@@ -69,8 +69,10 @@ impl RerunOptions {
             Some(subject) => spec = subject.applied_to(spec),
             None => recorded_images::pin(&info),
         }
-        spec.adapter.iter().for_each(|description| recorded_variables::warn_of_changes(run, description));
-Ok(Rerun { info, jobs: self.jobs_for(&spec), spec, subject })
+        spec.adapter
+            .iter()
+            .for_each(|description| recorded_variables::warn_of_changes(run, description));
+        Ok(Rerun { info, jobs: self.jobs_for(&spec), spec, subject })
     }
 
     pub(crate) fn jobs_for(&self, spec: &RunSpec) -> usize {

@@ -68,8 +68,8 @@ use self::process::progress::ProgressPrinter;
 
 use self::process::stop::Stop;
 use self::records::live_run::LiveRun;
-use self::records::{recorded_images, recorded_variables};
 use self::records::run_folder::{RunFolder, RunFolderError};
+use self::records::{recorded_images, recorded_variables};
 pub use self::spec::RunSpec;
 #[doc(hidden)]
 pub use crate::compat::run::*;
@@ -153,7 +153,7 @@ pub(crate) fn begin(
     }
     files::write_run(&run_folder.path(), &info)?;
     recorded_variables::record(&run_folder.path(), &options.description())?;
-combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
+    combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
     let kept = scenario::of_run(&info.options, options.seed);
     let about = match spec.world {
         World::Real => format!("The faults of {}.", info.run),
@@ -263,7 +263,7 @@ pub(crate) async fn operate(
         vec![logs::crashes::reported("the harness panicked while it stopped the nodes".to_owned())]
     });
     let mut recorded = recorded?;
-recorded.facts.harness_failures.extend(system.flush_assertions().err());
+    recorded.facts.harness_failures.extend(system.flush_assertions().err());
     recorded.facts.node_findings.extend(crate::failure::sentences(&crashes));
     recorded.node_failures.extend(crashes);
     failures::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;

@@ -78,13 +78,13 @@ pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<Expor
     for StoredSearch { night, state } in searches(folder.all()) {
         let search = night.path.clone();
         let mut files = plans(&search)?;
-        
+
         if search.join(bug_report::FOLDER).exists() {
             files.extend(entries(&search.join(bug_report::FOLDER), std::fs::FileType::is_file)?);
         }
         files.retain(|file| is_own(&night, file.strip_prefix(&search).unwrap_or(file)));
-files.extend([INDEX, FINDINGS, FUNCTIONS].map(|file| search.join(file)));
-for file in files.iter().filter(|file| file.exists()) {
+        files.extend([INDEX, FINDINGS, FUNCTIONS].map(|file| search.join(file)));
+        for file in files.iter().filter(|file| file.exists()) {
             copy_file(file, &search, &site.night(night.name()).path)?;
         }
         let findings = &state.findings.0;

@@ -31,7 +31,7 @@ impl Controls {
         plan: &Plan,
     ) -> anyhow::Result<Option<Controls>> {
         let description = &plan.space.description;
-        if runs.is_stopped() || description.external.is_some()  {
+        if runs.is_stopped() || description.external.is_some() {
             return Ok(None);
         }
         let spec = |workload: &&Workload| {
@@ -82,10 +82,12 @@ impl Controls {
             return String::new();
         }
         if self.0.iter().all(|control| matches!(control.observed, Observed::OfTemplate { .. })) {
-    let lines = self.0.iter().map(|control| output::one_line(&format!("{}: {}", control.workload, control.sentence())));
-    return format!("controls    {}\n", Vec::from_iter(lines).join("\n            "));
-}
-format!("controls    passed with {}\n", words::list(&workloads))
+            let lines = self.0.iter().map(|control| {
+                output::one_line(&format!("{}: {}", control.workload, control.sentence()))
+            });
+            return format!("controls    {}\n", Vec::from_iter(lines).join("\n            "));
+        }
+        format!("controls    passed with {}\n", words::list(&workloads))
     }
 }
 
@@ -96,8 +98,10 @@ fn workloads(plan: &Plan) -> Vec<&'static Workload> {
     let offered = description.offered_workloads();
     let searched = plan.space.workloads.iter();
     let searched = searched.filter_map(|name| offered.iter().find(|known| known.name == *name));
-    if description.has_own_load() { return searched.copied().collect(); }
-let is_own = |workload: &Workload| registry::workload(workload.name).is_none();
+    if description.has_own_load() {
+        return searched.copied().collect();
+    }
+    let is_own = |workload: &Workload| registry::workload(workload.name).is_none();
     let mut built_in: Vec<&Workload> = Vec::new();
     let mut chosen = Vec::new();
     for &workload in searched {

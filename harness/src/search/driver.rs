@@ -84,7 +84,7 @@ impl Hunt {
         state.corpus.function_coverage.read_names();
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
         state.test_commands.expect(&plan.space);
-state.has_own_load = plan.space.description.has_own_load();
+        state.has_own_load = plan.space.description.has_own_load();
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
         acceptance::withdraw(&mut state.findings, &accepted);
         state.strike(&accepted, &folder);

@@ -33,7 +33,11 @@ impl Goal {
     }
 
     fn with_location(&self, name: &str) -> String {
-        if self.location.is_empty() { name.to_owned() } else { format!("{name} at {}", self.location) }
+        if self.location.is_empty() {
+            name.to_owned()
+        } else {
+            format!("{name} at {}", self.location)
+        }
     }
 
     fn counts(&self) -> String {
@@ -41,7 +45,11 @@ impl Goal {
             // Earlier releases did not count.
             [0, 0] if self.is_reached => "reached".to_owned(),
             [0, 0] => "never evaluated".to_owned(),
-            [held, failed] => format!("true in {}, false in {}", words::counted(held, "run"), words::count(failed)),
+            [held, failed] => format!(
+                "true in {}, false in {}",
+                words::counted(held, "run"),
+                words::count(failed)
+            ),
         }
     }
 }
@@ -77,12 +85,17 @@ impl Goals {
 
     /// Those that no run reached, each with its location.
     pub(super) fn never_reached(&self) -> Vec<String> {
-        self.0.iter().filter(|(_, goal)| goal.is_missed()).map(|(name, goal)| goal.with_location(name)).collect()
+        self.0
+            .iter()
+            .filter(|(_, goal)| goal.is_missed())
+            .map(|(name, goal)| goal.with_location(name))
+            .collect()
     }
 
     /// Whether the programs have `sometimes` assertions, and none was ever true.
     pub(super) fn lacks_any_sometimes(&self) -> bool {
-        self.0.values().filter(|goal| goal.is_sometimes).map(|goal| goal.is_reached).max() == Some(false)
+        self.0.values().filter(|goal| goal.is_sometimes).map(|goal| goal.is_reached).max()
+            == Some(false)
     }
 
     /// A line with the counts of each assertion. Those that no run reached come first.

@@ -23,7 +23,7 @@ pub(super) fn render(state: &State) -> Result<String, SerializeError> {
         let reasons: Vec<String> =
             state.unjudged.reasons().into_iter().map(|reason| reason.sentence).collect();
         let refusals = state.findings.0.iter().filter_map(suspicion).collect();
-        
+
         status.set_description(
             [state.controls.failures(), state.lack_of_verdicts(), reasons, refusals]
                 .concat()

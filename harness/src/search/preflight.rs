@@ -14,13 +14,13 @@ use record::program;
 use report::words;
 use systems::setup::SetupSpec;
 
-use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use super::finding::{Finding, JudgedRun};
 use super::plan::Plan;
 use super::trial::{INTERVAL_MIN, Trial};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::RUNS;
 use crate::campaign::run_record::relative;
+use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use crate::run::prepare::fit::refusal;
 use crate::run::sealed_world::repetition;
 use crate::run::{RunSpec, World};
@@ -200,13 +200,15 @@ fn attempt(
     let mut pool = Pool::new(runs, 1);
     pool.start((), Request::new(spec, &out))?;
     let mut awaited = String::new();
-let run = loop {
-    let next_look = Instant::now() + REPORT_INTERVAL / 4;
-    pool.wait(Some(deadline.map_or(next_look, |deadline| deadline.min(next_look))))?;
-    if let Ok(line) = std::fs::read_to_string(out.join("latest").join(WAITING)) && line != awaited {
-        output::note(&line);
-        awaited = line;
-    }
+    let run = loop {
+        let next_look = Instant::now() + REPORT_INTERVAL / 4;
+        pool.wait(Some(deadline.map_or(next_look, |deadline| deadline.min(next_look))))?;
+        if let Ok(line) = std::fs::read_to_string(out.join("latest").join(WAITING))
+            && line != awaited
+        {
+            output::note(&line);
+            awaited = line;
+        }
         if let Some(((), run)) = pool.take_ended() {
             break run;
         }

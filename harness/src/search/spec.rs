@@ -66,10 +66,10 @@ pub struct HuntSpec {
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub explain_budget: Option<Duration>,
     /// Fail for each `sometimes`, `reachable` or `always` assertion that no run reaches, as Antithesis does
-#[arg(long)]
-#[serde(default)]
-pub fail_unreached: bool,
-#[command(flatten)]
+    #[arg(long)]
+    #[serde(default)]
+    pub fail_unreached: bool,
+    #[command(flatten)]
     #[serde(default)]
     pub(crate) accepted: AcceptedFile,
     /// The same as --without windows

@@ -70,7 +70,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         }
     }
     state.fails_unreached |= spec.fail_unreached;
-let accepted = spec
+    let accepted = spec
         .accepted
         .or_beside(subject.adapter.as_deref())
         .read()?

@@ -94,9 +94,11 @@ pub(super) struct State {
     pub(super) goals: Goals,
     #[serde(default)]
     pub(super) test_commands: TestCommands,
-/// Whether only the checks of the user judge the runs. Searches of earlier releases do not say so.
-#[serde(default)] pub(super) has_own_load: bool,
-#[serde(default)] pub(super) fails_unreached: bool,
+    /// Whether only the checks of the user judge the runs. Searches of earlier releases do not say so.
+    #[serde(default)]
+    pub(super) has_own_load: bool,
+    #[serde(default)]
+    pub(super) fails_unreached: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) origin: Option<Origin>,
     /// The kinds of fault and the workloads from which it draws.
@@ -210,7 +212,9 @@ impl State {
         self.findings.mark_suspects(&self.harmless_refusals);
         self.corpus.join(other.corpus);
         self.goals.join(other.goals);
-        self.test_commands.join(other.test_commands); self.has_own_load |= other.has_own_load; self.fails_unreached |= other.fails_unreached;
+        self.test_commands.join(other.test_commands);
+        self.has_own_load |= other.has_own_load;
+        self.fails_unreached |= other.fails_unreached;
     }
 
     fn tally_of_runs(&self) -> Tally {
@@ -237,7 +241,9 @@ impl State {
         tally.add_gaps(self.findings.0.iter().filter(|finding| finding.is_suspected).count());
 
         tally.add_gaps(self.unproved_checks().len());
-if self.fails_unreached && !self.is_unfinished { tally.add_many(Exit::Invalid, self.goals.never_reached().len() as u64); }
+        if self.fails_unreached && !self.is_unfinished {
+            tally.add_many(Exit::Invalid, self.goals.never_reached().len() as u64);
+        }
         if self.is_unfinished {
             tally.stop();
         }
@@ -259,19 +265,27 @@ if self.fails_unreached && !self.is_unfinished { tally.add_many(Exit::Invalid, s
     pub(super) fn lack_of_verdicts(&self) -> Vec<String> {
         let ledger = self.ledger.as_ref().filter(|_| self.findings.counting().next().is_none());
         ledger.map(|ledger| [ledger.gaps(), self.unproved_checks()].concat()).unwrap_or_default()
-}
+    }
 
-/// The reasons why the user's commands and assertions do not let the search pass.
-fn unproved_checks(&self) -> Vec<String> {
-    let mut reasons = self.test_commands.gaps(self.has_own_load);
-    if self.has_own_load && self.goals.lacks_any_sometimes() {
-        reasons.push("no `sometimes` assertion was ever true, so the load may never have arrived".to_owned());
+    /// The reasons why the user's commands and assertions do not let the search pass.
+    fn unproved_checks(&self) -> Vec<String> {
+        let mut reasons = self.test_commands.gaps(self.has_own_load);
+        if self.has_own_load && self.goals.lacks_any_sometimes() {
+            reasons.push(
+                "no `sometimes` assertion was ever true, so the load may never have arrived"
+                    .to_owned(),
+            );
+        }
+        if self.fails_unreached {
+            reasons.extend(
+                self.goals
+                    .never_reached()
+                    .iter()
+                    .map(|name| format!("--fail-unreached: no run reached {name}")),
+            );
+        }
+        reasons
     }
-    if self.fails_unreached {
-        reasons.extend(self.goals.never_reached().iter().map(|name| format!("--fail-unreached: no run reached {name}")));
-    }
-    reasons
-}
 
     /// Its result in a few words.
     pub(super) fn word(&self) -> &'static str {

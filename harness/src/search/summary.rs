@@ -72,8 +72,8 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
         .collect();
     summary.list("Found by the search before, and not seen now", &unseen);
     summary.list("Test commands", &state.test_commands.lines());
-summary.list("Assertions", &state.goals.lines());
-let new_behaviours: usize = state.curve().iter().sum();
+    summary.list("Assertions", &state.goals.lines());
+    let new_behaviours: usize = state.curve().iter().sum();
     let behaviours = state.corpus.behaviours.len();
     summary.paragraph(&match &state.origin {
         Some(origin) => format!(

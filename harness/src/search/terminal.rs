@@ -138,9 +138,7 @@ fn goal_lines(state: &State) -> String {
     let Some(totals) = state.goals.totals() else { return String::new() };
     let mut text = format!("assertions  {totals}\n");
     let lines = state.goals.lines();
-    text.extend(
-        lines.iter().take(GOALS_SHOWN).map(|goal| format!("  {goal}\n")),
-    );
+    text.extend(lines.iter().take(GOALS_SHOWN).map(|goal| format!("  {goal}\n")));
     if lines.len() > GOALS_SHOWN {
         text += &format!("  and {} more in the index\n", lines.len() - GOALS_SHOWN);
     }

@@ -29,7 +29,11 @@ struct Counts {
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Stored {
-    Counts { succeeded: u64, failed: u64, killed: u64 },
+    Counts {
+        succeeded: u64,
+        failed: u64,
+        killed: u64,
+    },
     /// Release dbbe8669 kept only `not-begun`, `begun` or `succeeded`.
     Word(String),
 }
@@ -38,7 +42,11 @@ impl From<Stored> for Counts {
     fn from(stored: Stored) -> Counts {
         match stored {
             Stored::Counts { succeeded, failed, killed } => Counts { succeeded, failed, killed },
-            Stored::Word(word) => Counts { succeeded: (word == "succeeded").into(), failed: 0, killed: (word == "begun").into() },
+            Stored::Word(word) => Counts {
+                succeeded: (word == "succeeded").into(),
+                failed: 0,
+                killed: (word == "begun").into(),
+            },
         }
     }
 }
@@ -47,7 +55,9 @@ impl TestCommands {
     /// Takes the commands of the searched templates, and keeps what it knows of them.
     pub(super) fn expect(&mut self, space: &Space) {
         let names = space.workloads.iter().flat_map(|name| space.description.test_commands(name));
-        self.0 = names.map(|name| (name.to_owned(), self.0.get(name).copied().unwrap_or_default())).collect();
+        self.0 = names
+            .map(|name| (name.to_owned(), self.0.get(name).copied().unwrap_or_default()))
+            .collect();
     }
 
     pub(super) fn add(&mut self, executions: &[CommandRecord]) {
@@ -73,7 +83,9 @@ impl TestCommands {
     pub(super) fn gaps(&self, needs_checks: bool) -> Vec<String> {
         let sentence = |(name, counts): (&String, &Counts)| match counts {
             Counts { succeeded: 1.., .. } => None,
-            Counts { failed: 0, killed: 0, .. } => (needs_checks && is_check(name)).then(|| format!("the check {name} never ran")),
+            Counts { failed: 0, killed: 0, .. } => {
+                (needs_checks && is_check(name)).then(|| format!("the check {name} never ran"))
+            }
             _ => Some(format!("{name} never exited with 0")),
         };
         self.0.iter().filter_map(sentence).map(|sentence| output::one_line(&sentence)).collect()
@@ -82,8 +94,12 @@ impl TestCommands {
     /// A line with the counts of each command.
     pub(super) fn lines(&self) -> Vec<String> {
         let line = |(name, counts): (&String, &Counts)| {
-            let [succeeded, failed, killed] = [counts.succeeded, counts.failed, counts.killed].map(words::count);
-            format!("{}: {succeeded} succeeded, {failed} failed, {killed} without a result", output::one_line(name))
+            let [succeeded, failed, killed] =
+                [counts.succeeded, counts.failed, counts.killed].map(words::count);
+            format!(
+                "{}: {succeeded} succeeded, {failed} failed, {killed} without a result",
+                output::one_line(name)
+            )
         };
         self.0.iter().map(line).collect()
     }
@@ -97,7 +113,8 @@ mod tests {
     fn a_check_that_never_ran_is_a_gap_and_stored_searches_keep_their_verdict() {
         let released = r#"{"t/finally_a": "not-begun", "t/first_b": "not-begun", "t/anytime_c": "succeeded", "t/anytime_d": "begun"}"#;
         let commands: TestCommands = serde_json::from_str(released).unwrap();
-        let commands: TestCommands = serde_json::from_value(serde_json::to_value(commands).unwrap()).unwrap();
+        let commands: TestCommands =
+            serde_json::from_value(serde_json::to_value(commands).unwrap()).unwrap();
         assert_eq!(commands.gaps(false), ["t/anytime_d never exited with 0"]);
         assert_eq!(commands.gaps(true)[1..], ["the check t/finally_a never ran"]);
     }

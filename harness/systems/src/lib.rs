@@ -56,7 +56,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use platform::{NodeId, real_time};
+use platform::NodeId;
 use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
@@ -73,8 +73,9 @@ pub use self::registry::{
     COMPARED, MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, description, description_text, system,
 };
 pub use self::replica::{MemberList, ReplicaState};
-pub use self::traits::{Client, Nodes, System};
 pub use self::settings::{Setting, Settings, SettingsError};
+use self::traits::register_error;
+pub use self::traits::{Client, Nodes, System};
 use crate::setup::Setup;
 pub use platform::short_command;
 pub use workloads::generator::only_reads;

@@ -44,8 +44,8 @@ pub struct Service {
     pub exposures: BTreeSet<Exposure>,
     /// The ends after which a node is started again.
     pub restarts: RestartPolicy,
-/// Most such starts in a row, if there is a limit.
-pub restart_limit: Option<u32>,
+    /// Most such starts in a row, if there is a limit.
+    pub restart_limit: Option<u32>,
     /// The signal that asks the main process of a node to end; none for SIGTERM to all its processes.
     pub stop_signal: Option<i32>,
     /// Time that it may take for that, if the description says so.
@@ -123,7 +123,11 @@ impl Service {
             nodes: (1..=nodes).map(NodeId).collect(),
             port: None,
             is_served: true,
-            is_job: false, is_load: false, must_stay_up: false, disk_sharers: Vec::new(), restart_limit: None,
+            is_job: false,
+            is_load: false,
+            must_stay_up: false,
+            disk_sharers: Vec::new(),
+            restart_limit: None,
             may_finish: false,
             after: BTreeMap::new(),
             has_health_check: false,
@@ -136,9 +140,11 @@ impl Service {
     }
 
     /// Whether other nodes use the disks of its nodes, or the other way round.
-pub fn shares_disk(&self) -> bool { !self.disk_sharers.is_empty() }
+    pub fn shares_disk(&self) -> bool {
+        !self.disk_sharers.is_empty()
+    }
 
-/// Whether a node that has ended with this status has done its work.
+    /// Whether a node that has ended with this status has done its work.
     pub fn is_finished_by(&self, status: i32) -> bool {
         status == 0
             && (self.is_job

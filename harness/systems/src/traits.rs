@@ -5,13 +5,15 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use platform::{NodeCommand, NodeId};
+use platform::{NodeCommand, NodeId, real_time};
 use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::{Interface, Workload};
 
 use crate::{
-    Admin, BackgroundClients, BoxFuture, ClockReading, CommandCall, Completion, FaultCommand, LogRules, MemberList, NodeContext, NodeStatus, OwnFault, RECOVERY_KEY, ReplicaState, SERVES_PATIENCE, START_LIMIT, STATUS_PATIENCE, service,
+    Admin, BackgroundClients, BoxFuture, ClockReading, CommandCall, Completion, FaultCommand,
+    LogRules, MemberList, NodeContext, NodeStatus, OwnFault, RECOVERY_KEY, ReplicaState,
+    SERVES_PATIENCE, START_LIMIT, STATUS_PATIENCE, service,
 };
 
 /// The nodes of a system: how to start them and read their status.
@@ -270,7 +272,7 @@ pub trait System: Nodes {
 }
 
 /// Writes and reads a register. Returns the first error.
-async fn register_error(node: NodeId, mut client: Box<dyn Client>) -> Option<String> {
+pub(crate) async fn register_error(node: NodeId, mut client: Box<dyn Client>) -> Option<String> {
     let key = Some(RECOVERY_KEY.into());
     let write = Invocation { f: "write", key: key.clone(), value: node.to_string().into() };
     let read = Invocation { f: "read", key, value: Value::Null };
@@ -282,7 +284,6 @@ async fn register_error(node: NodeId, mut client: Box<dyn Client>) -> Option<Str
     }
     None
 }
-
 
 /// A worker's connection, for one operation at a time.
 pub trait Client: Send {

@@ -40,8 +40,8 @@ pub(crate) const PROGRAMS: &[Program] = &[
     program(Requirement::Go, "go", Place::OnPath, "--tests"),
     program(Requirement::Gdb, "gdb", Place::OnPath, "--tests"),
     program(Requirement::Busybox, "busybox", Place::OnPath, "--tests"),
-program(Requirement::DockerCompose, "docker-compose", Place::Tools("compose"), "--tests"),
-program(Requirement::Dqlite, "dqlite-demo", Place::OnPath, "--full"),
+    program(Requirement::DockerCompose, "docker-compose", Place::Tools("compose"), "--tests"),
+    program(Requirement::Dqlite, "dqlite-demo", Place::OnPath, "--full"),
     program(Requirement::MongoDb, "mongod", Place::Tools("mongodb"), "--full"),
     program(Requirement::Consul, "consul", Place::Tools("consul"), "--full"),
 ];

@@ -70,7 +70,8 @@ fn project(mut model: Value) -> TestFolder {
         "/bin/cat",
         "/bin/chown",
         "/bin/sync",
-        "/usr/bin/id", "/usr/bin/getent",
+        "/usr/bin/id",
+        "/usr/bin/getent",
         "/usr/bin/setpriv",
     ]);
     let own = texts(&[
@@ -232,8 +233,9 @@ fn test_commands_give_verdicts_and_findings() {
     write_program(&dir, "tests/eventually_check", "true");
     write_program(&dir, "tests/anytime_hang", "exec sleep 1000");
     let description = "format = 2\ncompose = 'compose.json'\ntests.command-timeout = '10s'";
-fs::write(dir.path().join("test.toml"), description).expect("the folder is ours");
-let search = "hunt test.toml --world sealed --budget 5m --cpu-budget 6s --seed 1 --jobs 1 --out hangs";
+    fs::write(dir.path().join("test.toml"), description).expect("the folder is ours");
+    let search =
+        "hunt test.toml --world sealed --budget 5m --cpu-budget 6s --seed 1 --jobs 1 --out hangs";
     let ended = expect(&dir, 2, search, &[]);
     assert!(ended.stdout.contains("main/anytime_hang never exited with 0"), "{}", ended.stdout);
 

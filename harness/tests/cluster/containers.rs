@@ -3,7 +3,9 @@
 use std::process::Command;
 
 use serde_json::json;
-use test_runner::Requirement::{Busybox, DockerCompose, Fuse, OrdinaryUser, Redis, Root, SealedWorld};
+use test_runner::Requirement::{
+    Busybox, DockerCompose, Fuse, OrdinaryUser, Redis, Root, SealedWorld,
+};
 use test_runner::Test;
 
 use crate::images::programs;
@@ -12,19 +14,46 @@ use crate::project::{Project, WEB, assertion, load, service};
 pub(crate) fn tests() -> Vec<Test> {
     const USUAL: &[test_runner::Requirement] = &[OrdinaryUser, SealedWorld, Busybox];
     vec![
-        Test::new("containers::the_probes_print_what_an_engine_gives", &[Root, SealedWorld, Busybox, DockerCompose], the_probes_print_what_an_engine_gives),
-        Test::new("containers::the_example_of_the_readme_loses_money", &[SealedWorld, Busybox, DockerCompose, Redis], the_example_of_the_readme_loses_money),
-        Test::new("containers::no_file_has_the_value_of_a_variable", &[SealedWorld, Busybox, DockerCompose], no_file_has_the_value_of_a_variable),
+        Test::new(
+            "containers::the_probes_print_what_an_engine_gives",
+            &[Root, SealedWorld, Busybox, DockerCompose],
+            the_probes_print_what_an_engine_gives,
+        ),
+        Test::new(
+            "containers::the_example_of_the_readme_loses_money",
+            &[SealedWorld, Busybox, DockerCompose, Redis],
+            the_example_of_the_readme_loses_money,
+        ),
+        Test::new(
+            "containers::no_file_has_the_value_of_a_variable",
+            &[SealedWorld, Busybox, DockerCompose],
+            no_file_has_the_value_of_a_variable,
+        ),
         Test::new("containers::all_replicas_get_requests", USUAL, all_replicas_get_requests),
         Test::new("containers::a_service_must_stay_up", USUAL, a_service_must_stay_up),
-        Test::new("containers::a_power_loss_reaches_a_shared_volume", &[OrdinaryUser, SealedWorld, Busybox, Fuse], a_power_loss_reaches_a_shared_volume),
-        Test::new("containers::a_fault_that_misses_data_does_not_count", USUAL, a_fault_that_misses_data_does_not_count),
+        Test::new(
+            "containers::a_power_loss_reaches_a_shared_volume",
+            &[OrdinaryUser, SealedWorld, Busybox, Fuse],
+            a_power_loss_reaches_a_shared_volume,
+        ),
+        Test::new(
+            "containers::a_fault_that_misses_data_does_not_count",
+            USUAL,
+            a_fault_that_misses_data_does_not_count,
+        ),
     ]
 }
 
 fn copy_into(project: &Project, folder: &str) {
     let source = format!("{}/{folder}/.", env!("CARGO_MANIFEST_DIR"));
-    assert!(Command::new("cp").args(["-r", &source]).arg(project.dir.path()).status().expect("cp is installed").success());
+    assert!(
+        Command::new("cp")
+            .args(["-r", &source])
+            .arg(project.dir.path())
+            .status()
+            .expect("cp is installed")
+            .success()
+    );
 }
 
 fn the_probes_print_what_an_engine_gives() {
@@ -33,7 +62,11 @@ fn the_probes_print_what_an_engine_gives() {
     project.write(".env", "IMAGE=./box.tar");
     project.write("test.toml", "format = 2\ncompose = 'compose.yaml'\ntests.reports-setup = true");
     for world in ["real", "sealed"] {
-        project.run(2, &format!("--world {world} --time-limit 1s"), &["probe: n5", "services.root.cap_add is ignored"]);
+        project.run(
+            2,
+            &format!("--world {world} --time-limit 1s"),
+            &["probe: n5", "services.root.cap_add is ignored"],
+        );
         assert_eq!(project.text("nodes/n5/log"), include_str!("probes/expected.txt"), "{world}");
     }
     project.expect(0, "describe compose.yaml", &["`service.named.may-finish = false`"]);
@@ -43,10 +76,18 @@ fn the_example_of_the_readme_loses_money() {
     let project = Project::with_compose();
     project.write_image(programs(&[&Redis.path().to_string_lossy(), "/usr/bin/redis-cli"]));
     copy_into(&project, "examples/compose");
-    project.expect(0, "doctor --adapter compose.yaml", &["load is the load", "bank/finally_check_total fails without the servers"]);
-    let search = "hunt compose.yaml --findings 1 --world sealed --seed 1 --jobs 1 --explain-budget 0s";
+    project.expect(
+        0,
+        "doctor --adapter compose.yaml",
+        &["load is the load", "bank/finally_check_total fails without the servers"],
+    );
+    let search =
+        "hunt compose.yaml --findings 1 --world sealed --seed 1 --jobs 1 --explain-budget 0s";
     let printed = project.expect(1, search, &["bank/finally_check_total", "the total is 19"]);
-    let page = printed.split_whitespace().find(|word| word.ends_with("findings/1.html")).expect("it has a page");
+    let page = printed
+        .split_whitespace()
+        .find(|word| word.ends_with("findings/1.html"))
+        .expect("it has a page");
     let page = std::fs::read_to_string(project.dir.path().join(page)).expect("the page is there");
     assert!(page.contains("The stdout of bank/finally_check_total"), "{page}");
 }
@@ -57,29 +98,53 @@ fn no_file_has_the_value_of_a_variable() {
     load["environment"] = json!({"LOGIN": "${PASSWORD}"});
     project.write("compose.yaml", &json!({"services": {"load": load}}).to_string());
     project.write(".env", "PASSWORD=made-up-4711");
-    project.write_script("t/singleton_driver_fail", "echo $LOGIN >$ANTITHESIS_OUTPUT_DIR/dump.txt; exit 1");
+    project.write_script(
+        "t/singleton_driver_fail",
+        "echo $LOGIN >$ANTITHESIS_OUTPUT_DIR/dump.txt; exit 1",
+    );
     let suite = "about = 'It fails.'\nreruns = 0\noptions = { adapter = 'compose.yaml', world = 'sealed', time-limit = '2s' }";
-    project.write("s.toml", &format!("{suite}\nmatrix = [{{ workloads = ['t'], faults = ['none'] }}]"));
+    project.write(
+        "s.toml",
+        &format!("{suite}\nmatrix = [{{ workloads = ['t'], faults = ['none'] }}]"),
+    );
     project.expect(1, "suite s.toml --jobs 1 --seed 1", &[]);
     project.expect(0, "site", &["1 exported"]);
-    let grep = Command::new("grep").args(["-rl", "made-up-4711", "results", "site"]).current_dir(project.dir.path()).output();
+    let grep = Command::new("grep")
+        .args(["-rl", "made-up-4711", "results", "site"])
+        .current_dir(project.dir.path())
+        .output();
     let found = String::from_utf8(grep.expect("grep is installed").stdout).expect("paths are text");
-    let run = found.strip_prefix("results").and_then(|rest| rest.strip_suffix("/assertions/n1/dump.txt\n"));
-    let run = run.filter(|run| !run.contains('\n')).unwrap_or_else(|| panic!("only the command has written it: {found}"));
+    let run = found
+        .strip_prefix("results")
+        .and_then(|rest| rest.strip_suffix("/assertions/n1/dump.txt\n"));
+    let run = run
+        .filter(|run| !run.contains('\n'))
+        .unwrap_or_else(|| panic!("only the command has written it: {found}"));
 
     let replay = format!("replay site{run}");
     project.expect(1, &replay, &["system calls   the same"]);
     project.write(".env", "PASSWORD=another");
-    project.expect(1, &replay, &["the variable PASSWORD has changed", "the variable LOGIN of load has changed"]);
+    project.expect(
+        1,
+        &replay,
+        &["the variable PASSWORD has changed", "the variable LOGIN of load has changed"],
+    );
     project.write(".env", "");
-    project.expect(1, &replay, &["the variable PASSWORD is missing", "\"PASSWORD\" variable is not set"]);
+    project.expect(
+        1,
+        &replay,
+        &["the variable PASSWORD is missing", "\"PASSWORD\" variable is not set"],
+    );
 }
 
 fn all_replicas_get_requests() {
     let project = Project::new();
     let keys = json!({"deploy": {"replicas": 2}, "healthcheck": {"test": ["CMD", "wget", "-qO-", "http://localhost:8080/"]}});
     project.describe(json!({"app": service(WEB, keys), "load": load()}), "");
-    project.write_script("t/singleton_driver_ask", "for _ in $(seq 30); do wget -qO- http://app:8080/; done | sort -u");
+    project.write_script(
+        "t/singleton_driver_ask",
+        "for _ in $(seq 30); do wget -qO- http://app:8080/; done | sort -u",
+    );
     for world in ["real", "sealed"] {
         project.run(0, &format!("--world {world}"), &[]);
         assert_eq!(project.text("commands/1.stdout"), "app-1\napp-2\n", "{world}");
@@ -90,7 +155,12 @@ fn all_replicas_get_requests() {
 fn a_service_must_stay_up() {
     let project = Project::new();
     project.write_script("t/parallel_driver_wait", "sleep 1");
-    let with = |script: &str| project.describe(json!({"db": service(script, json!({"restart": "always"})), "load": load()}), "");
+    let with = |script: &str| {
+        project.describe(
+            json!({"db": service(script, json!({"restart": "always"})), "load": load()}),
+            "",
+        )
+    };
     let kill = "--step '2s for 1s: kill all' --recovery-limit 10s";
     with("sleep 1; mkdir /lock || exit 1; exec sleep 1000");
     project.run(3, kill, &["n1 of db does not stay up", "File exists"]);
@@ -100,9 +170,16 @@ fn a_service_must_stay_up() {
     project.run(0, "", &[]);
     assert!(project.text("nodes/n1/log").lines().count() >= 4);
 
-    let never = service("echo no licence; exit 7", json!({"restart": "always", "healthcheck": {"test": ["CMD", "false"]}}));
+    let never = service(
+        "echo no licence; exit 7",
+        json!({"restart": "always", "healthcheck": {"test": ["CMD", "false"]}}),
+    );
     project.describe(json!({"db": never, "load": load()}), "");
-    project.run(255, "", &["waiting for n1 of db (it keeps ending: no licence)", "n1 ended at start with status 7"]);
+    project.run(
+        255,
+        "",
+        &["waiting for n1 of db (it keeps ending: no licence)", "n1 ended at start with status 7"],
+    );
 }
 
 fn a_power_loss_reaches_a_shared_volume() {
@@ -119,7 +196,10 @@ fn a_power_loss_reaches_a_shared_volume() {
             while :; do echo row >>$rows; {sync} $rows /shared; echo row >>told; sleep 0.2; done"
         );
         let after = json!({"prepare": {"condition": "service_completed_successfully"}});
-        let db = service(&script, json!({"volumes": volumes, "deploy": {"replicas": 2}, "depends_on": after}));
+        let db = service(
+            &script,
+            json!({"volumes": volumes, "deploy": {"replicas": 2}, "depends_on": after}),
+        );
         project.describe(json!({"db": db, "prepare": prepare, "load": load()}), "");
         project.run(code, &format!("--world {world} --step '2s for 1s: power-loss n2'"), &[]);
         assert!(project.text("schedule.jsonl").contains("n2, with n1 on the same volume"));

@@ -20,6 +20,7 @@ mod binary;
 mod bugs;
 mod combined;
 mod compose;
+mod containers;
 mod controls;
 mod damaged_states;
 mod debugging;
@@ -46,6 +47,7 @@ mod named_faults;
 mod nights;
 mod own_faults;
 mod program_name;
+mod project;
 mod protocols;
 mod published_bugs;
 mod quick;
@@ -58,8 +60,6 @@ mod sealed;
 mod sealed_host;
 mod services;
 mod shards;
-mod containers;
-mod project;
 mod templates;
 mod upgrades;
 mod valid_runs;
@@ -122,7 +122,9 @@ fn tests() -> Vec<test_runner::Test> {
         own_faults::tests(),
         images::tests(),
         services::tests(),
-        compose::tests(), containers::tests(), templates::tests(),
+        compose::tests(),
+        containers::tests(),
+        templates::tests(),
         machine::tests(),
         shards::tests(),
         exit_codes::tests(),

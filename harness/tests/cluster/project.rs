@@ -11,8 +11,10 @@ use test_runner::Requirement::{Busybox, DockerCompose};
 use crate::binary::{Ended, TestFolder};
 use crate::images::{archive, latest, programs, texts, write_archives};
 
-pub(crate) const WEB: &str = "mkdir -p /www; hostname >/www/index.html; exec httpd -f -p 8080 -h /www";
-pub(crate) const IS_SET_UP: &str = r#"echo '{"antithesis_setup": {"status": "complete"}}' >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"#;
+pub(crate) const WEB: &str =
+    "mkdir -p /www; hostname >/www/index.html; exec httpd -f -p 8080 -h /www";
+pub(crate) const IS_SET_UP: &str =
+    r#"echo '{"antithesis_setup": {"status": "complete"}}' >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"#;
 
 pub(crate) struct Project {
     pub(crate) dir: TestFolder,
@@ -50,8 +52,14 @@ impl Project {
         let project = Project::new();
         let folders = [project.dir.path().join("bin"), DockerCompose.path().with_file_name("")];
         // An engine that has the image under every name.
-        project.write_script("bin/docker", r#"case $1 in compose) exit 1 ;; save) cp box.tar "$3" ;; *) echo id ;; esac"#);
-        Project { path: format!("{}:{}:{}", folders[0].display(), folders[1].display(), project.path), ..project }
+        project.write_script(
+            "bin/docker",
+            r#"case $1 in compose) exit 1 ;; save) cp box.tar "$3" ;; *) echo id ;; esac"#,
+        );
+        Project {
+            path: format!("{}:{}:{}", folders[0].display(), folders[1].display(), project.path),
+            ..project
+        }
     }
 
     /// Writes `box.tar` with these further files.
@@ -72,7 +80,8 @@ impl Project {
             header.set_size(0);
             links.append_link(&mut header, format!("bin/{name}"), &busybox).expect("it is memory");
         }
-        let layers = vec![archive([files, further].concat()), links.into_inner().expect("it is memory")];
+        let layers =
+            vec![archive([files, further].concat()), links.into_inner().expect("it is memory")];
         write_archives(&self.dir.path().join("box.tar"), layers, json!({}));
     }
 
@@ -97,9 +106,13 @@ impl Project {
     #[track_caller]
     pub(crate) fn expect(&self, code: i32, line: &str, texts: &[&str]) -> String {
         let parts = line.split('\'').enumerate();
-        let words = parts.flat_map(|(index, part)| if index % 2 == 1 { vec![part] } else { part.split_whitespace().collect() });
+        let words = parts.flat_map(|(index, part)| {
+            if index % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
+        });
         let mut command = self.dir.command(&Vec::from_iter(words));
-        command.env("BREAKWATER_IMAGE_CACHE", self.dir.path().join("cache")).env("PATH", &self.path);
+        command
+            .env("BREAKWATER_IMAGE_CACHE", self.dir.path().join("cache"))
+            .env("PATH", &self.path);
         let ended: Ended = self.dir.start_command(command).wait();
         ended.assert_code(code);
         let printed = ended.stdout + &ended.stderr;

@@ -10,7 +10,9 @@ use crate::images::{programs, texts};
 use crate::project::{IS_SET_UP, Project, WEB, assertion, load, service};
 
 pub(crate) fn tests() -> Vec<Test> {
-    let test = |name: &str, run: fn()| Test::new(&format!("templates::{name}"), &[OrdinaryUser, SealedWorld, Busybox], run);
+    let test = |name: &str, run: fn()| {
+        Test::new(&format!("templates::{name}"), &[OrdinaryUser, SealedWorld, Busybox], run)
+    };
     vec![
         test("a_run_needs_its_final_check", a_run_needs_its_final_check),
         test("a_search_needs_a_load_that_arrives", a_search_needs_a_load_that_arrives),
@@ -24,7 +26,8 @@ pub(crate) fn tests() -> Vec<Test> {
 const GET: &str = "timeout 2 wget -qO- http://db:8080/";
 
 fn describe(project: &Project, lines: &str) {
-    let health = json!({"healthcheck": {"test": ["CMD", "wget", "-qO-", "http://localhost:8080/"]}});
+    let health =
+        json!({"healthcheck": {"test": ["CMD", "wget", "-qO-", "http://localhost:8080/"]}});
     project.describe(json!({"db": service(WEB, health), "load": load()}), lines);
 }
 
@@ -37,29 +40,53 @@ fn with_server() -> Project {
 fn a_run_needs_its_final_check() {
     let project = with_server();
     project.write_script("t/serial_driver_batch", "echo begins; sleep 40");
-    project.write_script("t/finally_check", "echo '<order> was paid twice'; echo an old option >&2; exit 1");
+    project.write_script(
+        "t/finally_check",
+        "echo '<order> was paid twice'; echo an old option >&2; exit 1",
+    );
     let kill = "--step '2s for 1s: kill all'";
     project.run(1, kill, &["<order> was paid twice | on stderr: an old option"]);
     assert!(project.text("report.html").contains("\"output\">&lt;order&gt; was paid twice</pre>"));
 
     describe(&project, "service.load.load = false");
-    project.run(2, kill, &["the final check did not run, because t/serial_driver_batch has no result"]);
+    project.run(
+        2,
+        kill,
+        &["the final check did not run, because t/serial_driver_batch has no result"],
+    );
     assert_eq!(project.text("commands/1.stdout"), "begins\n");
 }
 
 fn a_search_needs_a_load_that_arrives() {
     let project = with_server();
-    let [yes, no] = [true, false].map(|condition| assertion("sometimes", "a request succeeds", condition));
+    let [yes, no] =
+        [true, false].map(|condition| assertion("sometimes", "a request succeeds", condition));
     let rare = assertion("sometimes", "a request is retried", false);
-    let driver = format!("{{ if {GET} >&2; then {yes}; else {no}; fi; {rare}; }} >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl; sleep 1");
+    let driver = format!(
+        "{{ if {GET} >&2; then {yes}; else {no}; fi; {rare}; }} >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl; sleep 1"
+    );
     describe(&project, "hunt.options.faults = ['pause']");
-    let search = "hunt test.toml --world sealed --seed 1 --jobs 1 --time-limit 7s --budget 10s --grace 5m";
+    let search =
+        "hunt test.toml --world sealed --seed 1 --jobs 1 --time-limit 7s --budget 10s --grace 5m";
     project.write_script("t/parallel_driver_get", &driver.replace("8080", "8081"));
-    project.expect(2, search, &["no `sometimes` assertion was ever true", "while all servers were killed"]);
+    project.expect(
+        2,
+        search,
+        &["no `sometimes` assertion was ever true", "while all servers were killed"],
+    );
     project.write_script("t/parallel_driver_get", &driver);
-    let printed = project.expect(0, search, &["is not reached without the servers", "\"a request succeeds\": true in"]);
-    let folder = printed.split("--continue ").nth(1).and_then(|rest| rest.split_whitespace().next()).expect("it has a command");
-    let strict = format!("hunt --continue {folder} --world sealed --budget 1s --grace 5m --fail-unreached");
+    let printed = project.expect(
+        0,
+        search,
+        &["is not reached without the servers", "\"a request succeeds\": true in"],
+    );
+    let folder = printed
+        .split("--continue ")
+        .nth(1)
+        .and_then(|rest| rest.split_whitespace().next())
+        .expect("it has a command");
+    let strict =
+        format!("hunt --continue {folder} --world sealed --budget 1s --grace 5m --fail-unreached");
     project.expect(1, &strict, &["no run reached sometimes \"a request is retried\""]);
 }
 
@@ -93,12 +120,21 @@ fn no_assertion_vanishes() {
     let project = with_server();
     project.write("sdk.c", SDK);
     let program = project.dir.path().join("sdk");
-    let compiled = Command::new("cc").arg(program.with_extension("c")).arg("-o").arg(&program).arg("-ldl").status();
+    let compiled = Command::new("cc")
+        .arg(program.with_extension("c"))
+        .arg("-o")
+        .arg(&program)
+        .arg("-ldl")
+        .status();
     assert!(compiled.expect("a build needs it too").success());
     let mut files = programs(&[&program.to_string_lossy()]);
-    files.iter_mut().filter(|(path, _)| *path == program).for_each(|(path, _)| *path = "/bin/sdk".into());
+    files
+        .iter_mut()
+        .filter(|(path, _)| *path == program)
+        .for_each(|(path, _)| *path = "/bin/sdk".into());
     project.write_image([files, texts(&[("/usr/lib/libvoidstar.so", "a stub")])].concat());
-    let [library, cleared, file, script] = ["library", "cleared", "file", "script"].map(|name| assertion("always", name, false));
+    let [library, cleared, file, script] =
+        ["library", "cleared", "file", "script"].map(|name| assertion("always", name, false));
     let script = format!(
         "{library} | sdk; sdk; {cleared} | env -i /bin/sdk
         truncate -s 0 $ANTITHESIS_SDK_LOCAL_OUTPUT && {file} >$ANTITHESIS_SDK_LOCAL_OUTPUT; echo >$ANTITHESIS_SDK_LOCAL_OUTPUT
@@ -122,8 +158,13 @@ fn a_command_can_stop_the_faults() {
     );
     project.write_script("t/singleton_driver_is_live", &script);
     for world in ["real", "sealed"] {
-        let steps = "--time-limit 15s --step '1s for 11s: pause all, in db' --step '13s for 2s: kill all'";
-        project.run(0, &format!("--world {world} {steps}"), &["pause: 1 installed", "kill: 1 skipped"]);
+        let steps =
+            "--time-limit 15s --step '1s for 11s: pause all, in db' --step '13s for 2s: kill all'";
+        project.run(
+            0,
+            &format!("--world {world} {steps}"),
+            &["pause: 1 installed", "kill: 1 skipped"],
+        );
     }
 }
 

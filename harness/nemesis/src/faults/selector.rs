@@ -91,8 +91,9 @@ impl Selector {
             record.description = format!("{what} {self}");
         }
         let leader = self.leader(context);
-        let known_leader = leader.filter(|_| context.aim.is_none() || context.known_leader().is_some());
-let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
+        let known_leader =
+            leader.filter(|_| context.aim.is_none() || context.known_leader().is_some());
+        let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
         let named = if same.is_some() { same.as_slice() } else { context.named };
         // A fault that can choose among free nodes leaves the nodes of other faults alone.
         let has_choice = named.is_empty()
@@ -114,7 +115,7 @@ let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
             }
             unless_held(&nodes, held)
         })?;
-        
+
         record.targets.clone_from(&chosen);
         Ok(chosen)
     }
@@ -206,8 +207,10 @@ let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
 /// The further nodes that a disk fault of these nodes hits.
 fn disk_sharers(nodes: &[NodeId], context: &FaultContext<'_>) -> BTreeSet<NodeId> {
     let planned = context.plan.get(context.index);
-    let is_of_disks = planned.is_some_and(|planned| planned.kind.requirements.contains(&Requirement::Disk));
-    let sharers = nodes.iter().filter(|_| is_of_disks).flat_map(|node| context.control.disk_sharers(*node));
+    let is_of_disks =
+        planned.is_some_and(|planned| planned.kind.requirements.contains(&Requirement::Disk));
+    let sharers =
+        nodes.iter().filter(|_| is_of_disks).flat_map(|node| context.control.disk_sharers(*node));
     sharers.filter(|node| !nodes.contains(node)).collect()
 }
 

@@ -37,8 +37,8 @@ pub(super) enum CallKind {
     /// syncfs(2).
     SyncFileSystem { descriptor: i32 },
     /// ftruncate(2) to the length 0.
-Truncate { descriptor: i32 },
-/// wait4(2) or waitid(2).
+    Truncate { descriptor: i32 },
+    /// wait4(2) or waitid(2).
     Wait,
 }
 
@@ -79,7 +79,7 @@ impl Listener {
             libc::SYS_sync => CallKind::Sync,
             libc::SYS_syncfs => CallKind::SyncFileSystem { descriptor: call.data.args[0] as i32 },
             libc::SYS_ftruncate => CallKind::Truncate { descriptor: call.data.args[0] as i32 },
-_ => CallKind::Wait,
+            _ => CallKind::Wait,
         };
         (result == 0).then_some(Call { id: call.id, thread: call.pid.cast_signed(), kind })
     }
@@ -126,11 +126,12 @@ fn filter() -> Vec<libc::sock_filter> {
         load(offset_of!(libc::seccomp_data, nr)),
     ];
     let length = offset_of!(libc::seccomp_data, args) + size_of::<u64>();
-let of_truncation = [skip_if(libc::SYS_ftruncate as u32, 1), allow, load(length), skip_if(0, 1)];
-for (position, call) in CALLS.into_iter().enumerate() {
+    let of_truncation =
+        [skip_if(libc::SYS_ftruncate as u32, 1), allow, load(length), skip_if(0, 1)];
+    for (position, call) in CALLS.into_iter().enumerate() {
         filter.push(skip_if(call as u32, (CALLS.len() - position + of_truncation.len()) as u8));
     }
     filter.extend(of_truncation);
-filter.extend([allow, instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0)]);
+    filter.extend([allow, instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0)]);
     filter
 }

@@ -76,10 +76,14 @@ impl Watcher {
             if call.kind == CallKind::Wait {
                 self.children().scan();
                 listener.pass_on(call);
-} else if let CallKind::Truncate { descriptor } = call.kind {
-    let file = std::fs::read_link(format!("/proc/{}/fd/{descriptor}", call.thread));
-    if file.is_ok_and(|path| record::is_assertion_pipe(&path)) { listener.succeed(call); } else { listener.pass_on(call); }
-} else {
+            } else if let CallKind::Truncate { descriptor } = call.kind {
+                let file = std::fs::read_link(format!("/proc/{}/fd/{descriptor}", call.thread));
+                if file.is_ok_and(|path| record::is_assertion_pipe(&path)) {
+                    listener.succeed(call);
+                } else {
+                    listener.pass_on(call);
+                }
+            } else {
                 // A slow disk must hold up only the caller. Each thread of a node has one call at most.
                 let watcher = Arc::clone(&self);
                 if thread::Builder::new().spawn(move || watcher.sync(call)).is_err() {

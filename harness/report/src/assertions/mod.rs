@@ -43,7 +43,8 @@ pub struct Assertion {
     location: String,
     is_evaluated: bool,
     /// The reports with each result. An `unreachable` that is reached counts as false.
-times_true: u64, times_false: u64,
+    times_true: u64,
+    times_false: u64,
     violation: Option<Violation>,
 }
 
@@ -61,8 +62,8 @@ enum Kind {
 struct Violation {
     /// The program of the first one that was read, such as `n2 (start 1)`.
     program: String,
-/// The number of that program, if it is a test command.
-command: Option<u64>,
+    /// The number of that program, if it is a test command.
+    command: Option<u64>,
     /// Its details, such as `term = 4`.
     details: Vec<String>,
     other_programs: BTreeSet<String>,
@@ -87,19 +88,29 @@ impl Assertion {
     }
 
     /// The number of reports that it was true.
-    pub fn times_true(&self) -> u64 { self.times_true }
+    pub fn times_true(&self) -> u64 {
+        self.times_true
+    }
 
     /// The number of reports that it was false.
-    pub fn times_false(&self) -> u64 { self.times_false }
+    pub fn times_false(&self) -> u64 {
+        self.times_false
+    }
 
     /// Whether it must be true in some run, and may be false.
-    pub fn is_sometimes(&self) -> bool { self.kind == Kind::Sometimes }
+    pub fn is_sometimes(&self) -> bool {
+        self.kind == Kind::Sometimes
+    }
 
     /// Whether it makes the run invalid.
-    pub fn is_violated(&self) -> bool { self.violation.is_some() }
+    pub fn is_violated(&self) -> bool {
+        self.violation.is_some()
+    }
 
     /// The number of the test command that violated it, if no node did.
-    pub fn violating_command(&self) -> Option<u64> { self.violation.as_ref()?.command }
+    pub fn violating_command(&self) -> Option<u64> {
+        self.violation.as_ref()?.command
+    }
 
     /// Whether the run reached it; for `sometimes`, with a true condition. None for the kinds that
     /// no run needs to reach.

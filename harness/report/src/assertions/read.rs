@@ -88,7 +88,10 @@ impl Assertions {
             self.unread.get_or_insert(format!("{NAME}/{name}: {reason}"));
         }
         let program = program(name);
-let command = name.trim_end_matches(".jsonl").split_once("-command-").and_then(|(_, number)| number.parse().ok());
+        let command = name
+            .trim_end_matches(".jsonl")
+            .split_once("-command-")
+            .and_then(|(_, number)| number.parse().ok());
         let mut reader = BufReader::new(file.take(limit));
         let mut line = Vec::new();
         for number in 1_u64.. {
@@ -141,13 +144,14 @@ let command = name.trim_end_matches(".jsonl").split_once("-command-").and_then(|
             kind,
             location: location(&entry.location),
             is_evaluated: false,
-            times_true: 0, times_false: 0,
+            times_true: 0,
+            times_false: 0,
             violation: None,
         });
         assertion.is_evaluated |= entry.hit;
         let is_true = kind == Kind::Reachable || entry.condition && !is_violated;
-assertion.times_true += u64::from(entry.hit && is_true);
-assertion.times_false += u64::from(entry.hit && !is_true);
+        assertion.times_true += u64::from(entry.hit && is_true);
+        assertion.times_false += u64::from(entry.hit && !is_true);
         if !is_violated {
             return;
         }
@@ -159,7 +163,8 @@ assertion.times_false += u64::from(entry.hit && !is_true);
                 // Several places may have the same message.
                 assertion.location = location(&entry.location);
                 assertion.violation = Some(Violation {
-                    program: program.to_owned(), command,
+                    program: program.to_owned(),
+                    command,
                     details: details(&entry.details),
                     other_programs: BTreeSet::new(),
                 });

@@ -23,10 +23,16 @@ pub(super) fn section(run: &Path, began_at: u64) -> Markup {
     if by_name.is_empty() {
         return html! {};
     }
-    let violating = BTreeSet::from_iter(Assertions::read(run).iter().filter_map(|assertion| assertion.violating_command()));
-    let has_passed = |execution: &CommandRecord| execution.status == Some(0) && !violating.contains(&execution.number);
+    let violating = BTreeSet::from_iter(
+        Assertions::read(run).iter().filter_map(|assertion| assertion.violating_command()),
+    );
+    let has_passed = |execution: &CommandRecord| {
+        execution.status == Some(0) && !violating.contains(&execution.number)
+    };
     let mut commands = Vec::from_iter(by_name.into_values());
-    commands.iter_mut().for_each(|all| all.sort_by_key(|execution| (has_passed(execution), execution.status.is_none())));
+    commands.iter_mut().for_each(|all| {
+        all.sort_by_key(|execution| (has_passed(execution), execution.status.is_none()))
+    });
     commands.sort_by_key(|all| (has_passed(&all[0]), all[0].number));
     html! {
         section #commands {
@@ -50,8 +56,13 @@ fn totals(all: &[CommandRecord]) -> String {
 /// Empty for a success without output.
 fn output(run: &Path, execution: &CommandRecord, began_at: u64, is_open: bool) -> Markup {
     let outputs = outputs(run, execution, LINES_MAX);
-    let time = execution.began_at.checked_sub(began_at).map_or("before the load".to_owned(), |time| format!("at {}", words::moment(time)));
-    let end = execution.status.map_or("no exit status".to_owned(), |status| format!("exit status {status}"));
+    let time = execution
+        .began_at
+        .checked_sub(began_at)
+        .map_or("before the load".to_owned(), |time| format!("at {}", words::moment(time)));
+    let end = execution
+        .status
+        .map_or("no exit status".to_owned(), |status| format!("exit status {status}"));
     html! {
         @if !outputs.is_empty() || execution.status != Some(0) {
             details open[is_open] {

@@ -12,8 +12,8 @@ use crate::html::document::document;
 use crate::html::plot::Size;
 use crate::html::violation::{self, Violation};
 use crate::html::{
-    ReportInput, all_operations, cause, checks, commands, disks, evidence, facts, faults, logs, overview,
-    service,
+    ReportInput, all_operations, cause, checks, commands, disks, evidence, facts, faults, logs,
+    overview, service,
 };
 use crate::numbers::RecoveryOutcome;
 use crate::terminal::headline;
@@ -42,10 +42,11 @@ struct Part {
 pub(crate) fn render_with(
     input: &ReportInput<'_>,
     measurement: &Measurement<'_>,
-    folder: Option<&Path>) -> String {
-let trace = folder.and_then(Trace::read);
-let trace = trace.as_ref();
-let commands = folder.map(|run| commands::section(run, input.facts.began_at.unwrap_or(0)));
+    folder: Option<&Path>,
+) -> String {
+    let trace = folder.and_then(Trace::read);
+    let trace = trace.as_ref();
+    let commands = folder.map(|run| commands::section(run, input.facts.began_at.unwrap_or(0)));
     let ReportInput { run, results, .. } = input;
     let figures = &measurement.figures;
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
@@ -57,7 +58,7 @@ let commands = folder.map(|run| commands::section(run, input.facts.began_at.unwr
         part("overview", "Overview", first_screen(input, measurement, &invalid, &violations)),
         part("cause", "Cause", trace.map(traced_cause).unwrap_or_default()),
         part("commands", "Test commands", commands.unwrap_or_default()),
-part("faults", "Faults", faults::section(input, figures)),
+        part("faults", "Faults", faults::section(input, figures)),
         part("disks", "Power losses", disks::section(input)),
         part("latency", "Latency and availability", service::latency(input, measurement)),
         part("errors", "Errors", service::errors(figures)),

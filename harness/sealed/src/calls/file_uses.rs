@@ -106,8 +106,10 @@ impl World {
             SYS_write | SYS_pwrite64 | SYS_writev | SYS_pwritev | SYS_pwritev2 if third != 0 => {
                 self.note_modified(id, first)?;
             }
-            SYS_ftruncate if second == 0 && self.is_assertion_pipe(id, first) => return answer(0).map(Some),
-SYS_ftruncate | SYS_fallocate => self.note_modified(id, first)?,
+            SYS_ftruncate if second == 0 && self.is_assertion_pipe(id, first) => {
+                return answer(0).map(Some);
+            }
+            SYS_ftruncate | SYS_fallocate => self.note_modified(id, first)?,
             SYS_sendfile | SYS_splice | SYS_copy_file_range => {
                 let (from, to) =
                     if number == SYS_sendfile { (second, first) } else { (first, third) };

@@ -131,11 +131,11 @@ pub struct Cluster {
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
     lives: Mutex<BTreeMap<NodeId, restarts::Life>>,
-/// Held while a policy starts a node, because several threads follow the policies.
-restarting: Mutex<()>,
-/// The nodes whose first start is not complete, each with the reason.
-starting: Mutex<BTreeMap<NodeId, String>>,
-runtime: Handle,
+    /// Held while a policy starts a node, because several threads follow the policies.
+    restarting: Mutex<()>,
+    /// The nodes whose first start is not complete, each with the reason.
+    starting: Mutex<BTreeMap<NodeId, String>>,
+    runtime: Handle,
 }
 
 impl Cluster {
@@ -171,7 +171,10 @@ impl Cluster {
             expected_errors: Mutex::default(),
             crashed_children: Mutex::default(),
             log_starts: Mutex::default(),
-            known_leaders: Mutex::default(), lives: Mutex::default(), restarting: Mutex::default(), starting: Mutex::default(),
+            known_leaders: Mutex::default(),
+            lives: Mutex::default(),
+            restarting: Mutex::default(),
+            starting: Mutex::default(),
             runtime,
         }
     }
@@ -333,7 +336,8 @@ impl Cluster {
             if all_answer && !formed {
                 self.form(limit.saturating_sub(began.elapsed())).await?;
                 formed = true;
-            } else if all_answer && has_leader && self.are_ready().await { return self.await_setup().await;
+            } else if all_answer && has_leader && self.are_ready().await {
+                return self.await_setup().await;
             }
             if began.elapsed() > limit {
                 let mut detail = format!(
@@ -404,9 +408,11 @@ impl Cluster {
     /// Starts a node again if it gave up on its disk after the fault had been healed, or ended with a
     /// status that its system expects.
     pub(in crate::run) fn restart_if_given_up(&self, node: NodeId) {
-        if self.try_restart_policy(node) { return; }
-let _turn = self.restarting.lock();
-if !self.killed().contains(&node) && self.has_expected_end(node) && !self.has_finished(node)
+        if self.try_restart_policy(node) {
+            return;
+        }
+        let _turn = self.restarting.lock();
+        if !self.killed().contains(&node) && self.has_expected_end(node) && !self.has_finished(node)
         {
             tracing::info!("{node} ended in an expected way, and is started again");
             if !self.is_of_earlier_release {
@@ -516,7 +522,7 @@ if !self.killed().contains(&node) && self.has_expected_end(node) && !self.has_fi
         self.log_starts.lock().insert(node, if offset == u64::MAX { 0 } else { offset });
         let state = self.platform.process().start(node, &command)?;
         self.note_start(node);
-self.killed().remove(&node);
+        self.killed().remove(&node);
         Ok(state)
     }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use systems::own_load::is_final_check;
 use futures_util::future::join;
 use nemesis::Injector;
 use nemesis::faults::strike;
@@ -15,6 +14,7 @@ use platform::{NodeId, output};
 use report::figures::{LoadRecord, Pacing};
 use report::results::RunFacts;
 use sealed::requests::Request;
+use systems::own_load::is_final_check;
 use systems::setup::processes;
 use systems::{ReadMode, System};
 use workloads::checker::{Check, Verdict};
@@ -136,10 +136,13 @@ pub(in crate::run) async fn record(
         Sequence::new(&options.plan)
     });
     let data_in_memory = unused_disks::DataInMemory::read(system.as_ref(), cluster);
-cluster.note_serving();
+    cluster.note_serving();
     let began = Instant::now();
     cluster.tell_world(&Request::Begin);
-system.stop_faults_with({ let sequence = sequence.clone(); Arc::new(move |until| sequence.stop_faults(began, until)) });
+    system.stop_faults_with({
+        let sequence = sequence.clone();
+        Arc::new(move |until| sequence.stop_faults(began, until))
+    });
     let injector = Injector::new(
         chosen.platform.clone(),
         Arc::new(ClusterControl { cluster: cluster.clone(), clients }),
@@ -175,9 +178,14 @@ system.stop_faults_with({ let sequence = sequence.clone(); Arc::new(move |until|
         },
         scheduler,
         workers,
-        history, schedule, stop.clone());
+        history,
+        schedule,
+        stop.clone(),
+    );
     dispatcher.follow(following);
-    if description.has_own_load() { dispatcher.leave_operations_open(); }
+    if description.has_own_load() {
+        dispatcher.leave_operations_open();
+    }
     if !spec.earlier_release {
         dispatcher.read_first_after_outages(cluster.clone());
     }
@@ -197,11 +205,15 @@ system.stop_faults_with({ let sequence = sequence.clone(); Arc::new(move |until|
         None => dispatcher.run_main(&mut nemesis, &mut dispatched).await,
     };
     system.end_load();
-if let Err(error) = main {
+    if let Err(error) = main {
         facts.harness_failures.push(output::chain(&error));
     }
-    let mut untested =
-        untested_faults::untested(&dispatched.faults, &plan, &test_commands::without_idle_waits(dispatcher.events(), options), spec.time_limit);
+    let mut untested = untested_faults::untested(
+        &dispatched.faults,
+        &plan,
+        &test_commands::without_idle_waits(dispatcher.events(), options),
+        spec.time_limit,
+    );
     if spec.episodes {
         untested.iter_mut().for_each(|fault| fault.parameters[OPTIONAL] = true.into());
     }
@@ -226,10 +238,18 @@ if let Err(error) = main {
     if description.has_own_load() {
         let measured = async {
             if let Some(waited) = waited {
-                recovery::measure_services(system.as_ref(), cluster, options, waited, &mut recovery).await;
+                recovery::measure_services(
+                    system.as_ref(),
+                    cluster,
+                    options,
+                    waited,
+                    &mut recovery,
+                )
+                .await;
             }
         };
-        let commands = until_stopped(system.as_ref(), &mut stop, dispatcher.await_open_operations());
+        let commands =
+            until_stopped(system.as_ref(), &mut stop, dispatcher.await_open_operations());
         if let ((), Err(error)) = join(measured, commands).await {
             facts.harness_failures.push(output::chain(&error));
         }
@@ -262,7 +282,9 @@ if let Err(error) = main {
             // Test commands are not repeated, and may wait for minutes.
             recovery if description.has_own_load() => match recovery.filter(|_| !facts.interrupted)
             {
-                Some(_) => until_stopped(system.as_ref(), &mut stop, dispatcher.run_final()).await.map(|()| Vec::new()),
+                Some(_) => until_stopped(system.as_ref(), &mut stop, dispatcher.run_final())
+                    .await
+                    .map(|()| Vec::new()),
                 None => Ok(Vec::new()),
             },
             Some(_) => {
@@ -292,7 +314,12 @@ if let Err(error) = main {
     }
     // Nodes that do not serve again had no second chance to write.
     if facts.recovery.is_some() {
-        let untested = unused_disks::untested(&dispatched.faults, cluster, options, &data_in_memory.changed(system.as_ref(), cluster));
+        let untested = unused_disks::untested(
+            &dispatched.faults,
+            cluster,
+            options,
+            &data_in_memory.changed(system.as_ref(), cluster),
+        );
         if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
             facts.harness_failures.push(output::chain(&error));
         }
@@ -319,7 +346,14 @@ if let Err(error) = main {
         node_checks.extend(client_programs::check(&events, &dispatched.faults, facts.end));
     }
     if description.has_own_load() {
-        node_checks.insert(0, test_commands::check(&events, &dispatched.faults, description.test_commands(&spec.workload).any(is_final_check)));
+        node_checks.insert(
+            0,
+            test_commands::check(
+                &events,
+                &dispatched.faults,
+                description.test_commands(&spec.workload).any(is_final_check),
+            ),
+        );
     }
     let mut replicas = replicas::check(system.as_ref(), &addresses).await;
     if let Some(compared) = compared {
@@ -346,7 +380,11 @@ if let Err(error) = main {
 }
 
 /// Waits for test commands, and ends them if the user stops the run.
-async fn until_stopped<T>(system: &dyn System, stop: &mut Stop, commands: impl Future<Output = T>) -> T {
+async fn until_stopped<T>(
+    system: &dyn System,
+    stop: &mut Stop,
+    commands: impl Future<Output = T>,
+) -> T {
     let mut commands = std::pin::pin!(commands);
     tokio::select! {
         biased;

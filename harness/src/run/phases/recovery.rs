@@ -93,7 +93,7 @@ pub(in crate::run) async fn measure(
     if serves {
         cluster.note_serving();
     }
-    if serves && options.ending().is_some()  {
+    if serves && options.ending().is_some() {
         final_reads::read_first(dispatcher, &options.parts, cluster.served().len()).await?;
     }
     let mut time = waited + began.elapsed();
@@ -114,7 +114,13 @@ pub(in crate::run) async fn measure(
 }
 
 /// The same for a system without a client, whose test commands may still be running.
-pub(in crate::run) async fn measure_services(system: &dyn System, cluster: &Cluster, options: &ResolvedRun, waited: Duration, recovery: &mut Recovery) {
+pub(in crate::run) async fn measure_services(
+    system: &dyn System,
+    cluster: &Cluster,
+    options: &ResolvedRun,
+    waited: Duration,
+    recovery: &mut Recovery,
+) {
     let began = Instant::now();
     let limit = options.spec.recovery_limit.saturating_sub(waited);
     recovery.failures.extend(after_heal(system, cluster, options, limit).await);
@@ -127,7 +133,12 @@ pub(in crate::run) async fn measure_services(system: &dyn System, cluster: &Clus
 }
 
 /// The wait counts only up to the last start that a node has needed.
-async fn await_stability(system: &dyn System, cluster: &Cluster, options: &ResolvedRun, recovery: &mut Recovery) {
+async fn await_stability(
+    system: &dyn System,
+    cluster: &Cluster,
+    options: &ResolvedRun,
+    recovery: &mut Recovery,
+) {
     let is_needed = cluster.nodes().iter().any(|node| cluster.service_of(*node).must_stay_up);
     let Some(time) = recovery.time.filter(|_| is_needed) else { return };
     let began = Instant::now();

@@ -10,8 +10,8 @@ use systems::own_load::{ASSERT, FIRST, failed_command, is_failure};
 use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict, commonest_error};
 use workloads::history::{Event, EventKind};
 
-use crate::run::prepare::resolved::ResolvedRun;
 use crate::failure::{COMMANDS, Failure, Signature, without_numbers};
+use crate::run::prepare::resolved::ResolvedRun;
 
 const NAME: &str = COMMANDS;
 const NO_EVIDENCE: &str =
@@ -21,12 +21,20 @@ const SINGLETON: &str = "singleton_driver";
 
 /// The events without the waits for an assertion that saw none. A fault after the end of a singleton has
 /// met only those.
-pub(super) fn without_idle_waits<'a>(events: &'a [Event], options: &ResolvedRun) -> Cow<'a, [Event]> {
+pub(super) fn without_idle_waits<'a>(
+    events: &'a [Event],
+    options: &ResolvedRun,
+) -> Cow<'a, [Event]> {
     if options.description().test_commands(&options.spec.workload).next().is_none() {
         return events.into();
     }
-    let idle = pair(events).into_iter().filter(|operation| operation.invocation.f == ASSERT && operation.outcome() != EventKind::Ok);
-    let idle = BTreeSet::from_iter(idle.flat_map(|operation| operation.completion.into_iter().chain([operation.invocation])).map(|event| event.index));
+    let idle = pair(events).into_iter().filter(|operation| {
+        operation.invocation.f == ASSERT && operation.outcome() != EventKind::Ok
+    });
+    let idle = BTreeSet::from_iter(
+        idle.flat_map(|operation| operation.completion.into_iter().chain([operation.invocation]))
+            .map(|event| event.index),
+    );
     events.iter().filter(|event| !idle.contains(&event.index)).cloned().collect()
 }
 
@@ -34,7 +42,7 @@ pub(super) fn without_idle_waits<'a>(events: &'a [Event], options: &ResolvedRun)
 /// it needs a singleton that succeeded, or else a command or an assertion after the last heal. The check
 /// `exercised-under-fault` covers the time before.
 pub(super) fn check(events: &[Event], faults: &[FaultRecord], has_final_check: bool) -> Check {
-let operations = pair(events);
+    let operations = pair(events);
     let mut failures = BTreeMap::new();
     for operation in operations.iter().filter(|operation| error(operation).is_some_and(is_failure))
     {
@@ -54,11 +62,12 @@ let operations = pair(events);
         operations.iter().filter(is_ok).partition(|operation| operation.invocation.f == ASSERT);
     let last_heal = faults.iter().filter_map(|fault| fault.healed_time).max();
     let is_late = |time: u64| last_heal.is_none_or(|heal| time >= heal);
-    let has_evidence = commands.iter().any(|command| command.invocation.f == SINGLETON || is_late(command.invocation.time))
+    let has_evidence = commands
+        .iter()
+        .any(|command| command.invocation.f == SINGLETON || is_late(command.invocation.time))
         || assertions.iter().filter_map(|seen| seen.end()).any(is_late);
     let unfinished = operations.last().filter(|last| {
-        last.outcome() != EventKind::Ok
-            && (last.invocation.f == FIRST || is_final(last))
+        last.outcome() != EventKind::Ok && (last.invocation.f == FIRST || is_final(last))
     });
     let mut summary =
         format!("{} succeeded", words::counted(commands.len() as u64, "test command"));
@@ -71,11 +80,17 @@ let operations = pair(events);
     let reason = match unfinished {
         Some(last) => format!("{} has no result: {}", name(last), error(last).unwrap_or_default()),
         None if has_final_check && !commands.iter().copied().any(is_final) => {
-    let killed = operations.iter().find(|operation| operation.outcome() == EventKind::Info);
-    let cause = killed.map(|killed| format!(", because {} has no result: {}", name(killed), error(killed).unwrap_or_default()));
-    format!("the final check did not run{}", cause.unwrap_or_default())
-}
-None if has_evidence => return Check::new(NAME, Verdict::Valid, summary),
+            let killed = operations.iter().find(|operation| operation.outcome() == EventKind::Info);
+            let cause = killed.map(|killed| {
+                format!(
+                    ", because {} has no result: {}",
+                    name(killed),
+                    error(killed).unwrap_or_default()
+                )
+            });
+            format!("the final check did not run{}", cause.unwrap_or_default())
+        }
+        None if has_evidence => return Check::new(NAME, Verdict::Valid, summary),
         None => {
             let when = if last_heal.is_some() { " after the last heal" } else { "" };
             let has_commands = operations.iter().any(|operation| operation.invocation.f != ASSERT);
@@ -116,7 +131,8 @@ pub(in crate::run) fn failures(events: &[Event]) -> Vec<Failure> {
         let signature = Signature {
             name: Some(name(operation).to_owned()),
             ended: Some(format!("status {}", ended.status)),
-            message: Some(without_numbers(&ended.last_lines.join(" | "))).filter(|lines| !lines.is_empty()),
+            message: Some(without_numbers(&ended.last_lines.join(" | ")))
+                .filter(|lines| !lines.is_empty()),
             ..Signature::of_check(NAME)
         };
         let check = Check::new(NAME, Verdict::Invalid, format!("{} {error}", name(operation)));
@@ -185,10 +201,14 @@ mod tests {
             healed_time: Some(5_000 * MS),
             ..fixtures::fault("kill", FaultOutcome::Installed)
         };
-        let verdict = |has_final_check| check(&events, std::slice::from_ref(&fault), has_final_check).verdict;
-let has_checked = operations.iter().any(|(f, ..)| *f == "finally");
-assert!(has_checked || verdict(true) != Verdict::Valid, "no other command replaces the final check");
-verdict(has_checked)
+        let verdict =
+            |has_final_check| check(&events, std::slice::from_ref(&fault), has_final_check).verdict;
+        let has_checked = operations.iter().any(|(f, ..)| *f == "finally");
+        assert!(
+            has_checked || verdict(true) != Verdict::Valid,
+            "no other command replaces the final check"
+        );
+        verdict(has_checked)
     }
 
     #[test]
@@ -197,8 +217,8 @@ verdict(has_checked)
         let late = ("anytime", 6_000, None);
         assert_eq!(verdict(&[]), Verdict::Unknown);
         assert_eq!(verdict(&[early]), Verdict::Unknown);
-assert_eq!(verdict(&[(SINGLETON, 1_000, None)]), Verdict::Valid);
-assert_eq!(verdict(&[early, ("finally", 7_000, None)]), Verdict::Valid);
+        assert_eq!(verdict(&[(SINGLETON, 1_000, None)]), Verdict::Valid);
+        assert_eq!(verdict(&[early, ("finally", 7_000, None)]), Verdict::Valid);
         assert_eq!(verdict(&[early, late]), Verdict::Valid);
         assert_eq!(verdict(&[(ASSERT, 4_950, None)]), Verdict::Valid);
         assert_eq!(

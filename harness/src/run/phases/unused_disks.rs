@@ -29,7 +29,9 @@ pub(super) struct DataInMemory(BTreeMap<NodeId, BTreeMap<PathBuf, u64>>);
 
 impl DataInMemory {
     pub(super) fn read(system: &dyn System, cluster: &Cluster) -> DataInMemory {
-        let exposed = cluster.disks().filter(|(node, _)| cluster.service_of(*node).exposures.contains(&Exposure::Disk));
+        let exposed = cluster
+            .disks()
+            .filter(|(node, _)| cluster.service_of(*node).exposures.contains(&Exposure::Disk));
         DataInMemory(exposed.map(|(node, _)| (node, system.data_in_memory(node))).collect())
     }
 
@@ -44,7 +46,9 @@ impl DataInMemory {
 
     /// A sentence if a node has such files.
     fn reason(&self, node: NodeId, cluster: &Cluster) -> Option<String> {
-        let files = Vec::from_iter(self.0.get(&node)?.keys().take(FOLDERS_MAX).map(|file| file.to_string_lossy()));
+        let files = Vec::from_iter(
+            self.0.get(&node)?.keys().take(FOLDERS_MAX).map(|file| file.to_string_lossy()),
+        );
         let shown = words::shorten(&files.join(", ").replace(char::is_control, "?"), TEXT_MAX);
         let name = &cluster.service_of(node).name;
         (!files.is_empty()).then(|| format!(
@@ -58,7 +62,9 @@ impl DataInMemory {
 pub(super) fn untested(
     faults: &[FaultRecord],
     cluster: &Cluster,
-    options: &ResolvedRun, in_memory: &DataInMemory) -> Vec<FaultRecord> {
+    options: &ResolvedRun,
+    in_memory: &DataInMemory,
+) -> Vec<FaultRecord> {
     let usages = cluster.disks().filter_map(|(node, disk)| Some((node, disk.usage()?))).collect();
     let needed = match options.spec.first_start {
         FirstStart::Synced => Usage::InService,
@@ -70,9 +76,12 @@ pub(super) fn untested(
                 .is_ok_and(|kind| kind.requirements.contains(&Requirement::Disk))
     };
     let indeterminate = |fault: &FaultRecord| {
-        let unused = || unproved(&fault.targets, &usages, needed).map(|node| reason(node, usages[&node], cluster, options));
-let missed = fault.targets.iter().find_map(|node| in_memory.reason(*node, cluster));
-let reason = Some(missed.or_else(unused)?);
+        let unused = || {
+            unproved(&fault.targets, &usages, needed)
+                .map(|node| reason(node, usages[&node], cluster, options))
+        };
+        let missed = fault.targets.iter().find_map(|node| in_memory.reason(*node, cluster));
+        let reason = Some(missed.or_else(unused)?);
         Some(FaultRecord { outcome: FaultOutcome::Indeterminate, reason, ..fault.clone() })
     };
     faults.iter().filter(is_of_disks).filter_map(indeterminate).collect()

@@ -289,7 +289,6 @@ impl ResolvedRun {
         }
     }
 
-
     /// The faults whose effect must be proved: the requested kinds, or `all`, which stands for as
     /// many kinds as fit into the run.
     pub(crate) fn promised_faults(&self) -> Vec<String> {

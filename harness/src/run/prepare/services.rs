@@ -79,9 +79,18 @@ impl ResolvedRun {
     /// The time that its services may need to start, and that its test commands need beside the load.
     pub(crate) fn time_of_services(&self) -> Duration {
         let description = self.description();
-        let services = description.services(self.spec.nodes).into_iter().filter(|_| description.has_services());
+        let services = description
+            .services(self.spec.nodes)
+            .into_iter()
+            .filter(|_| description.has_services());
         // The first command, those that outlast the load, and the last command.
-        let commands = if description.has_own_load() { 3 * description.command_timeout() } else { Duration::ZERO };
-        services.map(|service| service.start_timeout).sum::<Duration>() + description.setup_timeout().unwrap_or_default() + commands
+        let commands = if description.has_own_load() {
+            3 * description.command_timeout()
+        } else {
+            Duration::ZERO
+        };
+        services.map(|service| service.start_timeout).sum::<Duration>()
+            + description.setup_timeout().unwrap_or_default()
+            + commands
     }
 }

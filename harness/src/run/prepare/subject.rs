@@ -65,8 +65,10 @@ impl Subject {
             )));
         }
         description.images().map_err(|error| BadUsage(error.to_string()))?;
-        description.keep_out_of_mounts(out).map_err(|error| BadUsage(format!("--out {}: {error}", out.display())))?;
-let adapter = Some(std::path::absolute(&path).unwrap_or(path));
+        description
+            .keep_out_of_mounts(out)
+            .map_err(|error| BadUsage(format!("--out {}: {error}", out.display())))?;
+        let adapter = Some(std::path::absolute(&path).unwrap_or(path));
         Ok(Subject { entry: implied, description: Arc::new(description), adapter })
     }
 

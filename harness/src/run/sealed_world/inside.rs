@@ -30,10 +30,10 @@ pub(crate) async fn run(options: ResolvedRun) -> Result<Tally, RunError> {
 }
 
 pub(crate) fn platform_inside(options: &ResolvedRun) -> ChosenPlatform {
-if options.description().translation().is_some() {
-    // Otherwise the harness outside removes it.
-    let _ = std::fs::remove_file(format!("{}/{}", sealed::RUN, super::outside::TRANSLATION));
-}
+    if options.description().translation().is_some() {
+        // Otherwise the harness outside removes it.
+        let _ = std::fs::remove_file(format!("{}/{}", sealed::RUN, super::outside::TRANSLATION));
+    }
     ChosenPlatform {
         platform: Arc::new(Sealed::new(options.description().hosts().cloned())),
         why: String::new(),

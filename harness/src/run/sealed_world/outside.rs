@@ -1,10 +1,10 @@
 //! The part of a run that happens outside of its sealed world.
 
-use std::os::unix::fs::OpenOptionsExt;
-use std::io::Write;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -163,12 +163,16 @@ fn trace(
     places::move_inside(&places, &mut inside.options);
     inside.write(&folder.join(INSIDE))?;
     if let Some(translation) = options.description().translation() {
-    let mut file = fs::File::options().write(true).create_new(true).mode(0o600).open(folder.join(TRANSLATION))?;
-    file.write_all(translation.as_bytes())?;
-}
-let outcome = sealed::trace_world(world, setup);
-// It is left only if the world has failed early.
-let _ = fs::remove_file(folder.join(TRANSLATION));
+        let mut file = fs::File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(folder.join(TRANSLATION))?;
+        file.write_all(translation.as_bytes())?;
+    }
+    let outcome = sealed::trace_world(world, setup);
+    // It is left only if the world has failed early.
+    let _ = fs::remove_file(folder.join(TRANSLATION));
     fs::remove_file(folder.join(INSIDE))?;
     rename_paths(&folder)?;
     let (outcome, data) = outcome.map_err(|error| match error {

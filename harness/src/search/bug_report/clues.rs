@@ -53,19 +53,23 @@ impl Clues {
         let concerned: Vec<String> =
             failure.node.iter().chain(targets).map(ToString::to_string).collect();
         // Among several services, the target of the last fault says little.
-let has_services = run.info.services().is_some();
-let node = concerned.first().filter(|_| failure.node.is_some() || !has_services);
+        let has_services = run.info.services().is_some();
+        let node = concerned.first().filter(|_| failure.node.is_some() || !has_services);
         let last = node.and_then(|node| match failure.check.name.as_str() {
             CRASH => at_crash(folder, node, failure).or_else(|| end_of_log(folder, node)),
             _ => last_lines(&lines, node, end)
                 .or_else(|| failure.span.is_none().then(|| end_of_log(folder, node))?),
         });
         let further = match has_services {
-    true => service_clues::unusual_lines(folder, run, &lines, end),
-    false => Vec::from_iter(rare_lines(&lines, &concerned, end, last.as_ref())),
-};
+            true => service_clues::unusual_lines(folder, run, &lines, end),
+            false => Vec::from_iter(rare_lines(&lines, &concerned, end, last.as_ref())),
+        };
         Clues {
-            logs: service_clues::command_output(folder, failure).into_iter().chain(last).chain(further).collect(),
+            logs: service_clues::command_output(folder, failure)
+                .into_iter()
+                .chain(last)
+                .chain(further)
+                .collect(),
             client_error: client_error(run, node, failure),
         }
     }

@@ -25,12 +25,18 @@ const AFTERMATH: u64 = 1_000_000_000;
 /// The output of the command that has failed, or has violated the assertion.
 pub(super) fn command_output(folder: &Path, failure: &Failure) -> Vec<Excerpt> {
     let Some(name) = &failure.signature.name else { return Vec::new() };
-    let violating = Assertions::read(folder).iter().find(|assertion| assertion.name() == name).and_then(|assertion| assertion.violating_command());
+    let violating = Assertions::read(folder)
+        .iter()
+        .find(|assertion| assertion.name() == name)
+        .and_then(|assertion| assertion.violating_command());
     let is_it = |execution: &CommandRecord| {
         let ended = execution.status.map(|status| format!("status {status}"));
-        violating == Some(execution.number) || execution.name == *name && ended == failure.signature.ended
+        violating == Some(execution.number)
+            || execution.name == *name && ended == failure.signature.ended
     };
-    let Some(execution) = commands::executions(folder).into_iter().find(is_it) else { return Vec::new() };
+    let Some(execution) = commands::executions(folder).into_iter().find(is_it) else {
+        return Vec::new();
+    };
     let excerpt = |output: commands::OutputEnd| Excerpt {
         heading: format!("The {} of {}", output.stream, execution.name),
         lines: output.lines,
@@ -40,16 +46,28 @@ pub(super) fn command_output(folder: &Path, failure: &Failure) -> Vec<Excerpt> {
 }
 
 /// For each service its errors, and the lines unlike any that it logged before the first fault.
-pub(super) fn unusual_lines(folder: &Path, run: &RecordedRun, lines: &[LogLine], end: u64) -> Vec<Excerpt> {
-    let begun = run.faults.iter().filter_map(|fault| Some(fault.installed_time?.min(fault.planned_time)));
+pub(super) fn unusual_lines(
+    folder: &Path,
+    run: &RecordedRun,
+    lines: &[LogLine],
+    end: u64,
+) -> Vec<Excerpt> {
+    let begun =
+        run.faults.iter().filter_map(|fault| Some(fault.installed_time?.min(fault.planned_time)));
     let healthy_until = begun.filter(|time| *time < end).min().unwrap_or(0);
     let of_service = |legend: &str| {
         let (service, nodes) = legend.split_once(": ")?;
         let nodes = Vec::from_iter(nodes.split(", "));
         let ids = nodes.iter().filter_map(|node| NodeId::try_from((*node).to_owned()).ok());
-        let usual = BTreeSet::from_iter(ids.flat_map(|node| node_log::texts_until(folder, node, healthy_until)).map(|text| pattern(&text)));
+        let usual = BTreeSet::from_iter(
+            ids.flat_map(|node| node_log::texts_until(folder, node, healthy_until))
+                .map(|text| pattern(&text)),
+        );
         let mut alike: BTreeMap<String, Vec<&LogLine>> = BTreeMap::new();
-        for line in lines.iter().filter(|line| nodes.contains(&line.node.as_str()) && line.time <= end + AFTERMATH) {
+        for line in lines
+            .iter()
+            .filter(|line| nodes.contains(&line.node.as_str()) && line.time <= end + AFTERMATH)
+        {
             alike.entry(pattern(&line.text)).or_default().push(line);
         }
         alike.retain(|pattern, lines| !usual.contains(pattern) || lines[0].level == Level::Error);

@@ -128,9 +128,11 @@ impl Checklist {
         print_entry("skip  ", part, reason);
     }
 
-    pub(super) fn note(&self, part: &str, text: &str) { print_entry("note  ", part, &output::one_line(text)); }
+    pub(super) fn note(&self, part: &str, text: &str) {
+        print_entry("note  ", part, &output::one_line(text));
+    }
 
-pub(super) fn waiting(&self, text: &str) {
+    pub(super) fn waiting(&self, text: &str) {
         print_entry("wait  ", "", &output::one_line(&words::shorten(text, LINE_MAX)));
     }
 

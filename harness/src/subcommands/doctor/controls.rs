@@ -91,12 +91,15 @@ pub(super) fn observe(trial: &Trial) -> Observed {
 /// The error is the reason why nothing could be broken.
 fn attempt(trial: &Trial) -> Result<Observed, String> {
     let is_template = trial.description.has_own_load();
-if is_template && templates::servers(trial).is_empty() {
-    let sentence = "has no control, because no test command runs apart from the servers".to_owned();
-    return Ok(Observed::OfTemplate { sentence });
-}
-let start_time = start(trial)?;
-if is_template { return templates::control(trial); }
+    if is_template && templates::servers(trial).is_empty() {
+        let sentence =
+            "has no control, because no test command runs apart from the servers".to_owned();
+        return Ok(Observed::OfTemplate { sentence });
+    }
+    let start_time = start(trial)?;
+    if is_template {
+        return templates::control(trial);
+    }
     let began = SystemTime::now();
     let mut session = Session::new(trial);
     // Some systems refuse writes for a while after an election.
@@ -244,7 +247,7 @@ fn explain(trial: &Trial, reads: Reads, stray: Option<String>) -> Observed {
         hint: hint.to_owned(),
     };
     let allowed = || Observed::OutageOnly {
-        reason: "its promise allows what came after the loss, so it may miss lost writes"
+        reason: "its guarantee allows what came after the loss, so it may miss lost writes"
             .to_owned(),
     };
     match (reads, stray) {

@@ -122,9 +122,10 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
     let workloads = words::counted(description.offered_workloads().len() as u64, "workload");
     checklist.pass("file", &format!("the system {} with {workloads}", description.name()));
     description.remarks().iter().for_each(|remark| checklist.note("file", remark));
-if description.translation().is_some() || description.has_own_load() {
-description.roles().iter().for_each(|role| checklist.note("role", role)); }
-let folder = match check_version(&mut checklist, &description, args.nodes) {
+    if description.translation().is_some() || description.has_own_load() {
+        description.roles().iter().for_each(|role| checklist.note("role", role));
+    }
+    let folder = match check_version(&mut checklist, &description, args.nodes) {
         Ok(()) => Some(try_clusters(args, &description, &mut checklist)?),
         Err(Halted) => None,
     };
@@ -199,13 +200,13 @@ fn try_clusters(
         .map_or_else(offered, |names| crate::run::combined::parts(names).collect());
     let runs = workloads.iter().map(|workload| args.run_options(workload));
     let runs = runs.collect::<Result<Vec<_>, _>>()?;
-// The seed chooses the sequence of a template's commands.
-let for_each_sequence = |run: ResolvedRun| {
-    let sequences = description.command_sequences(run.first().workload.name).len().max(1);
-    (1..=sequences as u64).map(move |seed| ResolvedRun { seed, ..run.clone() })
-};
-let runs = Vec::from_iter(runs.into_iter().flat_map(for_each_sequence));
-let first = runs.first().context("the system offers no workload")?;
+    // The seed chooses the sequence of a template's commands.
+    let for_each_sequence = |run: ResolvedRun| {
+        let sequences = description.command_sequences(run.first().workload.name).len().max(1);
+        (1..=sequences as u64).map(move |seed| ResolvedRun { seed, ..run.clone() })
+    };
+    let runs = Vec::from_iter(runs.into_iter().flat_map(for_each_sequence));
+    let first = runs.first().context("the system offers no workload")?;
     let chosen = start::enter_platform(first)?;
     let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let folder = RunFolder::create(&args.out, GROUP, &time, first.seed)?.path();
@@ -219,16 +220,17 @@ let first = runs.first().context("the system offers no workload")?;
     let mut errors = Vec::new();
     let last = runs.len() - 1;
     let mut tried = Ok(());
-    let mut working = Vec::new(); let mut passed_commands = BTreeSet::new();
+    let mut working = Vec::new();
+    let mut passed_commands = BTreeSet::new();
     for (index, options) in runs.into_iter().enumerate() {
         let trial = Trial::new(options, &chosen, &folder, stop.clone())?;
         tried = trial.start(checklist, index == 0).and_then(|()| {
             let part = format!("workload {}", trial.options.first().workload.name);
             let works = match description.has_own_load() {
-    true => templates::check(checklist, &trial, &mut passed_commands),
-    false => checklist.check(&part, || operations::check(&trial)),
-};
-if works.is_ok() && trial.options.seed == 1 {
+                true => templates::check(checklist, &trial, &mut passed_commands),
+                false => checklist.check(&part, || operations::check(&trial)),
+            };
+            if works.is_ok() && trial.options.seed == 1 {
                 working.push(trial.options.clone());
             }
             if index == last { try_running_cluster(checklist, &trial) } else { Ok(()) }
@@ -242,7 +244,7 @@ if works.is_ok() && trial.options.seed == 1 {
     // After a failure, the logs would only repeat it.
     if tried.is_ok() && description.external.is_none() {
         let _ = checklist.check("logs", || check_logs(&findings, &errors));
-        
+
         for options in working.into_iter().take_while(|_| !stop.requested()) {
             let control = controls::make(options, &chosen, &folder.join(CONTROLS), &stop)?;
             // No other part depends on a control.

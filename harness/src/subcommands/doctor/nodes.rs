@@ -104,7 +104,8 @@ pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
 
 /// Ends a node by SIGTERM, and starts it again.
 pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
-    let node = trial.target(trial.cluster.served().last().copied().unwrap_or(NodeId(1)), Exposure::Stop);
+    let node =
+        trial.target(trial.cluster.served().last().copied().unwrap_or(NodeId(1)), Exposure::Stop);
     trial.control.excuse_end(node);
     let ended = trial.platform.process().terminate(node, SHUTDOWN_TIMEOUT).map_err(Failure::new)?;
     let status = match ended {

@@ -74,9 +74,17 @@ impl Executor<'_> {
         }))?;
         self.executions += 1;
         let file = trial.folder.file(commands::FOLDER).join(self.executions.to_string());
-        let [stdout, stderr] = ["stdout", "stderr"].map(|ending| node_logs::tail(&file.with_extension(ending), TAIL_LINES));
-        let mut execution = Execution { error: completion.error, reached: BTreeSet::new(), violated: BTreeSet::new(), stdout, stderr };
-        let before = BTreeMap::from_iter(before.iter().map(|assertion| (assertion.name(), assertion)));
+        let [stdout, stderr] = ["stdout", "stderr"]
+            .map(|ending| node_logs::tail(&file.with_extension(ending), TAIL_LINES));
+        let mut execution = Execution {
+            error: completion.error,
+            reached: BTreeSet::new(),
+            violated: BTreeSet::new(),
+            stdout,
+            stderr,
+        };
+        let before =
+            BTreeMap::from_iter(before.iter().map(|assertion| (assertion.name(), assertion)));
         for now in self.assertions()?.iter() {
             let earlier = before.get(now.name());
             if now.is_violated() && !earlier.is_some_and(|earlier| earlier.is_violated()) {
@@ -89,7 +97,11 @@ impl Executor<'_> {
     }
 
     /// The way in which a command shows that the servers are down. `reached` are its assertions with them.
-    fn notice(&mut self, command: &PlacedCommand, mut reached: BTreeSet<String>) -> Result<Notice, String> {
+    fn notice(
+        &mut self,
+        command: &PlacedCommand,
+        mut reached: BTreeSet<String>,
+    ) -> Result<Notice, String> {
         let mut repetitions = 0;
         loop {
             let now = self.run(command)?;
@@ -112,7 +124,11 @@ enum Notice {
 }
 
 /// Runs one sequence of commands, and lists those that are not among the `passed`.
-pub(super) fn check(checklist: &mut Checklist, trial: &Trial, passed: &mut BTreeSet<String>) -> Result<(), Halted> {
+pub(super) fn check(
+    checklist: &mut Checklist,
+    trial: &Trial,
+    passed: &mut BTreeSet<String>,
+) -> Result<(), Halted> {
     let mut executor = Executor::new(trial);
     let mut result = Ok(());
     for command in sequence(trial) {
@@ -122,8 +138,10 @@ pub(super) fn check(checklist: &mut Checklist, trial: &Trial, passed: &mut BTree
         // The output follows in lines of its own.
         let error = error.map(|error| error.split(": ").next().unwrap_or_default().to_owned());
         if let Some(reason) = error.or_else(|| Some(format!("{} is violated", violated.first()?))) {
-            let failure = Failure::new(reason).quote("its stdout", &stdout).quote("its stderr", &stderr);
-            result = Err(checklist.fail(&part, failure.hint("every command must pass while there is no fault")));
+            let failure =
+                Failure::new(reason).quote("its stdout", &stdout).quote("its stderr", &stderr);
+            result = Err(checklist
+                .fail(&part, failure.hint("every command must pass while there is no fault")));
         } else if passed.insert(part.clone()) {
             checklist.pass(&part, "exits with 0");
         }
@@ -162,22 +180,35 @@ pub(super) fn control(trial: &Trial) -> Result<Observed, String> {
     }
     let mut complaint = None;
     for (command, healthy) in &tried {
-        if healthy.error.is_some() || command.invocation.f == FIRST || servers.contains(&command.node) {
+        if healthy.error.is_some()
+            || command.invocation.f == FIRST
+            || servers.contains(&command.node)
+        {
             continue;
         }
         match executor.notice(command, healthy.reached.clone())? {
-            Notice::By(sign) => return Ok(Observed::OfTemplate { sentence: format!("{sign} without the servers") }),
-            Notice::None(now) if healthy.stderr.is_empty() && !now.stderr.is_empty() || !healthy.stdout.is_empty() && now.stdout.is_empty() => {
+            Notice::By(sign) => {
+                return Ok(Observed::OfTemplate {
+                    sentence: format!("{sign} without the servers"),
+                });
+            }
+            Notice::None(now)
+                if healthy.stderr.is_empty() && !now.stderr.is_empty()
+                    || !healthy.stdout.is_empty() && now.stdout.is_empty() =>
+            {
                 complaint = Some(name(command));
             }
             Notice::None(_) => {}
         }
     }
-    if let Some((command, error)) = tried.iter().find_map(|(command, healthy)| Some((command, healthy.error.as_ref()?))) {
+    if let Some((command, error)) =
+        tried.iter().find_map(|(command, healthy)| Some((command, healthy.error.as_ref()?)))
+    {
         return Err(format!("{} fails although the servers are up: {error}", name(command)));
     }
     // A template that claims no check is a load for the checks of the harness, and only has to arrive.
-    let has_checks = commands.iter().map(name).any(is_check) || executor.assertions()?.iter().next().is_some();
+    let has_checks =
+        commands.iter().map(name).any(is_check) || executor.assertions()?.iter().next().is_some();
     Ok(match complaint.filter(|_| !has_checks) {
         Some(command) => Observed::OfTemplate {
             sentence: format!("{command} reaches the servers, but exits with 0 without them, so only crashes and health checks are known to count"),

@@ -69,7 +69,9 @@ pub(super) struct Trial {
     pub(super) system: Arc<dyn System>,
     pub(super) cluster: Arc<Cluster>,
     pub(super) control: ClusterControl,
-    pub(super) stop: Stop, pub(super) folder: RunFolder, }
+    pub(super) stop: Stop,
+    pub(super) folder: RunFolder,
+}
 
 impl Trial {
     /// Prepares a cluster whose files are below `root`. The thread must have entered a runtime.
@@ -117,7 +119,10 @@ impl Trial {
 
     /// The node on which a fault of this class is tried: `usual`, or a server in place of the load.
     pub(super) fn target(&self, usual: NodeId, class: Exposure) -> NodeId {
-        let is_exposed = |node: &NodeId| self.cluster.service_of(*node).exposures.contains(&class) && !self.cluster.has_finished(*node);
+        let is_exposed = |node: &NodeId| {
+            self.cluster.service_of(*node).exposures.contains(&class)
+                && !self.cluster.has_finished(*node)
+        };
         let server = self.cluster.nodes().iter().copied().find(is_exposed);
         server.filter(|_| self.cluster.service_of(usual).is_load).unwrap_or(usual)
     }
@@ -145,17 +150,23 @@ impl Trial {
             let mut shown = String::new();
             loop {
                 tokio::time::sleep(SLOW_START).await;
-                let text = std::fs::read_to_string(self.folder.file(WAITING)).unwrap_or_else(|_| {
-                    let reason = self.system.status_failure().map(|reason| format!("; {reason}"));
-                    format!("up to {:?} for the cluster{}", self.system.start_limit(), reason.unwrap_or_default())
-                });
+                let text =
+                    std::fs::read_to_string(self.folder.file(WAITING)).unwrap_or_else(|_| {
+                        let reason =
+                            self.system.status_failure().map(|reason| format!("; {reason}"));
+                        format!(
+                            "up to {:?} for the cluster{}",
+                            self.system.start_limit(),
+                            reason.unwrap_or_default()
+                        )
+                    });
                 if text != shown {
                     checklist.waiting(&text);
                     shown = text;
                 }
             }
         };
-let started = self.block_on(async {
+        let started = self.block_on(async {
             tokio::select! {
                 started = self.cluster.start() => Ok(started),
                 () = stop.wait() => Err(Halted),
@@ -254,8 +265,10 @@ let started = self.block_on(async {
                 let hint = "the nodes answer, but `client.protocol` cannot set them up";
                 (Stage::Leader, self.with_log(Failure::from_error(error), first).hint(hint))
             }
-            ClusterError::NotReady { detail, .. } if detail.contains("\nhint: ") => (Stage::Start, Failure::new(detail)),
-ClusterError::NotReady { limit, detail, .. } => {
+            ClusterError::NotReady { detail, .. } if detail.contains("\nhint: ") => {
+                (Stage::Start, Failure::new(detail))
+            }
+            ClusterError::NotReady { limit, detail, .. } => {
                 if let Err(reason) =
                     self.block_on(self.system.initialize(&self.cluster.addresses()))
                 {

@@ -7,22 +7,50 @@ use record::commands;
 use crate::run::records::recorded_variables;
 
 const FILES: [&str; 27] = [
-    "calls.log", "clients.log", commands::FILE, "events.json", "facts.json", "failures.json", "history.jsonl", "junit.xml",
-    "latency.hlog", "load.json", "log-arrivals.jsonl", "model.jq", "node-checks.json", "node-failures.json", "output.txt",
-    "report.html", "results.json", "roles.jsonl", "run.json", "scenario.toml", "schedule.jsonl", "shrunk.toml", "trace.json",
-    recorded_variables::FILE, "why.txt", "workload.json", "world.json",
+    "calls.log",
+    "clients.log",
+    commands::FILE,
+    "events.json",
+    "facts.json",
+    "failures.json",
+    "history.jsonl",
+    "junit.xml",
+    "latency.hlog",
+    "load.json",
+    "log-arrivals.jsonl",
+    "model.jq",
+    "node-checks.json",
+    "node-failures.json",
+    "output.txt",
+    "report.html",
+    "results.json",
+    "roles.jsonl",
+    "run.json",
+    "scenario.toml",
+    "schedule.jsonl",
+    "shrunk.toml",
+    "trace.json",
+    recorded_variables::FILE,
+    "why.txt",
+    "workload.json",
+    "world.json",
 ];
 /// Earlier releases wrote the translation of a compose file there, with the values of its variables.
 const TRANSLATION: &str = "compose.toml";
 
 /// Whether the site gets this file of a run.
 pub(super) fn is_exported(run: &Path, file: &Path) -> bool {
-    let parts = file.strip_prefix(run).unwrap_or(file).iter().map(|part| part.to_str().unwrap_or_default());
+    let parts =
+        file.strip_prefix(run).unwrap_or(file).iter().map(|part| part.to_str().unwrap_or_default());
     match Vec::from_iter(parts)[..] {
         // The packets have the passwords with which services log in.
-        ["trace.pcap"] => ![recorded_variables::FILE, TRANSLATION].iter().any(|name| run.join(name).exists()),
+        ["trace.pcap"] => {
+            ![recorded_variables::FILE, TRANSLATION].iter().any(|name| run.join(name).exists())
+        }
         [name] => FILES.contains(&name),
-        ["workloads", _, "workload.json" | "model.jq"] | ["nodes", _, "log"] | ["assertions", _, "sdk.jsonl"] => true,
+        ["workloads", _, "workload.json" | "model.jq"]
+        | ["nodes", _, "log"]
+        | ["assertions", _, "sdk.jsonl"] => true,
         ["assertions", name] => name.ends_with(".jsonl"),
         [commands::FOLDER, name] => name.ends_with(".stdout") || name.ends_with(".stderr"),
         _ => false,

@@ -147,8 +147,8 @@ fn runs_by_priority(groups: &[Group]) -> Vec<PathBuf> {
 /// The files of a run, and the bytes that they add to the site, if these are at most `free`.
 fn run_files(results: &Path, run: &Path, free: u64) -> anyhow::Result<(Vec<PathBuf>, u64)> {
     let run = results.join(run);
-let mut files = files_below(&run, RUN_DEPTH)?;
-files.retain(|file| exported::is_exported(&run, file));
+    let mut files = files_below(&run, RUN_DEPTH)?;
+    files.retain(|file| exported::is_exported(&run, file));
     let size = install::size_of(&files, results)?;
     anyhow::ensure!(size <= free, "its {} bytes do not fit into --max-size", words::count(size));
     Ok((files, size))

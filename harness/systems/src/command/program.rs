@@ -138,7 +138,7 @@ impl RunContext {
         }
         if let Some(mut stage) = stage {
             stage.container.environment.append(&mut environment);
-assertions::add_library(&mut stage.container);
+            assertions::add_library(&mut stage.container);
             argv = stage.container.command(stage.with_entrypoint(argv));
         }
         let [program, arguments @ ..] = argv.as_slice() else {

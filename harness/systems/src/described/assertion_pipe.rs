@@ -107,14 +107,18 @@ mod tests {
     #[test]
     fn a_writer_that_truncates_erases_nothing() {
         let folder = tempfile::tempdir().unwrap();
-        let [path, first, second] = ["pipe", "first", "second"].map(|name| folder.path().join(name));
+        let [path, first, second] =
+            ["pipe", "first", "second"].map(|name| folder.path().join(name));
         let pipe = AssertionPipe::create(&path).unwrap();
         pipe.redirect(first.clone());
         ["a\n", "b\n"].iter().for_each(|line| fs::write(&path, line).unwrap());
         pipe.redirect(second.clone());
         fs::write(&path, "c\n").unwrap();
         pipe.flush().unwrap();
-        assert_eq!([first, second].map(|file| fs::read_to_string(file).unwrap()), ["a\nb\n", "c\n"]);
+        assert_eq!(
+            [first, second].map(|file| fs::read_to_string(file).unwrap()),
+            ["a\nb\n", "c\n"]
+        );
 
         pipe.redirect(folder.path().join("missing/third"));
         fs::write(&path, "d\n").unwrap();

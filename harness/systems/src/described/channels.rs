@@ -61,7 +61,8 @@ impl Channels {
     pub(super) fn new(adapter: &Adapter, options: &SystemOptions) -> Option<Channels> {
         Some(Channels {
             assertions: assertions::folder(adapter, options)?,
-            root: images::layers_folder().join(format!("channels-{}", RUNS.fetch_add(1, Ordering::Relaxed))),
+            root: images::layers_folder()
+                .join(format!("channels-{}", RUNS.fetch_add(1, Ordering::Relaxed))),
             seed: options.seed,
             nodes: Mutex::default(),
             stop_requests: Arc::default(),
@@ -69,7 +70,12 @@ impl Channels {
     }
 
     /// Prepares a container for the start with this number.
-    pub(super) fn connect(&self, container: &mut Container, node: NodeId, start: u64) -> io::Result<()> {
+    pub(super) fn connect(
+        &self,
+        container: &mut Container,
+        node: NodeId,
+        start: u64,
+    ) -> io::Result<()> {
         let mut nodes = self.nodes.lock();
         let own = match nodes.entry(node) {
             Entry::Occupied(known) => known.into_mut(),
@@ -77,9 +83,17 @@ impl Channels {
         };
         container.has_sdk_library = true;
         container.binds.push(Bind { inside: CHANNELS.into(), outside: self.folder(node) });
-        container.environment.extend(self.assign(&own.main, node, "node", &format!("{node}-{start}"))?);
+        container.environment.extend(self.assign(
+            &own.main,
+            node,
+            "node",
+            &format!("{node}-{start}"),
+        )?);
         container.environment.extend([
-            (FOLDER_VARIABLE.to_owned(), self.assertions.join(node.to_string()).display().to_string()),
+            (
+                FOLDER_VARIABLE.to_owned(),
+                self.assertions.join(node.to_string()).display().to_string(),
+            ),
             ("ANTITHESIS_STOP_FAULTS".to_owned(), STOP_FAULTS.to_owned()),
         ]);
         Ok(())
@@ -88,19 +102,25 @@ impl Channels {
     pub(crate) fn for_command(&self, node: NodeId, number: u64) -> io::Result<CommandChannel> {
         let mut nodes = self.nodes.lock();
         let pipes = &mut nodes.get_mut(&node).ok_or(io::ErrorKind::NotFound)?.commands;
-        let free = pipes.iter().position(|pipe| Arc::strong_count(pipe) == 1).unwrap_or(pipes.len());
+        let free =
+            pipes.iter().position(|pipe| Arc::strong_count(pipe) == 1).unwrap_or(pipes.len());
         let channel = format!("command-{free}");
         if free == pipes.len() {
-            pipes.push(Arc::new(AssertionPipe::create(&self.folder(node).join(format!("{channel}.sdk")))?));
+            pipes.push(Arc::new(AssertionPipe::create(
+                &self.folder(node).join(format!("{channel}.sdk")),
+            )?));
         }
-        let environment = self.assign(&pipes[free], node, &channel, &format!("{node}-command-{number}"))?;
+        let environment =
+            self.assign(&pipes[free], node, &channel, &format!("{node}-command-{number}"))?;
         Ok(CommandChannel { environment, _pipe: pipes[free].clone() })
     }
 
     /// Returns when the files have all that was written so far. Fails if assertions were lost.
     pub(crate) fn flush(&self) -> Result<(), String> {
         let nodes = self.nodes.lock();
-        let pipes = nodes.values().flat_map(|own| [&own.main, &own.scripts].into_iter().chain(own.commands.iter().map(AsRef::as_ref)));
+        let pipes = nodes.values().flat_map(|own| {
+            [&own.main, &own.scripts].into_iter().chain(own.commands.iter().map(AsRef::as_ref))
+        });
         Vec::from_iter(pipes.map(AssertionPipe::flush)).into_iter().collect()
     }
 
@@ -121,15 +141,29 @@ impl Channels {
         self.stop_requests.listen(&folder.join("stop-faults"))?;
         let scripts = AssertionPipe::create(&folder.join(SCRIPTS))?;
         scripts.redirect(output.with_extension("jsonl"));
-        Ok(OfNode { main: AssertionPipe::create(&folder.join("node.sdk"))?, scripts, commands: Vec::new() })
+        Ok(OfNode {
+            main: AssertionPipe::create(&folder.join("node.sdk"))?,
+            scripts,
+            commands: Vec::new(),
+        })
     }
 
     /// Gives a channel to a program such as `n1-command-7`. Returns the variables of that program.
-    fn assign(&self, pipe: &AssertionPipe, node: NodeId, channel: &str, program: &str) -> io::Result<Vec<(String, String)>> {
+    fn assign(
+        &self,
+        pipe: &AssertionPipe,
+        node: NodeId,
+        channel: &str,
+        program: &str,
+    ) -> io::Result<Vec<(String, String)>> {
         pipe.redirect(self.assertions.join(format!("{program}.jsonl")));
         let random = format!("{channel}.random");
         // A process may have mapped the file, so it must never be empty.
-        let mut state = File::options().write(true).create(true).truncate(false).open(self.folder(node).join(&random))?;
+        let mut state = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(self.folder(node).join(&random))?;
         state.write_all(&stream(self.seed, program).to_le_bytes())?;
         state.set_permissions(Permissions::from_mode(0o666))?;
         let path = format!("{CHANNELS}/{channel}.sdk");

@@ -9,8 +9,8 @@ use images::LiveCommand;
 use parking_lot::Mutex;
 use platform::NodeId;
 
-use super::temporary::Owners;
 use super::live;
+use super::temporary::Owners;
 use crate::command::shortened;
 use crate::description::scope::{Scope, peer};
 use crate::description::sections::Argument;
@@ -125,4 +125,3 @@ impl Commands {
         self.run(self.scope(&nodes).at(node, address), field, command, timeout).await
     }
 }
-

@@ -45,7 +45,12 @@ impl<'a> Copier<'a> {
     }
 
     pub(super) fn of_machine(results: &'a Path, is_durable: bool) -> Copier<'a> {
-        Copier { bytes_left: COPY_BYTES_MAX, results: Some(results), keeps_owners: images::has_all_users(), is_durable }
+        Copier {
+            bytes_left: COPY_BYTES_MAX,
+            results: Some(results),
+            keeps_owners: images::has_all_users(),
+            is_durable,
+        }
     }
 
     pub(super) fn copy(&mut self, from: &Path, to: &Path) -> io::Result<()> {

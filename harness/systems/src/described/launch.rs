@@ -1,11 +1,11 @@
 //! Renders a description to the files and the command of one start of a node.
 
-use std::sync::Arc;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 
 use images::{AddedFile, Bind, Container, DiskRoot, Image, Source};
 use parking_lot::Mutex;
@@ -77,15 +77,22 @@ impl Launcher {
         Launcher { channels, ..Launcher::default() }
     }
 
-    pub(super) fn data_in_memory(&self, node: NodeId, service: &Declared) -> BTreeMap<PathBuf, u64> {
-        let versions = |places: &InMemory| images::file_versions(&places.layer, places.mounts.clone());
+    pub(super) fn data_in_memory(
+        &self,
+        node: NodeId,
+        service: &Declared,
+    ) -> BTreeMap<PathBuf, u64> {
+        let versions =
+            |places: &InMemory| images::file_versions(&places.layer, places.mounts.clone());
         let mut files = self.in_memory.lock().get(&node).map(versions).unwrap_or_default();
         // No machine keeps /run, and Python compiles its modules again.
         let not_data = || service.section.not_data.iter().map(String::as_str).chain(["/run"]);
-        files.retain(|path, _| !not_data().any(|folder| path.starts_with(folder)) && !path.iter().any(|name| name == "__pycache__"));
+        files.retain(|path, _| {
+            !not_data().any(|folder| path.starts_with(folder))
+                && !path.iter().any(|name| name == "__pycache__")
+        });
         files
     }
-
 
     pub(super) fn upgrade(&self, node: NodeId, programs: &Path) {
         self.upgrades.lock().insert(node, programs.to_owned());
@@ -151,9 +158,13 @@ impl Launcher {
                 find_program(field, argv.first().map_or("", String::as_str))?;
             }
             if let Some(channels) = &self.channels {
-    environment.extend(assertions::environment(&channels.assertions, &context.node.to_string(), starts + 1)?);
-}
-let mut files = files;
+                environment.extend(assertions::environment(
+                    &channels.assertions,
+                    &context.node.to_string(),
+                    starts + 1,
+                )?);
+            }
+            let mut files = files;
             environment.extend(place_in_tmp(&mut files, &own_tmp(&context.log)));
             let argv = with_environment(environment, after_migration(migrate, &marker, argv));
             let argv = argv.into_iter().map(OsString::from).collect();
@@ -171,7 +182,9 @@ let mut files = files;
             stage.check_program(field, &argv)?;
         }
         stage.container.environment.extend(environment);
-if let Some(channels) = &self.channels { channels.connect(&mut stage.container, context.node, starts + 1)?; }
+        if let Some(channels) = &self.channels {
+            channels.connect(&mut stage.container, context.node, starts + 1)?;
+        }
         let texts = context.log.with_file_name(FOR_CONTAINER);
         let files = files.into_iter().map(|file| file.placed(&mut stage, &volumes, &texts));
         let files = files.collect::<io::Result<_>>()?;
@@ -225,9 +238,12 @@ if let Some(channels) = &self.channels { channels.connect(&mut stage.container, 
         if !service.is_of_node_section() {
             let volumes = volumes.with_root(image, self.disk_root(image, &context.data)?);
             volumes.mount_in(container);
-            self.in_memory.lock().insert(context.node, InMemory { layer, mounts: volumes.writable_in_memory.clone() });
-adapter.add_names(container, service, context.node);
-return Ok(volumes);
+            self.in_memory.lock().insert(
+                context.node,
+                InMemory { layer, mounts: volumes.writable_in_memory.clone() },
+            );
+            adapter.add_names(container, service, context.node);
+            return Ok(volumes);
         }
         container
             .hosts

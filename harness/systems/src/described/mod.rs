@@ -18,14 +18,14 @@
 mod assertion_pipe;
 pub mod assertions;
 pub(crate) mod channels;
-mod copies;
-mod stop_requests;
 pub(crate) mod commands;
+mod copies;
 mod launch;
 pub(crate) mod live;
 mod operators;
 mod probes;
 pub(crate) mod running_cluster;
+mod stop_requests;
 pub(crate) mod temporary;
 mod volumes;
 
@@ -65,7 +65,7 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(9);
 /// Creates the system that a description describes.
 pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
     let channels = Channels::new(&adapter, &options).map(Arc::new);
-let wire: Arc<dyn System> = match adapter.wire() {
+    let wire: Arc<dyn System> = match adapter.wire() {
         Some(protocol) => Arc::from((protocol.build)(options.clone())),
         None if let Some(load) = adapter.own_load() => {
             Arc::new(TestCommands::new(load.clone(), &adapter, &options, channels.clone()))
@@ -84,7 +84,9 @@ let wire: Arc<dyn System> = match adapter.wire() {
         wire,
         commands,
         operators: has_commands.then_some(operators),
-        origin, channels, prepared: Mutex::default(),
+        origin,
+        channels,
+        prepared: Mutex::default(),
         is_initialized: AtomicBool::new(false),
         replica_failure: Mutex::default(),
     })
@@ -95,7 +97,8 @@ struct Described {
     wire: Arc<dyn System>,
     commands: Arc<Commands>,
     operators: Option<CommandOperators>,
-    origin: Origin, channels: Option<Arc<Channels>>,
+    origin: Origin,
+    channels: Option<Arc<Channels>>,
     /// The command of each node that was prepared and not started yet.
     prepared: Mutex<BTreeMap<NodeId, Vec<OsString>>>,
     is_initialized: AtomicBool,

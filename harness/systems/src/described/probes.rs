@@ -94,8 +94,7 @@ impl Commands {
         field: &str,
         hook: &Hook,
     ) -> std::io::Result<LiveCommand> {
-        let mut command =
-            LiveCommand::new(scope.command(&format!("{field}.run"), &hook.run)?);
+        let mut command = LiveCommand::new(scope.command(&format!("{field}.run"), &hook.run)?);
         command.environment.extend(scope.environment(&format!("{field}.env"), &hook.env)?);
         command.working_folder.clone_from(&hook.working_folder);
         Ok(match self.adapter.image_of(service)?.zip(hook.user.as_ref()) {

@@ -50,8 +50,8 @@ enum Content {
     OfImage(PathBuf),
     OfMachine(PathBuf),
     /// Those that an earlier container has left there.
-Existing,
-/// None at each start.
+    Existing,
+    /// None at each start.
     Memory,
 }
 
@@ -71,8 +71,8 @@ pub(super) struct Volumes {
     /// The files of its image, and those of them that its disk gets.
     root: Option<(PathBuf, DiskRoot)>,
     results: PathBuf,
-/// The shared mounts that no disk fault reaches.
-pub(super) writable_in_memory: Vec<Bind>,
+    /// The shared mounts that no disk fault reaches.
+    pub(super) writable_in_memory: Vec<Bind>,
 }
 
 /// The name of a folder for a path, which no other path has.
@@ -80,11 +80,11 @@ fn flat(path: &str) -> String {
     path.trim_start_matches('/').replace('_', "__").replace('/', "_")
 }
 
-
 /// The data folder of another node, which lies in its folder as this node's does.
 fn data_of(node: NodeId, context: &NodeContext) -> PathBuf {
     let own = context.log.parent().unwrap_or(&context.log);
-    own.with_file_name(node.to_string()).join(context.data.strip_prefix(own).unwrap_or("data".as_ref()))
+    own.with_file_name(node.to_string())
+        .join(context.data.strip_prefix(own).unwrap_or("data".as_ref()))
 }
 
 impl Volumes {
@@ -94,12 +94,14 @@ impl Volumes {
         service: &Declared,
         image: &Image,
         context: &NodeContext,
-        shared: &Path, is_new: bool,
+        shared: &Path,
+        is_new: bool,
     ) -> io::Result<Volumes> {
         let plain = image.volumes().iter().chain(&service.section.volumes);
         let plain = plain.map(|path| Mount { path: path.clone(), ..Mount::default() });
         let here = adapter.folder().unwrap_or(Path::new(""));
-        let mut all = BTreeMap::new(); let mut writable_in_memory = Vec::new();
+        let mut all = BTreeMap::new();
+        let mut writable_in_memory = Vec::new();
         for mount in plain.chain(service.section.mounts.iter().cloned()) {
             let inside: PathBuf = Path::new("/").join(&mount.path).components().collect();
             if inside.parent().is_none()
@@ -110,7 +112,10 @@ impl Volumes {
             let name = flat(&inside.to_string_lossy());
             let common = adapter.storage().shared(service, &mount);
             let place = match common {
-                Some(common) => common.disk.map_or_else(|| shared.to_owned(), |owner| data_of(owner, context).join(SHARED)).join(&common.name),
+                Some(common) => common
+                    .disk
+                    .map_or_else(|| shared.to_owned(), |owner| data_of(owner, context).join(SHARED))
+                    .join(&common.name),
                 None if mount.memory => shared.join(format!("{}-{name}", context.node)),
                 None => context.data.join(VOLUMES).join(name),
             };
@@ -120,24 +125,34 @@ impl Volumes {
             };
             let of_image = image.find(&inside).filter(|_| !mount.empty && source.is_none());
             // As in Docker, a new container fills a volume that is still empty.
-            let fills = || is_new && of_image.is_some() && place.read_dir().is_ok_and(|mut files| files.next().is_none());
+            let fills = || {
+                is_new
+                    && of_image.is_some()
+                    && place.read_dir().is_ok_and(|mut files| files.next().is_none())
+            };
             let content = match source {
                 _ if mount.memory => Content::Memory,
                 _ if place.exists() && !fills() => Content::Existing,
                 Some(source) => source.canonicalize().map_or(Content::None, Content::OfMachine),
                 None => of_image.map_or(Content::None, Content::OfImage),
             };
-            let outside = place.iter().chain(common.into_iter().flat_map(|common| &common.below)).collect();
+            let outside =
+                place.iter().chain(common.into_iter().flat_map(|common| &common.below)).collect();
             let bind = Bind { inside: inside.clone(), outside };
             let is_on_disk = !place.starts_with(shared);
-            writable_in_memory.extend((!is_on_disk && !mount.read_only && !mount.memory).then(|| bind.clone()));
-            all.insert(inside, Volume { bind, place, is_on_disk, content, is_read_only: mount.read_only });
+            writable_in_memory
+                .extend((!is_on_disk && !mount.read_only && !mount.memory).then(|| bind.clone()));
+            all.insert(
+                inside,
+                Volume { bind, place, is_on_disk, content, is_read_only: mount.read_only },
+            );
         }
         Ok(Volumes {
             data: context.data.clone(),
             all: all.into_values().collect(),
             root: None,
-            results: here.join("results"), writable_in_memory,
+            results: here.join("results"),
+            writable_in_memory,
         })
     }
 
@@ -172,7 +187,10 @@ impl Volumes {
         fs::create_dir_all(&folder)?;
         for volume in &self.all {
             self.create(volume).and_then(|()| volume.create_part()).map_err(|error| {
-                io::Error::new(error.kind(), format!("create its mount {}: {error}", volume.bind.inside.display()))
+                io::Error::new(
+                    error.kind(),
+                    format!("create its mount {}: {error}", volume.bind.inside.display()),
+                )
             })?;
         }
         if is_new { sync_with_parents(&folder) } else { Ok(()) }
@@ -187,7 +205,9 @@ impl Volumes {
             Content::OfImage(source) => Copier::of_image(*is_on_disk).copy(source, place)?,
             // Another mount of this container has the same source.
             Content::OfMachine(_) if place.exists() => return Ok(()),
-            Content::OfMachine(source) => Copier::of_machine(&self.results, *is_on_disk).copy(source, place)?,
+            Content::OfMachine(source) => {
+                Copier::of_machine(&self.results, *is_on_disk).copy(source, place)?
+            }
             Content::Memory => {
                 if place.exists() {
                     fs::remove_dir_all(place)?;

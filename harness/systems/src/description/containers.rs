@@ -138,8 +138,8 @@ impl Adapter {
             container = with_user(Some(&owner))?;
         }
         section.user_groups.iter().try_for_each(|group| container.add_group(&image, group))?;
-container.has_read_only_root = section.read_only;
-if let Some(folder) = &section.working_folder {
+        container.has_read_only_root = section.read_only;
+        if let Some(folder) = &section.working_folder {
             container.working_folder = container.working_folder.join(folder);
         }
         Ok(Some(Stage { image, container, entrypoint: section.entrypoint.clone() }))

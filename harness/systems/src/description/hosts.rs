@@ -27,15 +27,21 @@ impl Adapter {
         let subnet = given.unwrap_or(Subnet::USUAL);
         let mut taken = BTreeSet::new();
         for Declared { field, section, .. } in self.declared_services() {
-            if let Some(address) = section.addresses.iter().find(|address| !subnet.contains(**address) || !taken.insert(**address)) {
+            if let Some(address) = section
+                .addresses
+                .iter()
+                .find(|address| !subnet.contains(**address) || !taken.insert(**address))
+            {
                 let reason = format!("{address} is taken, or no address of the subnet {subnet}");
                 return Err(Mistake::new(format!("{field}.addresses"), reason));
             }
         }
-        let too_small = || Mistake::new("network.subnet", "it is too small for the nodes and the harness");
+        let too_small =
+            || Mistake::new("network.subnet", "it is too small for the nodes and the harness");
         let mut free = subnet.addresses().filter(|address| !taken.contains(address));
         // In a subnet of Docker the machine has the first address.
-        let harness = if given.is_some() { free.next() } else { free.next_back() }.ok_or_else(too_small)?;
+        let harness =
+            if given.is_some() { free.next() } else { free.next_back() }.ok_or_else(too_small)?;
         taken.insert(harness);
         let mut nodes = self.named_hosts();
         if self.has_node_image() {
@@ -51,25 +57,33 @@ impl Adapter {
     /// Lets the container of a service's node resolve the names of the run.
     pub(crate) fn add_names(&self, container: &mut Container, service: &Declared, node: NodeId) {
         let Some(hosts) = self.hosts() else { return };
-        for (name, address) in service.section.extra_hosts.iter().filter_map(|entry| entry.split_once('=')) {
+        for (name, address) in
+            service.section.extra_hosts.iter().filter_map(|entry| entry.split_once('='))
+        {
             let address = address.replace(HOST_GATEWAY, &hosts.harness.address.to_string());
             container.hosts.push(format!("{address}\t{name}"));
         }
         if service.section.name_server.unwrap_or(true) {
-            container.hosts.extend(hosts.get(node.0).map(|own| format!("{}\t{}", own.address, own.name)));
+            container
+                .hosts
+                .extend(hosts.get(node.0).map(|own| format!("{}\t{}", own.address, own.name)));
             container.resolve(hosts);
         }
     }
 
     fn named_hosts(&self) -> Vec<Host> {
-        let project = self.name.as_ref().filter(|name| self.compose.is_some() && !name.contains(char::is_whitespace));
+        let project = self
+            .name
+            .as_ref()
+            .filter(|name| self.compose.is_some() && !name.contains(char::is_whitespace));
         let mut hosts = Vec::new();
         for Declared { name, section, numbers, .. } in self.declared_services() {
             for index in 0..numbers.len() {
                 let numbered = format!("{name}-{}", index + 1);
                 let usual = if numbers.len() == 1 { name } else { &numbered };
                 let address = section.addresses.get(index).copied().unwrap_or(UNASSIGNED);
-                let mut host = Host::new(address, section.host_name.as_ref().unwrap_or(usual).clone());
+                let mut host =
+                    Host::new(address, section.host_name.as_ref().unwrap_or(usual).clone());
                 let of_container = project.map(|project| format!("{project}-{numbered}"));
                 for alias in [name].into_iter().chain(&section.names).chain(&of_container) {
                     if *alias != host.name && !host.aliases.contains(alias) {
@@ -80,9 +94,11 @@ impl Adapter {
             }
         }
         // The names of the user come first, and may be `n1` or `n2`.
-        let given = BTreeSet::from_iter(hosts.iter().flat_map(names).map(|name| name.to_lowercase()));
+        let given =
+            BTreeSet::from_iter(hosts.iter().flat_map(names).map(|name| name.to_lowercase()));
         for (host, number) in hosts.iter_mut().zip(1..) {
-            host.aliases.extend(Some(NodeId(number).to_string()).filter(|name| !given.contains(name)));
+            host.aliases
+                .extend(Some(NodeId(number).to_string()).filter(|name| !given.contains(name)));
         }
         hosts
     }
@@ -110,10 +126,15 @@ fn align_replicas(hosts: &mut [Host], subnet: Subnet, taken: &mut BTreeSet<Ipv4A
         }
         let block = |first: Ipv4Addr| (first.to_bits()..).take(size).map(Ipv4Addr::from_bits);
         let is_free = |first: &Ipv4Addr| {
-            first.to_bits().is_multiple_of(size as u32) && block(*first).all(|address| subnet.contains(address) && !taken.contains(&address))
+            first.to_bits().is_multiple_of(size as u32)
+                && block(*first)
+                    .all(|address| subnet.contains(address) && !taken.contains(&address))
         };
         let Some(first) = subnet.addresses().find(is_free) else { continue };
         taken.extend(block(first));
-        group.into_iter().zip(block(first)).for_each(|(position, address)| hosts[position].address = address);
+        group
+            .into_iter()
+            .zip(block(first))
+            .for_each(|(position, address)| hosts[position].address = address);
     }
 }

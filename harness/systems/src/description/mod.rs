@@ -13,17 +13,17 @@ pub(crate) mod compose;
 pub(crate) mod containers;
 mod field_check;
 mod hosts;
-mod roles;
-pub(crate) mod storage;
 pub(crate) mod mistake;
 mod own_fault;
 mod own_workload;
 mod placeholders;
 mod program_names;
+mod roles;
 pub(crate) mod scope;
 pub(crate) mod sections;
 mod service_check;
 pub(crate) mod services;
+pub(crate) mod storage;
 mod template_check;
 #[cfg(test)]
 mod tests;
@@ -43,7 +43,9 @@ use workloads::history::decode_text;
 use workloads::registry;
 use workloads::workload::Workload;
 
-pub use self::compose::{RECORDED_TRANSLATION, VariableHashes, explain_compose_file, translate_compose_file};
+pub use self::compose::{
+    RECORDED_TRANSLATION, VariableHashes, explain_compose_file, translate_compose_file,
+};
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;
 use self::own_workload::{OwnWorkload, WorkloadSection};
@@ -146,7 +148,8 @@ struct Facts {
     fault_commands: Vec<FaultCommand>,
     tls: Option<Tls>,
     services: Vec<Declared>,
-    hosts: Option<Hosts>, storage: storage::Storage,
+    hosts: Option<Hosts>,
+    storage: storage::Storage,
     /// The description that stands for the compose file.
     translation: Option<String>,
     own_load: Option<Arc<OwnLoad>>,
@@ -257,8 +260,9 @@ impl Adapter {
         field_check::check(self)?;
         self.facts.hosts = self.assign_hosts()?;
         if self.has_own_load() {
-            self.facts.own_load = Some(Arc::new(OwnLoad::discover(self, Images::Read)?)); }
-self.facts.storage = storage::Storage::new(self);
+            self.facts.own_load = Some(Arc::new(OwnLoad::discover(self, Images::Read)?));
+        }
+        self.facts.storage = storage::Storage::new(self);
         let stem = Path::new(origin).file_stem().unwrap_or_default().to_string_lossy();
         self.facts.name = leak(self.name.as_deref().unwrap_or(&stem));
         let install = self.version.install.as_deref();
@@ -400,13 +404,14 @@ self.facts.storage = storage::Storage::new(self);
         self.facts.own_load.as_ref()
     }
 
-
-
     /// Sentences about the ways in which a run differs from what the description asks for.
     pub fn remarks(&self) -> Vec<String> {
         let of_users =
             self.declared_services().iter().filter_map(|service| self.user_remark(service));
-        of_users.chain(self.ignored_keys()).chain(self.facts.own_load.iter().flat_map(|load| load.remarks.clone())).collect()
+        of_users
+            .chain(self.ignored_keys())
+            .chain(self.facts.own_load.iter().flat_map(|load| load.remarks.clone()))
+            .collect()
     }
 
     /// Whether this is a workload of the description whose operations have no key.

@@ -15,35 +15,55 @@ impl Adapter {
     pub(super) fn is_load(&self, service: &Declared) -> bool {
         let all = self.declared_services();
         let looks_like_load = |service: &Declared| {
-            let has_drivers = self.own_load().is_some_and(|load| service.nodes().any(|node| load.has_drivers_on(node)));
-            let is_awaited = all.iter().any(|other| other.section.after.contains_key(&service.name));
-            !is_awaited && (has_drivers || self.has_commands_in(service) && service.section.may_finish)
+            let has_drivers = self
+                .own_load()
+                .is_some_and(|load| service.nodes().any(|node| load.has_drivers_on(node)));
+            let is_awaited =
+                all.iter().any(|other| other.section.after.contains_key(&service.name));
+            !is_awaited
+                && (has_drivers || self.has_commands_in(service) && service.section.may_finish)
         };
-        let is_server = |other: &Declared| !other.section.job && !other.section.load.unwrap_or_else(|| looks_like_load(other));
-        service.section.load.unwrap_or_else(|| looks_like_load(service) && all.iter().any(is_server))
+        let is_server = |other: &Declared| {
+            !other.section.job && !other.section.load.unwrap_or_else(|| looks_like_load(other))
+        };
+        service
+            .section
+            .load
+            .unwrap_or_else(|| looks_like_load(service) && all.iter().any(is_server))
     }
 
     pub(super) fn may_finish(&self, service: &Declared) -> bool {
-        service.section.may_finish && !self.has_commands_in(service) && !self.client.services.contains(&service.name)
+        service.section.may_finish
+            && !self.has_commands_in(service)
+            && !self.client.services.contains(&service.name)
     }
 
     pub(super) fn exposures(&self, service: &Declared) -> BTreeSet<Exposure> {
         let section = &service.section;
         let is_spared = |(word, exposure): &(&str, Exposure)| match exposure {
-            _ if section.job || section.spare.iter().any(|spared| spared == word || spared == "all") => true,
+            _ if section.job
+                || section.spare.iter().any(|spared| spared == word || spared == "all") =>
+            {
+                true
+            }
             // A command that is killed prevents `finally_`.
             Exposure::Kill | Exposure::Stop => self.is_load(service),
             // Test commands keep their state in files that they do not sync.
             Exposure::Disk => section.load.unwrap_or_else(|| self.has_commands_in(service)),
             _ => false,
         };
-        Exposure::ALL.into_iter().filter(|class| !is_spared(class)).map(|(_, exposure)| exposure).collect()
+        Exposure::ALL
+            .into_iter()
+            .filter(|class| !is_spared(class))
+            .map(|(_, exposure)| exposure)
+            .collect()
     }
 
     /// A sentence for each thing that is assumed about a service, with the field that overrules it.
     #[doc(hidden)]
     pub fn roles(&self) -> Vec<String> {
-        let services = self.declared_services().iter().filter(|service| !service.is_of_node_section());
+        let services =
+            self.declared_services().iter().filter(|service| !service.is_of_node_section());
         let mut sentences = Vec::from_iter(services.flat_map(|service| self.role(service)));
         if self.setup_timeout().is_some() {
             sentences.push("the load waits until a program reports `antithesis_setup`; to overrule: `tests.reports-setup = false`".to_owned());
@@ -54,41 +74,73 @@ impl Adapter {
     fn role(&self, service: &Declared) -> Vec<String> {
         let Declared { name, section, .. } = service;
         let key = if name.contains('.') { format!("{name:?}") } else { name.clone() };
-        let guess = |role: &str, field: &str| format!("{name} {role}; to overrule: `service.{key}.{field}`");
+        let guess = |role: &str, field: &str| {
+            format!("{name} {role}; to overrule: `service.{key}.{field}`")
+        };
         if section.job {
             return vec![format!("{name} is a job: it must exit with 0 before the load begins")];
         }
         if self.is_load(service) {
-            return vec![guess("is the load: it gets no kills, stops or disk faults", "load = false")];
+            return vec![guess(
+                "is the load: it gets no kills, stops or disk faults",
+                "load = false",
+            )];
         }
         let mut sentences = vec![match self.has_commands_in(service) {
-            true => guess("is a server with test commands: a kill can prevent `finally_`", "load = true"),
-            false if self.may_finish(service) => guess("may exit with 0, as a step of the set-up does", "may-finish = false"),
+            true => guess(
+                "is a server with test commands: a kill can prevent `finally_`",
+                "load = true",
+            ),
+            false if self.may_finish(service) => {
+                guess("may exit with 0, as a step of the set-up does", "may-finish = false")
+            }
             false => guess("is a server: it must stay up", "may-finish = true"),
         }];
         if self.has_commands_in(service) && section.load.is_none() {
-            sentences.push(guess("gets no disk faults, because test commands rarely sync their files", "load = false"));
+            sentences.push(guess(
+                "gets no disk faults, because test commands rarely sync their files",
+                "load = false",
+            ));
         }
         let has_same_image = |other: &Declared| {
-            other.name != *name && !other.section.job && !self.is_load(other) && other.section.image == section.image
+            other.name != *name
+                && !other.section.job
+                && !self.is_load(other)
+                && other.section.image == section.image
         };
         match &section.group {
-            Some(group) => sentences.push(guess(&format!("is a peer in the group {group}, in which a majority counts"), &format!("group = {name:?}"))),
-            None if section.image.is_some() && self.declared_services().iter().any(has_same_image) => {
-                sentences.push(guess("is no peer of the other services with its image", "group = \"NAME\""));
+            Some(group) => sentences.push(guess(
+                &format!("is a peer in the group {group}, in which a majority counts"),
+                &format!("group = {name:?}"),
+            )),
+            None if section.image.is_some()
+                && self.declared_services().iter().any(has_same_image) =>
+            {
+                sentences.push(guess(
+                    "is no peer of the other services with its image",
+                    "group = \"NAME\"",
+                ));
             }
             None => {}
         }
         let storage = self.storage();
         for mount in section.mounts.iter().filter(|mount| !mount.read_only) {
-            if storage.shared(service, mount).is_some_and(|shared| shared.disk.is_none()) && !section.not_data.contains(&mount.path) {
-                let role = format!("shares {} in memory, so its disk faults do not count if files change there", mount.path);
+            if storage.shared(service, mount).is_some_and(|shared| shared.disk.is_none())
+                && !section.not_data.contains(&mount.path)
+            {
+                let role = format!(
+                    "shares {} in memory, so its disk faults do not count if files change there",
+                    mount.path
+                );
                 sentences.push(guess(&role, &format!("not-data = [{:?}]", mount.path)));
             }
         }
         let sharers = Vec::from_iter(storage.machine_of(service).iter().map(ToString::to_string));
         if !sharers.is_empty() {
-            sentences.push(format!("{name} shares a volume, so a disk fault hits {} together", sharers.join(", ")));
+            sentences.push(format!(
+                "{name} shares a volume, so a disk fault hits {} together",
+                sharers.join(", ")
+            ));
         }
         sentences
     }

@@ -98,7 +98,10 @@ pub(crate) struct Node {
     pub(crate) stop_signal: Option<String>,
     #[serde(deserialize_with = "duration")]
     pub(crate) stop_timeout: Option<Duration>,
-    pub(crate) restarts: RestartPolicy, pub(crate) restart_limit: Option<u32>, pub(crate) read_only: bool, pub(crate) user_groups: Vec<String>,
+    pub(crate) restarts: RestartPolicy,
+    pub(crate) restart_limit: Option<u32>,
+    pub(crate) read_only: bool,
+    pub(crate) user_groups: Vec<String>,
     pub(crate) literal: bool,
     /// The command that gets its image.
     pub(crate) install: Option<String>,
@@ -113,7 +116,11 @@ pub(crate) struct Node {
     pub(crate) may_finish: bool,
     pub(crate) after: BTreeMap<String, Condition>,
     pub(crate) spare: Vec<String>,
-    pub(crate) leads: Command, pub(crate) load: Option<bool>, pub(crate) not_data: Vec<String>, pub(crate) extra_hosts: Vec<String>, pub(crate) name_server: Option<bool>,
+    pub(crate) leads: Command,
+    pub(crate) load: Option<bool>,
+    pub(crate) not_data: Vec<String>,
+    pub(crate) extra_hosts: Vec<String>,
+    pub(crate) name_server: Option<bool>,
 }
 
 /// A folder or a file of a container that is not one of its image.
@@ -150,8 +157,10 @@ pub(crate) struct Network {
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Tests {
     pub(crate) reports_setup: Option<bool>,
-    #[serde(deserialize_with = "long_duration")] pub(crate) setup_timeout: Option<Duration>,
-#[serde(deserialize_with = "long_duration")] pub(crate) command_timeout: Option<Duration>,
+    #[serde(deserialize_with = "long_duration")]
+    pub(crate) setup_timeout: Option<Duration>,
+    #[serde(deserialize_with = "long_duration")]
+    pub(crate) command_timeout: Option<Duration>,
     pub(crate) rate: Option<f64>,
 }
 
@@ -442,12 +451,18 @@ fn long_duration<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Duration>
     duration_up_to(field, LONG_DURATION_MAX)
 }
 
-fn duration_up_to<'de, D: Deserializer<'de>>(field: D, most: Duration) -> Result<Option<Duration>, D::Error> {
-let text = String::deserialize(field)?;
+fn duration_up_to<'de, D: Deserializer<'de>>(
+    field: D,
+    most: Duration,
+) -> Result<Option<Duration>, D::Error> {
+    let text = String::deserialize(field)?;
     let parsed = humantime::parse_duration(&text).ok();
     match parsed.filter(|duration| (DURATION_MIN..=most).contains(duration)) {
         Some(duration) => Ok(Some(duration)),
-        None => Err(de::Error::custom(format!("{text:?} is not a time such as 10s, of 1s to {}", humantime::format_duration(most)))),
+        None => Err(de::Error::custom(format!(
+            "{text:?} is not a time such as 10s, of 1s to {}",
+            humantime::format_duration(most)
+        ))),
     }
 }
 

@@ -1,11 +1,11 @@
 //! Checks that the services of a description fit together.
 
-use std::net::IpAddr;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::{Component, Path};
 
-use super::hosts::HOST_GATEWAY;
 use super::field_check::{require, unknown};
+use super::hosts::HOST_GATEWAY;
 use super::mistake::Mistake;
 use super::sections::{Mount, Node};
 use super::services::{Declared, signal};
@@ -65,7 +65,11 @@ fn only_for_services(section: &Node) -> Result<(), Mistake> {
         ("may-finish", section.may_finish),
         ("after", !section.after.is_empty()),
         ("spare", !section.spare.is_empty()),
-        ("leads", !section.leads.is_empty()), ("load", section.load.is_some()), ("not-data", !section.not_data.is_empty()), ("extra-hosts", !section.extra_hosts.is_empty()), ("name-server", section.name_server.is_some()),
+        ("leads", !section.leads.is_empty()),
+        ("load", section.load.is_some()),
+        ("not-data", !section.not_data.is_empty()),
+        ("extra-hosts", !section.extra_hosts.is_empty()),
+        ("name-server", section.name_server.is_some()),
     ];
     let reason = "only a section [service.NAME] has this field";
     given
@@ -80,7 +84,10 @@ fn container(adapter: &Adapter, Declared { field, section, .. }: &Declared) -> R
         ("volumes", !section.volumes.is_empty()),
         ("mounts", !section.mounts.is_empty()),
         ("working-folder", section.working_folder.is_some()),
-        ("post-start", !section.post_start.is_empty()), ("read-only", section.read_only), ("user-groups", !section.user_groups.is_empty()), ("extra-hosts", !section.extra_hosts.is_empty()),
+        ("post-start", !section.post_start.is_empty()),
+        ("read-only", section.read_only),
+        ("user-groups", !section.user_groups.is_empty()),
+        ("extra-hosts", !section.extra_hosts.is_empty()),
     ];
     for (name, is_given) in of_images {
         let reason = "it needs `image` in the same section";
@@ -158,12 +165,22 @@ fn place_among_others(adapter: &Adapter, service: &Declared) -> Result<(), Mista
     )?;
     let is_host = |entry: &String| {
         entry.split_once('=').is_some_and(|(name, address)| {
-            !name.is_empty() && !name.contains(char::is_whitespace) && (address == HOST_GATEWAY || address.parse::<IpAddr>().is_ok())
+            !name.is_empty()
+                && !name.contains(char::is_whitespace)
+                && (address == HOST_GATEWAY || address.parse::<IpAddr>().is_ok())
         })
     };
-    require(section.extra_hosts.iter().all(is_host), &format!("{field}.extra-hosts"), "expected NAME=ADDRESS")?;
-    require(section.not_data.iter().all(|path| path.starts_with('/')), &format!("{field}.not-data"), "expected absolute paths in the container")?;
-let has_all = section.addresses.is_empty() || section.addresses.len() == numbers.len();
+    require(
+        section.extra_hosts.iter().all(is_host),
+        &format!("{field}.extra-hosts"),
+        "expected NAME=ADDRESS",
+    )?;
+    require(
+        section.not_data.iter().all(|path| path.starts_with('/')),
+        &format!("{field}.not-data"),
+        "expected absolute paths in the container",
+    )?;
+    let has_all = section.addresses.is_empty() || section.addresses.len() == numbers.len();
     require(has_all, &format!("{field}.addresses"), "expected one for each node")?;
     let is_global =
         section.sealed.is_some() || section.assertions.is_some() || section.keeps_data.is_some();

@@ -131,7 +131,6 @@ impl Adapter {
         Ok(all)
     }
 
-
     pub(crate) fn declared_services(&self) -> &[Declared] {
         &self.facts.services
     }
@@ -212,9 +211,9 @@ impl Adapter {
             is_served: self.is_served(declared),
             is_job: section.job,
             may_finish: self.may_finish(declared),
-is_load: self.is_load(declared),
-must_stay_up: section.restarts != RestartPolicy::Never || self.has_own_load(),
-disk_sharers: self.storage().machine_of(declared),
+            is_load: self.is_load(declared),
+            must_stay_up: section.restarts != RestartPolicy::Never || self.has_own_load(),
+            disk_sharers: self.storage().machine_of(declared),
             after: section.after.clone(),
             has_health_check: !section.job
                 && (section.ready.is_none() && section.port.is_some()
@@ -223,7 +222,9 @@ disk_sharers: self.storage().machine_of(declared),
                 .start_timeout
                 .or(self.node.start_timeout)
                 .unwrap_or(usual.start_timeout),
-            exposures: self.exposures(declared), restart_limit: section.restart_limit,restarts: section.restarts,
+            exposures: self.exposures(declared),
+            restart_limit: section.restart_limit,
+            restarts: section.restarts,
             stop_signal: declared.stop_signal(image.as_deref()),
             stop_timeout: section.stop_timeout,
         }

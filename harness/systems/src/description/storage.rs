@@ -74,7 +74,9 @@ impl Origin {
     fn name(&self) -> String {
         match self {
             Origin::Volume(name) => name.replace('/', "_"),
-            Origin::Copy(source) => source.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            Origin::Copy(source) => {
+                source.file_name().unwrap_or_default().to_string_lossy().into_owned()
+            }
         }
     }
 }
@@ -91,31 +93,50 @@ impl Storage {
         let mut uses = Vec::new();
         for service in adapter.declared_services() {
             for mount in &service.section.mounts {
-                let copy = mount.copy.as_ref().map(|source| Origin::Copy(resolved(&adapter.here.join(source))));
+                let copy = mount
+                    .copy
+                    .as_ref()
+                    .map(|source| Origin::Copy(resolved(&adapter.here.join(source))));
                 let origin = mount.volume.clone().map(Origin::Volume).or(copy);
                 uses.extend(origin.map(|origin| Use { service, mount, origin }));
             }
         }
-        let sources = BTreeSet::from_iter(uses.iter().filter_map(|own| Some(own.origin.source()?.to_owned())));
+        let sources = BTreeSet::from_iter(
+            uses.iter().filter_map(|own| Some(own.origin.source()?.to_owned())),
+        );
         let mut families: BTreeMap<Origin, Vec<Use<'_>>> = BTreeMap::new();
         for own in uses {
             // Test commands are found before the start, so no other container can add any.
             let source = own.origin.source().filter(|_| !own.mount.path.starts_with(TEMPLATES));
-            let outermost = source.and_then(|source| source.ancestors().filter(|above| sources.contains(*above)).last());
-            let origin = outermost.map_or_else(|| own.origin.clone(), |source| Origin::Copy(source.to_owned()));
+            let outermost = source.and_then(|source| {
+                source.ancestors().filter(|above| sources.contains(*above)).last()
+            });
+            let origin = outermost
+                .map_or_else(|| own.origin.clone(), |source| Origin::Copy(source.to_owned()));
             families.entry(origin).or_default().push(own);
         }
         let mut storage = Storage { sources, ..Storage::default() };
         for (number, (origin, uses)) in (1..).zip(families) {
-            if matches!(&uses[..], [only] if only.service.numbers.len() == 1 && !only.mount.read_only) {
+            if matches!(&uses[..], [only] if only.service.numbers.len() == 1 && !only.mount.read_only)
+            {
                 continue;
             }
             let disk = storage.choose_disk(adapter, &uses);
             for own in uses {
-                let below = || Some(own.origin.source()?.strip_prefix(origin.source()?).ok()?.to_owned());
+                let below =
+                    || Some(own.origin.source()?.strip_prefix(origin.source()?).ok()?.to_owned());
                 let name = format!("{number}-{}", origin.name());
-                let shared = SharedMount { origin: origin.clone(), below: below().unwrap_or_default(), name, disk };
-                storage.shared.entry(own.service.name.clone()).or_default().insert(own.mount.path.clone(), shared);
+                let shared = SharedMount {
+                    origin: origin.clone(),
+                    below: below().unwrap_or_default(),
+                    name,
+                    disk,
+                };
+                storage
+                    .shared
+                    .entry(own.service.name.clone())
+                    .or_default()
+                    .insert(own.mount.path.clone(), shared);
             }
         }
         storage
@@ -123,21 +144,26 @@ impl Storage {
 
     /// Jobs do not count, because they end before the first fault.
     fn choose_disk(&mut self, adapter: &Adapter, uses: &[Use<'_>]) -> Option<NodeId> {
-        let running = || uses.iter().filter(|own| !own.service.section.job && !own.service.is_of_node_section());
+        let running = || {
+            uses.iter().filter(|own| !own.service.section.job && !own.service.is_of_node_section())
+        };
         let writers = || running().filter(|own| !own.mount.read_only);
         let owner = writers().next()?.service.nodes().next()?;
         let mut nodes = BTreeSet::from_iter(running().flat_map(|own| own.service.nodes()));
         if nodes.len() == 1 {
             return Some(owner);
         }
-        let can_lose_power = |own: &Use<'_>| adapter.exposures(own.service).is_superset(&[Exposure::Kill, Exposure::Disk].into());
+        let can_lose_power = |own: &Use<'_>| {
+            adapter.exposures(own.service).is_superset(&[Exposure::Kill, Exposure::Disk].into())
+        };
         // A source with files mostly has settings or code, which must not tie its readers together. If it
         // gets data all the same, the run notices that.
         let is_for_data = writers().any(|own| !own.origin.source().is_some_and(has_files));
         if !is_for_data || !running().all(can_lose_power) {
             return None;
         }
-        let joined = Vec::from_iter(self.machines.extract_if(.., |other| !other.is_disjoint(&nodes)));
+        let joined =
+            Vec::from_iter(self.machines.extract_if(.., |other| !other.is_disjoint(&nodes)));
         nodes.extend(joined.into_iter().flatten());
         self.machines.push(nodes);
         Some(owner)
@@ -149,7 +175,8 @@ impl Storage {
 
     /// The nodes that get disk faults together with this service; empty if its nodes share no disk.
     pub(super) fn machine_of(&self, service: &Declared) -> Vec<NodeId> {
-        let own = self.machines.iter().find(|nodes| service.nodes().any(|node| nodes.contains(&node)));
+        let own =
+            self.machines.iter().find(|nodes| service.nodes().any(|node| nodes.contains(&node)));
         own.into_iter().flatten().copied().collect()
     }
 }
@@ -168,12 +195,17 @@ impl Adapter {
         }
         let results = resolved(&std::path::absolute(results)?);
         if sources.contains(&results) {
-            return Err(io::Error::other("a container mounts this folder, so the results would be copied into themselves"));
+            return Err(io::Error::other(
+                "a container mounts this folder, so the results would be copied into themselves",
+            ));
         }
         let is_marked = || results.ancestors().any(|folder| folder.join(RESULTS_MARKER).exists());
         if sources.iter().any(|source| results.starts_with(source)) && !is_marked() {
             std::fs::create_dir_all(&results)?;
-            std::fs::write(results.join(RESULTS_MARKER), "Containers get no copy of this folder.\n")?;
+            std::fs::write(
+                results.join(RESULTS_MARKER),
+                "Containers get no copy of this folder.\n",
+            )?;
         }
         Ok(())
     }

@@ -70,15 +70,26 @@ fn plain(f: &'static str) -> Invocation {
 /// Each sequence has one `first_`, either one singleton or all other drivers, every `anytime_`, and one
 /// final check.
 pub(super) fn sequences(commands: &[TestCommand]) -> Vec<Vec<PlacedCommand>> {
-    let by_name = BTreeMap::from_iter(commands.iter().rev().map(|command| (&command.name, command)));
-    let all = |kinds: &[Kind]| Vec::from_iter(by_name.values().copied().filter(|command| kinds.contains(&command.kind)));
+    let by_name =
+        BTreeMap::from_iter(commands.iter().rev().map(|command| (&command.name, command)));
+    let all = |kinds: &[Kind]| {
+        Vec::from_iter(by_name.values().copied().filter(|command| kinds.contains(&command.kind)))
+    };
     let each = |kinds: &[Kind]| Vec::from_iter(all(kinds).into_iter().map(|command| vec![command]));
     let drivers = [vec![all(&[Kind::Parallel, Kind::Serial])], each(&[Kind::Singleton])].concat();
-    let mut stages = [each(&[Kind::First]), drivers, vec![all(&[Kind::Anytime])], each(&[Kind::Eventually, Kind::Finally])];
+    let mut stages = [
+        each(&[Kind::First]),
+        drivers,
+        vec![all(&[Kind::Anytime])],
+        each(&[Kind::Eventually, Kind::Finally]),
+    ];
     stages.iter_mut().for_each(|choices| choices.retain(|choice| !choice.is_empty()));
     let sequence = |turn: usize| {
-        let chosen = stages.iter().filter_map(|choices| choices.get(turn % choices.len().max(1))).flatten();
-        chosen.map(|command| PlacedCommand { node: command.node, invocation: invocation(command) }).collect()
+        let chosen =
+            stages.iter().filter_map(|choices| choices.get(turn % choices.len().max(1))).flatten();
+        chosen
+            .map(|command| PlacedCommand { node: command.node, invocation: invocation(command) })
+            .collect()
     };
     (0..stages.iter().map(Vec::len).max().unwrap_or(0)).map(sequence).collect()
 }
@@ -157,8 +168,10 @@ impl Composer {
             Kind::First | Kind::Singleton => None,
         };
         let best = self.choices.iter().filter_map(preference).max();
-        let fitting = Vec::from_iter(self.choices.iter().filter(|choice| best.is_some() && preference(choice) == best));
-let Some(Choice { command, .. }) = fitting.choose(&mut self.rng) else {
+        let fitting = Vec::from_iter(
+            self.choices.iter().filter(|choice| best.is_some() && preference(choice) == best),
+        );
+        let Some(Choice { command, .. }) = fitting.choose(&mut self.rng) else {
             return (0, plain(ASSERT));
         };
         (self.nodes.iter().position(|node| *node == command.node).unwrap_or(0), invocation(command))
@@ -207,8 +220,13 @@ impl Generator for Composer {
 
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
         // A singleton that has run is a whole test, so no assertion is awaited after it.
-let is_complete = self.choices.iter().all(|choice| matches!(choice.command.kind, Kind::First | Kind::Singleton)) && self.has_begun_driver && !self.has_killed;
-if self.last.is_none() && self.phase == Phase::Load && !is_complete {
+        let is_complete = self
+            .choices
+            .iter()
+            .all(|choice| matches!(choice.command.kind, Kind::First | Kind::Singleton))
+            && self.has_begun_driver
+            && !self.has_killed;
+        if self.last.is_none() && self.phase == Phase::Load && !is_complete {
             self.last = Some(self.draw_last());
         }
         Vec::from_iter(

@@ -19,8 +19,8 @@ use platform::NodeId;
 use workloads::generator::Invocation;
 
 pub(crate) use self::runner::TestCommands;
-pub(crate) use self::templates::{FOLDER as TEMPLATES, Images, OwnLoad};
 use self::templates::Kind;
+pub(crate) use self::templates::{FOLDER as TEMPLATES, Images, OwnLoad};
 use crate::Adapter;
 
 /// The function of the operation that waits until an assertion is evaluated.
@@ -46,7 +46,7 @@ pub struct FailedCommand<'a> {
     /// Its exit status.
     pub status: &'a str,
     /// The last line of its stdout and of its stderr, where it printed any.
-pub last_lines: Vec<&'a str>,
+    pub last_lines: Vec<&'a str>,
 }
 
 /// Decodes the error of an operation, which is all that a history has of such a command.
@@ -55,7 +55,10 @@ pub fn failed_command(error: &str) -> Option<FailedCommand<'_>> {
     let (status, output) = rest.split_once(": ").unwrap_or((rest, ""));
     Some(FailedCommand {
         status,
-        last_lines: output.splitn(2, crate::described::live::STDERR).filter_map(|part| part.rsplit(" | ").find(|line| !line.trim().is_empty())).collect(),
+        last_lines: output
+            .splitn(2, crate::described::live::STDERR)
+            .filter_map(|part| part.rsplit(" | ").find(|line| !line.trim().is_empty()))
+            .collect(),
     })
 }
 
@@ -95,7 +98,8 @@ impl Adapter {
     /// The time limit for the report that the set-up is complete; none if the load does not wait for it.
     pub fn setup_timeout(&self) -> Option<Duration> {
         let has_commands = self.own_load()?.has_commands();
-        let waits = self.tests.reports_setup.unwrap_or(has_commands) && self.node.assertions != Some(false);
+        let waits =
+            self.tests.reports_setup.unwrap_or(has_commands) && self.node.assertions != Some(false);
         waits.then(|| self.tests.setup_timeout.unwrap_or(SETUP_TIMEOUT))
     }
 

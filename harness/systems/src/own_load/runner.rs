@@ -1,8 +1,8 @@
 //! Runs test commands as the operations of clients.
 
-use std::io::{self, Write};
-use std::fs::File;
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use std::time::Duration;
 use images::LiveCommand;
 use parking_lot::Mutex;
 use platform::NodeId;
-use record::commands::{self, CommandRecord};
 use rand::SeedableRng;
 use rand::seq::IteratorRandom;
 use rand_chacha::ChaCha8Rng;
+use record::commands::{self, CommandRecord};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use workloads::generator::Invocation;
@@ -44,12 +44,14 @@ struct Shared {
     /// The time for which it waits for the report of the set-up; none if there is no report.
     setup_timeout: Option<Duration>,
     command_timeout: Duration,
-/// The folder of the run.
-folder: Option<PathBuf>, channels: Option<Arc<Channels>>,
+    /// The folder of the run.
+    folder: Option<PathBuf>,
+    channels: Option<Arc<Channels>>,
     reports: Mutex<Reports>,
     /// The result of `first_`.
     first: Mutex<Option<Completion>>,
-    has_load_ended: watch::Sender<bool>, is_abandoned: watch::Sender<bool>,
+    has_load_ended: watch::Sender<bool>,
+    is_abandoned: watch::Sender<bool>,
     /// Number of commands so far.
     started: AtomicU64,
 }
@@ -58,13 +60,19 @@ impl TestCommands {
     pub(crate) fn new(
         load: Arc<OwnLoad>,
         adapter: &Adapter,
-        options: &SystemOptions, channels: Option<Arc<Channels>>,
+        options: &SystemOptions,
+        channels: Option<Arc<Channels>>,
     ) -> TestCommands {
         TestCommands(Arc::new(Shared {
             load,
             workload: options.workload,
             seed: options.seed,
-            setup_timeout: adapter.setup_timeout(), command_timeout: adapter.command_timeout(), folder: options.folder.clone(), channels, is_abandoned: watch::Sender::new(false),reports: Mutex::default(),
+            setup_timeout: adapter.setup_timeout(),
+            command_timeout: adapter.command_timeout(),
+            folder: options.folder.clone(),
+            channels,
+            is_abandoned: watch::Sender::new(false),
+            reports: Mutex::default(),
             first: Mutex::default(),
             has_load_ended: watch::Sender::new(false),
             started: AtomicU64::new(0),
@@ -80,7 +88,6 @@ impl Shared {
         look(&mut reports)
     }
 
-
     async fn await_evaluation(&self) -> Completion {
         loop {
             sleep(POLL).await;
@@ -92,7 +99,12 @@ impl Shared {
     }
 
     /// Runs a command, and kills it if it is still running at the `deadline`.
-    async fn run(&self, node: NodeId, invocation: &Invocation, deadline: impl Future<Output = ()>) -> Completion {
+    async fn run(
+        &self,
+        node: NodeId,
+        invocation: &Invocation,
+        deadline: impl Future<Output = ()>,
+    ) -> Completion {
         let mut record = CommandRecord {
             number: self.started.fetch_add(1, Ordering::Relaxed) + 1,
             name: invocation.value.as_str().unwrap_or_default().to_owned(),
@@ -118,9 +130,17 @@ impl Shared {
         completion
     }
 
-    async fn execute(&self, record: &mut CommandRecord, invocation: &Invocation) -> io::Result<Completion> {
+    async fn execute(
+        &self,
+        record: &mut CommandRecord,
+        invocation: &Invocation,
+    ) -> io::Result<Completion> {
         let mut command = LiveCommand::new(vec![format!("{FOLDER}/{}", record.name)]);
-        let channel = self.channels.as_ref().map(|channels| channels.for_command(record.node, record.number)).transpose()?;
+        let channel = self
+            .channels
+            .as_ref()
+            .map(|channels| channels.for_command(record.node, record.number))
+            .transpose()?;
         command.environment.extend(channel.iter().flat_map(|channel| channel.environment.clone()));
         if let Some(folder) = self.folder.as_ref().map(|run| run.join(commands::FOLDER)) {
             std::fs::create_dir_all(&folder)?;
@@ -148,7 +168,7 @@ impl Shared {
         self.run(node, invocation, sleep(self.command_timeout)).await
     }
 
-async fn apply(&self, node: NodeId, invocation: &Invocation) -> Completion {
+    async fn apply(&self, node: NodeId, invocation: &Invocation) -> Completion {
         let mut has_ended = self.has_load_ended.subscribe();
         let is_last = *has_ended.borrow();
         let mut end = async |more: Duration| {
@@ -170,7 +190,9 @@ async fn apply(&self, node: NodeId, invocation: &Invocation) -> Completion {
             },
             _ if is_last => self.run_alone(node, invocation).await,
             _ => self.run(node, invocation, end(self.command_timeout)).await,
-}}}
+        }
+    }
+}
 
 impl Nodes for TestCommands {
     fn name(&self) -> &'static str {
@@ -193,10 +215,12 @@ impl System for TestCommands {
     fn before_load(&self) -> BoxFuture<'_, ()> {
         let shared = &self.0;
         Box::pin(async move {
-            for node in BTreeSet::from_iter(shared.load.commands(shared.workload).iter().map(|command| command.node)) {
-    live::await_agent(node).await;
-}
-let all = shared
+            for node in BTreeSet::from_iter(
+                shared.load.commands(shared.workload).iter().map(|command| command.node),
+            ) {
+                live::await_agent(node).await;
+            }
+            let all = shared
                 .load
                 .commands(shared.workload)
                 .iter()

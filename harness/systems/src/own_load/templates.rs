@@ -1,7 +1,7 @@
 //! Finds the test commands in the containers of a description.
 
-use std::io::Read;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -143,19 +143,27 @@ impl OwnLoad {
         for service in adapter.declared_services().iter().filter(|service| !service.section.job) {
             let failed = |reason: String| Mistake::new(&service.field, reason);
             let image = match images {
-    Images::Read => adapter.image_of(service).map_err(|error| failed(error.to_string()))?,
-    Images::Ignored => None,
-};
+                Images::Read => {
+                    adapter.image_of(service).map_err(|error| failed(error.to_string()))?
+                }
+                Images::Ignored => None,
+            };
             let copies = service.section.mounts.iter().filter_map(|mount| {
                 Some((PathBuf::from(&mount.path), adapter.folder()?.join(mount.copy.as_ref()?)))
             });
-            for mount in service.section.mounts.iter().filter(|mount| mount.path.starts_with(FOLDER)) {
-    let source = mount.copy.as_ref().and_then(|source| Some(adapter.folder()?.join(source)));
-    if let Some(source) = source.filter(|source| !source.exists()) {
-        return Err(failed(format!("{}, the source of its test commands, is missing", source.display())));
-    }
-}
-let files = Files { image: image.as_deref(), copies: copies.collect() };
+            for mount in
+                service.section.mounts.iter().filter(|mount| mount.path.starts_with(FOLDER))
+            {
+                let source =
+                    mount.copy.as_ref().and_then(|source| Some(adapter.folder()?.join(source)));
+                if let Some(source) = source.filter(|source| !source.exists()) {
+                    return Err(failed(format!(
+                        "{}, the source of its test commands, is missing",
+                        source.display()
+                    )));
+                }
+            }
+            let files = Files { image: image.as_deref(), copies: copies.collect() };
             for template in files.names(FOLDER.as_ref()) {
                 let commands =
                     commands(&files, &template, service, &mut remarks).map_err(failed)?;
@@ -222,7 +230,7 @@ fn commands(
     let mut all = Vec::new();
     for file in files.names(&folder).into_iter().filter(|file| !file.starts_with(HELPER)) {
         let place = files.find(&folder.join(&file));
-let metadata = place.as_ref().and_then(|place| place.metadata().ok());
+        let metadata = place.as_ref().and_then(|place| place.metadata().ok());
         let name = format!("{template}/{file}");
         match Kind::of(&file) {
             _ if metadata.as_ref().is_some_and(std::fs::Metadata::is_dir) => {}
@@ -235,9 +243,9 @@ let metadata = place.as_ref().and_then(|place| place.metadata().ok());
                 return Err(format!("the test command {name:?} is not executable"));
             }
             Some(_) if let Some(flaw) = place.as_deref().and_then(script_flaw) => {
-    return Err(format!("the test command {name:?} cannot be executed: it has {flaw}"));
-}
-Some(kind) => all.extend(service.nodes().map(|node| TestCommand {
+                return Err(format!("the test command {name:?} cannot be executed: it has {flaw}"));
+            }
+            Some(kind) => all.extend(service.nodes().map(|node| TestCommand {
                 kind,
                 name: name.clone(),
                 node,

@@ -88,7 +88,7 @@ pub struct Dispatcher {
     /// The proof of service between episodes.
     proof_under_load: Option<Arc<ProofUnderLoad>>,
     /// Whether the main phase ends while operations are still open.
-leaves_operations_open: bool,
+    leaves_operations_open: bool,
     stalls: Stalls,
 }
 
@@ -166,7 +166,7 @@ impl Dispatcher {
         out: &mut Dispatched,
     ) -> Result<(), RunnerError> {
         let mut result = self.drive(Some(nemesis), out).await;
-        
+
         nemesis.perform(Action::HealAll);
         while nemesis.outstanding() > 0 {
             let records = nemesis.done().await.ok_or(RunnerError::Nemesis)?;
@@ -285,7 +285,9 @@ impl Dispatcher {
                 let writes_from = demand.writes_from.saturating_duration_since(self.options.began);
                 self.scheduler.hurry(now, writes_from, &demand.workers);
             }
-            if self.leaves_operations_open && nemesis.is_some() && self.scheduler.is_over(now) { return Ok(()); }
+            if self.leaves_operations_open && nemesis.is_some() && self.scheduler.is_over(now) {
+                return Ok(());
+            }
             let wake = match self.scheduler.next(now) {
                 Decision::Invoke { worker, process, invocation, scheduled } => {
                     self.invoke(worker, process, invocation, scheduled)?;

@@ -173,16 +173,20 @@ impl NodeControl for ClusterControl {
         self.cluster.restart_if_given_up(node);
     }
 
-    fn has_restart_policies(&self) -> bool { self.cluster.has_restart_policies() }
+    fn has_restart_policies(&self) -> bool {
+        self.cluster.has_restart_policies()
+    }
 
-fn follow_restart_policy(&self, node: NodeId) { self.cluster.try_restart_policy(node); }
+    fn follow_restart_policy(&self, node: NodeId) {
+        self.cluster.try_restart_policy(node);
+    }
 
-fn disk_sharers(&self, node: NodeId) -> Vec<NodeId> {
-    let all = self.cluster.service_of(node).disk_sharers.iter().copied();
-    all.filter(|other| !self.cluster.has_finished(*other)).collect()
-}
+    fn disk_sharers(&self, node: NodeId) -> Vec<NodeId> {
+        let all = self.cluster.service_of(node).disk_sharers.iter().copied();
+        all.filter(|other| !self.cluster.has_finished(*other)).collect()
+    }
 
-fn note_strike(&self) {
+    fn note_strike(&self) {
         self.cluster.had_triggered_fault.store(true, Ordering::Relaxed);
     }
 

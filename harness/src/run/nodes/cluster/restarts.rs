@@ -37,7 +37,8 @@ enum Cause {
 impl Life {
     /// A worker that exits with 0 again and again does so on purpose.
     fn is_stable(&self) -> bool {
-        matches!(self.cause, Cause::FirstStart | Cause::Exit { status: 0 }) || self.started.elapsed() >= STAY_UP
+        matches!(self.cause, Cause::FirstStart | Cause::Exit { status: 0 })
+            || self.started.elapsed() >= STAY_UP
     }
 }
 
@@ -50,7 +51,10 @@ impl Cluster {
         if self.service_of(node).must_stay_up {
             let mut lives = self.lives.lock();
             let cause = if lives.contains_key(&node) { Cause::Heal } else { Cause::FirstStart };
-            lives.insert(node, Life { started: Instant::now(), cause, restarts: 0, failing_since: None });
+            lives.insert(
+                node,
+                Life { started: Instant::now(), cause, restarts: 0, failing_since: None },
+            );
         }
     }
 
@@ -67,7 +71,9 @@ impl Cluster {
     pub(super) fn restarts_after(&self, node: NodeId, status: i32) -> bool {
         let service = self.service_of(node);
         let restarts = self.life(node).map_or(0, |life| life.restarts);
-        service.restarts_after(status) && !service.is_finished_by(status) && service.restart_limit.is_none_or(|limit| restarts < limit)
+        service.restarts_after(status)
+            && !service.is_finished_by(status)
+            && service.restart_limit.is_none_or(|limit| restarts < limit)
     }
 
     /// Starts a node that has ended, if its policy says so. Returns whether the policy covers its end.
@@ -76,7 +82,9 @@ impl Cluster {
             return Ok(false);
         }
         let _turn = self.restarting.lock();
-        let (ProcessState::Gone { status: Some(status) }, Some(last)) = (self.platform.process().state(node), self.life(node)) else {
+        let (ProcessState::Gone { status: Some(status) }, Some(last)) =
+            (self.platform.process().state(node), self.life(node))
+        else {
             return Ok(false);
         };
         if self.killed().contains(&node) || !self.restarts_after(node, status) {
@@ -86,7 +94,12 @@ impl Cluster {
             let started = Instant::now();
             let failing_since = (status != 0).then(|| self.failing_since(node).unwrap_or(started));
             self.start_node(node)?;
-            let life = Life { started, cause: Cause::Exit { status }, restarts: last.restarts + 1, failing_since };
+            let life = Life {
+                started,
+                cause: Cause::Exit { status },
+                restarts: last.restarts + 1,
+                failing_since,
+            };
             self.lives.lock().insert(node, life);
         }
         Ok(true)
@@ -116,10 +129,15 @@ impl Cluster {
 
     /// Waits until each node has stayed up after a start before the deadline. Returns the latest start that
     /// followed a failure, or the nodes that keep ending.
-    pub(in crate::run) async fn await_stability(&self, deadline: Instant) -> Result<Option<Instant>, Vec<Failure>> {
+    pub(in crate::run) async fn await_stability(
+        &self,
+        deadline: Instant,
+    ) -> Result<Option<Instant>, Vec<Failure>> {
         let mut latest = None;
         let mut failures = Vec::new();
-        for result in join_all(self.nodes.iter().map(|&node| self.await_stable_node(node, deadline))).await {
+        for result in
+            join_all(self.nodes.iter().map(|&node| self.await_stable_node(node, deadline))).await
+        {
             match result {
                 Ok(start) => latest = latest.max(start),
                 Err(failure) => failures.push(*failure),
@@ -128,7 +146,11 @@ impl Cluster {
         if failures.is_empty() { Ok(latest) } else { Err(failures) }
     }
 
-    async fn await_stable_node(&self, node: NodeId, deadline: Instant) -> Result<Option<Instant>, Box<Failure>> {
+    async fn await_stable_node(
+        &self,
+        node: NodeId,
+        deadline: Instant,
+    ) -> Result<Option<Instant>, Box<Failure>> {
         while self.service_of(node).must_stay_up && !self.has_finished(node) {
             self.restart_if_given_up(node);
             let (state, life) = {
@@ -138,9 +160,15 @@ impl Cluster {
             let Some(life) = life else { break };
             let is_late = life.started > deadline || Instant::now() > deadline + 2 * STAY_UP;
             let status = match (state, life.cause) {
-                (ProcessState::Gone { status: Some(0) }, _) if self.restarts_after(node, 0) => break,
-                (ProcessState::Gone { status }, _) if is_late || !self.has_expected_end(node) => status.unwrap_or(-1),
-                (ProcessState::Running { .. }, _) if life.is_stable() => return Ok(life.failing_since.map(|_| life.started)),
+                (ProcessState::Gone { status: Some(0) }, _) if self.restarts_after(node, 0) => {
+                    break;
+                }
+                (ProcessState::Gone { status }, _) if is_late || !self.has_expected_end(node) => {
+                    status.unwrap_or(-1)
+                }
+                (ProcessState::Running { .. }, _) if life.is_stable() => {
+                    return Ok(life.failing_since.map(|_| life.started));
+                }
                 (_, Cause::Exit { status }) if is_late => status,
                 _ if is_late => -1,
                 _ => {
@@ -149,9 +177,20 @@ impl Cluster {
                 }
             };
             let line = platform::output::one_line(&tail(&self.log(node), 1));
-            let error = format!("it ends with status {status}{}{line}", if line.is_empty() { "" } else { ": " });
-            let sentence = format!("{node} of {} does not stay up for {STAY_UP:?} ({error})", self.service_of(node).name);
-            return Err(Box::new(Failure::unrecovered(Some(node), "stay up", Some(&error), sentence)));
+            let error = format!(
+                "it ends with status {status}{}{line}",
+                if line.is_empty() { "" } else { ": " }
+            );
+            let sentence = format!(
+                "{node} of {} does not stay up for {STAY_UP:?} ({error})",
+                self.service_of(node).name
+            );
+            return Err(Box::new(Failure::unrecovered(
+                Some(node),
+                "stay up",
+                Some(&error),
+                sentence,
+            )));
         }
         Ok(None)
     }

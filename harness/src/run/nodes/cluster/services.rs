@@ -73,9 +73,13 @@ impl Cluster {
             return Ok(());
         }
         match self.platform.process().state(node) {
-// A worker between two starts.
-ProcessState::Gone { status: Some(0) } if !service.has_health_check && self.restarts_after(node, 0) => Ok(()),
-ProcessState::Gone { status } => {
+            // A worker between two starts.
+            ProcessState::Gone { status: Some(0) }
+                if !service.has_health_check && self.restarts_after(node, 0) =>
+            {
+                Ok(())
+            }
+            ProcessState::Gone { status } => {
                 Err(format!("it has ended with status {}", status.unwrap_or(-1)))
             }
             _ if service.has_health_check => {
@@ -114,13 +118,18 @@ ProcessState::Gone { status } => {
             }
             Ok(())
         };
-        let detail = format!("no program has reported `antithesis_setup`\nhint: {SETUP_HINT}, or give it a longer `tests.setup-timeout`");
+        let detail = format!(
+            "no program has reported `antithesis_setup`\nhint: {SETUP_HINT}, or give it a longer `tests.setup-timeout`"
+        );
         let late = ClusterError::NotReady { limit, detail, logs: self.root.display().to_string() };
         timeout(limit, self.watch_start(reported)).await.unwrap_or(Err(late))
     }
 
     /// Handles the nodes that end during a part of the start, and says what a slow start waits for.
-    async fn watch_start<T>(&self, part: impl Future<Output = Result<T, ClusterError>>) -> Result<T, ClusterError> {
+    async fn watch_start<T>(
+        &self,
+        part: impl Future<Output = Result<T, ClusterError>>,
+    ) -> Result<T, ClusterError> {
         let file = self.root.with_file_name(WAITING);
         let mut shown = String::new();
         let watch = async {
@@ -161,13 +170,17 @@ ProcessState::Gone { status } => {
     fn awaited(&self) -> String {
         let starting = self.starting.lock().clone();
         let of_node = |node: &NodeId| {
-            let failing = self.failing_since(*node).map(|_| format!("it keeps ending: {}", tail(&self.log(*node), 1)));
+            let failing = self
+                .failing_since(*node)
+                .map(|_| format!("it keeps ending: {}", tail(&self.log(*node), 1)));
             let reason = failing.or_else(|| starting.get(node).cloned())?;
             Some(format!("{node} of {} ({reason})", self.service_of(*node).name))
         };
         let mut parts = Vec::from_iter(self.nodes.iter().filter_map(of_node));
         if let Some(limit) = self.system.awaited_setup().filter(|_| starting.is_empty()) {
-            parts.push(format!("a program to report `antithesis_setup`, up to {limit:?} ({SETUP_HINT})"));
+            parts.push(format!(
+                "a program to report `antithesis_setup`, up to {limit:?} ({SETUP_HINT})"
+            ));
         }
         format!("waiting for {}", parts.join(", and for "))
     }
@@ -178,11 +191,15 @@ ProcessState::Gone { status } => {
             let Some(since) = self.failing_since(node) else { continue };
             // A node that nothing waits for may itself wait for the set-up.
             let is_awaited = self.starting.lock().contains_key(&node);
-            let limit = if is_awaited { CRASH_LOOP_MAX } else { self.service_of(node).start_timeout };
+            let limit =
+                if is_awaited { CRASH_LOOP_MAX } else { self.service_of(node).start_timeout };
             if since.max(alone_since).elapsed() >= limit
-                && let ProcessState::Gone { status: Some(status @ 1..) } = self.platform.process().state(node)
+                && let ProcessState::Gone { status: Some(status @ 1..) } =
+                    self.platform.process().state(node)
             {
-                let hint = format!("it has kept ending for {limit:?}; if it needs another service, let it wait for that service's health check");
+                let hint = format!(
+                    "it has kept ending for {limit:?}; if it needs another service, let it wait for that service's health check"
+                );
                 return Err(self.death(node, status, Some(hint)));
             }
         }
@@ -205,7 +222,7 @@ ProcessState::Gone { status } => {
         for &node in &service.nodes {
             self.start_node(node)?;
             self.started.lock().insert(node);
-self.starting.lock().insert(node, "`post-start` has not ended".to_owned());
+            self.starting.lock().insert(node, "`post-start` has not ended".to_owned());
         }
         let hooks = Vec::from_iter(
             service
@@ -224,7 +241,7 @@ self.starting.lock().insert(node, "`post-start` has not ended".to_owned());
                 .await?;
         }
         self.starting.lock().retain(|node, _| !service.nodes.contains(node));
-own.send_replace(Stage::Complete);
+        own.send_replace(Stage::Complete);
         Ok(())
     }
 
@@ -234,7 +251,7 @@ own.send_replace(Stage::Complete);
                 .to_owned();
         let complete = async {
             loop {
-self.starting.lock().insert(node, reason.clone());
+                self.starting.lock().insert(node, reason.clone());
                 sleep(CHECK_INTERVAL / 2).await;
                 match self.check_health(node).await {
                     Ok(()) if !service.is_job || self.has_finished(node) => return,
@@ -246,11 +263,11 @@ self.starting.lock().insert(node, reason.clone());
         };
         let completed = timeout(service.start_timeout, complete).await;
         self.starting.lock().remove(&node);
-completed.map_err(|_| {
-    let lines = tail(&self.log(node), TAIL_LINES);
-    let heading = if lines.is_empty() { "" } else { "; its log ends with:\n" };
-    self.not_ready(service, &format!("{node}: {reason}{heading}{lines}"))
-})
+        completed.map_err(|_| {
+            let lines = tail(&self.log(node), TAIL_LINES);
+            let heading = if lines.is_empty() { "" } else { "; its log ends with:\n" };
+            self.not_ready(service, &format!("{node}: {reason}{heading}{lines}"))
+        })
     }
 
     fn not_ready(&self, service: &Service, reason: &str) -> ClusterError {
@@ -280,9 +297,11 @@ completed.map_err(|_| {
 
     fn death(&self, node: NodeId, status: i32, hint: Option<String>) -> ClusterError {
         let log = self.log(node);
-        let of_service = (self.services.len() > 1).then(|| format!("{node} is of the service {}", self.service_of(node).name));
+        let of_service = (self.services.len() > 1)
+            .then(|| format!("{node} is of the service {}", self.service_of(node).name));
         let hints = of_service.into_iter().chain(hint).chain(self.system.start_hint(node));
-        let tail = tail(&log, TAIL_LINES) + &String::from_iter(hints.map(|hint| format!("\nhint: {hint}")));
+        let tail = tail(&log, TAIL_LINES)
+            + &String::from_iter(hints.map(|hint| format!("\nhint: {hint}")));
         ClusterError::NodeDied { node, status, tail, log: log.display().to_string() }
     }
 }

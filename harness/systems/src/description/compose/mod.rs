@@ -23,18 +23,24 @@ use workloads::history::decode_text;
 
 use self::translate::NOTE;
 pub use self::variables::VariableHashes;
-use super::storage::Storage;
-use crate::own_load::{Images, OwnLoad};
 use super::mistake::Mistake;
+use super::storage::Storage;
 use super::{Adapter, FILE_BYTES_MAX, sections};
+use crate::own_load::{Images, OwnLoad};
 
 /// The variable that names a file with the translation, for a process that cannot run `docker compose`.
 pub const RECORDED_TRANSLATION: &str = "BREAKWATER_COMPOSE";
 /// The programs that read the YAML of a compose file.
 pub(super) const READERS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 /// The files that `docker compose` finds by itself. It merges the first of the overrides into them.
-const USUAL_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
-const OVERRIDES: [&str; 4] = ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
+const USUAL_FILES: [&str; 4] =
+    ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+const OVERRIDES: [&str; 4] = [
+    "compose.override.yml",
+    "compose.override.yaml",
+    "docker-compose.override.yml",
+    "docker-compose.override.yaml",
+];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The translations so far, because a search reads its description for every run.
@@ -72,8 +78,10 @@ pub fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String
         return Ok(known.clone());
     }
     let merged = files(path).into_iter().skip(1);
-let note = |file: PathBuf| format!("{NOTE}{} is merged in\n", file.file_name().unwrap_or_default().display());
-let text = String::from_iter(merged.map(note)) + &translate::translate(&model(path)?, here)?;
+    let note = |file: PathBuf| {
+        format!("{NOTE}{} is merged in\n", file.file_name().unwrap_or_default().display())
+    };
+    let text = String::from_iter(merged.map(note)) + &translate::translate(&model(path)?, here)?;
     Ok(translated.entry(key).or_insert(text).clone())
 }
 
@@ -90,8 +98,11 @@ pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> 
         Ok(adapter.roles())
     };
     let roles = roles().unwrap_or_else(|mistake| vec![mistake.to_string()]);
-    let roles = String::from_iter(roles.iter().map(|role| format!("# - {}\n", output::one_line(role))));
-    let name = toml::Value::from(output::one_line(&path.file_name().unwrap_or_default().to_string_lossy()));
+    let roles =
+        String::from_iter(roles.iter().map(|role| format!("# - {}\n", output::one_line(role))));
+    let name = toml::Value::from(output::one_line(
+        &path.file_name().unwrap_or_default().to_string_lossy(),
+    ));
     Ok(format!(
         "# These roles are guesses. `doctor` also sees the test commands in images.\n{roles}\
          # To overrule a guess, put its line into a TOML file with `format = 2` and `compose = {name}`.\n{text}"
@@ -101,7 +112,10 @@ pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> 
 /// A compose file, and the file that overrides it.
 fn files(path: &Path) -> Vec<PathBuf> {
     let is_usual = USUAL_FILES.iter().any(|name| path.ends_with(name));
-    let merged = OVERRIDES.iter().map(|name| path.with_file_name(name)).find(|file| is_usual && file.is_file());
+    let merged = OVERRIDES
+        .iter()
+        .map(|name| path.with_file_name(name))
+        .find(|file| is_usual && file.is_file());
     [path.to_owned()].into_iter().chain(merged).collect()
 }
 
@@ -133,12 +147,17 @@ fn config(path: &Path) -> Result<String, String> {
         let argv = Vec::from_iter(reader.iter().chain(arguments).map(|word| (*word).to_owned()));
         let finished = short_command::run_keeping(&argv, TIMEOUT, FILE_BYTES_MAX as usize);
         let finished = finished.map_err(|error| error.to_string())?;
-// Such as `time="..." level=warning msg="The \"X\" variable is not set."`.
-for line in finished.stderr.lines().filter(|_| finished.status == Some(0)) {
-    let message = line.split_once(" msg=").map_or(line, |(_, message)| message.trim_matches('"'));
-    output::note(&format!("warning: {}: {}", reader.join(" "), message.replace("\\\"", "\"")));
-}
-finished.success()
+        // Such as `time="..." level=warning msg="The \"X\" variable is not set."`.
+        for line in finished.stderr.lines().filter(|_| finished.status == Some(0)) {
+            let message =
+                line.split_once(" msg=").map_or(line, |(_, message)| message.trim_matches('"'));
+            output::note(&format!(
+                "warning: {}: {}",
+                reader.join(" "),
+                message.replace("\\\"", "\"")
+            ));
+        }
+        finished.success()
     };
     let is_installed = |reader: &&[&str]| {
         find_program(reader[0].as_ref()).is_ok() && run(reader, &["version"]).is_ok()
@@ -148,7 +167,10 @@ finished.success()
          hint: it needs no daemon. Or give the output of `docker compose config --format json` as a file FILE.json",
     )?;
     let files = Vec::from_iter(files(path).iter().map(|file| format!("--file={}", file.display())));
-let output = run(reader, &Vec::from_iter(files.iter().map(String::as_str).chain(["config", "--format=json"])));
+    let output = run(
+        reader,
+        &Vec::from_iter(files.iter().map(String::as_str).chain(["config", "--format=json"])),
+    );
     output.map_err(|reason| format!("`{} config` {reason}", reader.join(" ")))
 }
 
@@ -165,7 +187,10 @@ impl Adapter {
 
     /// The notes of the translation, such as a key that is ignored.
     pub(super) fn ignored_keys(&self) -> impl Iterator<Item = String> {
-        self.translation().unwrap_or_default().lines().map_while(|line| Some(line.strip_prefix(NOTE)?.to_owned()))
+        self.translation()
+            .unwrap_or_default()
+            .lines()
+            .map_while(|line| Some(line.strip_prefix(NOTE)?.to_owned()))
     }
 
     fn inherit_translation(&mut self, text: String) -> Result<toml::Table, Mistake> {

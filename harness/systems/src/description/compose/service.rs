@@ -37,7 +37,14 @@ const TRANSLATED: [&str; 34] = [
     "deploy",
     "scale",
     "init",
-    "profiles", "cap_add", "cap_drop", "security_opt", "sysctls", "extra_hosts", "read_only", "group_add",
+    "profiles",
+    "cap_add",
+    "cap_drop",
+    "security_opt",
+    "sysctls",
+    "extra_hosts",
+    "read_only",
+    "group_add",
 ];
 /// Those that concern only the way in from outside, the engine, or limits of resources.
 const IGNORED: [&str; 17] = [
@@ -118,8 +125,8 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         own.order();
         own.health();
         own.restart_policy();
-own.lifecycle();
-privileges::check(own.project, &format!("services.{name}."), service);
+        own.lifecycle();
+        privileges::check(own.project, &format!("services.{name}."), service);
         (nodes > 0).then_some(Value::Object(own.section))
     }
 
@@ -195,8 +202,8 @@ privileges::check(own.project, &format!("services.{name}."), service);
         let variables = self.variables("environment", &service["environment"]);
         self.set("env", variables.filter(|variables| !variables.is_empty()));
         self.set("user", text(&service["user"]));
-self.set_list("user-groups", elements(&service["group_add"]).filter_map(text).collect());
-self.set("read-only", (service["read_only"] == true).then_some(true));
+        self.set_list("user-groups", elements(&service["group_add"]).filter_map(text).collect());
+        self.set("read-only", (service["read_only"] == true).then_some(true));
         self.set("working-folder", text(&service["working_dir"]));
         let mut hooks = Vec::new();
         for hook in elements(&service["post_start"]) {
@@ -251,18 +258,29 @@ self.set("read-only", (service["read_only"] == true).then_some(true));
         self.set_list("addresses", addresses);
         self.set("host-name", text(&service["hostname"]));
 
-let listed = elements(&service["extra_hosts"]).filter_map(text);
-let listed = listed.map(|entry| if entry.contains('=') { entry } else { entry.replacen(':', "=", 1) });
-let mapped = entries(&service["extra_hosts"]).flat_map(|(name, addresses)| {
-    elements(addresses).chain([addresses]).filter_map(text).map(move |address| format!("{name}={address}"))
-});
-self.set_list("extra-hosts", listed.chain(mapped).map(|entry| entry.replace(['[', ']'], "")).collect());
+        let listed = elements(&service["extra_hosts"]).filter_map(text);
+        let listed = listed
+            .map(|entry| if entry.contains('=') { entry } else { entry.replacen(':', "=", 1) });
+        let mapped = entries(&service["extra_hosts"]).flat_map(|(name, addresses)| {
+            elements(addresses)
+                .chain([addresses])
+                .filter_map(text)
+                .map(move |address| format!("{name}={address}"))
+        });
+        self.set_list(
+            "extra-hosts",
+            listed.chain(mapped).map(|entry| entry.replace(['[', ']'], "")).collect(),
+        );
     }
 
     /// The path of a source, relative to the description if it lies below that.
     fn source(&self, path: &str) -> String {
         // A sealed world moves the folder of the file, which would take it out of a bind above it.
-let below = Path::new(path).strip_prefix(self.project.here).ok().filter(|_| !self.project.mounts_parent); below.map_or_else(|| path.to_owned(), |below| format!("./{}", below.display()))
+        let below = Path::new(path)
+            .strip_prefix(self.project.here)
+            .ok()
+            .filter(|_| !self.project.mounts_parent);
+        below.map_or_else(|| path.to_owned(), |below| format!("./{}", below.display()))
     }
 
     fn mounts(&mut self) {
@@ -381,14 +399,26 @@ let below = Path::new(path).strip_prefix(self.project.here).ok().filter(|_| !sel
     fn restart_policy(&mut self) {
         let deployed = &self.service["deploy"]["restart_policy"];
         let prefix = self.key("deploy.restart_policy.");
-        self.project.allow_only(&prefix, deployed, &["condition", "max_attempts", "delay", "window"]);
+        self.project.allow_only(
+            &prefix,
+            deployed,
+            &["condition", "max_attempts", "delay", "window"],
+        );
         for key in ["delay", "window"].into_iter().filter(|key| !deployed[key].is_null()) {
             self.project.ignore(&format!("{prefix}{key}"), "only Docker Swarm uses it");
         }
         let plain = self.service["restart"].as_str().unwrap_or("no");
         let (policy, limit) = plain.split_once(':').unwrap_or((plain, ""));
-        let policy = if deployed.is_object() { deployed["condition"].as_str().unwrap_or("any") } else { policy };
-        let limit = if deployed.is_object() { deployed["max_attempts"].as_u64() } else { limit.parse().ok() };
+        let policy = if deployed.is_object() {
+            deployed["condition"].as_str().unwrap_or("any")
+        } else {
+            policy
+        };
+        let limit = if deployed.is_object() {
+            deployed["max_attempts"].as_u64()
+        } else {
+            limit.parse().ok()
+        };
         match policy {
             "no" | "none" => return,
             "always" | "unless-stopped" | "any" => {
@@ -403,7 +433,7 @@ let below = Path::new(path).strip_prefix(self.project.here).ok().filter(|_| !sel
 
     fn lifecycle(&mut self) {
         let service = self.service;
-self.set("stop-signal", text(&service["stop_signal"]));
+        self.set("stop-signal", text(&service["stop_signal"]));
         let timeout = self.time("stop_grace_period", &service["stop_grace_period"]);
         self.set("stop-timeout", timeout.map(seconds));
         let marks = ["labels", "annotations"]

@@ -81,11 +81,25 @@ fn keys_about_rights_work_or_are_noted_or_refused() {
         "extra_hosts": ["old:10.0.0.9", "v6=[::1]"], "restart": "always",
         "deploy": { "restart_policy": { "condition": "on-failure", "max_attempts": 3, "delay": "5s" } },
     })).unwrap();
-    let notes = text.lines().filter_map(|line| line.strip_prefix("# note: services.x-ray.")?.split(' ').next());
-    assert_eq!(Vec::from_iter(notes), ["cap_add", "deploy.restart_policy.delay", "sysctls.net.core.somaxconn"]);
-    for line in ["read-only = true", r#"["old=10.0.0.9", "v6=::1"]"#, r#"restarts = "on-failure""#, "restart-limit = 3"] {
+    let notes = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("# note: services.x-ray.")?.split(' ').next());
+    assert_eq!(
+        Vec::from_iter(notes),
+        ["cap_add", "deploy.restart_policy.delay", "sysctls.net.core.somaxconn"]
+    );
+    for line in [
+        "read-only = true",
+        r#"["old=10.0.0.9", "v6=::1"]"#,
+        r#"restarts = "on-failure""#,
+        "restart-limit = 3",
+    ] {
         assert!(text.contains(line), "{text}");
     }
     assert!(with(json!({ "cap_add": ["SYS_ADMIN"] })).unwrap_err().contains("cap_add: SYS_ADMIN"));
-    assert!(with(json!({ "sysctls": ["net.ipv4.tcp_retries2=3"] })).unwrap_err().contains("tcp_retries2"));
+    assert!(
+        with(json!({ "sysctls": ["net.ipv4.tcp_retries2=3"] }))
+            .unwrap_err()
+            .contains("tcp_retries2")
+    );
 }

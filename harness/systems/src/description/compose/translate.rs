@@ -20,16 +20,15 @@ pub(super) struct Project<'a> {
     pub(super) here: &'a Path,
     /// A line for each key that cannot be translated.
     refusals: Vec<String>,
-notes: BTreeSet<String>,
-/// Whether a bind shows a folder above the file.
-pub(super) mounts_parent: bool,
+    notes: BTreeSet<String>,
+    /// Whether a bind shows a folder above the file.
+    pub(super) mounts_parent: bool,
 }
 
 /// The entries of an object, without those that are null.
 pub(super) fn entries(object: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let all = object.as_object().into_iter().flatten();
-    all.filter(|(_, value)| !value.is_null())
-        .map(|(key, value)| (key.as_str(), value))
+    all.filter(|(_, value)| !value.is_null()).map(|(key, value)| (key.as_str(), value))
 }
 
 pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
@@ -39,8 +38,11 @@ pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
 /// The text of the description. The error names each key that is not supported.
 pub(super) fn translate(model: &Value, here: &Path) -> Result<String, String> {
     let mounts = entries(&model["services"]).flat_map(|(_, service)| elements(&service["volumes"]));
-let mounts_parent = mounts.filter_map(|mount| mount["source"].as_str()).any(|source| source.starts_with('/') && here.parent().is_some_and(|parent| parent.starts_with(source)));
-let mut project = Project { model, here, refusals: Vec::new(), notes: BTreeSet::new(), mounts_parent };
+    let mounts_parent = mounts.filter_map(|mount| mount["source"].as_str()).any(|source| {
+        source.starts_with('/') && here.parent().is_some_and(|parent| parent.starts_with(source))
+    });
+    let mut project =
+        Project { model, here, refusals: Vec::new(), notes: BTreeSet::new(), mounts_parent };
     project.allow_only(
         "",
         model,
@@ -79,7 +81,8 @@ let mut project = Project { model, here, refusals: Vec::new(), notes: BTreeSet::
     if description["service"].to_string().to_lowercase().contains("antithesis") {
         description["tests"] = json!({ "reports-setup": true });
     }
-    Ok(String::from_iter(project.notes) + &toml::to_string(&description).map_err(|error| error.to_string())?)
+    Ok(String::from_iter(project.notes)
+        + &toml::to_string(&description).map_err(|error| error.to_string())?)
 }
 
 impl Project<'_> {
@@ -88,16 +91,17 @@ impl Project<'_> {
     }
 
     pub(super) fn ignore(&mut self, key: &str, reason: &str) {
-        self.notes.insert(format!("{NOTE}{} is ignored: {reason}\n", platform::output::one_line(key)));
+        self.notes
+            .insert(format!("{NOTE}{} is ignored: {reason}\n", platform::output::one_line(key)));
     }
 
     /// Refuses the other keys of an object, unless they are false or empty.
     pub(super) fn allow_only(&mut self, prefix: &str, object: &Value, known: &[&str]) {
         let says_nothing =
             |value: &Value| [json!(false), json!([]), json!({}), json!("")].contains(value);
-        for (key, _) in
-            entries(object).filter(|(key, value)| !known.contains(key) && !key.starts_with("x-") && !says_nothing(value))
-        {
+        for (key, _) in entries(object).filter(|(key, value)| {
+            !known.contains(key) && !key.starts_with("x-") && !says_nothing(value)
+        }) {
             self.refuse(&format!("{prefix}{key}"), "this key is not supported");
         }
     }

@@ -13,9 +13,8 @@ use crate::Adapter;
 #[derive(Debug, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct VariableHashes {
-    
     /// By words such as `the variable PASSWORD of db`. With 16 bits, many passwords fit each hash. A salt would give
-/// each run 16 other bits.
+    /// each run 16 other bits.
     hashes: BTreeMap<String, u16>,
 }
 
@@ -25,14 +24,17 @@ impl VariableHashes {
         let mut values = of_project(&super::files(&adapter.here.join(adapter.compose.as_ref()?)));
         for service in adapter.declared_services() {
             for (name, value) in &service.section.env {
-                values.insert(format!("the variable {name} of {}", service.name), value.text.clone());
+                values
+                    .insert(format!("the variable {name} of {}", service.name), value.text.clone());
             }
         }
         let hash = |(name, value): (String, String)| {
             let digest = ring::digest::digest(&ring::digest::SHA256, value.as_bytes());
             (name, u16::from_le_bytes([digest.as_ref()[0], digest.as_ref()[1]]))
         };
-        Some(VariableHashes { hashes: values.into_iter().filter(|(_, value)| !value.is_empty()).map(hash).collect() })
+        Some(VariableHashes {
+            hashes: values.into_iter().filter(|(_, value)| !value.is_empty()).map(hash).collect(),
+        })
     }
 
     /// A sentence for each variable that is different in this description.
@@ -43,18 +45,34 @@ impl VariableHashes {
             (None, Some(_)) => Some(format!("{name} is new")),
             (before, now) => (before != now).then(|| format!("{name} has changed")),
         };
-        BTreeSet::from_iter(self.hashes.keys().chain(now.keys())).into_iter().filter_map(change).collect()
+        BTreeSet::from_iter(self.hashes.keys().chain(now.keys()))
+            .into_iter()
+            .filter_map(change)
+            .collect()
     }
 }
 
 /// The variables that these files name, with their values in the environment or in `.env`.
 fn of_project(files: &[PathBuf]) -> BTreeMap<String, String> {
-    let texts = files.iter().filter(|file| !super::is_json(file)).filter_map(|file| super::read(file).ok());
+    let texts =
+        files.iter().filter(|file| !super::is_json(file)).filter_map(|file| super::read(file).ok());
     let text = Vec::from_iter(texts).join("\n").replace("$$", "");
-    let defaults = files.first().and_then(|file| super::read(&file.with_file_name(".env")).ok()).unwrap_or_default();
+    let defaults = files
+        .first()
+        .and_then(|file| super::read(&file.with_file_name(".env")).ok())
+        .unwrap_or_default();
     let default = |name: &str| {
-        let mut lines = defaults.lines().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
-        Some(lines.rfind(|(other, _)| other.trim() == name)?.1.trim().trim_matches(['"', '\'']).to_owned())
+        let mut lines = defaults
+            .lines()
+            .filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
+        Some(
+            lines
+                .rfind(|(other, _)| other.trim() == name)?
+                .1
+                .trim()
+                .trim_matches(['"', '\''])
+                .to_owned(),
+        )
     };
     let reference = Regex::new(r"\$\{?([A-Za-z_][A-Za-z0-9_]*)").expect("the pattern is valid");
     let with_value = |found: regex::Captures<'_>| {
