@@ -119,7 +119,7 @@ impl Hunt {
         };
         let runs_before = self.lock().state.runs;
         let was_unfinished = std::mem::replace(&mut self.lock().state.is_unfinished, true);
-        self.lock().admit(found);
+        self.lock().admit_preflight(found);
         // The programs may have changed since the last command. A shard only finishes its own night.
         if self.shard.is_none() && !budget.search.is_zero() {
             self.lock().state.ledger().begin_anew();

@@ -1,7 +1,7 @@
 //! Takes in the runs of a search as they end: their failures, their share in the verdict, and what the
 //! search learns from them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -133,12 +133,23 @@ impl Intake {
                 .as_ref()
                 .map(|run| self.root.join(run).join("report.html"))
                 .filter(|report| report.exists());
-            if let Some(mut text) = self.state.findings.add(finding, self.state.seconds) {
+            let after = self.state.seconds.max(finding.after);
+            if let Some(mut text) = self.state.findings.add(finding, after) {
                 text.extend(report.map(|report| format!("  report  {}\n", report.display())));
                 status::print(&text);
             }
         }
         self.state.findings.mark_suspects(&self.state.harmless_refusals);
+    }
+
+    /// The counts of commands and assertions must not contradict these findings, so they include their runs.
+    pub(super) fn admit_preflight(&mut self, found: Vec<Finding>) {
+        for run in BTreeSet::from_iter(found.iter().filter_map(|finding| finding.folder.as_ref())) {
+            let folder = self.root.join(run);
+            self.state.test_commands.add(&report::commands::executions(&folder));
+            self.state.goals.add(&Assertions::read(&folder));
+        }
+        self.admit(found);
     }
 
     /// A run about a finding repeats a known failure by design, but it may meet another failure.

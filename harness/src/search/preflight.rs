@@ -230,6 +230,7 @@ fn attempt(
             .into_iter()
             .map(|found| found.with_trial(trial.clone(), &attempt.command))
             .collect();
+        attempt.found.iter_mut().for_each(|found| found.after = run.took.as_secs_f64());
     }
     if let Some(timeout) = timeout.filter(|_| deadline.is_none()) {
         attempt.summary = format!("a short run did not end within {} s", timeout.as_secs());

@@ -85,8 +85,7 @@ fn a_search_needs_a_load_that_arrives() {
         .nth(1)
         .and_then(|rest| rest.split_whitespace().next())
         .expect("it has a command");
-    let strict =
-        format!("hunt --continue {folder} --world sealed --budget 1s --grace 5m --fail-unreached");
+    let strict = format!("hunt --continue {folder} --world sealed --budget 0s --fail-unreached");
     project.expect(1, &strict, &["no run reached sometimes \"a request is retried\""]);
 }
 

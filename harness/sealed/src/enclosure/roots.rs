@@ -6,14 +6,15 @@
 //! /usr/bin/db      ->  /proc/17/root/usr/bin/db                        on its own root
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 
 use std::path::{Path, PathBuf};
 
-use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
-use nix::sys::stat::{Mode, fstatat};
+use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
+use nix::sys::stat::Mode;
 
 use crate::api::fixed_places::joined;
 use crate::enclosure::{Enclosure, unescape};
@@ -30,8 +31,8 @@ pub(crate) struct Root {
     prefix: PathBuf,
     /// Its mount points, each with the tracer's path of the same folder, if there is one.
     mounts: Vec<(PathBuf, Option<PathBuf>)>,
-    /// It cannot be found any more once the process has ended.
-    own_device: Option<u64>,
+    /// They cannot be found any more once the process has ended.
+    own_devices: Vec<u64>,
 }
 
 /// A line of mountinfo in proc(5).
@@ -51,6 +52,14 @@ fn mounts(table: &[u8]) -> impl Iterator<Item = Mount<'_>> {
             point: unescape(words.next()?),
         })
     })
+}
+
+fn devices(table: &[u8]) -> BTreeSet<u64> {
+    let number = |mount: Mount<'_>| {
+        let (major, minor) = str::from_utf8(mount.device).ok()?.split_once(':')?;
+        Some(libc::makedev(major.parse().ok()?, minor.parse().ok()?))
+    };
+    mounts(table).filter_map(number).collect()
 }
 
 /// The mount points of a process, given its table and that of the tracer.
@@ -100,20 +109,14 @@ impl Root {
             openat(&enclosure.proc, format!("{thread}/root").as_str(), FOLDER, Mode::empty())?
                 .into();
         let own_table = enclosure.about(std::process::id().cast_signed(), "mountinfo")?;
-        let mounts = matched(&enclosure.about(thread, "mountinfo")?, &own_table);
-        // The root may be on a disk, with parts of the image mounted below it.
-        let own = mounts.iter().filter(|(_, place)| place.is_none());
-        let own_device =
-            own.filter_map(|(point, _)| point.strip_prefix("/").ok()).find_map(|point| {
-                let status = fstatat(&folder, point, AtFlags::AT_EMPTY_PATH).ok()?;
-                (status.st_mode & libc::S_IFMT == libc::S_IFDIR).then_some(status.st_dev)
-            });
-        Ok(Some(Root { folder, prefix, mounts, own_device }))
+        let its_table = enclosure.about(thread, "mountinfo")?;
+        let own_devices = devices(&its_table).difference(&devices(&own_table)).copied().collect();
+        Ok(Some(Root { folder, prefix, mounts: matched(&its_table, &own_table), own_devices }))
     }
 
-    /// The device of the files of its image, unless the tracer has mounted that too.
-    pub(crate) fn own_device(&self) -> Option<u64> {
-        self.own_device
+    /// The file systems that the tracer has not mounted too, such as its image and its /dev.
+    pub(crate) fn own_devices(&self) -> &[u64] {
+        &self.own_devices
     }
 
     /// The path that the process has for the target of one of its links in /proc.

@@ -131,7 +131,7 @@ impl World {
             }
         }
         let last_root = process.root.as_ref().filter(|root| Rc::strong_count(root) == 1);
-        if let Some(device) = last_root.and_then(|root| root.own_device()) {
+        for &device in last_root.into_iter().flat_map(|root| root.own_devices()) {
             self.files.forget_device(device);
         }
         // The other processes of its node may end below, and the last one must see that it is the last.
