@@ -17,6 +17,7 @@ use std::process::{Child, Stdio};
 
 use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::signal::{Signal, killpg};
+use nix::sys::stat::{Mode, fchmod};
 use nix::unistd::{ForkResult, Pid, fork, setsid};
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +45,8 @@ pub struct LiveCommand {
     pub working_folder: Option<String>,
     /// A path in the container. With the extensions `stdout` and `stderr`, it names the files for its output.
     pub output: Option<PathBuf>,
+    /// A folder to list, in place of a program.
+    listed: Option<PathBuf>,
 }
 
 /// The answer of the agent.
@@ -56,6 +59,8 @@ pub struct Ended {
     pub stdout: String,
     /// The end of its stderr.
     pub stderr: String,
+    /// Whether processes of its group still run.
+    pub has_left_processes: bool,
 }
 
 impl LiveCommand {
@@ -64,19 +69,48 @@ impl LiveCommand {
         LiveCommand { argv, ..LiveCommand::default() }
     }
 
+    /// A command that prints the name of each file in a folder. It needs no program in the image.
+    pub fn list(folder: PathBuf) -> LiveCommand {
+        LiveCommand { listed: Some(folder), ..LiveCommand::default() }
+    }
+
     /// The same for another user of the image. A container with only one user ignores that.
     pub fn as_user(self, image: &Image, user: &str) -> Result<LiveCommand, ImageError> {
         Ok(LiveCommand { user: Some(image.user(Some(user))?), ..self })
     }
 
-    fn spawn(&self, container: &Container) -> io::Result<Child> {
+    fn spawn(&self, container: &Container) -> io::Result<Running> {
         let mut command = container.program(&self.argv, self.user.as_ref())?;
         command.envs(self.environment.iter().cloned()).process_group(0);
         if let Some(folder) = &self.working_folder {
             command.current_dir(folder);
         }
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
+        let (stdout, stdout_writer) = io::pipe()?;
+        let (stderr, stderr_writer) = io::pipe()?;
+        // Every user may open /dev/stdout and /dev/stderr.
+        for pipe in [&stdout, &stderr] {
+            fchmod(pipe, Mode::from_bits_truncate(0o666))?;
+        }
+        let child =
+            command.stdin(Stdio::null()).stdout(stdout_writer).stderr(stderr_writer).spawn()?;
+        let file = |extension| self.output.as_ref().map(|path| path.with_extension(extension));
+        let outputs =
+            [Output::new(Some(stdout), file("stdout")), Output::new(Some(stderr), file("stderr"))];
+        Ok(Running { child, outputs })
     }
+}
+
+struct Running {
+    child: Child,
+    /// Its stdout and its stderr.
+    outputs: [Output; 2],
+}
+
+fn list(folder: &Path) -> Ended {
+    let files =
+        folder.read_dir().into_iter().flatten().flatten().filter(|entry| entry.path().is_file());
+    let stdout = files.map(|file| format!("{}\n", file.file_name().display())).collect();
+    Ended { status: 0, stdout, stderr: String::new(), has_left_processes: false }
 }
 
 /// Starts the agent as a process that is no child of this one. Must be called while the process has one
@@ -106,24 +140,23 @@ fn serve(mut stream: &UnixStream, container: &Container) -> io::Result<()> {
     let mut line = String::new();
     BufReader::new(stream.take(REQUEST_BYTES_MAX)).read_line(&mut line)?;
     let command: LiveCommand = serde_json::from_str(&line)?;
+    if let Some(folder) = &command.listed {
+        return stream.write_all(&serde_json::to_vec(&list(folder))?);
+    }
     let ended = match command.spawn(container) {
-        Ok(child) => follow(child, stream, command.output.as_deref())?,
+        Ok(running) => follow(running, stream)?,
         Err(error) => {
             let stderr =
                 format!("execute {}: {error}", command.argv.first().map_or("", String::as_str));
-            Ended { status: CANNOT_START, stdout: String::new(), stderr }
+            Ended { status: CANNOT_START, stdout: String::new(), stderr, has_left_processes: false }
         }
     };
     stream.write_all(&serde_json::to_vec(&ended)?)
 }
 
 /// Waits for the end of a command, and kills it if the harness closes the socket.
-fn follow(mut child: Child, stream: &UnixStream, output: Option<&Path>) -> io::Result<Ended> {
-    let file = |extension| output.map(|path| path.with_extension(extension));
-    let mut outputs = [
-        Output::new(child.stdout.take(), file("stdout")),
-        Output::new(child.stderr.take(), file("stderr")),
-    ];
+fn follow(Running { mut child, mut outputs }: Running, stream: &UnixStream) -> io::Result<Ended> {
+    let group = Pid::from_raw(child.id().cast_signed());
     let mut pause = 1;
     let status = loop {
         if let Some(status) = child.try_wait()? {
@@ -137,7 +170,7 @@ fn follow(mut child: Child, stream: &UnixStream, output: Option<&Path>) -> io::R
         pause = (timeout * 2).min(if awaited.len() == 1 { POLL_MS } else { 1 });
         let _ = poll(&mut awaited, timeout);
         if awaited[0].any() == Some(true) {
-            killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL)?;
+            killpg(group, Signal::SIGKILL)?;
             break child.wait()?;
         }
         for output in &mut outputs {
@@ -146,5 +179,5 @@ fn follow(mut child: Child, stream: &UnixStream, output: Option<&Path>) -> io::R
     };
     let [stdout, stderr] = outputs.map(Output::finish);
     let status = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(-1);
-    Ok(Ended { status, stdout, stderr })
+    Ok(Ended { status, stdout, stderr, has_left_processes: killpg(group, None).is_ok() })
 }

@@ -7,8 +7,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 use crate::Bind;
+use crate::context::shared_folder;
 use crate::enter::NAME_FILES;
 
+/// The entries that a sealed world itself has in /mnt, without their numbers.
+const OF_THE_WORLD: [&str; 8] =
+    ["bin", "clock-", "etc", "home", "images", "run", "stand-in-", "tmp"];
 /// Most entries that are looked at.
 const ENTRIES_MAX: usize = 200_000;
 /// Files of a layer up to this size are compared by their content.
@@ -35,6 +39,20 @@ fn changes_in(layer: &Path) -> Bind {
     Bind { inside: "/".into(), outside: layer.join("upper") }
 }
 
+/// The files that programs have created in /mnt of a sealed world, which every container shares.
+fn strays() -> Vec<Bind> {
+    let entries =
+        shared_folder().and_then(|folder| folder.read_dir().ok()).into_iter().flatten().flatten();
+    let is_stray = |entry: &fs::DirEntry| {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        !OF_THE_WORLD.contains(&name.trim_end_matches(|letter: char| letter.is_ascii_digit()))
+    };
+    entries
+        .filter(is_stray)
+        .map(|entry| Bind { inside: entry.path(), outside: entry.path() })
+        .collect()
+}
+
 /// The folders with files in the writable layers and the /tmp of a container, as it names them. Those with
 /// the most bytes come first.
 pub fn written_folders(layers: &[PathBuf], tmp: &Path) -> Vec<PathBuf> {
@@ -54,15 +72,18 @@ pub fn written_folders(layers: &[PathBuf], tmp: &Path) -> Vec<PathBuf> {
 /// point that writes the same settings into the layer at each start changes nothing.
 pub fn file_versions(layer: &Path, mounts: Vec<Bind>) -> BTreeMap<PathBuf, u64> {
     let mut versions = BTreeMap::new();
-    walk([mounts, vec![changes_in(layer)]].concat(), |Bind { inside, outside }, metadata| {
-        let mut hasher = DefaultHasher::new();
-        metadata.len().hash(&mut hasher);
-        if outside.starts_with(layer) && metadata.len() <= COMPARED_BYTES_MAX {
-            fs::read(outside).ok().hash(&mut hasher);
-        } else {
-            metadata.modified().ok().hash(&mut hasher);
-        }
-        versions.insert(inside, hasher.finish());
-    });
+    walk(
+        [mounts, strays(), vec![changes_in(layer)]].concat(),
+        |Bind { inside, outside }, metadata| {
+            let mut hasher = DefaultHasher::new();
+            metadata.len().hash(&mut hasher);
+            if outside.starts_with(layer) && metadata.len() <= COMPARED_BYTES_MAX {
+                fs::read(outside).ok().hash(&mut hasher);
+            } else {
+                metadata.modified().ok().hash(&mut hasher);
+            }
+            versions.insert(inside, hasher.finish());
+        },
+    );
     versions
 }

@@ -23,3 +23,8 @@ pub struct CommandRecord {
     /// Its exit status; none if it was killed or could not begin.
     pub status: Option<i32>,
 }
+
+/// The function of the operation that waits until an assertion is evaluated.
+pub const ASSERT: &str = "assert";
+/// The function of a test command that is the only driver of its run.
+pub const SINGLETON: &str = "singleton_driver";

@@ -86,7 +86,7 @@ pub fn judge<'a>(
     let Recording { run, facts, events, faults } = recording;
     let measurement = Measurement::new(recording, folder.and_then(LoadRecord::read));
     let operations = operations::pair(events);
-    let counts = measure::function_counts(&operations);
+
     let fault_counts = measure::fault_counts(faults);
     let windows = measure::fault_windows(faults, facts.end);
 
@@ -101,6 +101,8 @@ pub fn judge<'a>(
     checks.extend(run_checks::crash(run, facts, folder.map(node_log::counts)));
     checks.extend(measurement.limit_checks(run));
 
+    let operations = operations::measured(operations);
+    let counts = measure::function_counts(&operations);
     // No operation is sent while the system settles, which says nothing about its availability.
     let settles = facts.final_heal.filter(|_| !run.options["settle"].is_null());
     let is_before = |operation: &TimedOperation<'_>| {

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use record::commands::{ASSERT, SINGLETON};
 use workloads::history::{Event, EventKind, Process, Value};
 
 use crate::numbers::FaultWindow;
@@ -90,6 +91,14 @@ fn value_text(value: &Value) -> String {
         other => other.to_string(),
     };
     words::shorten(&text, 60)
+}
+
+/// The operations that figures count. The waits for assertions beside a singleton driver are Breakwater's own.
+pub(crate) fn measured(mut operations: Vec<TimedOperation<'_>>) -> Vec<TimedOperation<'_>> {
+    if operations.iter().any(|operation| operation.invocation.f == SINGLETON) {
+        operations.retain(|operation| operation.invocation.f != ASSERT);
+    }
+    operations
 }
 
 /// All operations of clients, by invocation. Completions without an invocation are ignored.

@@ -79,6 +79,9 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
     let mut plan = plan(spec, &subject, space, &state)?;
     preflight::check(&plan)?;
+    for remark in subject.description.remarks() {
+        output::note(&format!("note: {}", output::one_line(&remark)));
+    }
     if shard.is_some() && subject.description.external.is_none() {
         needs(&plan).check(&spec.out)?;
     }

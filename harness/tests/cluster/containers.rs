@@ -209,11 +209,11 @@ fn a_power_loss_reaches_a_shared_volume() {
 fn a_fault_that_misses_data_does_not_count() {
     let project = Project::new();
     project.write_script("t/parallel_driver_wait", "sleep 1");
-    let script = "echo same >/etc/settings; while :; do echo row | tee -a /tmp/log >>/usr/rows; sleep 0.2; done";
+    let script = "echo same >/etc/settings; while :; do echo row | tee -a /tmp/log /mnt/rows >>/usr/rows; sleep 0.2; done";
     let services = json!({"db": service(script, json!({})), "load": load()});
     project.describe(services.clone(), "");
     let step = "--step '2s for 1s: power-loss all'";
-    project.run(2, step, &["no disk fault reaches /usr/rows of n1"]);
-    project.describe(services, "service.db.not-data = ['/usr/rows']");
+    project.run(2, step, &["no disk fault reaches /mnt/rows, /usr/rows of n1"]);
+    project.describe(services, "service.db.not-data = ['/mnt', '/usr/rows']");
     project.run(0, step, &[]);
 }

@@ -16,6 +16,8 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         test("a_run_needs_its_final_check", a_run_needs_its_final_check),
         test("a_search_needs_a_load_that_arrives", a_search_needs_a_load_that_arrives),
+        test("no_command_is_left_out_silently", no_command_is_left_out_silently),
+        test("figures_count_only_commands", figures_count_only_commands),
         test("doctor_runs_each_command", doctor_runs_each_command),
         test("no_assertion_vanishes", no_assertion_vanishes),
         test("a_command_can_stop_the_faults", a_command_can_stop_the_faults),
@@ -55,6 +57,31 @@ fn a_run_needs_its_final_check() {
         &["the final check did not run, because t/serial_driver_batch has no result"],
     );
     assert_eq!(project.text("commands/1.stdout"), "begins\n");
+}
+
+fn no_command_is_left_out_silently() {
+    let project = with_server();
+    project.write_script("t/serial_driver_get", GET);
+    project.write_script("t/checks/finally_nested", "exit 1");
+    project.write_script("t/helper_check", "echo through the link; exit 1");
+    let template = "/opt/antithesis/test/v1/t";
+    let link = project.dir.path().join("t/finally_link");
+    std::os::unix::fs::symlink(format!("{template}/helper_check"), &link)
+        .expect("the folder is ours");
+    project.run(1, "", &["through the link", "\"finally_nested\" is left out"]);
+
+    std::fs::remove_file(link).expect("the folder is ours");
+    let script =
+        format!("cd {template}; cp helper_check finally_late; {IS_SET_UP}; exec sleep 86400");
+    let mount = json!({"volumes": [{"type": "bind", "source": "./t", "target": template}]});
+    project.describe(json!({"db": service(WEB, json!({})), "load": service(&script, mount)}), "");
+    project.run(2, "", &["t/finally_late appeared after its container had started"]);
+}
+
+fn figures_count_only_commands() {
+    let project = with_server();
+    project.write_script("t/singleton_driver_get", GET);
+    project.run(0, "", &["1 (1 ok, 0 fail, 0 info)"]);
 }
 
 fn a_search_needs_a_load_that_arrives() {

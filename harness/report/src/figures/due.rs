@@ -164,7 +164,7 @@ fn sent<'a>(recording: Recording<'a>, load: &LoadRecord) -> Vec<DueOperation<'a>
             situation: 0,
         }
     };
-    let all = pair(recording.events);
+    let all = crate::operations::measured(pair(recording.events));
     // The workload `revisions` finds out by trying which operations a client has.
     let is_supported = |end: &Event| end.error.as_deref() != Some(NO_OLD_REVISIONS);
     all.iter()

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::record::FaultRecord;
+use record::commands::SINGLETON;
 use report::operations::{TimedOperation, pair};
 use report::words;
 use systems::own_load::{ASSERT, FIRST, failed_command, is_failure};
@@ -16,8 +17,6 @@ use crate::run::prepare::resolved::ResolvedRun;
 const NAME: &str = COMMANDS;
 const NO_EVIDENCE: &str =
     "the system needs test commands, assertions or a client; see docs/reference/compose.md";
-
-const SINGLETON: &str = "singleton_driver";
 
 /// The events without the waits for an assertion that saw none. A fault after the end of a singleton has
 /// met only those.

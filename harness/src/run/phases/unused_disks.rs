@@ -99,6 +99,9 @@ fn reason(node: NodeId, usage: Usage, cluster: &Cluster, options: &ResolvedRun) 
     let tmp = own_tmp(&cluster.log(node));
     let remedy = match layers(node).as_slice() {
         [] => "the server must keep its data below `{{ data }}`".to_owned(),
+        _ if options.description().has_services() => {
+            "the load must make it store something".to_owned()
+        }
         layers => remedy_for_image(&images::written_folders(layers, &tmp)),
     };
     if usage == Usage::Unused {

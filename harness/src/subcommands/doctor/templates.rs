@@ -5,6 +5,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use nemesis::NodeControl;
 use platform::{NodeId, output};
@@ -18,10 +19,14 @@ use crate::campaign::controls::Observed;
 use crate::run::logs::node_logs;
 
 /// An assertion must stay away so many times, because a driver may reach it only by chance.
-const REPETITIONS: usize = 3;
+const REPETITIONS: usize = 20;
+/// Slow commands get fewer repetitions: those that fit into this time, but at least this number.
+const REPEATING: Duration = Duration::from_secs(20);
+const REPETITIONS_MIN: usize = 3;
 const CONTROL_HINT: &str = "check the addresses and ports that the commands use. A check must exit with \
     another status than 0 if it cannot reach the system, or a driver must say \
-    `sometimes(succeeded, \"a request succeeds\")`";
+    `sometimes(succeeded, \"a request succeeds\")`. If a server is taken for the load, \
+    `describe` says how to overrule that";
 
 /// The effects of one command.
 struct Execution {
@@ -103,14 +108,16 @@ impl Executor<'_> {
         mut reached: BTreeSet<String>,
     ) -> Result<Notice, String> {
         let mut repetitions = 0;
+        let began = Instant::now();
         loop {
             let now = self.run(command)?;
             repetitions += 1;
+            let needed = if began.elapsed() < REPEATING { REPETITIONS } else { REPETITIONS_MIN };
             reached.retain(|assertion| !now.reached.contains(assertion));
             return Ok(match (now.violated.first(), reached.first()) {
                 _ if now.error.is_some() => Notice::By(format!("{} fails", name(command))),
                 (Some(violated), _) => Notice::By(format!("{violated} is violated")),
-                (None, Some(_)) if repetitions < REPETITIONS => continue,
+                (None, Some(_)) if repetitions < needed => continue,
                 (None, Some(missed)) => Notice::By(format!("{missed} is not reached")),
                 (None, None) => Notice::None(now),
             });

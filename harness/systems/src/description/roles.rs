@@ -6,22 +6,43 @@ use super::Adapter;
 use super::services::Declared;
 use crate::service::Exposure;
 
+fn sentence(name: &str, role: &str, field: &str) -> String {
+    let key = if name.contains('.') { format!("{name:?}") } else { name.to_owned() };
+    format!("{name} {role}; to overrule: `service.{key}.{field}`")
+}
+
 impl Adapter {
     pub(super) fn has_commands_in(&self, service: &Declared) -> bool {
         self.own_load().is_some_and(|load| service.nodes().any(|node| load.has_commands_on(node)))
+    }
+
+    fn has_drivers_in(&self, service: &Declared) -> bool {
+        self.own_load().is_some_and(|load| service.nodes().any(|node| load.has_drivers_on(node)))
+    }
+
+    /// A sentence if a server gets no disk faults, although nobody asked for that.
+    pub(super) fn spared_disk(&self, service: &Declared) -> Option<String> {
+        let is_spared = service.section.load.is_none()
+            && self.has_drivers_in(service)
+            && !self.is_load(service);
+        is_spared.then(|| {
+            sentence(
+                &service.name,
+                "gets no disk faults, because drivers rarely sync their files",
+                "load = false",
+            )
+        })
     }
 
     /// Whether a service only runs test commands against other services.
     pub(super) fn is_load(&self, service: &Declared) -> bool {
         let all = self.declared_services();
         let looks_like_load = |service: &Declared| {
-            let has_drivers = self
-                .own_load()
-                .is_some_and(|load| service.nodes().any(|node| load.has_drivers_on(node)));
             let is_awaited =
                 all.iter().any(|other| other.section.after.contains_key(&service.name));
             !is_awaited
-                && (has_drivers || self.has_commands_in(service) && service.section.may_finish)
+                && (self.has_drivers_in(service)
+                    || self.has_commands_in(service) && service.section.may_finish)
         };
         let is_server = |other: &Declared| {
             !other.section.job && !other.section.load.unwrap_or_else(|| looks_like_load(other))
@@ -48,8 +69,10 @@ impl Adapter {
             }
             // A command that is killed prevents `finally_`.
             Exposure::Kill | Exposure::Stop => self.is_load(service),
-            // Test commands keep their state in files that they do not sync.
-            Exposure::Disk => section.load.unwrap_or_else(|| self.has_commands_in(service)),
+            // Drivers keep their state in files that they do not sync.
+            Exposure::Disk => section
+                .load
+                .unwrap_or_else(|| self.is_load(service) || self.has_drivers_in(service)),
             _ => false,
         };
         Exposure::ALL
@@ -73,10 +96,7 @@ impl Adapter {
 
     fn role(&self, service: &Declared) -> Vec<String> {
         let Declared { name, section, .. } = service;
-        let key = if name.contains('.') { format!("{name:?}") } else { name.clone() };
-        let guess = |role: &str, field: &str| {
-            format!("{name} {role}; to overrule: `service.{key}.{field}`")
-        };
+        let guess = |role: &str, field: &str| sentence(name, role, field);
         if section.job {
             return vec![format!("{name} is a job: it must exit with 0 before the load begins")];
         }
@@ -96,12 +116,6 @@ impl Adapter {
             }
             false => guess("is a server: it must stay up", "may-finish = true"),
         }];
-        if self.has_commands_in(service) && section.load.is_none() {
-            sentences.push(guess(
-                "gets no disk faults, because test commands rarely sync their files",
-                "load = false",
-            ));
-        }
         let has_same_image = |other: &Declared| {
             other.name != *name
                 && !other.section.job

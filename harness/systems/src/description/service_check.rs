@@ -13,7 +13,7 @@ use super::{Adapter, Syntax};
 use crate::service::{Condition, Exposure};
 
 /// Longest host name of Linux.
-const NAME_MAX: usize = 60;
+pub(super) const NAME_MAX: usize = 60;
 /// The folders of the machine that no container gets a copy of.
 const OF_THE_MACHINE: [&str; 5] = ["/dev", "/proc", "/sys", "/run", "/var/run"];
 

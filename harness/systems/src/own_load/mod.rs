@@ -24,7 +24,7 @@ pub(crate) use self::templates::{FOLDER as TEMPLATES, Images, OwnLoad};
 use crate::Adapter;
 
 /// The function of the operation that waits until an assertion is evaluated.
-pub const ASSERT: &str = "assert";
+pub const ASSERT: &str = record::commands::ASSERT;
 /// The function of the operation that reports the command `first_`, which precedes the load.
 pub const FIRST: &str = "first";
 /// Time limit of a command before the load or after it, unless the description has a limit.

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use images::LiveCommand;
@@ -25,12 +25,14 @@ use workloads::workload::Interface;
 use super::reports::Reports;
 use super::templates::{FOLDER, Kind, OwnLoad};
 use super::{ASSERT, FIRST, composer};
-use crate::described::channels::Channels;
+use crate::described::channels::{Channels, CommandChannel};
 use crate::described::live::{self, NoStatus};
 use crate::{Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, SystemOptions};
 
 /// Pause between two looks at the files of the SDKs.
 const POLL: Duration = Duration::from_millis(250);
+/// Most channels that are kept for processes that commands have left behind. Each has a thread.
+const KEPT_CHANNELS_MAX: usize = 16;
 /// Time after the load in which an assertion must be evaluated.
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -41,6 +43,7 @@ struct Shared {
     load: Arc<OwnLoad>,
     workload: &'static str,
     seed: u64,
+    nodes: Vec<NodeId>,
     /// The time for which it waits for the report of the set-up; none if there is no report.
     setup_timeout: Option<Duration>,
     command_timeout: Duration,
@@ -52,6 +55,10 @@ struct Shared {
     first: Mutex<Option<Completion>>,
     has_load_ended: watch::Sender<bool>,
     is_abandoned: watch::Sender<bool>,
+    /// So that no later command is blamed for the assertions of a process that was left behind.
+    kept_channels: Mutex<Vec<CommandChannel>>,
+    /// A command that appeared only after its container had started. A run without it would prove too little.
+    late_command: OnceLock<String>,
     /// Number of commands so far.
     started: AtomicU64,
 }
@@ -67,6 +74,7 @@ impl TestCommands {
             load,
             workload: options.workload,
             seed: options.seed,
+            nodes: adapter.declared_services().iter().flat_map(|service| service.nodes()).collect(),
             setup_timeout: adapter.setup_timeout(),
             command_timeout: adapter.command_timeout(),
             folder: options.folder.clone(),
@@ -74,6 +82,8 @@ impl TestCommands {
             is_abandoned: watch::Sender::new(false),
             reports: Mutex::default(),
             first: Mutex::default(),
+            kept_channels: Mutex::default(),
+            late_command: OnceLock::new(),
             has_load_ended: watch::Sender::new(false),
             started: AtomicU64::new(0),
         }))
@@ -135,6 +145,12 @@ impl Shared {
         record: &mut CommandRecord,
         invocation: &Invocation,
     ) -> io::Result<Completion> {
+        if let Some(late) = self.late_command.get() {
+            let reason = format!(
+                "{late} appeared after its container had started; put it into the image or a bind mount"
+            );
+            return Ok(Completion::fail(invocation, reason));
+        }
         let mut command = LiveCommand::new(vec![format!("{FOLDER}/{}", record.name)]);
         let channel = self
             .channels
@@ -148,12 +164,37 @@ impl Shared {
         }
         let ended = live::run(record.node, &command).await;
         record.status = ended.as_ref().ok().map(|ended| ended.status);
+        let mut kept = self.kept_channels.lock();
+        if ended.as_ref().is_ok_and(|ended| ended.has_left_processes)
+            && kept.len() < KEPT_CHANNELS_MAX
+        {
+            kept.extend(channel);
+        }
         Ok(match ended.map(live::success) {
             Ok(Ok(_)) => Completion::ok(invocation.value.clone()),
             Ok(Err(reason)) => Completion::fail(invocation, reason),
             Err(reason @ NoStatus::NotRunning) => Completion::fail(invocation, reason),
             Err(reason @ NoStatus::NodeEnded) => Completion::info(invocation, reason),
         })
+    }
+
+    async fn note_late_command(&self, node: NodeId) {
+        let known = self.load.commands(self.workload);
+        let Some((template, _)) = known.first().and_then(|command| command.name.split_once('/'))
+        else {
+            return;
+        };
+        let listed = live::run(node, &LiveCommand::list([FOLDER, template].iter().collect())).await;
+        let names = listed
+            .iter()
+            .flat_map(|ended| ended.stdout.lines())
+            .map(|file| format!("{template}/{file}"));
+        let is_late = |name: &String| {
+            Kind::of(name).is_some() && known.iter().all(|command| command.name != *name)
+        };
+        if let Some(late) = names.filter(is_late).min() {
+            self.late_command.get_or_init(|| late);
+        }
     }
 
     fn append(&self, record: &CommandRecord) -> io::Result<()> {
@@ -219,6 +260,9 @@ impl System for TestCommands {
                 shared.load.commands(shared.workload).iter().map(|command| command.node),
             ) {
                 live::await_agent(node).await;
+            }
+            for &node in &shared.nodes {
+                shared.note_late_command(node).await;
             }
             let all = shared
                 .load

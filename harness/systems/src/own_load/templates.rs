@@ -20,6 +20,8 @@ use crate::description::services::Declared;
 pub(crate) const FOLDER: &str = "/opt/antithesis/test/v1";
 /// The beginning of the files there that are no commands.
 const HELPER: &str = "helper_";
+/// Most symbolic links in a row that the kernel follows.
+const LINKS_MAX: usize = 40;
 /// The workload of a system without templates.
 const SERVICES: &str = "services";
 
@@ -52,7 +54,7 @@ impl Kind {
             Kind::First => super::FIRST,
             Kind::Parallel => "parallel_driver",
             Kind::Serial => "serial_driver",
-            Kind::Singleton => "singleton_driver",
+            Kind::Singleton => record::commands::SINGLETON,
             Kind::Anytime => "anytime",
             Kind::Eventually => "eventually",
             Kind::Finally => "finally",
@@ -123,6 +125,18 @@ impl Files<'_> {
             Some(source.iter().chain(path.strip_prefix(point).ok()?).collect())
         });
         mounted.or_else(|| self.image?.find(path))
+    }
+
+    /// The same for a file that may be a link to another path of the container.
+    fn follow(&self, mut path: PathBuf) -> Option<PathBuf> {
+        for _ in 0..LINKS_MAX {
+            let place = self.find(&path)?;
+            match place.read_link() {
+                Ok(target) => path = path.parent()?.join(target),
+                Err(_) => return Some(place),
+            }
+        }
+        None
     }
 
     fn names(&self, folder: &Path) -> BTreeSet<String> {
@@ -229,11 +243,21 @@ fn commands(
     let folder = Path::new(FOLDER).join(template);
     let mut all = Vec::new();
     for file in files.names(&folder).into_iter().filter(|file| !file.starts_with(HELPER)) {
-        let place = files.find(&folder.join(&file));
+        let place = files.follow(folder.join(&file));
         let metadata = place.as_ref().and_then(|place| place.metadata().ok());
         let name = format!("{template}/{file}");
         match Kind::of(&file) {
-            _ if metadata.as_ref().is_some_and(std::fs::Metadata::is_dir) => {}
+            _ if metadata.as_ref().is_some_and(std::fs::Metadata::is_dir) => {
+                let nested = files
+                    .names(&folder.join(&file))
+                    .into_iter()
+                    .filter(|inner| Kind::of(inner).is_some());
+                remarks.extend(nested.map(|inner| {
+                    format!(
+                        "the test file {inner:?} is left out: it lies in the subfolder {name:?}"
+                    )
+                }));
+            }
             None => drop(remarks.insert(format!(
                 "the test file {name:?} is left out: its name has no known prefix"
             ))),

@@ -95,7 +95,9 @@ pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> 
         adapter.facts.services = adapter.read_services(inherited)?;
         adapter.facts.own_load = OwnLoad::discover(&adapter, Images::Ignored).ok().map(Arc::new);
         adapter.facts.storage = Storage::new(&adapter);
-        Ok(adapter.roles())
+        let spared =
+            adapter.declared_services().iter().filter_map(|service| adapter.spared_disk(service));
+        Ok(adapter.roles().into_iter().chain(spared).collect())
     };
     let roles = roles().unwrap_or_else(|mistake| vec![mistake.to_string()]);
     let roles =

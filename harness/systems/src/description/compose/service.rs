@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::privileges;
 use super::translate::{Project, elements, entries};
+use crate::description::service_check::NAME_MAX;
 
 /// The keys that are translated.
 const TRANSLATED: [&str; 34] = [
@@ -251,6 +252,12 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
                 &["aliases", "ipv4_address", "priority"],
             );
             names.extend(elements(&own["aliases"]).filter_map(text));
+            let domain = self.project.model["networks"][network]["name"].as_str();
+            names.extend(
+                domain
+                    .map(|domain| format!("{}.{domain}", self.name))
+                    .filter(|name| name.len() <= NAME_MAX),
+            );
             addresses.extend(text(&own["ipv4_address"]));
         }
         names.retain(|name| name != self.name);
