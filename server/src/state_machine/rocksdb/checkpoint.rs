@@ -146,7 +146,10 @@ fn look_into(
     checkpoint: &Path,
     first: Configuration,
 ) -> Result<(LogPosition, Configuration), SnapshotError> {
-    let db = DB::open_for_read_only(options, checkpoint, false)
+    // By default RocksDB would start 15 threads for each snapshot.
+    let mut options = options.clone();
+    options.set_max_file_opening_threads(1);
+    let db = DB::open_for_read_only(&options, checkpoint, false)
         .map_err(|error| engine("open a checkpoint", &error))?;
     let found = applied_in(&db).and_then(|applied| Ok((applied, configuration_in(&db)?)));
     let (applied, configuration) = found.map_err(|error| SnapshotError::Engine {
