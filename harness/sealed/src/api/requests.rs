@@ -73,6 +73,24 @@ pub enum Request {
         /// The number of the signal.
         signal: i32,
     },
+    /// Asks how the logs of the nodes have grown; the first such request starts the records. Answered by
+    /// a list of the oldest [`LogLength`]s, which is empty once all are told. Needs
+    /// [`Setup::own_machines`](crate::Setup::own_machines).
+    LogLengths,
+}
+
+/// The length that the log of a node has reached at some moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LogLength {
+    /// The node.
+    pub node: u16,
+    /// The length in bytes.
+    pub length: u64,
+    /// Nanoseconds since [`Request::Begin`].
+    pub time: u64,
+    /// Whether a fault had been triggered by then.
+    pub is_after_trigger: bool,
 }
 
 /// A process of a node, other than its main one, that a signal other than SIGKILL has ended.

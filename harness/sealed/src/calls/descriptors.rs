@@ -89,6 +89,9 @@ impl World {
         let command = u64::from(command as u32);
         let blocks = match (number, command as i32) {
             (SYS_fcntl, F_SETLKW | F_OFD_SETLKW) => return self.perform_or_sleep(id),
+            (SYS_fcntl, F_GETFD..=F_GETFL) => {
+                return self.count_stop(id).and_then(|()| self.leave());
+            }
             (SYS_fcntl, F_SETFL) => value as i32 & O_NONBLOCK == 0,
             (SYS_ioctl, _) if command == FIONBIO => tracee.read_u32(value)? == 0,
             (SYS_ioctl, _) if command == FIONREAD => return self.bytes_to_read(id),

@@ -33,6 +33,7 @@ use libc::*;
 
 pub(crate) use self::on_disks::FileCalls;
 pub(crate) use self::processes::Mapping;
+pub(crate) use self::transfers::{is_read, is_ready, is_transfer};
 use crate::orders::CALL as ORDER;
 use crate::ptrace::tracee::{Tracee, arguments, set_arguments};
 use crate::record::call_names;
@@ -151,6 +152,7 @@ impl World {
             SYS_fallocate => self.allocate(id),
             SYS_close | SYS_close_range | SYS_dup2 | SYS_dup3 => self.close(id, number),
             SYS_ioctl | SYS_fcntl => self.control(id, number),
+            SYS_readahead | SYS_fadvise64 => self.count_stop(id).and_then(|()| self.leave()),
             SYS_sched_yield => self.give_way(id),
             SYS_exit | SYS_exit_group => Ok(Action::Go(Next::Leave)),
             _ if SENDS_SIGNAL.contains(&number) => self.kill(id, number),

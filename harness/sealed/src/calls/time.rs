@@ -97,6 +97,9 @@ impl World {
     }
 
     pub(super) fn sleep(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
+        if self.caller(id)?.deadline.is_some_and(|deadline| deadline <= self.clock.now) {
+            return answer(0);
+        }
         let (tracee, [clock, flags, requested, ..]) = self.call_of(id)?;
         let timeout = if number == SYS_nanosleep {
             // Only Go's runtime makes the call with the time on the very top of the stack.

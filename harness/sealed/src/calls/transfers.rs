@@ -48,7 +48,7 @@ pub(super) fn is_write(number: i64) -> bool {
     )
 }
 
-pub(super) fn is_read(number: i64) -> bool {
+pub(crate) fn is_read(number: i64) -> bool {
     matches!(
         number,
         SYS_read
@@ -61,7 +61,7 @@ pub(super) fn is_read(number: i64) -> bool {
     )
 }
 
-pub(super) fn is_transfer(number: i64) -> bool {
+pub(crate) fn is_transfer(number: i64) -> bool {
     is_read(number)
         || is_write(number)
         || matches!(number, SYS_sendfile | SYS_splice | SYS_tee | SYS_vmsplice)
@@ -79,7 +79,7 @@ fn awaited(number: i64, arguments: [u64; 6]) -> Vec<(i32, PollFlags)> {
     }
 }
 
-pub(super) fn is_ready(file: &OwnedFd, events: PollFlags) -> bool {
+pub(crate) fn is_ready(file: &OwnedFd, events: PollFlags) -> bool {
     let mut polls = [pollfd { fd: file.as_raw_fd(), events: events.bits(), revents: 0 }];
     poll_now(&mut polls);
     polls[0].revents != 0
@@ -145,6 +145,11 @@ impl World {
                     && self.is_plain_file(id, descriptor)?
                 {
                     self.allow_direct(id, descriptor, Allowed::File)?;
+                } else if !writes
+                    && matches!(known.opened, Opened::File(_))
+                    && self.file_calls.flags_in_use & O_DIRECT == 0
+                {
+                    self.allow_direct(id, descriptor, Allowed::FileReads)?;
                 }
                 return self.leave();
             }

@@ -122,8 +122,7 @@ impl World {
         }
         tracee.write(address, &bytes)?;
         self.saw(id, &bytes);
-        self.write_time_left(id)?;
-        answer(ready)
+        self.end_poll(id, ready)
     }
 
     pub(super) fn select(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
@@ -189,6 +188,14 @@ impl World {
                 tracee.write(address, &bytes)?;
                 self.saw(id, &bytes);
             }
+        }
+        self.end_poll(id, ready)
+    }
+
+    /// Answers poll(2) or select(2) with the number of descriptors that are ready.
+    fn end_poll(&mut self, id: Id, ready: i64) -> Result<Action, Trouble> {
+        if ready > 0 {
+            self.caller_mut(id)?.polls = 0;
         }
         self.write_time_left(id)?;
         answer(ready)

@@ -74,6 +74,10 @@ impl Clock {
         Clock { now: 0, jitter_mask, folder: folder.to_owned(), nodes: BTreeMap::new() }
     }
 
+    pub(crate) fn has_jitter(&self) -> bool {
+        self.jitter_mask != 0
+    }
+
     /// The file that the processes of a node map.
     pub(crate) fn file(&self, node: u16) -> PathBuf {
         self.folder.join(format!("clock-{node}"))

@@ -1,5 +1,6 @@
 //! Reads and writes that cannot block or fail by a fault, without a stop. They are half of a server's system calls.
 //! An epoll_wait(2) that has events at once, and the wake-up of a futex, need no stop either.
+//! Nor do hints about files, and the flags of descriptors. Each turn has a [`Budget`] for all of them.
 //!
 //! ```text
 //! program: jmp ──> stub: displaced instructions; is the descriptor allowed, are calls left?
@@ -22,8 +23,9 @@ use crate::tracer::world::{Trouble, World};
 
 /// Descriptors below this number can be allowed.
 pub(crate) const DESCRIPTORS: usize = 1024;
-/// The calls that a stub makes.
-pub(crate) const CALLS: [i64; 7] = [
+/// The calls that a stub makes at allowed descriptors.
+const CALLS: [i64; 8] = [
+    libc::SYS_pread64,
     libc::SYS_pwrite64,
     libc::SYS_read,
     libc::SYS_write,
@@ -33,6 +35,10 @@ pub(crate) const CALLS: [i64; 7] = [
     libc::SYS_recvfrom,
 ];
 const WRITES: [i64; 3] = [libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64];
+/// The calls that a stub makes at any descriptor; fcntl(2) only from F_GETFD to F_GETFL.
+const PLAIN_CALLS: [i64; 3] = [libc::SYS_fcntl, libc::SYS_readahead, libc::SYS_fadvise64];
+/// The calls that a stub makes with a timeout of zero.
+pub(crate) const EPOLL_WAITS: [i64; 2] = [libc::SYS_epoll_wait, libc::SYS_epoll_pwait];
 /// The bit of the first argument that marks them.
 pub(crate) const MARK: u32 = 62;
 
@@ -52,10 +58,29 @@ const TOO_MANY: u64 = u64::MAX;
 /// The only operation at futexes that a stub performs.
 const PRIVATE_WAKE: i32 = libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG;
 
+/// The calls that pass the seccomp filter if they have the [`MARK`].
+pub(crate) fn marked_calls() -> impl Iterator<Item = i64> {
+    EPOLL_WAITS.into_iter().chain(CALLS).chain(PLAIN_CALLS)
+}
+
+/// Whether some calls with this number need no stop.
+pub(crate) fn can_make(number: i64) -> bool {
+    number == libc::SYS_futex || marked_calls().any(|call| call == number)
+}
+
+/// The numbers of calls that stubs may make before the thread must stop.
+#[derive(Default)]
+pub(crate) struct Budget {
+    pub(crate) calls: u32,
+    /// Calls of epoll_wait(2) with a timeout of zero, which are not among `calls`.
+    pub(crate) free_polls: u32,
+}
+
 /// The memory that the stubs of the running process share with the tracer.
 #[repr(C)]
 pub(crate) struct Shared {
     calls_left: u64,
+    polls_left: u64,
     /// Room for two registers.
     saved: [u64; 2],
     /// 1 if a stub has seen that the call at which the thread stops has to wait.
@@ -71,7 +96,9 @@ pub(crate) struct Shared {
 #[derive(Clone, Copy)]
 pub(crate) enum Allowed {
     Stream = 1,
-    File = 2,
+    /// A file whose writes need the tracer.
+    FileReads = 2,
+    File = 3,
 }
 
 const fn bits(calls: &[i64]) -> u64 {
@@ -88,6 +115,13 @@ std::arch::global_asm!(
     writes = const bits(&WRITES),
     stream = const Allowed::Stream as u8,
     written = const clock::SHARED + offset_of!(Shared, written),
+    file = const Allowed::File as u8,
+    fcntl = const libc::SYS_fcntl,
+    get_fd = const libc::F_GETFD,
+    get_fl = const libc::F_GETFL,
+    readahead = const libc::SYS_readahead,
+    fadvise = const libc::SYS_fadvise64,
+    polls_left = const clock::SHARED + offset_of!(Shared, polls_left),
     sendto = const libc::SYS_sendto,
     epoll_wait = const libc::SYS_epoll_wait,
     epoll_pwait = const libc::SYS_epoll_pwait,
@@ -204,15 +238,16 @@ impl World {
         let Some(allowed) = process.direct.allowed.get_mut(descriptor as usize) else {
             return Ok(());
         };
-        *allowed = kind as u8;
+        *allowed = (*allowed).max(kind as u8);
         self.count_stop(id)
     }
 
     /// Lets the process that runs next make so many calls without a stop.
-    pub(crate) fn begin_direct(&mut self, id: Id, calls: u32) {
+    pub(crate) fn begin_direct(&mut self, id: Id, budget: Budget) {
         let Some(process) = self.processes.get(&id) else { return };
         let Some(shared) = self.clock.shared(process.node) else { return };
-        shared.calls_left = calls.into();
+        shared.calls_left = budget.calls.into();
+        shared.polls_left = budget.free_polls.into();
         shared.must_wait = 0;
         shared.written = u64::MAX;
         shared.allowed = *process.direct.allowed;
@@ -228,8 +263,8 @@ impl World {
 
     /// Takes over what the stubs did for a thread of that process. Returns the number of calls that
     /// are left.
-    pub(crate) fn end_direct(&mut self, thread: Id, process: Id, node: u16) -> u32 {
-        let Some(shared) = self.clock.shared(node) else { return 0 };
+    pub(crate) fn end_direct(&mut self, thread: Id, process: Id, node: u16) -> Budget {
+        let Some(shared) = self.clock.shared(node) else { return Budget::default() };
         let listed =
             shared.waiters.iter().take_while(|address| !matches!(**address, END | TOO_MANY));
         if listed.clone().any(|address| *address == WOKEN) {
@@ -240,7 +275,7 @@ impl World {
                 self.threads.set_state(id, State::Ready(Next::Answer(0)));
             }
         }
-        let Shared { calls_left, must_wait, written, .. } = *shared;
+        let Shared { calls_left, polls_left, must_wait, written, .. } = *shared;
         if let Some(thread) = self.threads.get_mut(&thread) {
             thread.must_wait = must_wait == 1;
         }
@@ -248,7 +283,7 @@ impl World {
             // A process that has ended meanwhile has no descriptors.
             let _ = self.note_modified(thread, written);
         }
-        calls_left as u32
+        Budget { calls: calls_left as u32, free_polls: polls_left as u32 }
     }
 
     /// Patches the instruction at which a thread has stopped, if that happened often enough. A stub

@@ -16,6 +16,12 @@ breakwater_sealed_stub:
     je 4f
     cmp rdi, {descriptors}
     jae 2f
+    cmp rax, {fcntl}
+    je 13f
+    cmp rax, {readahead}
+    je 14f
+    cmp rax, {fadvise}
+    je 14f
     cmp rax, 64
     jae 2f
     movabs r11, {calls}
@@ -36,6 +42,8 @@ breakwater_sealed_stub:
     movabs r11, {writes}
     bt r11, rax
     jnc 9f
+    cmp byte ptr [rcx + rdi + {allowed}], {file}
+    jne 2f
     cmp [rcx + {written}], rdi
     je 9f
     cmp qword ptr [rcx + {written}], -1
@@ -44,10 +52,26 @@ breakwater_sealed_stub:
 9:  dec qword ptr [rcx + {left}]
     add qword ptr [rcx], {cost}
     # The kernel ignores the upper half of a descriptor, and the seccomp filter looks for it.
-    bts rdi, {mark}
+15: bts rdi, {mark}
     syscall
     mov edi, edi
     jmp 5f
+
+    # Calls that the tracer need not see, whatever the descriptor is.
+13: cmp esi, {get_fd}
+    jb 2f
+    cmp esi, {get_fl}
+    ja 2f
+14: movabs rcx, {page}
+    cmp qword ptr [rcx + {left}], 0
+    je 2f
+    jmp 9b
+
+    # An epoll_wait with a timeout of zero takes no time. It is counted, so that a loop of them stops.
+16: cmp qword ptr [rcx + {polls_left}], 0
+    je 2f
+    dec qword ptr [rcx + {polls_left}]
+    jmp 15b
 
     # A wait at a futex whose value is as expected.
 10: cmp esi, {wait}
@@ -88,15 +112,20 @@ breakwater_sealed_stub:
     # No signal handler runs in here, unless the call has a mask of its own.
 4:  test r8, r8
     jnz 2f
-3:  test r10d, r10d
-    jz 2f
+3:  mov r11, rdi
+    shr r11, 32
+    jnz 2f
     movabs rcx, {page}
+    test r10d, r10d
+    jz 16b
     cmp qword ptr [rcx + {left}], 0
     je 2f
     mov [rcx + {saved}], rax
     mov [rcx + {saved} + 8], r10
     xor r10d, r10d
+    bts rdi, {mark}
     syscall
+    mov edi, edi
     movabs rcx, {page}
     mov r10, [rcx + {saved} + 8]
     test rax, rax

@@ -313,6 +313,7 @@ impl World {
         } else {
             Ok(hit)
         };
+        self.log_lengths.is_after_trigger |= hit.is_ok();
         self.triggered_faults.reports.push_back(Struck { index, strike: fault, seen, hit });
         self.threads.wake_where(|wait| matches!(wait, Wait::TriggeredFault));
         // The log has a hash of this text, so another text would make recorded runs differ.

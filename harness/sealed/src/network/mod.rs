@@ -55,6 +55,7 @@ pub(crate) struct Network {
     /// By [`key_of`], which differs from run to run: the order of keys must never matter.
     sockets: HashMap<u64, Socket>,
     sockets_made: usize,
+    valid_options: options::ValidOptions,
     /// The sockets that are bound to each port of a node, oldest first. Some may have been closed.
     bound: BTreeMap<(Protocol, u16, u16), Vec<u64>>,
     /// Next port of each node that is chosen for a program.
@@ -90,6 +91,7 @@ impl Network {
             last_senders: BTreeMap::new(),
             sockets: HashMap::new(),
             sockets_made: 0,
+            valid_options: options::ValidOptions::default(),
             bound: BTreeMap::new(),
             ports: BTreeMap::new(),
             connections: BTreeMap::new(),

@@ -21,6 +21,22 @@ const LISTEN: u8 = 10;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Options(Vec<(i32, i32, Vec<u8>)>);
 
+/// Most entries of [`ValidOptions`].
+const VALID_MAX: usize = 64;
+
+/// The settings that the kernel has accepted. Programs repeat a few for each connection.
+#[derive(Default)]
+pub(super) struct ValidOptions(Vec<Setting>);
+
+#[derive(PartialEq)]
+struct Setting {
+    family: i32,
+    protocol: Protocol,
+    level: i32,
+    name: i32,
+    value: Vec<u8>,
+}
+
 /// The keepalive probes of a socket (tcp(7)).
 pub(super) struct Keepalive {
     pub(super) idle: u64,
@@ -129,8 +145,15 @@ impl Network {
         (level, name): (i32, i32),
         value: Vec<u8>,
     ) -> io::Result<()> {
+        let &mut Socket { family, protocol, .. } = self.socket(key)?;
+        let setting = Setting { family, protocol, level, name, value: value.clone() };
+        if !self.valid_options.0.contains(&setting) {
+            set(&self.socket(key)?.real()?, level, name, &value)?;
+            if self.valid_options.0.len() < VALID_MAX {
+                self.valid_options.0.push(setting);
+            }
+        }
         let socket = self.socket(key)?;
-        set(&socket.real()?, level, name, &value)?;
         socket.options.0.retain(|option| (option.0, option.1) != (level, name));
         socket.options.0.push((level, name, value));
         socket.options.pass_timeouts(file)?;

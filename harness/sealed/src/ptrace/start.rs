@@ -156,14 +156,10 @@ fn filter(options: &WorldOptions) -> Vec<libc::sock_filter> {
             filter.extend([equal(call, 0, 1), allow]);
         }
         let argument = |number: usize| load(offset_of!(libc::seccomp_data, args) + number * 8);
-        for call in direct::CALLS {
+        for call in direct::marked_calls() {
             let upper_half = load(offset_of!(libc::seccomp_data, args) + 4);
             let is_marked = equal(1 << (direct::MARK - 32), 0, 1);
             filter.extend([equal(call, 0, 4), upper_half, is_marked, allow, trace]);
-        }
-        // With a timeout of zero these never wait.
-        for call in [libc::SYS_epoll_wait, libc::SYS_epoll_pwait] {
-            filter.extend([equal(call, 0, 4), argument(3), equal(0, 0, 1), allow, trace]);
         }
         // A mapping without code needs no look, unless it can change a file.
         let has = |flag: i32, yes, no| {

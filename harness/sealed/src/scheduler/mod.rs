@@ -7,6 +7,7 @@ mod busy_wait;
 pub(crate) mod delivery;
 mod kernel_waits;
 mod lifecycle;
+mod polling;
 pub(crate) mod schedule;
 mod spins;
 pub(crate) mod threads;

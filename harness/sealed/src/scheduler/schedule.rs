@@ -57,6 +57,16 @@ pub(crate) struct Turn {
     pub(crate) calls: u32,
     /// Whether it stalls before the next one.
     pub(crate) ends_in_stall: bool,
+    /// Number of polls that it may make besides, which take no time.
+    pub(crate) free_polls: u32,
+    /// Whether it has stopped at a write, as it must for a write to its log.
+    pub(crate) has_written: bool,
+}
+
+impl Turn {
+    fn new(calls: u32, ends_in_stall: bool) -> Turn {
+        Turn { calls, ends_in_stall, free_polls: 0, has_written: false }
+    }
 }
 
 struct NodeSchedule {
@@ -110,11 +120,11 @@ impl Schedule {
 
     pub(crate) fn turn(&mut self, node: u16, now: u64) -> Turn {
         if node == 0 {
-            return Turn { calls: FIRST_PROGRAM_TURN, ends_in_stall: false };
+            return Turn::new(FIRST_PROGRAM_TURN, false);
         }
         let ends_in_stall = self.node(node).stall.0 <= now;
         let most = if ends_in_stall { TURN_BEFORE_STALL } else { self.longest_turn };
-        Turn { calls: self.random.random_range(0..most), ends_in_stall }
+        Turn::new(self.random.random_range(0..most), ends_in_stall)
     }
 
     /// Begins the stall that is due. Returns the time of its end.

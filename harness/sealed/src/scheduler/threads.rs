@@ -54,6 +54,8 @@ pub(crate) struct Thread {
     pub(crate) signal: i32,
     /// Number of calls of sched_yield(2) in a row.
     pub(crate) yields: u32,
+    /// Number of polls since it last blocked or did other work.
+    pub(crate) polls: u32,
     /// Address to clear and wake at the end of the thread; 0 for none.
     pub(crate) clears: u64,
 }
@@ -233,6 +235,7 @@ impl Threads {
             may_have_signal: false,
             signal: 0,
             yields: 0,
+            polls: 0,
             clears: 0,
         })));
         self.ready.push(id);
@@ -279,6 +282,9 @@ impl Threads {
             self.ready.insert(self.ready.partition_point(|ready| *ready < id), id);
             return;
         };
+        if wait.is_interruptible() {
+            thread.polls = 0;
+        }
         if *deadline != u64::MAX {
             self.deadlines.insert((*deadline, id));
         }

@@ -1,8 +1,10 @@
 //! The turn of one thread: it runs from stop to stop until it waits, ends, or must give way.
 
 use crate::WorldError;
+use crate::calls::{is_read, is_transfer};
 use crate::clock::SECOND;
 use crate::debugging::breakpoints::Trap;
+use crate::direct::Budget;
 use crate::events::Kind;
 use crate::ptrace::tracee::{Stop, Until, set_arguments};
 use crate::ptrace::waiter::NoStop;
@@ -24,13 +26,14 @@ impl World {
     pub(crate) fn run_thread(&mut self, id: Id, next_event: u64) -> Result<(), WorldError> {
         let Some(node) = self.threads.get(&id).map(|thread| thread.node) else { return Ok(()) };
         let mut turn = self.schedule.turn(node, self.clock.now);
+        turn.free_polls = self.free_polls(id);
         let calls = turn.calls;
         if let Some(thread) = self.threads.get_mut(&id) {
             thread.must_wait = false;
         }
         let result = self.run_turn(id, next_event, &mut turn);
         self.charge_turn(node, id, result.is_err());
-        let copied = self.copy_output(node);
+        let copied = if turn.has_written { self.copy_output(node) } else { Ok(()) };
         result.and(copied)?;
         self.threads.note_run(node);
         // One call may have begun in an earlier turn.
@@ -98,6 +101,7 @@ impl World {
         let thread = self.threads.get_mut(&id).ok_or(WorldError::Lost)?;
         let tracee = thread.tracee;
         let signal = std::mem::take(&mut thread.signal);
+        turn.has_written |= is_transfer(thread.number) && !is_read(thread.number);
         match next {
             Next::Answer(result) => {
                 let mut registers = thread.call;
@@ -121,7 +125,7 @@ impl World {
         let until = if thread.in_call { Until::CallEnd } else { Until::Event };
         let direct_calls = if self.heeds(Kind::is_of_socket) { 0 } else { turn.calls };
         self.clock.show(node, limit);
-        self.begin_direct(process, direct_calls);
+        self.begin_direct(process, Budget { calls: direct_calls, free_polls: turn.free_polls });
         self.threads.note_run(node);
         let stop = if next == Next::BusyWait {
             self.continue_busy_wait(id)
@@ -145,7 +149,9 @@ impl World {
             }
         }
         self.clock.take(node);
-        turn.calls -= direct_calls.saturating_sub(self.end_direct(id, process, node));
+        let left = self.end_direct(id, process, node);
+        turn.calls -= direct_calls.saturating_sub(left.calls);
+        turn.free_polls = turn.free_polls.min(left.free_polls);
         Ok((stop, awaited))
     }
 
@@ -169,16 +175,25 @@ impl World {
 
     /// Takes over a new call of a thread. Returns whether another thread should run.
     fn call_began(&mut self, id: Id, turn: &mut Turn) -> Result<bool, WorldError> {
+        let thread = self.threads.get(&id).ok_or(WorldError::Lost)?;
+        let registers = thread.tracee.registers().map_err(WorldError::Trace)?;
+        if self.take_free_poll(&registers, turn) {
+            return Ok(false);
+        }
         self.clock.pass(CALL_COST);
         let thread = self.threads.get_mut(&id).ok_or(WorldError::Lost)?;
-        let registers = thread.tracee.registers().map_err(WorldError::Trace)?;
         thread.begin_call(registers);
+        let node = thread.node;
+        if let Some(pause) = self.pause_before_poll(id, turn) {
+            self.threads.set_state(id, State::Waiting(Wait::Stall, self.clock.now + pause));
+            return Ok(true);
+        }
         if let Some(left) = turn.calls.checked_sub(1) {
             turn.calls = left;
             return self.look_at_call(id);
         }
         let state = if turn.ends_in_stall {
-            State::Waiting(Wait::Stall, self.schedule.stall(thread.node, self.clock.now))
+            State::Waiting(Wait::Stall, self.schedule.stall(node, self.clock.now))
         } else {
             State::Ready(Next::Again)
         };

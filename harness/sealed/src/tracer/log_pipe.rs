@@ -1,8 +1,10 @@
 //! The output of a node: a pipe that the tracer copies to the log. A program that opens /dev/stderr
 //! again could erase a file, but not a pipe.
 //!
-//! Invariant: the pipe is emptied after each turn of the node, so others always find the whole log.
+//! Invariant: the pipe is emptied after each turn in which the node wrote, so others always find the
+//! whole log.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{self, Read, Write};
 
@@ -10,9 +12,40 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::unistd::pipe2;
 
 use crate::WorldError;
+use crate::requests::LogLength;
 use crate::tracer::world::World;
 
 const BUFFER_BYTES: usize = 4 << 10;
+/// Most lengths that wait for the first program. Further lines get the time of a later length.
+const UNTOLD_MAX: usize = 100_000;
+/// Most lengths in one answer, whose size is limited.
+const TOLD_AT_ONCE: usize = 256;
+
+/// The records for [`Request::LogLengths`](crate::requests::Request::LogLengths).
+#[derive(Default)]
+pub(crate) struct LogLengths {
+    /// The time of the world at which the run began.
+    pub(crate) began: u64,
+    pub(crate) is_after_trigger: bool,
+    is_wanted: bool,
+    latest: BTreeMap<u16, u64>,
+    untold: VecDeque<LogLength>,
+}
+
+impl LogLengths {
+    fn note(&mut self, node: u16, log: &File, now: u64) -> io::Result<()> {
+        if !self.is_wanted || self.untold.len() >= UNTOLD_MAX {
+            return Ok(());
+        }
+        let length = log.metadata()?.len();
+        if self.latest.insert(node, length) != Some(length) {
+            let time = now.saturating_sub(self.began);
+            let is_after_trigger = self.is_after_trigger;
+            self.untold.push_back(LogLength { node, length, time, is_after_trigger });
+        }
+        Ok(())
+    }
+}
 
 /// The tracer's end of the pipe, and the log.
 pub(crate) struct LogPipe {
@@ -46,7 +79,19 @@ impl World {
         let Some(pipe) = self.log_pipes.get_mut(&node) else { return Ok(()) };
         if pipe.empty().map_err(WorldError::Log)? {
             self.threads.wake_polled();
+            self.log_lengths.note(node, &pipe.log, self.clock.now).map_err(WorldError::Log)?;
         }
         Ok(())
+    }
+
+    /// The oldest lengths that the first program has not been told.
+    pub(crate) fn take_log_lengths(&mut self) -> io::Result<Vec<LogLength>> {
+        let lengths = &mut self.log_lengths;
+        lengths.is_wanted = true;
+        // A program can also write to a log by its path.
+        for (&node, pipe) in &self.log_pipes {
+            lengths.note(node, &pipe.log, self.clock.now)?;
+        }
+        Ok(lengths.untold.drain(..lengths.untold.len().min(TOLD_AT_ONCE)).collect())
     }
 }

@@ -171,6 +171,7 @@ impl World {
             Request::Disk(node, request) => self.disks.answer(node, request)?,
             Request::Begin => {
                 self.triggered_faults.begin(now);
+                self.log_lengths.began = now;
                 Ok(Value::Null)
             }
             Request::Role(node, name) => {
@@ -201,6 +202,7 @@ impl World {
                 let ends = self.nodes.get_mut(&node).map(|node| &mut node.signalled_children);
                 serde_json::to_value(ends.map(std::mem::take).unwrap_or_default())
             }
+            Request::LogLengths => serde_json::to_value(self.take_log_lengths()?),
             Request::PacketCounters => serde_json::to_value(&self.network.links.packets),
         };
         Ok(answer.map_err(|error| error.to_string()))

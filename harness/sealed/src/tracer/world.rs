@@ -45,7 +45,7 @@ use crate::scheduler::threads::Threads;
 use crate::scheduler::time_shares::TimeShares;
 use crate::scheduler::timers::Timers;
 use crate::tracer::files::{Files, key};
-use crate::tracer::log_pipe::LogPipe;
+use crate::tracer::log_pipe::{LogLengths, LogPipe};
 use crate::tracer::relay::Relay;
 use crate::tracer::tables::{Id, Next, Node, Process, State, Wait};
 use crate::{Branch, Ended, Outcome, PrepareTmp, Setup, WorldError, WorldOptions};
@@ -132,6 +132,7 @@ pub(crate) struct World {
     /// See [`Setup::own_machines`].
     pub(crate) prepare_tmp: Option<PrepareTmp>,
     pub(crate) log_pipes: BTreeMap<u16, LogPipe>,
+    pub(crate) log_lengths: LogLengths,
     pub(crate) waiter: Waiter,
     pub(crate) files: Files,
     pub(crate) cache: Cache,
@@ -205,6 +206,7 @@ impl World {
             machines: BTreeMap::new(),
             prepare_tmp: setup.own_machines.map(|create| create(&options)),
             log_pipes: BTreeMap::new(),
+            log_lengths: LogLengths::default(),
             waiter: Waiter::default(),
             files: Files::default(),
             cache,

@@ -15,6 +15,7 @@ mod disks;
 mod durability;
 mod host;
 mod networks;
+mod polls;
 mod programs;
 mod schedules;
 mod servers;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use sealed::orders::{self, NodeState, Order};
 
-use crate::{crashes, disks, durability, networks, schedules, spins};
+use crate::{crashes, disks, durability, networks, polls, schedules, spins};
 
 /// A program: its name, and what it does.
 type Program = (&'static str, fn());
@@ -28,6 +28,8 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("busy-wait", busy_wait),
     ("busy-wait-with-a-lock", busy_wait_with_a_lock),
     ("busy-wait-with-vectors", busy_wait_with_vectors),
+    ("polling", polls::polling),
+    ("polling-with-input", polls::polling_with_input),
     ("waiting-with-exceptions", waiting_with_exceptions),
     ("long-computation", long_computation),
     ("sockets", sockets),
