@@ -90,6 +90,7 @@ const INNER: [Inner; 3] = [
                 "http",
                 "http_date",
                 "installed",
+                "kept_connections",
                 "ordinary_user",
                 "outcome",
                 "replica",

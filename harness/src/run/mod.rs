@@ -206,6 +206,9 @@ pub(crate) fn assemble(
     disks.set_model(spec.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
     let cluster = cluster.with_services(options.description().services(spec.nodes));
+    if spec.earlier_release {
+        system.repeat_earlier_release();
+    }
     let cluster =
         cluster.with_positions_of(system.clone()).of_earlier_release(spec.earlier_release);
     let programs =

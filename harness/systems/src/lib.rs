@@ -21,6 +21,7 @@ mod galera;
 mod http;
 mod http_date;
 mod installed;
+mod kept_connections;
 mod nats;
 #[cfg(feature = "store")]
 mod omnipaxos;

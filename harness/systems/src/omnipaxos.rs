@@ -9,7 +9,7 @@ use workloads::workload::Interface;
 use crate::protocol::Protocol;
 use crate::store::admin::Operators;
 use crate::store::client::StoreClient;
-use crate::store::status;
+use crate::store::monitor::Monitor;
 use crate::{Admin, BoxFuture, Client, NodeStatus, Nodes, ReadMode, System};
 
 pub(super) const PROTOCOL: Protocol = Protocol {
@@ -33,13 +33,14 @@ pub(super) const PROTOCOL: Protocol = Protocol {
             ids: None,
             state_files: &[],
         };
-        Box::new(OmniPaxos { read_mode: options.read_mode, operators })
+        Box::new(OmniPaxos { read_mode: options.read_mode, operators, monitor: Monitor::default() })
     },
 };
 
 struct OmniPaxos {
     read_mode: ReadMode,
     operators: Operators,
+    monitor: Monitor,
 }
 
 impl Nodes for OmniPaxos {
@@ -48,7 +49,7 @@ impl Nodes for OmniPaxos {
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(status(address, patience))
+        Box::pin(self.monitor.status(address, patience))
     }
 
     fn admin(&self) -> Option<&dyn Admin> {

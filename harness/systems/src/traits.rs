@@ -212,6 +212,10 @@ pub trait System: Nodes {
         Box::pin(async { Ok(()) })
     }
 
+    /// Says that a sealed run of an earlier release is repeated, whose connections must be the same.
+    #[doc(hidden)]
+    fn repeat_earlier_release(&self) {}
+
     /// Reads the state that this node has itself; none if the system does not tell it.
     fn replica(&self, _address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
         Box::pin(async { None })

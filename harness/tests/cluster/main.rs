@@ -58,6 +58,7 @@ mod saver;
 mod scripts;
 mod sealed;
 mod sealed_host;
+mod sealed_watchers;
 mod services;
 mod shards;
 mod templates;
@@ -116,6 +117,7 @@ fn tests() -> Vec<test_runner::Test> {
         damaged_states::tests(),
         running_damage::tests(),
         sealed_host::tests(),
+        sealed_watchers::tests(),
         debugging::tests(),
         episodes::tests(),
         events::tests(),

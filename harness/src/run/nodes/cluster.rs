@@ -241,6 +241,11 @@ impl Cluster {
         }
     }
 
+    /// Whether a tracer copies the output of the nodes, and so knows the time of each line.
+    pub(in crate::run) fn has_traced_logs(&self) -> bool {
+        self.platform.name() == "sealed" && !self.is_of_earlier_release
+    }
+
     /// All nodes, in ascending order.
     pub fn nodes(&self) -> &[NodeId] {
         &self.nodes

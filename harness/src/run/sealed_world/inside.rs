@@ -35,7 +35,10 @@ pub(crate) fn platform_inside(options: &ResolvedRun) -> ChosenPlatform {
         let _ = std::fs::remove_file(format!("{}/{}", sealed::RUN, super::outside::TRANSLATION));
     }
     ChosenPlatform {
-        platform: Arc::new(Sealed::new(options.description().hosts().cloned())),
+        platform: Arc::new(Sealed::new(
+            options.description().hosts().cloned(),
+            options.spec.earlier_release,
+        )),
         why: String::new(),
         namespaces: None,
     }

@@ -25,8 +25,10 @@ use super::device::SealedDevice;
 const NODE_PORT: u16 = 7000;
 /// Probe packets on each link.
 const PROBES: u32 = 3;
-/// Pause between two looks at a node that is ending.
+/// Shortest pause between two looks at a node that is ending.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// The pause grows to the time that the node has taken so far, divided by this number.
+const BACKOFF_DIVISOR: u32 = 16;
 
 /// Differences from real machines, for the report.
 pub(super) const NOTES: [&str; 7] = [
@@ -51,11 +53,12 @@ pub(super) struct Sealed {
     /// None for the usual ones.
     hosts: Option<Hosts>,
     stop_signals: Mutex<BTreeMap<NodeId, i32>>,
+    is_of_earlier_release: bool,
 }
 
 impl Sealed {
-    pub(super) fn new(hosts: Option<Hosts>) -> Sealed {
-        Sealed { hosts, ..Sealed::default() }
+    pub(super) fn new(hosts: Option<Hosts>, is_of_earlier_release: bool) -> Sealed {
+        Sealed { hosts, is_of_earlier_release, ..Sealed::default() }
     }
 }
 
@@ -169,8 +172,11 @@ impl ProcessControl for Sealed {
         });
         let mut waited = Duration::ZERO;
         while waited < timeout && matches!(now, ProcessState::Running { .. }) {
-            std::thread::sleep(LOOK_AGAIN);
-            waited += LOOK_AGAIN;
+            let backoff = (waited / BACKOFF_DIVISOR).min(timeout - waited);
+            let pause =
+                if self.is_of_earlier_release { LOOK_AGAIN } else { backoff.max(LOOK_AGAIN) };
+            std::thread::sleep(pause);
+            waited += pause;
             now = self.state(node);
         }
         match now {

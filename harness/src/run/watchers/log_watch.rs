@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use platform::NodeId;
 use report::node_log::{ARRIVALS, Arrival};
+use sealed::requests::{self, LogLength, Request};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -18,6 +19,8 @@ use crate::run::nodes::cluster::Cluster;
 
 /// Interval between two looks at the logs, and so the precision of the times.
 const INTERVAL: Duration = Duration::from_millis(20);
+/// Interval between two requests to the tracer of a sealed world, which has noted the exact times.
+const TRACER_INTERVAL: Duration = Duration::from_millis(500);
 /// Most records of a run, about 30 MB. Later lines have their own times only.
 const ARRIVALS_MAX: usize = 1_000_000;
 
@@ -40,7 +43,18 @@ impl LogWatch {
     ) -> io::Result<LogWatch> {
         let recorder = Recorder::create(&folder.join(ARRIVALS))?;
         let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(watch(cluster, recorder, began, first_fault, stopped));
+        let growth = Growth {
+            recorder,
+            count: 0,
+            lengths: BTreeMap::new(),
+            first_fault,
+            quiet: QuietParts::new(),
+        };
+        let task = if cluster.has_traced_logs() {
+            tokio::spawn(growth.follow_tracer(stopped))
+        } else {
+            tokio::spawn(growth.poll_files(cluster, began, stopped))
+        };
         Ok(LogWatch { stop, task })
     }
 
@@ -50,32 +64,67 @@ impl LogWatch {
     }
 }
 
-async fn watch(
-    cluster: Arc<Cluster>,
-    mut recorder: Recorder,
-    began: Instant,
+/// The lengths that the logs have had.
+struct Growth {
+    recorder: Recorder,
+    count: usize,
+    lengths: BTreeMap<NodeId, u64>,
     first_fault: Duration,
-    mut stopped: oneshot::Receiver<()>,
-) -> io::Result<QuietParts> {
-    let mut quiet = QuietParts::new();
-    let mut lengths = BTreeMap::new();
-    let mut count = 0;
-    while count < ARRIVALS_MAX {
-        for &node in cluster.nodes() {
-            let Ok(log) = std::fs::metadata(cluster.log(node)) else { continue };
-            let length = log.len();
-            let time = began.elapsed();
-            if lengths.insert(node, length) != Some(length) {
-                recorder.append(&Arrival::new(node, time.as_nanos() as u64, length))?;
-                count += 1;
-            }
-            if time < first_fault && !cluster.had_triggered_fault.load(Ordering::Relaxed) {
-                quiet.entry(node).or_insert(length..length).end = length;
-            }
+    quiet: QuietParts,
+}
+
+impl Growth {
+    fn note(
+        &mut self,
+        node: NodeId,
+        length: u64,
+        time: Duration,
+        is_after_trigger: bool,
+    ) -> io::Result<()> {
+        if self.lengths.insert(node, length) != Some(length) {
+            self.recorder.append(&Arrival::new(node, time.as_nanos() as u64, length))?;
+            self.count += 1;
         }
-        if tokio::time::timeout(INTERVAL, &mut stopped).await.is_ok() {
-            break;
+        if time < self.first_fault && !is_after_trigger {
+            self.quiet.entry(node).or_insert(length..length).end = length;
         }
+        Ok(())
     }
-    Ok(quiet)
+
+    async fn poll_files(
+        mut self,
+        cluster: Arc<Cluster>,
+        began: Instant,
+        mut stopped: oneshot::Receiver<()>,
+    ) -> io::Result<QuietParts> {
+        while self.count < ARRIVALS_MAX {
+            for &node in cluster.nodes() {
+                let Ok(log) = std::fs::metadata(cluster.log(node)) else { continue };
+                let is_after_trigger = cluster.had_triggered_fault.load(Ordering::Relaxed);
+                self.note(node, log.len(), began.elapsed(), is_after_trigger)?;
+            }
+            if tokio::time::timeout(INTERVAL, &mut stopped).await.is_ok() {
+                break;
+            }
+        }
+        Ok(self.quiet)
+    }
+
+    async fn follow_tracer(mut self, mut stopped: oneshot::Receiver<()>) -> io::Result<QuietParts> {
+        let mut is_stopped = false;
+        while self.count < ARRIVALS_MAX {
+            let told: Vec<LogLength> =
+                requests::send(&Request::LogLengths).map_err(io::Error::other)?;
+            for &LogLength { node, length, time, is_after_trigger, .. } in &told {
+                self.note(NodeId(node), length, Duration::from_nanos(time), is_after_trigger)?;
+            }
+            if told.is_empty() {
+                if is_stopped {
+                    break;
+                }
+                is_stopped = tokio::time::timeout(TRACER_INTERVAL, &mut stopped).await.is_ok();
+            }
+        }
+        Ok(self.quiet)
+    }
 }

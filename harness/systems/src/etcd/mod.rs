@@ -30,10 +30,10 @@ mod watches;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 use platform::NodeId;
 use workloads::workload::Interface;
 
@@ -45,6 +45,7 @@ use super::{
     ReadMode, ReplicaState, STATUS_PATIENCE, Settings, System, http_date,
 };
 use crate::access::Access;
+use crate::kept_connections::KeptConnections;
 pub use crate::plain_etcd::{EtcdNodes, version};
 use crate::protocol::Protocol;
 use crate::setup;
@@ -74,7 +75,8 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     build: |options| {
         Box::new(Etcd {
             access: Access::of(&options),
-            sessions: Mutex::default(),
+            sessions: KeptConnections::default(),
+            is_of_earlier_release: AtomicBool::new(false),
             read_mode: options.read_mode,
             filler: options.setup.as_ref().map_or(0, |setup| setup.get(&setup::etcd::FILLER)),
             operators: admin::Operators::new(options.snapshot_entries),
@@ -88,8 +90,10 @@ const LOGIN_PATIENCE: Duration = Duration::from_secs(5);
 
 struct Etcd {
     access: Access,
-    /// Sessions for status requests.
-    sessions: Mutex<BTreeMap<SocketAddr, Session>>,
+    /// Sessions for status requests and for reads of replicas.
+    sessions: KeptConnections<Session>,
+    /// Earlier releases kept one session, for status requests only, and tried no second one.
+    is_of_earlier_release: AtomicBool,
     read_mode: ReadMode,
     /// MiB that a background client writes.
     filler: u64,
@@ -127,16 +131,35 @@ impl Nodes for Etcd {
 impl Etcd {
     /// Reads the status of a member, with one login for all requests.
     async fn ask(&self, address: SocketAddr) -> Option<NodeStatus> {
-        let sessions = || self.sessions.lock();
-        let known = sessions().remove(&address);
-        let session = match known {
+        let reached = if self.is_of_earlier_release.load(Ordering::Relaxed) {
+            let reached = self.reach_over(self.sessions.take(address), address).await?;
+            drop(self.sessions.take(address));
+            reached
+        } else {
+            self.reach(address).await?
+        };
+        self.sessions.keep(address, reached.session);
+        Some(reached.status)
+    }
+
+    async fn reach(&self, address: SocketAddr) -> Option<Reached> {
+        self.sessions.ask(address, |kept| Box::pin(self.reach_over(kept, address))).await
+    }
+
+    async fn reach_over(&self, kept: Option<Session>, address: SocketAddr) -> Option<Reached> {
+        let session = match kept {
             Some(session) => session,
             None => Session::open(&self.access, address).await.ok()?,
         };
         let (status, _) = nodes::status_over(&session).await?;
-        sessions().insert(address, session);
-        Some(status)
+        Some(Reached { session, status })
     }
+}
+
+/// A session that works, and the status that has shown it.
+struct Reached {
+    session: Session,
+    status: NodeStatus,
 }
 
 impl System for Etcd {
@@ -179,13 +202,23 @@ impl System for Etcd {
     /// A member answers a linearizable read from its own state, once that has caught up.
     fn replica(&self, address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
         Box::pin(async move {
-            let session = Session::open(&self.access, address).await.ok()?;
+            // A status does not show whether the token of a user is still valid.
+            let keeps =
+                self.access.user().is_none() && !self.is_of_earlier_release.load(Ordering::Relaxed);
+            let session = if keeps {
+                self.reach(address).await?.session
+            } else {
+                Session::open(&self.access, address).await.ok()?
+            };
             // A zero byte at both ends means all keys.
             let key = Bytes::from_static(b"\0");
             let all = wire::RangeRequest { range_end: key.clone(), key, ..Default::default() };
             let kv = KvClient::new(session.channel.clone());
             let mut kv = kv.max_decoding_message_size(client::REPLY_BYTES_MAX);
             let found = kv.range(session.request(all)).await.ok()?.into_inner();
+            if keeps {
+                self.sessions.keep(address, session);
+            }
             let revision = found.header?.revision.cast_unsigned();
             let mut state = ReplicaState { revision, is_latest: true, ..ReplicaState::default() };
             for it in found.kvs {
@@ -193,6 +226,10 @@ impl System for Etcd {
             }
             Some(state)
         })
+    }
+
+    fn repeat_earlier_release(&self) {
+        self.is_of_earlier_release.store(true, Ordering::Relaxed);
     }
 
     fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {

@@ -3,6 +3,7 @@
 //! ```text
 //! admin.rs       the commands of operators
 //! client.rs      a worker's connection and its session
+//! monitor.rs     status requests, over connections that stay open
 //! node_ids.rs    the ids of nodes that were replaced
 //! operations/    what each interface of a workload means here: one file each
 //! replica.rs     the state of one node
@@ -12,6 +13,7 @@
 pub(crate) mod admin;
 mod background_clients;
 pub(crate) mod client;
+pub(crate) mod monitor;
 mod node_ids;
 mod operations;
 mod replica;
@@ -21,12 +23,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use platform::NodeId;
-use proto::client::{Client as KvClient, ClientOptions};
 use serde_json::json;
 use workloads::workload::Interface;
 
 use self::admin::Operators;
 use self::client::StoreClient;
+use self::monitor::Monitor;
 use self::node_ids::NodeIds;
 use super::{
     Admin, BackgroundClients, BoxFuture, Client, MemberList, NodeContext, NodeStatus, Nodes,
@@ -55,28 +57,14 @@ pub(super) const PROTOCOL: Protocol = Protocol {
             ids,
             state_files: STATE_FILES,
         };
-        Box::new(Store { options, operators })
+        Box::new(Store { options, operators, monitor: Monitor::default() })
     },
 };
 
 struct Store {
     options: SystemOptions,
     operators: Operators,
-}
-
-/// Reads the status of a node.
-pub(crate) async fn status(address: SocketAddr, patience: Duration) -> Option<NodeStatus> {
-    let options = ClientOptions::single_attempt(patience);
-    let mut client = KvClient::new(vec![address.to_string()], options);
-    let status = client.status().await.ok()?;
-    let wall_clock = (status.wall_clock != 0).then_some(status.wall_clock);
-    Some(NodeStatus {
-        leads: status.role == "leader",
-        term: status.term,
-        role: status.role,
-        committed: Some(status.committed),
-        wall_clock,
-    })
+    monitor: Monitor,
 }
 
 impl Nodes for Store {
@@ -94,7 +82,7 @@ impl Nodes for Store {
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(status(address, patience))
+        Box::pin(self.monitor.status(address, patience))
     }
 
     fn admin(&self) -> Option<&dyn Admin> {
@@ -115,15 +103,15 @@ impl System for Store {
     }
 
     fn replica(&self, address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
-        Box::pin(replica::read(address))
+        Box::pin(self.monitor.replica(address))
     }
 
     fn member_lists(&self, address: SocketAddr) -> BoxFuture<'_, Option<Vec<MemberList>>> {
-        Box::pin(replica::member_lists(address))
+        Box::pin(async move { Some(replica::member_lists(&self.monitor.groups(address).await?)) })
     }
 
     fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
-        Box::pin(replica::applied(address))
+        Box::pin(async move { Some(replica::applied(&self.monitor.groups(address).await?)) })
     }
 
     fn client(&self, _node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {

@@ -1,23 +1,22 @@
 //! Reads the state of one node, its lists of members, and its position in each log.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::ops::Bound;
 
 use proto::admin::StatusResponse;
-use proto::client::{Client, ClientOptions, Keys, ReadMode};
+use proto::client::{Client, ClientError, Keys, ReadMode};
 
-use crate::{MemberList, ReplicaState, STATUS_PATIENCE};
+use crate::{MemberList, ReplicaState};
 
 /// The last applied entry of each group that has a replica on this node.
-pub(super) async fn applied(address: SocketAddr) -> Option<BTreeMap<String, u64>> {
+pub(super) fn applied(statuses: &[StatusResponse]) -> BTreeMap<String, u64> {
     let position =
-        |status: StatusResponse| (format!("group {}, entry", status.group), status.applied);
-    Some(statuses(address).await?.into_iter().map(position).collect())
+        |status: &StatusResponse| (format!("group {}, entry", status.group), status.applied);
+    statuses.iter().map(position).collect()
 }
 
-pub(super) async fn member_lists(address: SocketAddr) -> Option<Vec<MemberList>> {
-    Some(statuses(address).await?.iter().filter_map(member_list).collect())
+pub(super) fn member_lists(statuses: &[StatusResponse]) -> Vec<MemberList> {
+    statuses.iter().filter_map(member_list).collect()
 }
 
 /// A change of members takes effect between its commit and its application, so the list belongs to
@@ -29,33 +28,23 @@ fn member_list(status: &StatusResponse) -> Option<MemberList> {
     is_settled.then(|| MemberList::new(*group, *applied, members))
 }
 
-async fn statuses(address: SocketAddr) -> Option<Vec<StatusResponse>> {
-    let options = ClientOptions::single_attempt(STATUS_PATIENCE);
-    let mut client = Client::new(vec![address.to_string()], options);
-    let mut statuses = Vec::new();
-    for group in client.status().await.ok()?.groups {
-        statuses.push(client.status_of_group(group).await.ok()?);
-    }
-    Some(statuses)
-}
-
 /// None if the state changes between two pages, or if the store has several groups and therefore no
 /// single revision. The caller limits the time.
-pub(super) async fn read(address: SocketAddr) -> Option<ReplicaState> {
-    let mut client = Client::new(vec![address.to_string()], ClientOptions::new());
-    let mut page = client.scan_page(Keys::all(), 0, ReadMode::Local).await.ok()?;
+pub(super) async fn read(client: &mut Client) -> Result<Option<ReplicaState>, ClientError> {
+    let mut page = client.scan_page(Keys::all(), 0, ReadMode::Local).await?;
     let mut state = ReplicaState { revision: page.header.revision, ..ReplicaState::default() };
     while !page.is_merged() && page.header.revision == state.revision {
         for (key, it) in &page.found {
             state.insert(key, it.revision, (&it.value, it.version, it.lease));
         }
         if !page.more {
-            return Some(state);
+            return Ok(Some(state));
         }
-        let rest = Keys::range((Bound::Excluded(page.found.pop()?.0), Bound::Unbounded));
-        page = client.scan_page(rest, 0, ReadMode::Local).await.ok()?;
+        let Some((last, _)) = page.found.pop() else { break };
+        let rest = Keys::range((Bound::Excluded(last), Bound::Unbounded));
+        page = client.scan_page(rest, 0, ReadMode::Local).await?;
     }
-    None
+    Ok(None)
 }
 
 #[cfg(test)]
