@@ -8,6 +8,7 @@
 //!
 //! A timed step asks for its permission in its own thread. The tracer holds a step at an event until it
 //! is armed from here. The run measures the recoveries, and says when the time of an episode has come.
+//! With `--await-recovery` it postpones a late episode and all later episodes, and skips none.
 
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,15 @@ use crate::record::{FaultOutcome, FaultRecord, OPTIONAL};
 
 /// Least time between the planned end of an episode and the start of the next one.
 pub const EPISODE_GAP: Duration = Duration::from_millis(500);
+
+/// The parameter of a record with the nanoseconds by which its episode was postponed.
+const POSTPONED: &str = "postponed";
+
+/// The time by which a fault was due later than its step says.
+#[doc(hidden)]
+pub fn postponement(record: &FaultRecord) -> Duration {
+    Duration::from_nanos(record.parameters[POSTPONED].as_u64().unwrap_or(0))
+}
 
 /// Whether a step waits for an event of the leader.
 pub fn awaits_leader(plan: &[PlannedFault]) -> bool {
@@ -58,6 +68,8 @@ pub struct Sequence {
     state: Mutex<State>,
     changed: Condvar,
     unconfirmed: watch::Sender<Option<Healed>>,
+    /// The same as `changed`, for tasks.
+    changes: watch::Sender<()>,
     pub(crate) quiet: QuietPeriods,
 }
 
@@ -76,9 +88,18 @@ struct State {
     progress: Vec<Progress>,
     /// For each episode whose time has come, whether it has begun.
     admitted: Vec<bool>,
+    /// For each of those episodes, the time by which it was postponed.
+    delays: Vec<Duration>,
     /// The last heal, until the recovery from it is confirmed.
     unconfirmed: Option<Healed>,
     has_ended: bool,
+}
+
+impl State {
+    /// An episode that is not decided yet has the delay so far.
+    fn delay(&self, episode: usize) -> Duration {
+        self.delays.get(episode).or(self.delays.last()).copied().unwrap_or_default()
+    }
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -170,7 +191,54 @@ impl Sequence {
     /// Ends the wait for the events of earlier episodes. Begins the next one if the cluster has
     /// recovered from all faults, and skips it otherwise.
     pub fn decide_next_episode(&self) {
+        self.decide_postponed_episode(Duration::ZERO);
+    }
+
+    /// The same for an episode that is due `delay` after its planned start.
+    #[doc(hidden)]
+    pub fn decide_postponed_episode(&self, delay: Duration) {
         let mut state = self.state.lock();
+        let is_ready = self.give_up_events(&mut state) && self.has_recovered(&state);
+        let further = delay.saturating_sub(state.delays.last().copied().unwrap_or_default());
+        if !further.is_zero() && self.steps.iter().any(|step| step.strike.is_some()) {
+            // A world that does not answer has ended.
+            let _ = requests::send::<()>(&Request::PostponeStrikes(further));
+        }
+        state.admitted.push(is_ready);
+        state.delays.push(delay);
+        self.advance(&mut state);
+    }
+
+    /// Waits until the next episode can begin. A recovery causes events too, so the steps of earlier
+    /// episodes wait for their events until then.
+    #[doc(hidden)]
+    pub async fn ready(&self) {
+        let mut changes = self.changes.subscribe();
+        loop {
+            {
+                let mut state = self.state.lock();
+                if state.has_ended || self.has_recovered(&state) && self.give_up_events(&mut state)
+                {
+                    return;
+                }
+            }
+            // The sender is a part of `self`.
+            let _ = changes.changed().await;
+        }
+    }
+
+    /// The time by which an episode was postponed.
+    #[doc(hidden)]
+    pub fn delay_of_episode(&self, position: usize) -> Duration {
+        self.state.lock().delay(position)
+    }
+
+    pub(crate) fn delay_of_step(&self, index: usize) -> Duration {
+        self.steps.get(index).map_or(Duration::ZERO, |step| self.delay_of_episode(step.episode))
+    }
+
+    /// Ends the wait for the events of earlier episodes. False if an event has just come.
+    fn give_up_events(&self, state: &mut State) -> bool {
         let next = state.admitted.len();
         let mut has_just_struck = false;
         for (step, progress) in self.steps.iter().zip(&mut state.progress) {
@@ -180,9 +248,11 @@ impl Sequence {
                 has_just_struck |= !progress.is_over;
             }
         }
-        let is_ready = !has_just_struck && state.unconfirmed.is_none() && self.is_calm(&state);
-        state.admitted.push(is_ready);
-        self.advance(&mut state);
+        !has_just_struck
+    }
+
+    fn has_recovered(&self, state: &State) -> bool {
+        state.unconfirmed.is_none() && self.is_calm(state)
     }
 
     /// Has a value while no fault is in force or due, and the recovery is not confirmed yet.
@@ -200,7 +270,10 @@ impl Sequence {
     /// Heals all faults of a run that `began` at this time, and skips those that are due before `until`.
     /// Returns whether the heal came in time.
     pub fn stop_faults(&self, began: Instant, until: Instant) -> bool {
-        let due = self.steps.iter().filter(|step| began + step.start < until);
+        let due = self
+            .steps
+            .iter()
+            .filter(|step| began + step.start + self.delay_of_episode(step.episode) < until);
         for index in due.filter_map(|step| step.strike) {
             give_up(index, Some(quiet::REASON));
         }
@@ -240,6 +313,14 @@ impl Sequence {
             state.progress[index].has_begun = true;
             state.progress[index].node = record.targets.first().copied();
             self.advance(&mut state);
+        }
+        let delay = state.delay(step.episode).as_nanos() as u64;
+        if delay > 0 {
+            record.parameters[POSTPONED] = delay.into();
+            // A fault at an event is planned for the time of its event.
+            if step.strike.is_none() || record.installed_time.is_none() {
+                record.planned_time += delay;
+            }
         }
         if record.reason.as_deref() == Some(quiet::REASON) {
             record.parameters[OPTIONAL] = true.into();
@@ -325,6 +406,7 @@ impl Sequence {
         self.unconfirmed
             .send_if_modified(|told| std::mem::replace(told, unconfirmed) != unconfirmed);
         self.changed.notify_all();
+        self.changes.send_replace(());
     }
 
     /// Whether each step of the episodes that have begun is over, or depends on an event.

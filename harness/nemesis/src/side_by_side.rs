@@ -152,7 +152,11 @@ impl Injector {
             return finish();
         };
         let follows_another = self.sequence.follows_another(index);
-        let start = if follows_another { self.began.elapsed() } else { planned.start };
+        let start = if follows_another {
+            self.began.elapsed()
+        } else {
+            planned.start + self.sequence.delay_of_step(index)
+        };
         let stop = start + (planned.stop - planned.start);
         let may_retry = |pause| signals.recv_timeout(pause) == Err(RecvTimeoutError::Timeout);
         let install = || {

@@ -34,7 +34,7 @@ pub(crate) fn of(
     let mut leaders = BTreeSet::new();
     for (number, sample) in roles.iter().enumerate() {
         for (node, now) in sample.nodes.iter().filter(|(node, _)| is_involved(node)) {
-            if now.role != "leader" {
+            if !now.leads() {
                 leaders.remove(node);
             } else if leaders.insert(*node) && number > 0 {
                 events.push((sample.time, format!("{node} became the leader")));

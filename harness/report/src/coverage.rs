@@ -149,7 +149,7 @@ pub(crate) fn leader_at(roles: &[RoleSample], time: u64) -> Option<String> {
     // During an election there is no leader; the previous one does not count.
     let (last, before) = roles[..looks].split_last()?;
     let of = |sample: &RoleSample| -> Option<NodeId> {
-        let leaders = sample.nodes.iter().filter(|(_, role)| role.role == "leader");
+        let leaders = sample.nodes.iter().filter(|(_, role)| role.leads());
         leaders.max_by_key(|(_, role)| role.term).map(|(&node, _)| node)
     };
     of(last).or_else(|| before.last().and_then(of)).map(|node| node.to_string())

@@ -181,7 +181,7 @@ pub struct RoleSample {
 /// The times at which another node was first seen to lead.
 pub fn elections(roles: &[RoleSample]) -> Vec<u64> {
     let leader = |sample: &RoleSample| {
-        let leaders = sample.nodes.iter().filter(|(_, it)| it.role == "leader");
+        let leaders = sample.nodes.iter().filter(|(_, it)| it.leads());
         leaders.max_by_key(|(_, it)| it.term).map(|(node, _)| (sample.time, *node))
     };
     let mut leaders: Vec<_> = roles.iter().filter_map(leader).collect();
@@ -199,6 +199,14 @@ pub struct NodeRole {
     /// Index of the last entry that it knows to be committed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed: Option<u64>,
+}
+
+impl NodeRole {
+    /// Whether the node believes that it leads. Some systems call their leader the primary.
+    #[doc(hidden)]
+    pub fn leads(&self) -> bool {
+        matches!(self.role.as_str(), "leader" | "primary")
+    }
 }
 
 /// `results.json`: verdicts with evidence, and the measurements of the report.

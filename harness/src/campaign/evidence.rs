@@ -159,6 +159,7 @@ fn conditions(
     let operations = results.iter().flat_map(|results| &results.operations);
     Conditions {
         system: description["name"].as_str().unwrap_or(&info.system).to_owned(),
+        nodes: info.options["nodes"].as_u64().and_then(|nodes| nodes.try_into().ok()),
         had: Needs {
             faults: kinds.iter().filter_map(|kind| FaultClass::of(kind)).collect(),
             settings: settings.map(str::to_owned).chain(options).collect(),

@@ -18,7 +18,7 @@ use crate::failure::Evidence;
 use crate::run::RunSpec;
 
 /// Duration of a run besides its time limit: start, last operations, judging.
-const OVERHEAD: Duration = Duration::from_secs(12);
+pub(crate) const OVERHEAD: Duration = Duration::from_secs(12);
 /// Whole duration of a short sealed run.
 const SHORT_RUN: Duration = Duration::from_secs(3);
 /// Time between two looks for short runs that take too long.
@@ -81,6 +81,7 @@ impl Limits {
 
 /// A job whose run has ended.
 pub(crate) struct EndedJob {
+    pub(crate) job: Job,
     pub(crate) run: ChildRun,
     pub(crate) record: RunRecord,
     pub(crate) evidence: Evidence,
@@ -134,7 +135,9 @@ pub(crate) fn execute(
             signal.filter(|_| running.job.is_short).inspect(|_| running.signals += 1)
         });
         let has_short_run = pool.running().any(|running| running.job.is_short);
-        let next_look = has_short_run.then(|| Instant::now() + OVERRUN_INTERVAL);
+        // `more` may hold a run back until the machine has room.
+        let may_get_more = pool.has_free_slot() && waiting.is_empty() && limits.deadline.is_some();
+        let next_look = (has_short_run || may_get_more).then(|| Instant::now() + OVERRUN_INTERVAL);
         let next_signal = late_signals.peek().and_then(|late| limits.time_of(late));
         pool.wait(next_signal.into_iter().chain(next_look).min())?;
         while let Some((running, run)) = pool.take_ended() {
@@ -188,7 +191,7 @@ fn finish(root: &Path, running: Running, run: ChildRun) -> EndedJob {
             running.out.display()
         );
     }
-    EndedJob { run, record, evidence, is_late: running.is_late }
+    EndedJob { job: running.job, run, record, evidence, is_late: running.is_late }
 }
 
 impl Job {

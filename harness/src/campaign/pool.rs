@@ -78,10 +78,19 @@ pub(crate) struct ChildRun {
     pub(crate) results: Option<Results>,
     /// Whether this process was asked to stop meanwhile.
     pub(crate) interrupted: bool,
+    began_at: jiff::Timestamp,
     pub(crate) took: Duration,
+    /// The CPU time of all its processes.
+    pub(crate) cpu: Duration,
 }
 
 impl ChildRun {
+    /// The time until the nodes of a real run served and its clients were open.
+    pub(crate) fn start_of_cluster(&self) -> Option<Duration> {
+        let serving = i128::from(self.results.as_ref()?.facts.began_at?);
+        Some(Duration::from_nanos((serving - self.began_at.as_nanosecond()).try_into().ok()?))
+    }
+
     pub(crate) fn outcome(&self, faults: Faults) -> Outcome {
         Outcome::new(self.exit, self.results.as_ref(), faults)
     }
@@ -146,6 +155,7 @@ struct Started<T> {
 struct ChildEnd {
     status: ExitStatus,
     took: Duration,
+    cpu: Duration,
 }
 
 /// The files that get the output of a run.
@@ -272,8 +282,13 @@ impl<'a, T> Pool<'a, T> {
             self.signal(signal);
         }
         for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
-            run.end =
-                run.child.try_wait()?.map(|status| ChildEnd { status, took: run.began.elapsed() });
+            // The kernel adds the CPU time of a child when the child is reaped.
+            let before = crate::host::cpu_time();
+            run.end = run.child.try_wait()?.map(|status| ChildEnd {
+                status,
+                took: run.began.elapsed(),
+                cpu: crate::host::cpu_time().saturating_sub(before),
+            });
         }
         Ok(())
     }
@@ -308,8 +323,9 @@ impl<'a, T> Pool<'a, T> {
 
     /// Removes the run at this position, if it has ended.
     fn take(&mut self, position: usize) -> Option<(T, ChildRun)> {
-        let ChildEnd { status, took } = self.started.get(position)?.end?;
-        let Started { tag, out, held, interrupted, .. } = self.started.remove(position)?;
+        let ChildEnd { status, took, cpu } = self.started.get(position)?.end?;
+        let Started { tag, out, held, interrupted, began, .. } = self.started.remove(position)?;
+        let began_at = jiff::Timestamp::now() - began.elapsed();
         if let Some(Streams { mut stdout, mut stderr }) = held {
             // A reader that has gone does not change the verdict.
             let _ = stderr.rewind().and_then(|()| io::copy(&mut stderr, &mut io::stderr()));
@@ -317,7 +333,10 @@ impl<'a, T> Pool<'a, T> {
         }
         let folder = out.as_ref().and_then(|out| std::fs::canonicalize(out.join(LATEST)).ok());
         let results = folder.as_ref().and_then(|folder| recorded_run::results(folder).ok());
-        Some((tag, ChildRun { exit: exit(status), out, folder, results, interrupted, took }))
+        Some((
+            tag,
+            ChildRun { exit: exit(status), out, folder, results, interrupted, began_at, took, cpu },
+        ))
     }
 }
 

@@ -31,13 +31,6 @@ pub(crate) fn complete_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
     first_seed(spec, seed, has_time_to_act)
 }
 
-/// The first seed from this one on whose plan has staged variants only.
-pub(crate) fn staged_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
-    first_seed(spec, seed, |_, plan| {
-        plan.iter().all(|planned| planned.fault.length_min().is_some())
-    })
-}
-
 /// Whether this kind has two turns, or one that no slow heal or election after another fault spoils.
 fn has_time_to_act(kind: &str, plan: &[PlannedFault]) -> bool {
     let follows_a_heal = |fault: &PlannedFault| {

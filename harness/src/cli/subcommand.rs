@@ -97,7 +97,7 @@ pub(super) enum Subcommand {
     /// Try all interleavings of a small cluster of the built-in store, up to a bound
     #[cfg(feature = "simulation")]
     ModelCheck(simulation::worlds::ModelCheckArgs),
-    /// Measure the CPU time that `hunt` needs for each planted bug of its benchmark
+    /// Measure the CPU time that `hunt` needs for each planted or published bug
     #[cfg(all(debug_assertions, feature = "planted-bugs"))]
     #[command(hide = true)]
     BenchHunt(crate::search::benchmark::BenchmarkSpec),

@@ -36,6 +36,8 @@ pub(crate) struct EarlyFailure {
 pub(crate) struct Conditions {
     /// The name of the system in its description.
     pub(crate) system: String,
+    /// The number of nodes; none in the searches of earlier releases.
+    pub(crate) nodes: Option<u16>,
     /// The classes of the faults that began, and all settings.
     pub(crate) had: Needs,
     /// The kinds of those faults.

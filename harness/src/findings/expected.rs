@@ -38,6 +38,8 @@ pub(crate) struct Stage<'a> {
     pub(crate) night: &'a Path,
     pub(crate) subject: &'a Subject,
     pub(crate) bug: Option<&'a str>,
+    /// The programs, if they are not those of each scenario.
+    pub(crate) programs: Option<&'a Path>,
     pub(crate) accepted: &'a Accepted,
 }
 
@@ -87,6 +89,7 @@ impl EntryReport {
         let Some(scenario) = &entry.scenario else { return Ok(Vec::new()) };
         let mut spec = stage.subject.applied_to(RunSpec::with_steps_of(scenario)?);
         spec.bug = stage.bug.map(str::to_owned);
+        spec.programs = stage.programs.map(Path::to_owned).or(spec.programs.take());
         // A fault at another event is no test of this defect.
         spec.near = None;
         let oracle = Oracle {

@@ -16,7 +16,9 @@ use crate::run::prepare::moved;
 use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::run::sealed_world::near;
 use crate::run::{RunSpec, failures};
-use crate::scenario::{BegunStep, Identity, Scenario, ScenarioError, Step, triggered_at};
+use crate::scenario::{
+    BegunStep, Identity, Scenario, ScenarioError, Step, time_in_steps, triggered_at,
+};
 use crate::usage::BadUsage;
 
 /// Options that a reader wants to see, also with their default values.
@@ -214,13 +216,16 @@ pub(crate) fn hide_folders(scenario: &mut Scenario) {
     }
 }
 
-/// The steps of a run, without those whose event never came, as far as they changed nothing.
+/// The steps of a run, without those whose event never came, as far as they changed nothing. Their
+/// times are without postponements.
 pub(crate) fn begun_steps(spec: &RunSpec, faults: &[FaultRecord]) -> Vec<BegunStep> {
     // There a step has a part in the times and nodes of others.
     let keeps_all = spec.episodes || spec.steps.iter().any(Step::is_dependent);
     let begun = spec.steps.iter().enumerate().filter_map(|(position, step)| {
         let trigger = step.trigger();
-        let time = triggered_at(&spec.steps, position, faults).map(Duration::from_nanos);
+        let time = triggered_at(&spec.steps, position, faults)
+            .map(Duration::from_nanos)
+            .map(|time| time_in_steps(faults, time));
         let has_part = time.is_some() || trigger.is_none_or(|trigger| trigger.kind.is_of_socket());
         (has_part || keeps_all)
             .then(|| BegunStep { step: step.clone(), time: time.unwrap_or(step.at) })

@@ -1,6 +1,9 @@
 //! Nodes whose clients only read. A write makes a node talk to its leader, and so can hide that it
 //! has been left behind. `--without-operations` drops operations in the same way. Pure.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use systems::{Adapter, only_reads};
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, EventKind, Process, Value};
@@ -18,22 +21,35 @@ pub(crate) fn refusal(description: &Adapter, workload: &Workload) -> Option<&'st
     (!has_reads).then_some("the workload has no reads")
 }
 
+/// Lets all clients write while a recovery lacks a write. The only node that takes writes may be a
+/// read-only node by now.
+#[derive(Debug, Clone, Default)]
+pub(in crate::run) struct Exception(Arc<AtomicBool>);
+
+impl Exception {
+    pub(in crate::run) fn set(&self, applies: bool) {
+        self.0.store(applies, Ordering::Relaxed);
+    }
+}
+
 /// Drops the writes of the workers that `only_read` marks, and all operations with the functions
 /// `left_out`.
 pub(in crate::run) fn limit(
     generator: Box<dyn Generator>,
     only_read: Vec<bool>,
+    exception: Exception,
     left_out: Vec<String>,
 ) -> Box<dyn Generator> {
     if !only_read.contains(&true) && left_out.is_empty() {
         return generator;
     }
-    Box::new(Limited { generator, only_read, left_out })
+    Box::new(Limited { generator, only_read, exception, left_out })
 }
 
 struct Limited {
     generator: Box<dyn Generator>,
     only_read: Vec<bool>,
+    exception: Exception,
     left_out: Vec<String>,
 }
 
@@ -41,7 +57,9 @@ impl Generator for Limited {
     fn next(&mut self, worker: usize) -> Invocation {
         for _ in 0..DROPPED_MAX {
             let invocation = self.generator.next(worker);
-            let is_allowed = !self.only_read[worker] || only_reads(invocation.f, &invocation.value);
+            let is_allowed = !self.only_read[worker]
+                || self.exception.0.load(Ordering::Relaxed)
+                || only_reads(invocation.f, &invocation.value);
             if is_allowed && self.left_out.iter().all(|f| f != invocation.f) {
                 return invocation;
             }

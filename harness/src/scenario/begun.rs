@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nemesis::sequence::postponement;
 use record::FaultRecord;
 
 use super::step::Step;
@@ -21,7 +22,7 @@ impl BegunStep {
         let begun = steps.iter().enumerate().filter_map(|(position, step)| {
             let is_own = |fault: &&FaultRecord| {
                 fault.kind == step.fault
-                    && Duration::from_nanos(fault.planned_time) == step.at
+                    && Duration::from_nanos(fault.planned_time) == step.at + postponement(fault)
                     && fault.parameters.get(record::EVENT).is_none()
             };
             let time = match step.is_at_event() {
@@ -42,4 +43,17 @@ impl BegunStep {
             _ => Step { at: self.time, ..self.step.clone() },
         }
     }
+}
+
+/// The time in the steps of a run that corresponds to a time of the run. They differ after an episode
+/// was postponed.
+pub(crate) fn time_in_steps(faults: &[FaultRecord], time: Duration) -> Duration {
+    let due = |fault: &FaultRecord| Duration::from_nanos(fault.planned_time);
+    let earlier = faults.iter().filter(|fault| due(fault) <= time);
+    let delay = earlier.map(postponement).max().unwrap_or_default();
+    let waiting = faults.iter().filter(|fault| postponement(fault) > delay);
+    let just_before = |fault: &FaultRecord| {
+        due(fault).saturating_sub(postponement(fault) + Duration::from_millis(1))
+    };
+    waiting.map(just_before).fold(time.saturating_sub(delay), Duration::min)
 }

@@ -30,7 +30,7 @@ mod order;
 mod plan;
 mod step;
 
-pub(crate) use begun::BegunStep;
+pub(crate) use begun::{BegunStep, time_in_steps};
 pub use expand::expand;
 pub use file::{Scenario, ScenarioError};
 pub(crate) use identity::{Damage, Identity, Rate, Symptom};

@@ -10,6 +10,7 @@ use report::recorded_run::RecordedRun;
 
 use super::corpus::Corpus;
 use super::findings::Findings;
+use super::places::Places;
 use super::plan::{Common, Plan};
 use super::space::Space;
 use super::strategy::Search;
@@ -88,7 +89,7 @@ pub(crate) fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Resu
             seed,
             space,
             world: Some(spec.world),
-            jobs: 1,
+            places: Places::Jobs(1),
             common,
             without: Vec::new(),
         }),
@@ -119,7 +120,12 @@ impl Confirmer<'_> {
                 ..Job::new(&name, self.scenario.clone(), seed, name.clone())
             });
         }
-        let job = self.search.next(&mut self.corpus, &Findings::default());
+        let job = self.search.next(
+            &mut self.corpus,
+            &Findings::default(),
+            self.question.spec.world,
+            Duration::MAX,
+        );
         // The load and the settings stay as they were recorded.
         let drawn = &job.spec;
         let recorded =
@@ -129,6 +135,7 @@ impl Confirmer<'_> {
             .nodes(drawn.nodes)
             .steps(drawn.steps.clone())
             .episodes(drawn.episodes)
+            .await_recovery(drawn.await_recovery)
             .ending(drawn.ending);
         let spec = spec
             .faults(&drawn.faults)
@@ -154,6 +161,7 @@ impl Confirmer<'_> {
         if let Some((started, folder)) = started.zip(run.folder.as_ref())
             && let Ok(read) = RecordedRun::read(folder)
         {
+            self.corpus.learn_switches(&started, &read, &self.search.plan.space, &[], false);
             let observed = sealed_world::observed(folder).ok();
             self.corpus.learn_faults(
                 &started,

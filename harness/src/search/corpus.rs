@@ -1,9 +1,11 @@
 //! The knowledge of a search from all its runs so far.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use nemesis::fault::ClusterShape;
+use nemesis::sequence::postponement;
 use rand::RngExt;
-use rand::seq::{IndexedMutRandom, SliceRandom};
+use rand::seq::IndexedMutRandom;
 use rand_chacha::ChaCha8Rng;
 
 use report::recorded_run::RecordedRun;
@@ -11,15 +13,18 @@ use sealed::events::Observed;
 use serde::{Deserialize, Serialize};
 
 use super::chain::Survey;
+use super::chain::faults::{self, Choice};
 use super::coverage::Coverage;
 use super::function_coverage::FunctionCoverage;
-use super::load::turn_cost;
-use super::maps::join_maps;
+use super::load;
+use super::measured::Measured;
 use super::sites::{Sites, Source};
 use super::space::Space;
+use super::steering::Steering;
 use super::strategy::Started;
+use super::switches::{Kind, Pairs};
 use super::trial::Trial;
-use crate::run::combined;
+use crate::failure::Signature;
 use crate::scenario::BegunStep;
 
 /// The beginning of the behaviours that are assertions.
@@ -28,8 +33,6 @@ pub(super) const REACHED: &str = "assertion ";
 const VARIED_SHARE_MAX: f64 = 0.3;
 /// Most runs to vary that a merged search keeps.
 const MERGED_PARENTS_MAX: usize = 1_000;
-/// A dear workload begins with this share, so that the others have their first turns before it.
-const DEAR_FIRST_SHARE: f64 = 0.6;
 /// So many new functions count like one new behaviour.
 const FUNCTIONS_IN_BEHAVIOUR: usize = 10;
 
@@ -47,17 +50,16 @@ pub(super) struct Corpus {
     pub(super) coverage: Coverage,
     parents: Vec<Parent>,
     pub(super) behaviours: BTreeSet<String>,
-    /// Number of trials that were drawn, and of those that belonged to the sweep.
+    /// Number of trials that were drawn.
     pub(super) trials: u64,
-    pub(super) swept: usize,
+
     /// Number of chains of episodes among them, and of those with a long outage.
     pub(super) chains: u64,
     pub(super) outages: u64,
     pub(super) survey: Survey,
-    /// Number of trials with each kind of fault.
-    trials_with: BTreeMap<String, u64>,
-    /// The turns that each workload had. One that shares its trial gets fewer operations, but all faults.
-    shares: BTreeMap<String, f64>,
+    pub(super) pairs: Pairs,
+    pub(super) steering: Steering,
+    pub(super) measured: Measured,
     #[serde(rename = "reach")]
     pub(super) function_coverage: FunctionCoverage,
     /// Searches of earlier releases have theirs in another form, and learn them again.
@@ -73,12 +75,12 @@ impl Corpus {
         self.survey = self.survey.max(other.survey);
         if other.trials > self.trials {
             self.trials = other.trials;
-            self.swept = other.swept;
+            self.measured = other.measured;
             self.chains = other.chains;
             self.outages = other.outages;
         }
-        join_maps(&mut self.trials_with, other.trials_with, |own, other| *own = other.max(*own));
-        join_maps(&mut self.shares, other.shares, |own, other| *own = other.max(*own));
+        self.pairs.join(other.pairs);
+        self.steering.join(other.steering);
         self.function_coverage.join(other.function_coverage);
         self.sites.join(other.sites);
         for parent in other.parents {
@@ -97,21 +99,14 @@ impl Corpus {
         self.chains += u64::from(trial.spec.episodes);
         self.outages += u64::from(started.chain.has_outage);
         self.survey = started.chain.survey.unwrap_or(self.survey);
-        for kind in trial.kinds() {
-            *self.trials_with.entry(kind.to_owned()).or_default() += 1;
-        }
-        let workloads: Vec<&str> = combined::parts(&trial.spec.workload).collect();
-        for &workload in &workloads {
-            *self.shares.entry(workload.to_owned()).or_default() +=
-                turn_cost(workload) / (workloads.len() as f64).sqrt();
-        }
+        self.pairs.add_planned(&started.switches);
         for attempt in &started.chain.attempts {
             self.sites.count_try(&attempt.site, attempt.window);
         }
     }
 
-    /// Learns from a run: its combinations, and its functions and sites if it was `observed`. One
-    /// with a violation gives no sites, because their causes would lead to the violation again.
+    /// Learns from a run: its times, and its functions and sites if it was `observed`. A run in which a node
+    /// failed gives no sites, because many of them would belong to that failure.
     /// Returns the worth of what was new, in behaviours.
     pub(super) fn learn_faults(
         &mut self,
@@ -119,9 +114,10 @@ impl Corpus {
         run: &RecordedRun,
         observed: Option<&Observed>,
         space: &Space,
-        has_violation: bool,
+        has_failed_node: bool,
     ) -> usize {
         let trial = &started.trial;
+        self.measured.add_history(run);
         let begun = BegunStep::all(&trial.spec.steps, &run.faults);
         for attempt in &started.chain.attempts {
             let has_opened = begun.iter().any(|begun| begun.step == attempt.step);
@@ -135,14 +131,59 @@ impl Corpus {
         if started.watches_functions {
             new += self.function_coverage.add(observed).div_ceil(FUNCTIONS_IN_BEHAVIOUR);
         }
-        if trial.spec.episodes && !has_violation {
+        if trial.spec.episodes && !has_failed_node {
             let options = space.system_options(&with_setup_of(trial, run).spec);
-            let source =
-                Source { trial, options, begun: &begun, roles: &run.facts.roles, observed };
+            let delay = run.faults.iter().map(postponement).max().unwrap_or_default();
+            let source = Source {
+                length: trial.spec.time_limit + delay,
+                failover: self.measured.failover(),
+                trial,
+                options,
+                begun: &begun,
+                roles: &run.facts.roles,
+                observed,
+            };
 
             new += self.sites.add(&source, &self.function_coverage);
         }
         new
+    }
+
+    /// Counts the switches that acted in a run, and the failures that later runs should avoid.
+    pub(super) fn learn_switches(
+        &mut self,
+        started: &Started,
+        run: &RecordedRun,
+        space: &Space,
+        failures: &[Signature],
+        has_installed_snapshot: bool,
+    ) {
+        let Started { trial, switches, .. } = started;
+        // A run that was not drawn by this search has no switches.
+        if switches.is_empty() {
+            return;
+        }
+        let begun = BegunStep::all(&trial.all_steps(), &run.faults);
+        let shape =
+            ClusterShape { nodes: space.nodes(&trial.spec), keep_quorum: trial.spec.keep_quorum };
+        let mut had = faults::switches(begun.iter().map(|begun| &begun.step), shape);
+        let catch_up = Choice::CatchUp.switch();
+        had.extend(
+            switches
+                .iter()
+                .filter(|switch| {
+                    !matches!(switch.kind, Kind::Fault | Kind::Class) || **switch == catch_up
+                })
+                .cloned(),
+        );
+        // An operation that was refused may still cause a failure.
+        self.steering.add_run(&had, failures);
+        let mut acted = &had - &load::idle_operations(space, &trial.spec, &run.events);
+        // The logs of most systems do not tell.
+        if !has_installed_snapshot && self.coverage.has_seen_installation {
+            acted.remove(&catch_up);
+        }
+        self.pairs.add_acted(&acted);
     }
 
     /// Adds the behaviours of a run of this trial. Returns the number of new ones.
@@ -154,42 +195,6 @@ impl Corpus {
         let count = new.len();
         self.behaviours.extend(new);
         count
-    }
-
-    /// These kinds of fault, those that the fewest trials had first.
-    pub(super) fn kinds_in_turn(
-        &self,
-        kinds: &[&'static str],
-        rng: &mut ChaCha8Rng,
-    ) -> Vec<&'static str> {
-        let mut kinds = kinds.to_vec();
-        kinds.shuffle(rng);
-        kinds.sort_by_key(|kind| self.trials_with(kind));
-        kinds
-    }
-
-    pub(super) fn trials_with(&self, kind: &str) -> u64 {
-        self.trials_with.get(kind).copied().unwrap_or(0)
-    }
-
-    /// These workloads, those with the least share so far first. Untried ones keep their order.
-    pub(super) fn workloads_in_turn(
-        &self,
-        workloads: &[&'static str],
-        rng: &mut ChaCha8Rng,
-    ) -> Vec<&'static str> {
-        let mut workloads = workloads.to_vec();
-        // With some chance, so that the same ones do not stay together.
-        let mut thousandths = |share: &f64| ((share + rng.random_range(0.0..0.6)) * 1e3) as u64;
-        workloads.sort_by_cached_key(|name| {
-            let unless_tried = (turn_cost(name) > 1.0).then_some(&DEAR_FIRST_SHARE);
-            self.shares.get(*name).or(unless_tried).map(&mut thousandths)
-        });
-        workloads
-    }
-
-    pub(super) fn has_tried(&self, workload: &str) -> bool {
-        self.shares.contains_key(workload)
     }
 
     /// Now and then, one of the runs with an assertion that fit.

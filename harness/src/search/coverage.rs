@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nemesis::record::{FaultOutcome, FaultRecord};
 use platform::NodeId;
 use report::results::{RoleSample, elections};
+use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::maps::join_maps;
@@ -37,6 +38,19 @@ pub(super) struct Coverage {
     /// Number of changes of the leader.
     #[serde(default)]
     pub(super) elections: u64,
+    #[serde(default)]
+    pub(super) has_seen_installation: bool,
+    #[serde(default)]
+    counts: FaultCounts,
+}
+
+/// The faults that were due in the runs of a search.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct FaultCounts {
+    due: u64,
+    /// The faults that waited for an event in vain, and the other faults that were skipped.
+    missed_events: u64,
+    skipped: u64,
 }
 
 /// The combinations of one kind of fault that no run has reached.
@@ -57,6 +71,14 @@ impl Coverage {
         installed: &[(u64, NodeId)],
     ) {
         let with = |outcome| faults.iter().filter(move |fault| fault.outcome == outcome);
+        self.has_seen_installation |= !installed.is_empty();
+        self.counts.due += faults.len() as u64;
+        for fault in with(FaultOutcome::Skipped) {
+            match fault.parameters.get(record::EVENT) {
+                Some(_) => self.counts.missed_events += 1,
+                None => self.counts.skipped += 1,
+            }
+        }
         let unconfirmed = with(FaultOutcome::Indeterminate).chain(with(FaultOutcome::Skipped));
         let skipped: BTreeMap<_, _> = unconfirmed.map(|fault| (&fault.kind, fault)).collect();
         for (kind, fault) in skipped {
@@ -70,7 +92,7 @@ impl Coverage {
         let elections = elections(roles);
         self.elections += elections.len() as u64;
         let mut all_roles = roles.iter().flat_map(|sample| sample.nodes.values());
-        self.has_seen_leader |= all_roles.any(|node| node.role == "leader");
+        self.has_seen_leader |= all_roles.any(|node| node.leads());
         let elections = elections.into_iter().map(|time| (time, ELECTION));
         let installations = installed.iter().map(|&(time, _)| (time, INSTALLATION));
         let events: Vec<(u64, &str)> = elections.chain(installations).collect();
@@ -107,6 +129,10 @@ impl Coverage {
         self.longest_outage = self.longest_outage.max(other.longest_outage);
         self.has_seen_leader |= other.has_seen_leader;
         self.elections += other.elections;
+        self.has_seen_installation |= other.has_seen_installation;
+        self.counts.due += other.counts.due;
+        self.counts.missed_events += other.counts.missed_events;
+        self.counts.skipped += other.counts.skipped;
         join_maps(&mut self.met, other.met, Extend::extend);
         join_maps(&mut self.skipped, other.skipped, |(runs, _), (other_runs, _)| {
             *runs = other_runs.max(*runs);
@@ -118,6 +144,22 @@ impl Coverage {
         self.skipped.clear();
         self.longest_outage = 0;
         self.elections = 0;
+        self.counts = FaultCounts::default();
+    }
+
+    /// Such as `400 were due, of which 3 were skipped and 9 missed their event; 41 changes of the leader`.
+    pub(super) fn totals(&self) -> Option<String> {
+        let [due, skipped, missed] =
+            [self.counts.due, self.counts.skipped, self.counts.missed_events].map(words::count);
+        let changes = self
+            .has_seen_leader
+            .then(|| format!("; {} of the leader", words::counted(self.elections, "change")));
+        (self.counts.due > 0).then(|| {
+            format!(
+                "{due} were due, of which {skipped} were skipped and {missed} missed their event{}",
+                changes.unwrap_or_default()
+            )
+        })
     }
 
     /// False for a fault that this system or machine does not seem to have.

@@ -1,43 +1,65 @@
-//! Draws one run of a search: its purpose, and then its workloads, options and faults. Pure.
+//! Draws one run of a search: its purpose, and then its workloads, settings, load and faults. Pure.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use nemesis::fault::ClusterShape;
+use platform::disk::DiskModel;
 use rand::RngExt;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
+use systems::ReadMode;
 
+use super::chain::faults::{self, Choice};
 use super::chain::{self, Outline, Purpose};
 use super::corpus::Corpus;
 use super::load;
 use super::plan::{Plan, Technique};
 use super::sites::{Sites, Window};
 use super::strategy::Started;
-use super::trial::{Course, Ranges, STRONG, Trial};
-use crate::run::World;
+use super::switches::{Chooser, Kind, Offer, Switch, Switches};
+use super::trial::Trial;
+use crate::run::spec::{Ending, FinalReads};
+use crate::run::{RunSpec, World, combined};
 
-/// Share of the real runs that are chains. The others have their faults in intervals.
-const REAL_CHAIN_SHARE: f64 = 0.5;
-/// Whether the sealed chains are there for windows, in turn. A system with known defects probably has
-/// more that need no window.
-const WINDOW_TURNS: &[bool] = &[true, true, false, true, false];
-const WINDOW_TURNS_WITH_DEFECTS: &[bool] = &[false, true, false];
-/// A kind of fault with fewer trials is in the first episode of the next broad chain.
-const TRIALS_MIN: u64 = 5;
-/// Chance that a chain may have a strong kind of fault. Without some, the others reach further.
-const STRONG_SHARE: f64 = 0.6;
-/// The kinds that are drawn so many times as often as others.
-const USUAL_KINDS: [&str; 3] = ["partition", "pause", "kill"];
-const USUAL_WEIGHT: usize = 3;
-/// Number of kinds in a chain whose turn it is, and their weight.
-const DUE_KINDS: usize = 3;
-const DUE_WEIGHT: usize = 2;
-/// The first chains are short. In a long one several shallow defects would show at once.
-const SHORT_CHAINS: u64 = 4;
-/// One of so many chains has a long outage, beginning with the third.
+/// Most switches that a run leaves out, or tries to leave out, because of known failures.
+const LEFT_OUT_MAX: usize = 24;
+/// Most workloads of a run, and of a run that is there for its injection points.
+const WORKLOADS_MAX: usize = 4;
+const LEAN_WORKLOADS: usize = 2;
+/// One of so many runs has a long outage, beginning with the third run.
 const OUTAGE_EVERY: u64 = 10;
 const FIRST_OUTAGE: u64 = 2;
-/// Their lengths in seconds, which take turns. They outlast timeouts of 5, 10, 15, 30 and 60 s.
-const OUTAGES: [u64; 6] = [18, 13, 35, 18, 13, 65];
+/// Their lengths in seconds, which take turns. They outlast timeouts of 10, 15, 30 and 60 s.
+const OUTAGES: [u64; 6] = [18, 35, 13, 18, 13, 65];
+/// A run lasts for at least so many failovers, and a real run for so many starts of its cluster. The
+/// recovery limit is at least as long.
+const SLOW_FACTOR: u32 = 3;
+/// With fewer operations per second, faults would meet none.
+const RATE_MIN: f64 = 10.0;
+
+/// The planned size of a run.
+#[derive(Debug, Clone, Copy)]
+struct Size {
+    length: Duration,
+    /// On three nodes. A sealed operation takes about 3 ms of CPU time, and a real operation half of that.
+    operations: f64,
+    is_heavy: bool,
+}
+
+/// A light load makes faults cheap. Only under a heavy load do queues fill and readers fall behind.
+const LIGHT: Size = Size { length: Duration::from_secs(16), operations: 600.0, is_heavy: false };
+const HEAVY: Size = Size { length: Duration::from_secs(6), operations: 1_500.0, is_heavy: true };
+const REAL: Size = Size { length: Duration::from_secs(14), operations: 5_000.0, is_heavy: true };
+
+impl Size {
+    fn offer(self, weight: f64) -> Offer<Size> {
+        Offer {
+            value: self,
+            switch: Kind::Load.named(if self.is_heavy { "heavy" } else { "light" }),
+            weight,
+        }
+    }
+}
 
 /// The inputs for drawing a run.
 pub(super) struct Draw<'a> {
@@ -46,44 +68,100 @@ pub(super) struct Draw<'a> {
     pub(super) world: World,
     /// An earlier run whose options, workloads and kinds of fault it takes.
     pub(super) parent: Option<&'a Trial>,
-    /// Whether the system has known defects.
-    pub(super) expects_violation: bool,
+    /// A workload that still lacks a verdict. It gets a short run of its own.
+    pub(super) unjudged: Option<&'a str>,
+    /// The longest run that fits into the budget.
+    pub(super) length_max: Duration,
 }
 
 impl<'a> Draw<'a> {
+    /// If the run would probably end in a known failure, it is drawn again with the same random numbers
+    /// and without one suspect of that failure.
     pub(super) fn run(&self, rng: &mut ChaCha8Rng) -> Started {
-        let Draw { plan, corpus, world, parent, expects_violation } = *self;
-        let space = &plan.space;
-        let mut usable = space.faults(world);
-        usable.retain(|kind| corpus.coverage.is_usable(kind));
-        let due = corpus.kinds_in_turn(&usable, rng);
-        let is_chain = plan.has(Technique::Episodes)
-            && space.slow_start.is_none()
-            && (world == World::Sealed || rng.random_bool(REAL_CHAIN_SHARE));
-        let purpose = is_chain.then(|| self.purpose(rng));
-        let mut trial = parent.cloned().unwrap_or_else(|| self.trial(purpose, &usable, &due, rng));
-        trial.fit(space);
-        let Some(purpose) = purpose else { return Started { trial, ..Started::default() } };
-
-        let untried = due
-            .first()
-            .copied()
-            .filter(|kind| corpus.trials_with(kind) < TRIALS_MIN && parent.is_none());
-        let palette = match parent {
-            Some(parent) => due.into_iter().filter(|kind| parent.kinds().contains(kind)).collect(),
-            None => palette(&due, rng),
+        let avoided = self.corpus.steering.avoided(rng);
+        let purpose = self.purpose(rng);
+        let numbers: u64 = rng.random();
+        let without = |left_out: &Switches| {
+            self.without(purpose, left_out, &mut rand::SeedableRng::seed_from_u64(numbers))
         };
+        let mut left_out = Switches::new();
+        let mut tried = Switches::new();
+        let mut started = without(&left_out);
+        while tried.len() < LEFT_OUT_MAX {
+            let risks = avoided.iter().filter(|suspects| suspects.is_subset(&started.switches));
+            let mut suspects: Vec<&Switch> =
+                risks.flat_map(|suspects| suspects.difference(&tried)).collect();
+            suspects.shuffle(rng);
+            let Some(suspect) = suspects.into_iter().min_by_key(|switch| switch.kind).cloned()
+            else {
+                break;
+            };
+            left_out.insert(suspect.clone());
+            let other = without(&left_out);
+            let has_faults = other.trial.spec.episodes == started.trial.spec.episodes;
+            if has_faults && !other.switches.contains(&suspect) {
+                started = other;
+            } else {
+                left_out.remove(&suspect);
+            }
+            tried.insert(suspect);
+        }
+        started
+    }
+
+    fn without(&self, purpose: Purpose<'_>, left_out: &Switches, rng: &mut ChaCha8Rng) -> Started {
+        let Draw { plan, corpus, world, parent, .. } = *self;
+        let space = &plan.space;
+        let mut chooser = Chooser { pairs: &corpus.pairs, left_out, chosen: Switches::new() };
+        let mut trial = parent.cloned().unwrap_or_else(|| self.trial(purpose, &mut chooser, rng));
+        chooser.chosen = &load::switches(space, &trial.spec) | &space.switches(&trial.spec);
+
+        let mut usable = space.faults_of_run(&trial.spec);
+        usable.retain(|kind| {
+            corpus.coverage.is_usable(kind)
+                && faults::classes(kind)
+                    .chain([Choice::Plain(kind).switch()])
+                    .all(|switch| chooser.allows(&switch))
+                && parent.is_none_or(|parent| parent.kinds().contains(kind))
+        });
+        let sizes = match purpose {
+            _ if world == World::Real => vec![REAL.offer(1.0)],
+            Purpose::Broad => vec![LIGHT.offer(2.0), HEAVY.offer(1.0)],
+            _ => vec![LIGHT.offer(1.0)],
+        };
+        let size = chooser.take(&sizes, rng).unwrap_or(LIGHT);
+        let failover = if space.nodes(&trial.spec) > 1 {
+            corpus.measured.failover()
+        } else {
+            super::measured::FAILOVER_MIN
+        };
+        let start = if world == World::Real { corpus.measured.start() } else { Duration::ZERO };
+        let length = size.length.max((failover + start) * SLOW_FACTOR);
+        if parent.is_none() {
+            let outage =
+                if let Purpose::Outage(outage) = purpose { outage } else { Duration::ZERO };
+            self.set_load(&mut trial.spec, Size { length: length.max(outage), ..size });
+            self.add_exposures(&mut trial.spec, &usable, rng);
+        }
+        trial.fit(space);
+
         let outline = Outline {
             space,
             purpose,
-            palette,
-            untried,
+            chooser: &chooser,
             usable: &usable,
             sites: self.sites(),
-            is_short: expects_violation || corpus.chains < SHORT_CHAINS,
+            failover,
+            length: if plan.has(Technique::Episodes) { length } else { Duration::ZERO },
+            length_max: self.length_max,
+            upgrades: plan.common.upgrade_to.is_some(),
         };
         let chain = chain::draw(&mut trial, &outline, rng);
-        Started { trial, chain, ..Started::default() }
+        let shape =
+            ClusterShape { nodes: space.nodes(&trial.spec), keep_quorum: trial.spec.keep_quorum };
+        let mut switches = &chooser.chosen | &faults::switches(trial.all_steps().iter(), shape);
+        switches.extend(chain.has_catch_up.then(|| Choice::CatchUp.switch()));
+        Started { trial, chain, switches, ..Started::default() }
     }
 
     fn sites(&self) -> Option<&'a Sites> {
@@ -91,74 +169,111 @@ impl<'a> Draw<'a> {
         has_windows.then_some(&self.corpus.sites)
     }
 
+    /// Every second sealed run is there for injection points.
     fn purpose(&self, rng: &mut ChaCha8Rng) -> Purpose<'a> {
         let corpus = self.corpus;
-        if corpus.chains >= FIRST_OUTAGE + corpus.outages * OUTAGE_EVERY {
-            let seconds = OUTAGES[corpus.outages as usize % OUTAGES.len()];
-            return Purpose::Outage(Duration::from_secs(seconds));
-        }
-        let turns = if self.expects_violation { WINDOW_TURNS_WITH_DEFECTS } else { WINDOW_TURNS };
+        let outage = Duration::from_secs(OUTAGES[corpus.outages as usize % OUTAGES.len()]);
+        let measures_failover = corpus.measured.lacks_failover() && corpus.outages < 2;
+        let is_outage_due =
+            measures_failover || corpus.chains >= FIRST_OUTAGE + corpus.outages * OUTAGE_EVERY;
         match self.sites().filter(|_| self.parent.is_none()) {
+            _ if self.unjudged.is_some() => Purpose::Verdict,
+            _ if is_outage_due && outage < self.length_max => {
+                Purpose::Outage(outage.max(corpus.measured.failover() * 3 / 2))
+            }
             Some(_) if !corpus.survey.is_complete => Purpose::Survey(corpus.survey.episodes),
-            Some(sites) if turns[corpus.chains as usize % turns.len()] => {
+            Some(sites) if rng.random() => {
                 sites.draw(&Window::ALL, |_, _| true, rng).map_or(Purpose::Broad, Purpose::Windows)
             }
             _ => Purpose::Broad,
         }
     }
 
-    /// Its workloads and options, with faults in intervals.
+    /// Its workloads, options and settings.
     fn trial(
         &self,
-        purpose: Option<Purpose<'_>>,
-        faults: &[&'static str],
-        due: &[&'static str],
+        purpose: Purpose<'_>,
+        chooser: &mut Chooser<'_>,
         rng: &mut ChaCha8Rng,
     ) -> Trial {
         let Draw { plan, corpus, world, .. } = *self;
         let space = &plan.space;
-        let workloads = corpus.workloads_in_turn(&space.workloads, rng);
-        let workload = match plan.has(Technique::Workloads) {
-            true => load::workloads(space, purpose.unwrap_or(Purpose::Broad), &workloads),
-            false => workloads[0].to_owned(),
+        let mut wanted = load::Wanted {
+            space,
+            steering: &corpus.steering,
+            needed: Vec::from_iter(self.unjudged),
+            count_max: match purpose {
+                _ if self.unjudged.is_some() || !plan.has(Technique::Workloads) => 1,
+                Purpose::Survey(_) | Purpose::Windows(_) => LEAN_WORKLOADS,
+                _ => WORKLOADS_MAX,
+            },
         };
-        let is_early = !space.workloads.iter().all(|workload| corpus.has_tried(workload));
-        let course = if is_early || purpose.is_some() { Course::Short } else { Course::draw(rng) };
-        let mut trial =
-            Trial::draw(rng, &Ranges { space, world, workload: &workload, faults, due, course });
-        let options = match purpose {
-            Some(Purpose::Survey(_)) => Some(space.first_options()),
-            Some(Purpose::Windows(first)) => Some(first.cause.options.clone()),
-            Some(Purpose::Outage(_)) => Some(BTreeMap::new()),
-            _ => None,
-        };
-        if let Some(options) = options {
-            trial = space.with_options(&trial, &options).unwrap_or(trial);
-            trial = space.with_fewest_nodes(trial);
+        if let Purpose::Windows(first) = purpose {
+            wanted.needed.extend(first.cause.needed_workloads());
         }
-        load::set_rate(&mut trial, space, purpose, rng);
-        if plan.has(Technique::Workloads) && !matches!(purpose, Some(Purpose::Survey(_))) {
-            load::vary(&mut trial, space, purpose.is_some(), rng);
+        let mut spec = wanted.choose(RunSpec::default().world(world).faults("none"), chooser, rng);
+        spec.keys = if rng.random_ratio(1, 3) { 1 } else { 3 };
+        spec.vary_load = rng.random_ratio(1, 3)
+            && plan.has(Technique::Workloads)
+            && !matches!(purpose, Purpose::Survey(_) | Purpose::Verdict);
+        let local_reads = &space.description.hunt().local_reads;
+        if combined::parts(&spec.workload).any(|part| local_reads.iter().any(|name| name == part)) {
+            spec.read_mode = ReadMode::Local;
         }
-        trial
-    }
-}
+        if world == World::Sealed && space.faults(world).contains(&"power-loss") {
+            // With disks that can fail, a triggered fault can take the power.
+            spec.disk_model = Some(DiskModel::Ext4);
+        }
+        let slowest = corpus.measured.start().max(corpus.measured.failover());
+        spec.recovery_limit =
+            spec.recovery_limit.max(Duration::from_secs((slowest * SLOW_FACTOR).as_secs()));
 
-/// The kinds of fault of one chain, each as often as its weight. `due` has all kinds in the order of
-/// their turns.
-fn palette(due: &[&'static str], rng: &mut ChaCha8Rng) -> Vec<&'static str> {
-    let mut kinds = Vec::new();
-    for (position, &kind) in due.iter().enumerate() {
-        let weight = match kind {
-            _ if position < DUE_KINDS => DUE_WEIGHT,
-            _ if !STRONG.contains(&kind) || !rng.random_bool(STRONG_SHARE) => 0,
-            _ if USUAL_KINDS.contains(&kind) => USUAL_WEIGHT,
-            _ => 1,
+        let trial = Trial::drawn(space.choose(&spec, chooser, rng), space);
+        let options = match purpose {
+            Purpose::Survey(_) => space.first_options(),
+            Purpose::Windows(first) => first.cause.options.clone(),
+            Purpose::Outage(_) => Default::default(),
+            Purpose::Broad | Purpose::Verdict => return trial,
         };
-        kinds.extend(std::iter::repeat_n(kind, weight));
+        space.with_options(space.with_fewest_nodes(trial), &options)
     }
-    if kinds.is_empty() {
-        kinds.extend(due.first());
+
+    /// Each workload gets the rate of a run, so the whole rate is divided between them.
+    fn set_load(&self, spec: &mut RunSpec, size: Size) {
+        let space = &self.plan.space;
+        let workloads = load::workloads_of(space, spec);
+        let count = workloads.len().max(1) as f64;
+        spec.bursts = !size.is_heavy && self.plan.has(Technique::Workloads);
+        if space.names("rate") {
+            spec.rate = if count > 1.0 { (spec.rate / count).ceil() } else { spec.rate };
+            return;
+        }
+        let nodes = f64::from(space.nodes(spec).max(3));
+        let wanted = size.operations * 3.0 / nodes / size.length.as_secs_f64();
+        let clients = workloads.iter().map(|workload| workload.clients_per_key).sum::<usize>()
+            * usize::from(spec.keys);
+        let served = self.corpus.measured.rate_of_client().map(|rate| rate * clients as f64);
+        // A cluster needs spare capacity to catch up.
+        let whole = served.map_or(wanted, |served| wanted.min(served / 2.0)).max(RATE_MIN);
+        spec.rate = (whole / count).ceil();
     }
-    kinds
+
+    /// Draws the ways to bring hidden damage to light.
+    fn add_exposures(&self, spec: &mut RunSpec, usable: &[&str], rng: &mut ChaCha8Rng) {
+        spec.compare_every = Some(Duration::from_millis(if rng.random() { 500 } else { 2_000 }));
+        if self.unjudged.is_some() {
+            return;
+        }
+        let endings = [
+            usable.contains(&"kill").then_some(Ending::Restart),
+            usable.contains(&"power-loss").then_some(Ending::PowerLoss),
+        ];
+        let endings = Vec::from_iter(endings.into_iter().flatten());
+        spec.ending = endings.choose(rng).copied().filter(|_| rng.random()).unwrap_or(Ending::None);
+        // These reads can take more operations than the rest of the run.
+        if rng.random_ratio(1, 8) && usable.contains(&"transfer") {
+            spec.final_reads = FinalReads::EachLeader;
+        }
+        spec.read_only_nodes = rng.random_ratio(1, 4).into();
+    }
 }

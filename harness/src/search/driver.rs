@@ -1,5 +1,6 @@
 //! Makes the runs and the simulations of a search, and records their results.
 
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -21,7 +22,7 @@ use super::triage::Deadlines;
 use super::{acceptance, bug_report, junit, page, summary, terminal};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::{INDEX, JUNIT};
-use crate::campaign::jobs::{EndedJob, Job, Limits, execute, expected};
+use crate::campaign::jobs::{EndedJob, Job, Limits, ends_by, execute, expected};
 use crate::campaign::pool::cores;
 use crate::campaign::shards::ShardRun;
 use crate::findings::accepted::Accepted;
@@ -125,12 +126,14 @@ impl Hunt {
             self.lock().state.ledger().begin_anew();
         }
         self.search(runs, budget)?;
+        self.repeat_alone(runs)?;
         if !budget.search.is_zero() && budget.cpu.is_none() {
             self.make_up_for_misses(runs, budget)?;
             self.try_entries(runs, entries)?;
         }
         let explained_by = Instant::now() + budget.explaining;
         self.finish_triage(runs, budget)?;
+        self.repeat_alone(runs)?;
 
         let shared = &mut *self.lock();
         let is_idle = shared.state.runs == runs_before && !runs.is_stopped();
@@ -146,7 +149,7 @@ impl Hunt {
             || self.has_lost_simulation.load(Ordering::Relaxed)
             || stays_unfinished;
         self.save(shared, false)?;
-        let jobs = shared.search.plan.jobs.min(cores());
+        let jobs = shared.search.plan.places.busy().min(cores());
         explain(runs, &self.folder, &mut shared.state, &shared.accepted, explained_by, jobs)?;
         self.save(shared, true)?;
 
@@ -168,8 +171,12 @@ impl Hunt {
 
     /// Makes the runs, and the simulations beside them.
     fn search(&self, runs: &ChildRuns, budget: Budget) -> anyhow::Result<()> {
+        let jobs = {
+            let plan = &self.lock().search.plan;
+            plan.places.jobs_max(plan.world)
+        };
         let limits = Limits {
-            jobs: self.lock().search.plan.jobs,
+            jobs,
             deadline: Some(self.began + budget.search),
             grace: Some(budget.grace),
             reruns: 0,
@@ -208,8 +215,9 @@ impl Hunt {
             }
             #[cfg(not(feature = "simulation"))]
             let _ = scope;
-            let more = || self.next(budget).into_iter().collect();
-            let made = execute(runs, &self.folder, self.retries(), limits, more, done);
+            let mut retries = self.retries();
+            let more = || self.next(budget, &mut retries).into_iter().collect();
+            let made = execute(runs, &self.folder, Vec::new(), limits, more, done);
             self.has_ended.store(true, Ordering::Relaxed);
             made
         });
@@ -224,7 +232,18 @@ impl Hunt {
         let longest =
             trials.map(|trial| expected(&search.plan.common.run(trial))).max().unwrap_or_default();
         let deadline = Some(Instant::now() + (longest * DECIDING_RUNS).max(DECIDING_MIN));
-        Limits { jobs: search.plan.jobs, deadline, grace: Some(budget.grace), reruns: 0 }
+        Limits { jobs: search.plan.places.busy(), deadline, grace: Some(budget.grace), reruns: 0 }
+    }
+
+    /// Makes the runs that still wait for an idle machine, until the exit code no longer depends on them.
+    fn repeat_alone(&self, runs: &ChildRuns) -> anyhow::Result<()> {
+        while !runs.is_stopped() && self.lock().state.findings.counting().next().is_none() {
+            let Some(job) = self.lock().alone.waiting.pop_front() else { break };
+            execute(runs, &self.folder, vec![job], Limits::ONE_AT_A_TIME, Vec::new, |ended| {
+                self.take(ended)
+            })?;
+        }
+        Ok(())
     }
 
     /// Gives each workload that has only missed, and each cluster that did not start, a few more attempts.
@@ -263,8 +282,14 @@ impl Hunt {
             let Some((report, subject)) = report.zip(search.plan.common.subject.as_ref()) else {
                 continue;
             };
-            let stage =
-                Stage { runs, night: &self.folder, subject, bug: state.bug.as_deref(), accepted };
+            let stage = Stage {
+                runs,
+                night: &self.folder,
+                subject,
+                bug: state.bug.as_deref(),
+                programs: search.plan.common.programs.as_deref(),
+                accepted,
+            };
             let failed = report.try_scenario(position, &stage)?;
             state.experiments += u64::from(report.runs);
 
@@ -277,8 +302,11 @@ impl Hunt {
 
     /// The part of the budget that experiments and repetitions may still take.
     fn left_for_findings(intake: &Intake, budget: Budget) -> Duration {
+        if budget.cpu.is_some_and(|cpu| intake.cpu_on_findings >= cpu / PARTS_OF_BUDGET) {
+            return Duration::ZERO;
+        }
         (budget.search / PARTS_OF_BUDGET)
-            .saturating_sub(intake.on_findings / intake.search.plan.jobs as u32)
+            .saturating_sub(intake.on_findings / intake.search.plan.places.busy() as u32)
     }
 
     /// Makes the experiments that the search has left, in half of the time for explaining. A search that
@@ -324,7 +352,7 @@ impl Hunt {
     }
 
     /// The runs of the origin's findings, with which a new search begins.
-    fn retries(&self) -> Vec<Job> {
+    fn retries(&self) -> VecDeque<Job> {
         let Intake { state, search, accepted, .. } = &mut *self.lock();
         let findings =
             if state.runs == 0 { state.inherited_findings().to_vec() } else { Vec::new() };
@@ -345,32 +373,54 @@ impl Hunt {
         shared
     }
 
-    fn next(&self, budget: Budget) -> Option<Job> {
+    /// The next run, if the machine has room for it and it ends in time.
+    fn next(&self, budget: Budget, retries: &mut VecDeque<Job>) -> Option<Job> {
         let intake = &mut *self.lock();
-        if intake.has_given_up() || budget.cpu.is_some_and(|cpu| self.cpu() >= cpu) {
+        let end = self.began + budget.search;
+        let fits = |job: &Job| ends_by(&job.spec, job.is_short, end);
+        if intake.has_given_up()
+            || intake.alone.is_running
+            || budget.cpu.is_some_and(|cpu| self.cpu() >= cpu)
+        {
             return None;
         }
+        let job = if intake.alone.waiting.front().is_some_and(fits) {
+            intake.alone.is_running = intake.search.is_idle();
+            intake.alone.waiting.pop_front_if(|_| intake.alone.is_running)?
+        } else {
+            let world = intake
+                .search
+                .free_world(&intake.state.corpus, end.saturating_duration_since(Instant::now()))?;
+            retries.retain(fits);
+            retries.pop_front().or_else(|| self.next_of_search(intake, world, budget))?
+        };
+        intake.search.occupy(&job);
+        Some(job)
+    }
+
+    /// A run about a finding, or else a new run in this world.
+    fn next_of_search(&self, intake: &mut Intake, world: World, budget: Budget) -> Option<Job> {
         let end = self.began + budget.search;
         let left = Hunt::left_for_findings(intake, budget);
         let Intake { state, search, triage, unstarted, .. } = intake;
-        let wants_more =
-            budget.findings.is_none_or(|enough| state.findings.counting().count() < enough);
-        let deadlines = Deadlines { experiments: end.min(Instant::now() + left), suspects: end };
         let repetition =
             (!left.is_zero()).then(|| search.next_repetition(&state.corpus, &mut state.findings));
-        if let Some(job) = repetition.flatten() {
+        if let Some(job) = repetition.flatten().filter(|job| ends_by(&job.spec, job.is_short, end))
+        {
             return Some(job);
         }
-        if !wants_more {
+        if budget.findings.is_some_and(|enough| state.findings.counting().count() >= enough) {
             return None;
         }
+        let deadlines = Deadlines { experiments: end.min(Instant::now() + left), suspects: end };
         let fits = |job: &mut Job| Instant::now() + expected(&job.spec) + budget.grace <= end;
-        if let Some(job) = unstarted.pop_front_if(fits).or_else(|| triage.next(state, deadlines)) {
-            return Some(job);
-        }
-        let job = search.next(&mut state.corpus, &state.findings);
-        let Some(start) = search.plan.space.slow_start else { return Some(job) };
-        (self.began.elapsed() + start + expected(&job.spec) <= budget.search).then_some(job)
+        let job = unstarted.pop_front_if(fits).or_else(|| triage.next(state, deadlines));
+        let time_left = end.saturating_duration_since(Instant::now());
+        Some(
+            job.unwrap_or_else(|| {
+                search.next(&mut state.corpus, &state.findings, world, time_left)
+            }),
+        )
     }
 
     fn take(&self, mut ended: EndedJob) -> anyhow::Result<()> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use report::{recorded_run, terminal, words};
 use serde::{Deserialize, Serialize};
@@ -129,6 +130,9 @@ pub(super) struct Finding {
     pub(super) confirmed: u32,
     #[serde(skip)]
     is_being_repeated: bool,
+    /// The time of its sealed run at which a repetition may stop. None once that has not been enough.
+    #[serde(skip)]
+    pub(super) visible_at: Option<Duration>,
     /// Whether its files show it as it is now.
     #[serde(skip)]
     pub(super) is_written: bool,
@@ -171,8 +175,13 @@ impl Finding {
 
     fn new(run: &JudgedRun<'_>, group: &Group) -> Finding {
         let folder = Some(run.folder.to_owned());
-        let occurrence =
-            Occurrence { run: run.evidence.clone(), own: group.signatures(), times: 1, folder };
+        let occurrence = Occurrence {
+            run: run.evidence.clone(),
+            own: group.signatures(),
+            times: 1,
+            folder,
+            cpu_seconds: Some(crate::host::cpu_time().as_secs_f64()),
+        };
         Finding::shown_by(run.root, run.folder, &group.lead)
             .with_occurrences(Occurrences::from(vec![occurrence]))
     }
@@ -191,6 +200,7 @@ impl Finding {
 
     fn shown_by(root: &Path, below: &str, failure: &Failure) -> Finding {
         let folder = root.join(below);
+        let in_sealed_world = repetition::ended(&folder).is_some();
         let scenario = command_line::quoted(folder.join(crate::scenario::FILE).as_os_str());
         Finding {
             title: title::of(failure, &recorded_run::faults(&folder).unwrap_or_default()),
@@ -202,7 +212,12 @@ impl Finding {
             command: command_line::with_arguments(&[format!("--scenario {scenario}")]),
             folder: Some(below.to_owned()),
             seed: recorded_run::info(&folder).map_or(0, |info| info.seed),
-            in_sealed_world: repetition::ended(&folder).is_some(),
+            in_sealed_world,
+            visible_at: failure
+                .span
+                .as_ref()
+                .filter(|_| in_sealed_world && failure.signature.workload.is_some())
+                .map(|span| Duration::from_millis(span.end.div_ceil(1_000_000))),
             ..Finding::of(failure.signature.clone())
         }
     }
@@ -251,8 +266,14 @@ impl Finding {
         self.needs = None;
         self.times = self.times.max(1);
         if let Some((own, run)) = own.zip(evidence::of_run(&run).ok()) {
-            self.occurrences =
-                vec![Occurrence { run, own, times: self.times, folder: Some(folder) }].into();
+            self.occurrences = vec![Occurrence {
+                run,
+                own,
+                times: self.times,
+                folder: Some(folder),
+                cpu_seconds: None,
+            }]
+            .into();
         }
         // Earlier releases could shrink a run to another failure.
         let shows_lead =
@@ -459,8 +480,10 @@ impl Finding {
     /// Counts a repetition, with the failures that it had.
     pub(super) fn end_repetition(&mut self, failures: &[Signature]) {
         self.is_being_repeated = false;
-        self.repeated += 1;
-        self.confirmed += u32::from(failures.iter().any(|seen| self.is_about(seen)));
+        let is_confirmed = failures.iter().any(|seen| self.is_about(seen));
+        // A run that stopped early refutes nothing.
+        self.repeated += u32::from(self.visible_at.take().is_none() || is_confirmed);
+        self.confirmed += u32::from(is_confirmed);
         self.is_written = false;
     }
 

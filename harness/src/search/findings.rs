@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use platform::output;
 use report::words;
@@ -21,6 +22,8 @@ pub(super) struct Repetition<'a> {
     pub(super) seed: u64,
     /// A name that no other repetition has.
     pub(super) name: String,
+    /// The time by which the run had shown all its findings.
+    pub(super) stop_at: Option<Duration>,
 }
 
 /// All findings.
@@ -148,8 +151,13 @@ impl Findings {
         for known in self.0.iter_mut().filter(|known| known.has_run(&trial, seed)) {
             known.start_repetition();
         }
-        let name = format!("{}-{number}", position + 1);
-        Some(Repetition { trial: self.0[position].trial()?, seed, name })
+        let ends =
+            self.0.iter().filter(|known| known.has_run(&trial, seed)).map(|known| known.visible_at);
+        let stop_at =
+            ends.collect::<Option<Vec<Duration>>>().and_then(|ends| ends.into_iter().max());
+        let name =
+            format!("{}-{number}{}", position + 1, if stop_at.is_some() { "-short" } else { "" });
+        Some(Repetition { trial: self.0[position].trial()?, seed, name, stop_at })
     }
 
     /// Counts a repetition of a run, with the failures that it had.

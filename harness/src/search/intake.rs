@@ -10,15 +10,17 @@ use report::assertions::Assertions;
 use report::node_log;
 use report::recorded_run::RecordedRun;
 
+use super::alone::{self, Alone};
 use super::behaviour::behaviour;
 use super::corpus::{REACHED, with_setup_of};
 use super::finding::{Finding, JudgedRun};
+use super::places::Places;
 use super::state::State;
 use super::status;
 use super::strategy::{Search, Started};
 use super::triage::Triage;
 use crate::campaign::jobs::{EndedJob, Job};
-use crate::failure::{Evidence, Faults, START};
+use crate::failure::{CRASH, Evidence, Faults, START, Signature};
 use crate::findings::accepted::Accepted;
 use crate::findings::green::{RETRIES_MAX, Standing};
 use crate::run::sealed_world::{self, repetition};
@@ -39,6 +41,8 @@ pub(super) struct Intake {
     pub(super) unstarted: VecDeque<Job>,
     /// The time that experiments and repetitions have taken, summed over their runs.
     pub(super) on_findings: Duration,
+    pub(super) cpu_on_findings: Duration,
+    pub(super) alone: Alone,
     /// Whether a cluster has started. Until then, the machine or the description may be at fault.
     has_started: bool,
     not_made_in_a_row: u32,
@@ -65,6 +69,8 @@ impl Intake {
             accepted,
             unstarted: VecDeque::new(),
             on_findings: Duration::ZERO,
+            cpu_on_findings: Duration::ZERO,
+            alone: Alone::default(),
             has_started,
             not_made_in_a_row: 0,
             is_shard,
@@ -83,13 +89,18 @@ impl Intake {
         ended: &mut EndedJob,
         inspect: impl FnOnce(&Started, &EndedJob) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        let is_needed = if self.triage.is_running(&ended.record.case) {
-            let is_needed = self.triage.end(&mut self.state.findings, ended);
-            self.take_news(ended);
-            is_needed
-        } else {
-            let started = self.search.ended(&ended.record.case).unwrap_or_default();
-            if ended.record.repetition {
+        self.search.release(&ended.job, ended.run.took);
+        if alone::is_alone(&ended.job) {
+            self.alone.is_running = false;
+            if ended.run.results.is_some() && !ended.is_late {
+                self.state.ledger().forget(&alone::subject(&ended.job));
+            }
+        }
+        let is_example = self.triage.end(&mut self.state.findings, ended);
+        let started = self.search.ended(&ended.record.case);
+        let mut is_needed = self.withhold_recovery(ended, started.as_ref()) || is_example;
+        match started {
+            Some(started) if ended.record.repetition => {
                 self.state.experiments += 1;
                 self.state.findings.add_repetition(
                     &started.trial,
@@ -97,12 +108,13 @@ impl Intake {
                     &ended.evidence.failures,
                 );
                 self.take_news(ended);
-                false
-            } else {
-                inspect(&started, ended)?;
-                self.take_drawn(&started, ended)
             }
-        };
+            Some(started) => {
+                inspect(&started, ended)?;
+                is_needed |= self.take_drawn(&started, ended);
+            }
+            None => self.take_news(ended),
+        }
         let unused = ended
             .record
             .folder
@@ -113,6 +125,25 @@ impl Intake {
             let _ = std::fs::remove_dir_all(self.root.join(folder));
         }
         Ok(())
+    }
+
+    /// Returns whether the run has to be made again alone.
+    fn withhold_recovery(&mut self, ended: &mut EndedJob, started: Option<&Started>) -> bool {
+        if self.search.plan.places == Places::Jobs(1) {
+            return false;
+        }
+        let remaining = self.accepted.remaining(&ended.evidence);
+        let is_settled = |failure: &Signature| {
+            !remaining.contains(failure)
+                || self.state.findings.counting().any(|known| known.occurrences.has(failure))
+        };
+        let Some(job) = self.alone.withhold(ended, is_settled) else { return false };
+        let reason = "it missed its limit beside other runs, and was not repeated alone";
+        self.state.ledger().add(&alone::subject(job), &Standing::Missed(reason.to_owned()));
+        if let Some(started) = started {
+            self.search.adopt(job, started.clone());
+        }
+        true
     }
 
     pub(super) fn findings_of(&self, EndedJob { record, evidence, .. }: &EndedJob) -> Vec<Finding> {
@@ -155,6 +186,7 @@ impl Intake {
     /// A run about a finding repeats a known failure by design, but it may meet another failure.
     fn take_news(&mut self, ended: &EndedJob) {
         self.on_findings += ended.run.took;
+        self.cpu_on_findings += ended.run.cpu;
         let mut found = self.findings_of(ended);
         let known = || self.state.findings.0.iter().filter(|known| known.accepted.is_none());
         found.retain(|new| {
@@ -182,18 +214,8 @@ impl Intake {
         self.judge_start(started, ended);
         let standing = self.count(started, ended);
         let found = self.findings_of(ended);
-        self.search.steering.add_run(trial);
-        let known = found.iter().find_map(|new| {
-            self.state.findings.page_for(new).filter(|known| known.accepted.is_none())
-        });
-        let entry = ended
-            .evidence
-            .spoilers()
-            .find_map(|failure| self.accepted.entry_for(failure, &ended.evidence));
-        if let Some(needs) =
-            known.map(|known| known.needs.clone()).or(entry.map(|entry| Some(entry.needs())))
-        {
-            self.search.steering.add_loss(trial, needs.as_ref());
+        if !ended.job.spec.is_sealed() {
+            self.state.corpus.measured.add_real_run(&ended.run);
         }
         if let Some(folder) = &ended.run.folder {
             self.learn(folder, started, &ended.evidence, &standing);
@@ -241,7 +263,10 @@ impl Intake {
             evidence.failures.push(failure.signature);
             return;
         }
-        evidence.failures.clear();
+        // A crash is no matter of time, so it counts even if the next attempt starts.
+        evidence
+            .failures
+            .retain(|other| other.check == CRASH && self.has_started && is_in_used_world);
         if is_in_used_world {
             self.state
                 .ledger()
@@ -256,7 +281,7 @@ impl Intake {
     fn count(
         &mut self,
         started: &Started,
-        EndedJob { run, record, evidence, is_late }: &EndedJob,
+        EndedJob { run, record, evidence, is_late, .. }: &EndedJob,
     ) -> Standing {
         let state = &mut self.state;
         let remaining = self.accepted.remaining(evidence);
@@ -322,13 +347,13 @@ impl Intake {
                 .map(|name| format!("{REACHED}{name}")),
         );
         let observed = sealed_world::observed(folder).ok();
-        let is_lost = matches!(standing, Standing::Failed | Standing::Spoiled(_));
+        let has_failed_node = evidence.failures.iter().any(|failure| !failure.is_of_data());
         let further = state.corpus.learn_faults(
             started,
             &read,
             observed.as_ref(),
             &self.search.plan.space,
-            is_lost,
+            has_failed_node,
         );
         state.test_commands.add(&report::commands::executions(folder));
         let installed = node_log::snapshots_installed(folder, &read.facts);
@@ -337,6 +362,16 @@ impl Intake {
             &read.faults,
             &read.facts.roles,
             &installed,
+        );
+        // An accepted failure costs nothing unless it can hide other failures.
+        let mut avoided = self.accepted.remaining(evidence);
+        avoided.extend(evidence.spoilers().cloned());
+        state.corpus.learn_switches(
+            started,
+            &read,
+            &self.search.plan.space,
+            &avoided,
+            !installed.is_empty(),
         );
         let new =
             further + state.corpus.learn_behaviour(with_setup_of(&started.trial, &read), seen);

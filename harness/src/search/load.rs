@@ -1,149 +1,228 @@
-//! Draws the workloads of a run, and their load. Pure.
+//! Chooses the workloads of a run, and their operations. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
-use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use workloads::workload::{Interface, REVISIONS};
+use workloads::history::{Event, EventKind};
+use workloads::workload::{Interface, Workload};
 
-use super::chain::Purpose;
 use super::space::Space;
-use super::trial::Trial;
-use crate::run::{World, combined};
+use super::steering::Steering;
+use super::switches::{Chooser, Kind, Offer, Switch, Switches};
+use crate::run::load::variety::NEVER_DROPPED;
+use crate::run::prepare::fit::without_operations;
+use crate::run::{RunSpec, combined};
 
-/// Most workloads of a run, and of one that is there for its windows.
-const WORKLOADS_MAX: usize = 5;
-const LEAN_WORKLOADS: usize = 2;
-/// A system with few features still gets so many workloads in a run.
-const WORKLOADS_MIN: usize = 3;
-/// Operations in a second of a sealed chain, over all its workloads.
-const BROAD_RATES: [f64; 3] = [45.0, 60.0, 90.0];
-const LEAN_RATE: f64 = 36.0;
-/// Only under a steady, high load does a watch fall behind.
-const REVISIONS_RATE: f64 = 200.0;
+/// The feature whose workloads show every write that is lost or repeated.
+const COLLECTIONS: &str = "collections";
+/// The weight of a workload in which one operation takes about four requests.
+const COSTLY_WEIGHT: f64 = 0.25;
+/// The weight of the operations of a feature that may have a defect. Defects cluster.
+const SUSPECTED_WEIGHT: f64 = 2.0;
+/// Share of the runs that have an optional operation. Half of the runs then have any two.
+const OPTIONAL_SHARE: f64 = 0.7;
 
-/// In other runs several workloads together get so many times the rate of one.
-const SHARED_RATE_FACTOR: f64 = 1.4;
-/// Share of the runs with `--vary-load`.
-const VARIED_SHARE: f64 = 0.4;
-
-/// The turns that a run counts as for a dear workload, and for one that is wanted more often.
-const DEAR_TURNS: f64 = 4.0;
-const FREQUENT_TURNS: f64 = 0.35;
-
-/// A part of a system with code of its own. Workloads of one feature mostly find the same defects.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Feature {
-    Registers,
-    /// These show every write that is lost or repeated.
-    Collections,
-    Transactions,
-    Leases,
-    Watches,
-    /// That of a workload which is not built in.
-    Own(&'static str),
-}
-
-fn feature(space: &Space, name: &'static str) -> Feature {
+/// The part of a system that a workload uses. Workloads of one feature mostly send the same requests.
+fn feature(workload: &Workload) -> &'static str {
     use Interface::*;
-    let offered = space.description.offered_workloads();
-    let built_in = offered.iter().find(|workload| workload.name == name && workload.is_built_in());
-    match built_in.map(|workload| workload.interface) {
-        Some(Register | SizedRegister | KeyValue) => Feature::Registers,
-        Some(MultiRegister | ListAppend | ReadWrite | WriteOnce | Bank) => Feature::Transactions,
-        Some(Lease | Lock | LockSet) => Feature::Leases,
-        Some(Watch) => Feature::Watches,
-        Some(_) => Feature::Collections,
-        None => Feature::Own(name),
+    match workload.interface {
+        _ if !workload.is_built_in() => workload.name,
+        Register | KeyValue => "registers",
+        SizedRegister => "large values",
+        MultiRegister | ListAppend | ReadWrite | WriteOnce | Bank => "transactions",
+        Lease | Lock | LockSet => "leases",
+        Watch => "watches",
+        _ => COLLECTIONS,
     }
 }
 
-/// The number of turns that a run with this workload counts as. One operation of some takes many
-/// requests. Only large values make writes that a disk can tear, and `revisions` covers several
-/// features, but shares no run.
-pub(super) fn turn_cost(workload: &str) -> f64 {
+fn weight(workload: &Workload) -> f64 {
     use Interface::*;
-    match workloads::registry::workload(workload).map(|workload| workload.interface) {
-        Some(Lock | LockSet | Sequential) => DEAR_TURNS,
-        Some(SizedRegister) => FREQUENT_TURNS,
-        _ if workload == REVISIONS.name => FREQUENT_TURNS,
-        _ => 1.0,
-    }
+    if matches!(workload.interface, Lock | LockSet | Sequential) { COSTLY_WEIGHT } else { 1.0 }
 }
 
-/// The workloads that the purpose needs, and one for each further feature, as far as they go together.
-/// `due` has all workloads in the order of their turns.
-pub(super) fn workloads(space: &Space, purpose: Purpose<'_>, due: &[&'static str]) -> String {
-    let feature = |name: &&'static str| feature(space, name);
-    let mut chosen: Vec<&'static str> = Vec::new();
-    let add = |chosen: &mut Vec<&'static str>, name: &'static str| {
-        if !chosen.contains(&name) {
-            chosen.push(name);
-            if chosen.len() > 1 && !combined::can_combine(&space.description, chosen) {
-                chosen.pop();
+fn operation(workload: &Workload, name: &str) -> Switch {
+    Kind::Operation.named(format!("{}/{name}", feature(workload)))
+}
+
+/// The names of all its operations. A test template has none, and counts as one operation.
+fn operations(workload: &'static Workload) -> impl Iterator<Item = &'static str> {
+    let optional = workload.optional_operations().iter().map(|optional| optional.name);
+    workload
+        .required
+        .iter()
+        .copied()
+        .chain(optional)
+        .chain(workload.required.is_empty().then_some(workload.name))
+}
+
+/// The inputs for choosing the workloads of a run.
+pub(super) struct Wanted<'a> {
+    pub(super) space: &'a Space,
+    pub(super) steering: &'a Steering,
+    /// The workloads that the run must have.
+    pub(super) needed: Vec<&'a str>,
+    pub(super) count_max: usize,
+}
+
+impl Wanted<'_> {
+    /// Gives a run workloads with different features, as far as they go together. The second workload
+    /// is a collection, unless the first is.
+    pub(super) fn choose(
+        &self,
+        spec: RunSpec,
+        chooser: &mut Chooser<'_>,
+        rng: &mut ChaCha8Rng,
+    ) -> RunSpec {
+        let mut open = self.space.description.offered_workloads();
+        open.retain(|workload| self.space.workloads.contains(&workload.name));
+        prefer(&mut open, |workload| {
+            self.count_max == 1 && self.needed.contains(&workload.name)
+                || chooser.allows(&Kind::Workload.named(workload.name))
+                    && chooser.allows(&Kind::Feature.named(feature(workload)))
+        });
+        let mut chosen: Vec<&'static Workload> = Vec::new();
+        while chosen.len() < self.count_max {
+            let mut candidates = open.clone();
+            prefer(&mut candidates, |workload| self.needed.contains(&workload.name));
+            prefer(&mut candidates, |workload| {
+                chosen.len() == 1 && feature(workload) == COLLECTIONS
+            });
+            let Some(next) = self.pick(&candidates, chooser, rng) else { break };
+            chosen.push(next);
+            open.retain(|other| {
+                let names =
+                    Vec::from_iter(chosen.iter().chain([other]).map(|workload| workload.name));
+                feature(other) != feature(next)
+                    && combined::can_combine(&self.space.description, &names)
+            });
+        }
+        let names = Vec::from_iter(chosen.iter().map(|workload| workload.name));
+        let spec = self.with_operations(spec.workload(&names.join("+")), &chosen, chooser, rng);
+        chooser.chosen.extend(switches(self.space, &spec));
+        spec
+    }
+
+    /// Draws a kind of operation, and then a workload that has it. So many similar workloads do not
+    /// crowd out a single workload with many kinds of operation.
+    fn pick(
+        &self,
+        workloads: &[&'static Workload],
+        chooser: &Chooser<'_>,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<&'static Workload> {
+        let mut by_operation: BTreeMap<Switch, Offer<Vec<Offer<&'static Workload>>>> =
+            BTreeMap::new();
+        for &workload in workloads {
+            let is_suspected = self.steering.suspects(&Kind::Feature.named(feature(workload)));
+            let weight = weight(workload) * if is_suspected { SUSPECTED_WEIGHT } else { 1.0 };
+            for switch in operations(workload).map(|name| operation(workload, name)) {
+                let offer = by_operation.entry(switch.clone()).or_insert(Offer {
+                    value: Vec::new(),
+                    switch,
+                    weight,
+                });
+                offer.weight = offer.weight.max(weight);
+                offer.value.push(Offer {
+                    value: workload,
+                    switch: Kind::Workload.named(workload.name),
+                    weight,
+                });
             }
         }
-    };
-    let mut most = WORKLOADS_MAX;
-    if let Purpose::Windows(first) = purpose {
-        let is_needed =
-            |name: &&&str| first.cause.needed_workloads().any(|needed| needed == **name);
-        due.iter().filter(is_needed).for_each(|name| add(&mut chosen, name));
+        // An operation that is left out must not change the workload.
+        let chooser =
+            Chooser { pairs: chooser.pairs, left_out: &Switches::new(), chosen: Switches::new() };
+        let offers = Vec::from_iter(by_operation.into_values());
+        let mut workloads = chooser.pick(&offers, rng)?.value.clone();
+        prefer(&mut workloads, |offer| chooser.pairs.is_untried(&offer.switch));
+        Some(chooser.pick(&workloads, rng)?.value)
     }
-    if matches!(purpose, Purpose::Survey(_) | Purpose::Windows(_)) {
-        most = LEAN_WORKLOADS;
-        // Leases and watches cost time even in a lull.
-        let plain = |name: &&&'static str| {
-            matches!(feature(name), Feature::Registers | Feature::Transactions)
-        };
-        let shows_losses =
-            due.iter().find(|name| feature(name) == Feature::Collections && turn_cost(name) == 1.0);
-        for name in shows_losses.into_iter().chain(due.iter().filter(plain)) {
-            if chosen.len() < most {
-                add(&mut chosen, name);
+
+    /// Turns each optional operation on or off, and drops the other operations that are left out.
+    fn with_operations(
+        &self,
+        mut spec: RunSpec,
+        workloads: &[&'static Workload],
+        chooser: &Chooser<'_>,
+        rng: &mut ChaCha8Rng,
+    ) -> RunSpec {
+        let mut with = Vec::new();
+        let mut without =
+            Vec::from_iter(self.space.without_operations.iter().flat_map(|names| names.split(',')));
+        for &workload in workloads {
+            for name in workload.optional_operations().iter().map(|optional| optional.name) {
+                let is_on =
+                    rng.random_bool(OPTIONAL_SHARE) && chooser.allows(&operation(workload, name));
+                if !without.contains(&name) {
+                    if is_on { &mut with } else { &mut without }.push(name);
+                }
+            }
+            // The first two prove a recovery, and the meaning of custom operations is not known.
+            let spare = workload
+                .required
+                .iter()
+                .skip(2)
+                .filter(|name| workload.is_built_in() && !NEVER_DROPPED.contains(name));
+            for name in spare.filter(|name| !chooser.allows(&operation(workload, name))) {
+                without.push(name);
+                if workloads
+                    .iter()
+                    .any(|other| without_operations(other, Some(&without.join(","))).is_err())
+                {
+                    without.pop();
+                }
             }
         }
+        spec.with_operations = (!with.is_empty()).then(|| with.join(","));
+        spec.without_operations = (!without.is_empty()).then(|| without.join(","));
+        spec
     }
-    for name in due {
-        if chosen.len() < most && chosen.iter().all(|other| feature(other) != feature(name)) {
-            add(&mut chosen, name);
-        }
-    }
-    for name in due {
-        if chosen.len() < most.min(WORKLOADS_MIN) {
-            add(&mut chosen, name);
-        }
-    }
-    chosen.join("+")
 }
 
-/// Gives a trial the rate for its purpose, which is none unless it is a chain. Each of its workloads
-/// gets the rate of a run, so that is divided between them.
-pub(super) fn set_rate(
-    trial: &mut Trial,
-    space: &Space,
-    purpose: Option<Purpose<'_>>,
-    rng: &mut ChaCha8Rng,
-) {
-    let workloads = combined::parts(&trial.spec.workload).count() as f64;
-    let whole = match purpose.filter(|_| trial.is_in(World::Sealed)) {
-        _ if space.names("rate") => trial.spec.rate,
-        Some(_) if trial.spec.workload == REVISIONS.name => REVISIONS_RATE,
-        Some(Purpose::Survey(_) | Purpose::Windows(_) | Purpose::Outage(_)) => LEAN_RATE,
-        Some(Purpose::Broad) => *BROAD_RATES.choose(rng).unwrap_or(&LEAN_RATE),
-        None if workloads > 1.0 => trial.spec.rate * SHARED_RATE_FACTOR,
-        None => trial.spec.rate,
-    };
-    trial.spec.rate = if workloads > 1.0 { (whole / workloads).ceil() } else { whole };
+/// Keeps only the preferred items, if there are any.
+fn prefer<T>(items: &mut Vec<T>, is_preferred: impl Fn(&T) -> bool) {
+    if items.iter().any(&is_preferred) {
+        items.retain(is_preferred);
+    }
 }
 
-/// Draws whether the shares and sizes of its operations vary. The load of a sealed chain
-/// follows its faults.
-pub(super) fn vary(trial: &mut Trial, space: &Space, is_chain: bool, rng: &mut ChaCha8Rng) {
-    if !space.names("vary-load") {
-        trial.spec.vary_load = rng.random_bool(VARIED_SHARE);
+pub(super) fn workloads_of(space: &Space, spec: &RunSpec) -> Vec<&'static Workload> {
+    let mut workloads = space.description.offered_workloads();
+    workloads.retain(|workload| combined::parts(&spec.workload).any(|name| name == workload.name));
+    workloads
+}
+
+/// The workloads, features and operations of a run.
+pub(super) fn switches(space: &Space, spec: &RunSpec) -> Switches {
+    let mut switches = Switches::new();
+    for workload in workloads_of(space, spec) {
+        switches
+            .extend([Kind::Workload.named(workload.name), Kind::Feature.named(feature(workload))]);
+        let kept = operations(workload)
+            .filter(|name| spec.left_out_operations().all(|other| other != *name));
+        switches.extend(kept.map(|name| operation(workload, name)));
     }
-    if !space.names("bursts") {
-        trial.spec.bursts =
-            is_chain && trial.is_in(World::Sealed) && trial.spec.workload != REVISIONS.name;
+    switches
+}
+
+/// The operations that never succeeded in a run.
+pub(super) fn idle_operations(space: &Space, spec: &RunSpec, events: &[Event]) -> Switches {
+    let succeeded = events.iter().filter(|event| event.kind == EventKind::Ok);
+    let succeeded = BTreeSet::from_iter(succeeded.map(|event| event.f.as_str()));
+    let mut idle = Switches::new();
+    for workload in workloads_of(space, spec) {
+        let optional = workload
+            .optional_operations()
+            .iter()
+            .filter(|optional| !succeeded.contains(optional.f));
+        let required = workload.required.iter().copied().filter(|f| !succeeded.contains(f));
+        idle.extend(
+            required
+                .chain(optional.map(|optional| optional.name))
+                .map(|name| operation(workload, name)),
+        );
     }
+    idle
 }

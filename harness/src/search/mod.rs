@@ -3,18 +3,20 @@
 //! ```text
 //! Search ── next ──> several workloads, drawn options, and a chain of episodes ──> a run ──┬──┐
 //!   ^                                                                                      │  │
-//!   └── Corpus: whose turn it is; the sites in the nodes' code, and what leads to each <───┘  │
+//!   └── Corpus: the pairs so far; the sites in the nodes' code, and what leads to each <───┘  │
 //! simulated clusters of the store, one after the other ─────> Findings <──────────────────────┘
 //!                                                                └── explain ──> a bug report for each
 //! ```
 //!
 //! The description of the system gives all choices (`space`); no name of a system matters.
-//! Workloads, kinds of fault and the windows of each site take turns, and `untried` says what has had
-//! none. `intake` takes each run that ends, `triage` isolates triggers between the other runs,
+//! A run is a set of `switches`, its times follow from what earlier runs have `measured`, and
+//! `untried` says what no run has had.
+//! `intake` takes each run that ends, `triage` isolates triggers between the other runs,
 //! and `steering` keeps the search away from known findings. The `State` is written every few seconds,
 //! and a later command can continue from it.
 
 mod acceptance;
+mod alone;
 pub(crate) mod archive;
 mod behaviour;
 #[cfg(all(debug_assertions, feature = "planted-bugs"))]
@@ -39,11 +41,14 @@ mod intake;
 mod junit;
 mod load;
 mod maps;
+mod measured;
 pub(crate) mod merge;
 mod occurrences;
 mod page;
+mod places;
 mod plan;
 mod preflight;
+mod scope;
 #[cfg(feature = "simulation")]
 mod simulated;
 mod sites;
@@ -55,7 +60,7 @@ mod status;
 mod steering;
 mod strategy;
 mod summary;
-mod sweep;
+mod switches;
 mod terminal;
 mod test_commands;
 mod triage;

@@ -22,6 +22,9 @@ pub(super) struct Occurrence {
     pub(super) own: Vec<Signature>,
     pub(super) times: u64,
     pub(super) folder: Option<String>,
+    /// The CPU time that the command had used when the first of them ended.
+    #[serde(default)]
+    pub(super) cpu_seconds: Option<f64>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -74,7 +77,11 @@ impl Occurrences {
                 .iter_mut()
                 .find(|seen| new.folder.is_none() && seen.run == new.run && seen.own == new.own)
             {
-                Some(seen) => seen.times += new.times,
+                Some(seen) => {
+                    seen.times += new.times;
+                    seen.cpu_seconds =
+                        seen.cpu_seconds.into_iter().chain(new.cpu_seconds).reduce(f64::min);
+                }
                 None => self.0.extend(has_room.then_some(new)),
             }
         }

@@ -1,9 +1,12 @@
-//! The inputs of a search, and the division of its places between the worlds.
+//! The inputs of a search.
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::places::Places;
 use super::space::Space;
 use super::trial::{INTERVAL_MIN, Trial};
 use crate::run::prepare::subject::Subject;
@@ -18,7 +21,7 @@ const SHORT_RUN: Duration = Duration::from_secs(14);
 pub(crate) enum Technique {
     /// Several workloads in a run, with a random load
     Workloads,
-    /// Chains of episodes, and so their windows
+    /// More than one episode in a run
     Episodes,
     /// Windows at the sites of earlier runs
     Windows,
@@ -32,6 +35,8 @@ pub(super) struct Common {
     pub(super) bug: Option<String>,
     pub(super) time_limit: Option<Duration>,
     pub(super) without_operations: Option<String>,
+    pub(super) programs: Option<PathBuf>,
+    pub(super) upgrade_to: Option<PathBuf>,
 }
 
 impl Common {
@@ -40,8 +45,13 @@ impl Common {
         let mut spec =
             self.subject.iter().fold(trial.spec.clone(), |spec, subject| subject.applied_to(spec));
         spec.bug.clone_from(&self.bug);
-        spec.without_operations =
-            self.without_operations.clone().or(spec.without_operations.take());
+        spec.programs.clone_from(&self.programs);
+        // Only a fault restarts a node.
+        spec.upgrade_to = self.upgrade_to.clone().filter(|_| !trial.kinds().is_empty());
+        if let Some(names) = &self.without_operations {
+            let all = BTreeSet::from_iter(names.split(',').chain(spec.left_out_operations()));
+            spec.without_operations = Some(Vec::from_iter(all).join(","));
+        }
         match self.time_limit {
             Some(limit) if limit < SHORT_RUN => spec.time_limit(limit, INTERVAL_MIN),
             Some(limit) => spec.duration(limit),
@@ -56,8 +66,7 @@ pub(super) struct Plan {
     pub(super) space: Space,
     /// The world of all runs; none for both.
     pub(super) world: Option<World>,
-    /// Number of concurrent runs.
-    pub(super) jobs: usize,
+    pub(super) places: Places,
     pub(super) common: Common,
     pub(super) without: Vec<Technique>,
 }
@@ -72,34 +81,5 @@ impl Plan {
         cfg!(feature = "simulation")
             && self.space.description.hunt().simulation
             && self.world != Some(World::Sealed)
-    }
-
-    /// Number of runs at a time for so many cores.
-    pub(super) fn jobs_on(&self, cores: usize) -> usize {
-        match self.world {
-            // Its runs would meet in one cluster.
-            _ if self.space.description.external.is_some() => 1,
-            Some(_) => cores,
-            // A real run of the store needs less than half of a core, and the sweep takes two places.
-            None if self.simulates() => 2 * cores + 1,
-            None => 2 * cores,
-        }
-    }
-
-    /// Number of real runs at a time. A sealed run keeps a core busy, and a real one mostly waits, so
-    /// each world gets half of the places. The simulation takes the core of one sealed run.
-    pub(super) fn real_places(&self) -> usize {
-        let places = self.jobs;
-        match self.world {
-            Some(World::Real) => places,
-            Some(World::Sealed) => 0,
-            None if self.simulates() => (places.div_ceil(2) + 1).min(places - 1),
-            None => places / 2,
-        }
-    }
-
-    /// Of every three places for real runs, two belong to the sweep until it ends.
-    pub(super) fn sweep_places(&self) -> usize {
-        self.real_places() / 3 * 2
     }
 }

@@ -11,10 +11,12 @@ use platform::output;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use record::program;
-use report::words;
+
 use systems::setup::SetupSpec;
 
+use super::chain::RESTARTS;
 use super::finding::{Finding, JudgedRun};
+use super::measured::Measured;
 use super::plan::Plan;
 use super::trial::{INTERVAL_MIN, Trial};
 use crate::campaign::child_runs::ChildRuns;
@@ -35,10 +37,10 @@ use crate::usage::BadUsage;
 const TIME_LIMIT: Duration = Duration::from_secs(2);
 /// Operations per second, unless the description has rates.
 const RATE: f64 = 40.0;
-/// A cluster that needs so long to start gets longer runs, and none in a sealed world.
-const SLOW_START: Duration = Duration::from_secs(10);
 /// Real time after which the sealed run is killed, if the search can do without that world.
 const SEALED_TIMEOUT: Duration = Duration::from_secs(40);
+/// It also gets so many times the real start, because all its processes share one core.
+const SEALED_SLOWDOWN: u32 = 10;
 /// Number of lines of stderr that explain a run without results.
 const STDERR_LINES: usize = 12;
 
@@ -53,8 +55,17 @@ pub(super) fn check(plan: &Plan) -> Result<(), BadUsage> {
             "runs of {limit} leave no time for a fault\nhint: a time limit of {needed} or more"
         )));
     }
-    refusal(&spec(plan, &trial(plan, plan.space.workloads[0], world)))
-        .map_or(Ok(()), |reason| Err(BadUsage(reason)))
+    let mut first = spec(plan, &trial(plan, plan.space.workloads[0], world));
+    first.upgrade_to.clone_from(&plan.common.upgrade_to);
+    if first.upgrade_to.is_some()
+        && !plan.space.faults(world).iter().any(|kind| RESTARTS.contains(kind))
+    {
+        return Err(BadUsage(format!(
+            "--upgrade-to needs a fault that restarts nodes\nhint: one of {}",
+            RESTARTS.join(", ")
+        )));
+    }
+    refusal(&first).map_or(Ok(()), |reason| Err(BadUsage(reason)))
 }
 
 /// Makes a run in each world of the plan, and adapts the plan to what they show. Returns their
@@ -66,10 +77,11 @@ pub(super) fn run(
     runs: &ChildRuns,
     folder: &Path,
     plan: &mut Plan,
+    measured: &mut Measured,
     accepted: &Accepted,
 ) -> anyhow::Result<Vec<Finding>> {
     let world = plan.world.unwrap_or(World::Real);
-    let Some(first) = attempt(runs, folder, plan, accepted, world, None)? else {
+    let Some(first) = attempt(runs, folder, plan, measured, accepted, world, None)? else {
         return Ok(Vec::new());
     };
     if !first.works {
@@ -82,18 +94,12 @@ pub(super) fn run(
         );
         return Err(BadUsage(message).into());
     }
-    if world == World::Real && first.start >= SLOW_START {
-        output::note(&format!(
-            "the cluster needs {} to start, so all runs are real, and longer",
-            words::duration(first.start.as_nanos() as u64)
-        ));
-        plan.space.slow_start = Some(first.start);
-        plan.world = Some(World::Real);
-    }
     if plan.world.is_some() {
         return Ok(first.found);
     }
-    let Some(sealed) = attempt(runs, folder, plan, accepted, World::Sealed, Some(SEALED_TIMEOUT))?
+    let timeout = SEALED_TIMEOUT + measured.start() * SEALED_SLOWDOWN;
+    let Some(sealed) =
+        attempt(runs, folder, plan, measured, accepted, World::Sealed, Some(timeout))?
     else {
         return Ok(first.found);
     };
@@ -114,10 +120,12 @@ pub(super) fn run(
 pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> Trial {
     let spec = RunSpec::default().workload(workload).faults("none").rate(RATE);
     let mut rng = ChaCha8Rng::seed_from_u64(0);
-    let spec = plan.space.draw(&mut rng, &spec, |spec| spec.setup(SetupSpec::plain()));
+    let spec = plan.space.draw(&mut rng, &spec, |spec| {
+        spec.setup(SetupSpec::plain()).first_start(Default::default())
+    });
     // A setting with which the cluster never starts is a finding of the search, and no reason to refuse it.
     let spec = plan.space.with_default_settings(spec);
-    Trial::new(spec.duration(TIME_LIMIT).world(world))
+    plan.space.with_fewest_nodes(Trial::new(spec.duration(TIME_LIMIT).world(world)))
 }
 
 pub(super) fn spec(plan: &Plan, trial: &Trial) -> RunSpec {
@@ -133,18 +141,16 @@ struct Attempt {
     has_met_limits: bool,
     summary: String,
     command: String,
-    /// Time until the nodes served and the clients were open.
-    start: Duration,
+
     found: Vec<Finding>,
 }
 
 impl Attempt {
-    fn new(command: String, run: &ChildRun, started: jiff::Timestamp) -> Attempt {
+    fn new(command: String, run: &ChildRun) -> Attempt {
         let outcome = run.outcome(Faults::Optional);
         let results = run.results.as_ref();
         let mut operations = results.iter().flat_map(|results| &results.operations);
         let has_success = operations.any(|counts| counts.ok > 0);
-        let began = results.and_then(|results| results.facts.began_at).map_or(0, i128::from);
 
         Attempt {
             works: matches!(outcome, Outcome::Invalid(_)) || has_success && !outcome.is_not_made(),
@@ -156,7 +162,7 @@ impl Attempt {
             ),
             command,
             has_met_limits: run.folder.as_deref().is_some_and(repetition::has_met_limits),
-            start: Duration::from_nanos((began - started.as_nanosecond()).try_into().unwrap_or(0)),
+
             found: Vec::new(),
         }
     }
@@ -182,6 +188,7 @@ fn attempt(
     runs: &ChildRuns,
     root: &Path,
     plan: &Plan,
+    measured: &mut Measured,
     accepted: &Accepted,
     world: World,
     timeout: Option<Duration>,
@@ -195,7 +202,7 @@ fn attempt(
     let spec = spec(plan, &trial).seed(seed);
     let command = spec.shell_command()?;
     let out = root.join(RUNS).join(format!("preflight-{world}-{seed}"));
-    let started = jiff::Timestamp::now();
+
     let mut deadline = timeout.map(|timeout| Instant::now() + timeout);
     let mut pool = Pool::new(runs, 1);
     pool.start((), Request::new(spec, &out))?;
@@ -216,7 +223,10 @@ fn attempt(
             pool.signal(Signal::SIGKILL);
         }
     };
-    let mut attempt = Attempt::new(command, &run, started);
+    if world == World::Real {
+        measured.add_real_run(&run);
+    }
+    let mut attempt = Attempt::new(command, &run);
     // Services without assertions can still crash.
     attempt.works |= plan.space.description.has_own_load()
         && run.results.is_some()

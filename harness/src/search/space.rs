@@ -1,16 +1,18 @@
 //! The choices that a system's description allows a search: workloads, faults, options and settings.
 
-use std::collections::BTreeMap;
+mod options;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use nemesis::fault::{FAULTS, FaultKind, parse_faults};
-use rand::seq::IndexedRandom;
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::SeedableRng;
+
 use systems::{Adapter, OwnFault, Settings};
 
-use super::trial::{INTERVAL_MIN, Preset, Trial};
+use super::scope::Scope;
+use super::trial::{INTERVAL_MIN, Trial};
+use crate::failure::Needs;
 use crate::findings::isolate::Baseline;
 use crate::run::{RunSpec, World, combined};
 
@@ -25,23 +27,17 @@ const RUN_NODES: u16 = 5;
 const FEW_NODES: u16 = 3;
 /// Numbers that are tried if the description refuses the usual one.
 const OTHER_NODES: [u16; 9] = [3, 5, 4, 6, 7, 8, 9, 2, 1];
-/// Most combinations of options and settings that are drawn until the description accepts one.
-const ATTEMPTS_MAX: usize = 200;
 const TIME_LIMIT: &str = "time-limit";
-/// Options that hardly change the code which a node runs.
-const OF_THE_TEST: [&str; 8] = [
-    TIME_LIMIT,
-    "rate",
-    "interval",
-    "nodes",
-    "disk-model",
-    "recovery-limit",
-    "vary-load",
-    "bursts",
-];
 
 /// One value of each option, by its long name, as the description has it. The settings are one option.
 type Options = BTreeMap<String, String>;
+
+/// A fault that the system does not claim to survive with these settings.
+#[derive(Clone)]
+struct Exclusion {
+    part: LeftOut,
+    settings: Needs,
+}
 
 /// The choices for the runs of one system.
 #[derive(Clone)]
@@ -55,8 +51,7 @@ pub(super) struct Space {
     settings: Vec<Vec<String>>,
     /// A combination that the description accepts.
     accepted: Options,
-    /// The time that a cluster needs to start, if that is unusually long.
-    pub(super) slow_start: Option<Duration>,
+    exclusions: Vec<Exclusion>,
     /// The value of `--without-operations` for all runs.
     pub(super) without_operations: Option<String>,
 }
@@ -81,7 +76,7 @@ impl Space {
             options,
             settings,
             accepted: Options::new(),
-            slow_start: None,
+            exclusions: Vec::new(),
             without_operations: None,
         };
         if let Some(nodes) = space.description.hosts().map(|hosts| hosts.nodes.len()) {
@@ -90,12 +85,43 @@ impl Space {
             space.choose_nodes(if subject.adapter.is_some() { FEW_NODES } else { RUN_NODES });
         }
         space.accepted = space.accepted_options()?;
-        let nodes = space.options.get("nodes").into_iter().flatten();
-        let nodes_max = nodes.filter_map(|nodes| nodes.parse().ok()).max();
-        let nodes_max =
-            nodes_max.unwrap_or(space.nodes(&applied(RunSpec::default(), &space.accepted)));
+        let nodes_max = space.nodes_max();
         space.faults.retain(|kind| kind.nodes_min <= nodes_max);
         Ok(space)
+    }
+
+    /// Replaces the workloads and faults of the description by those of the command line.
+    pub(super) fn narrow(&mut self, scope: &Scope) -> Result<(), BadUsage> {
+        if let Some(names) = &scope.workload {
+            let names =
+                names.iter().flat_map(|name| combined::parts(name.trim())).map(str::to_owned);
+            self.workloads = workloads(&self.description, Some(names.collect()))?;
+        }
+        if let Some(names) = &scope.faults {
+            self.faults = faults(
+                &self.description,
+                Some(names.iter().map(|name| name.trim().to_owned()).collect()),
+            )?;
+            let nodes = self.nodes_max();
+            if let Some(kind) = self
+                .faults
+                .iter()
+                .find(|kind| kind.nodes_min > nodes && names.iter().any(|name| name == kind.name))
+            {
+                return Err(BadUsage(format!(
+                    "the fault {} needs at least {} nodes\nhint: `nodes` in [hunt.options]",
+                    kind.name, kind.nodes_min
+                )));
+            }
+            self.faults.retain(|kind| kind.nodes_min <= nodes);
+        }
+        Ok(())
+    }
+
+    fn nodes_max(&self) -> u16 {
+        let nodes = self.options.get("nodes").into_iter().flatten();
+        let most = nodes.filter_map(|nodes| nodes.parse().ok()).max();
+        most.unwrap_or(self.nodes(&applied(RunSpec::default(), &self.accepted)))
     }
 
     /// The choices for a search around one run: its workloads, length and settings, and these faults.
@@ -165,6 +191,31 @@ impl Space {
             )));
         }
         Ok(())
+    }
+
+    /// Keeps a fault out of the runs with these settings.
+    pub(super) fn exclude(&mut self, part: &LeftOut, settings: &BTreeSet<String>) {
+        let settings = Needs { settings: settings.clone(), ..Needs::default() };
+        self.exclusions.push(Exclusion { part: part.clone(), settings });
+    }
+
+    /// The kinds of fault that a run with this world and these settings may have.
+    pub(super) fn faults_of_run(&self, spec: &RunSpec) -> Vec<&'static str> {
+        let mut kinds = self.faults(spec.world);
+        let settings = Baseline::new(&self.description)
+            .settings_of(spec)
+            .into_iter()
+            .map(|(name, value)| format!("{name}={value}"));
+        let had = Needs {
+            settings: settings.chain(crate::campaign::evidence::unusual_options(spec)).collect(),
+            ..Needs::default()
+        };
+        for Exclusion { part, .. } in
+            self.exclusions.iter().filter(|exclusion| had.meet(&exclusion.settings))
+        {
+            kinds.retain(|kind| *part != LeftOut::Fault((*kind).to_owned()));
+        }
+        kinds
     }
 
     /// Gives all runs so many nodes, or else a number that the description accepts.
@@ -247,44 +298,6 @@ impl Space {
         self.options.insert(TIME_LIMIT.to_owned(), vec![value]);
     }
 
-    /// Draws options and settings for a run. An option gets the value that `wanted` gives it, if the
-    /// description allows that.
-    pub(super) fn draw(&self, rng: &mut ChaCha8Rng, spec: &RunSpec, wanted: Preset) -> RunSpec {
-        let mut drawn =
-            (0..ATTEMPTS_MAX).map(|_| applied(spec.clone(), &self.draw_any(rng, wanted)));
-        drawn
-            .find(|spec| self.check(spec).is_ok())
-            .unwrap_or_else(|| applied(spec.clone(), &self.accepted))
-    }
-
-    fn draw_any(&self, rng: &mut ChaCha8Rng, wanted: Preset) -> Options {
-        let mut options = Options::new();
-        for (name, values) in &self.options {
-            let is_kept = |value: &&String| {
-                let mut spec = RunSpec::default();
-                spec.set_from_text(name, value).is_ok()
-                    && wanted(spec.clone()).text(name) == spec.text(name)
-            };
-            let drawn = values.choose(rng);
-            let value = drawn.into_iter().chain(values).find(is_kept).or(drawn);
-            options.extend(value.map(|value| (name.clone(), value.clone())));
-        }
-        let settings = self.settings.iter().filter_map(|choices| choices.choose(rng));
-        let settings = settings.map(String::as_str).collect::<Vec<_>>().join(",");
-        options.extend((!settings.is_empty()).then(|| ("settings".to_owned(), settings)));
-        options
-    }
-
-    /// A combination that the description accepts, or its reason for refusing the last one.
-    fn accepted_options(&self) -> Result<Options, BadUsage> {
-        let mut rng = ChaCha8Rng::seed_from_u64(0);
-        let mut attempt = || {
-            let options = self.draw_any(&mut rng, |spec| spec);
-            self.check(&applied(RunSpec::default(), &options)).map(|()| options)
-        };
-        (1..ATTEMPTS_MAX).fold(attempt(), |last, _| last.or_else(|_| attempt()))
-    }
-
     fn check(&self, spec: &RunSpec) -> Result<(), BadUsage> {
         let settings = spec.settings.as_deref().unwrap_or_default();
         let settings = Settings::parse(settings, self.description.settings())
@@ -296,69 +309,6 @@ impl Space {
     /// The number of nodes of a run. The description may fix it.
     pub(super) fn nodes(&self, spec: &RunSpec) -> u16 {
         self.description.fixed_nodes().unwrap_or(spec.nodes)
-    }
-
-    /// The long names of the drawn options that change the code which a node runs.
-    fn options_of_system(&self) -> impl Iterator<Item = &str> {
-        self.described_options().filter(|name| !OF_THE_TEST.contains(name))
-    }
-
-    /// The values that a run has for those, and its settings.
-    pub(super) fn system_options(&self, spec: &RunSpec) -> Options {
-        let names = self.options_of_system().chain(["settings"]);
-        names.filter_map(|name| Some((name.to_owned(), spec.text(name)?))).collect()
-    }
-
-    /// The first value that the description has for each of those.
-    pub(super) fn first_options(&self) -> Options {
-        let first = |name: &str| Some((name.to_owned(), self.options[name].first()?.clone()));
-        let spec =
-            applied(RunSpec::default(), &self.options_of_system().filter_map(first).collect());
-        self.system_options(&spec)
-    }
-
-    /// The run with the default of each setting whose default is drawn, if the description allows that.
-    pub(super) fn with_default_settings(&self, spec: RunSpec) -> RunSpec {
-        let defaults = Baseline::new(&self.description).settings_of(&RunSpec::default());
-        let is_default = |choice: &&String| {
-            defaults.iter().any(|(name, value)| **choice == format!("{name}={value}"))
-        };
-        let chosen = self
-            .settings
-            .iter()
-            .filter_map(|choices| choices.iter().find(is_default).or(choices.first()));
-        let plain = spec.clone().settings(&Vec::from_iter(chosen.cloned()).join(","));
-        if !self.settings.is_empty() && self.check(&plain).is_ok() { plain } else { spec }
-    }
-
-    /// The trial with the fewest nodes, if the description allows that.
-    pub(super) fn with_fewest_nodes(&self, trial: Trial) -> Trial {
-        let numbers = self.options.get("nodes").into_iter().flatten();
-        let numbers = numbers.filter_map(|nodes| nodes.parse::<u16>().ok());
-        // Most defects of replication need a majority that is not the whole cluster.
-        let Some(fewest) = numbers.filter(|nodes| *nodes >= FEW_NODES).min() else { return trial };
-        let options = Options::from([("nodes".to_owned(), fewest.to_string())]);
-        self.with_options(&trial, &options).unwrap_or(trial)
-    }
-
-    /// The trial with these options of an earlier run; none if the description no longer allows that.
-    pub(super) fn with_options(&self, trial: &Trial, options: &Options) -> Option<Trial> {
-        let mut trial = trial.clone();
-        for (name, value) in options {
-            let is_drawn = match name.as_str() {
-                // A run resolves it.
-                "setup" => self.names(name),
-                "settings" => value
-                    .split(',')
-                    .all(|own| self.settings.iter().flatten().any(|choice| choice == own)),
-                _ => self.options.get(name)?.iter().any(|choice| {
-                    let chosen = Options::from([(name.clone(), choice.clone())]);
-                    applied(RunSpec::default(), &chosen).text(name).as_ref() == Some(value)
-                }),
-            };
-            trial.spec.set_from_text(name, value).ok().filter(|()| is_drawn)?;
-        }
-        self.allows(&trial).then_some(trial)
     }
 
     /// Whether an earlier trial is still possible. The description may have changed since.

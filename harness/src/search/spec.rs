@@ -7,6 +7,7 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use super::plan::Technique;
+use super::scope::Scope;
 use crate::campaign::shards::ShardArgs;
 use crate::findings::accepted::AcceptedFile;
 use crate::run::World;
@@ -30,13 +31,13 @@ pub struct HuntSpec {
     /// Continue the search in this folder, with its system, its findings and all that it has learned
     #[arg(long = "continue", value_name = "FOLDER", conflicts_with_all = ["system", "seed", "bug", "out"])]
     pub continued: Option<PathBuf>,
-    /// Duration of each run; with 0s it depends on the run's random faults
+    /// Duration of each run, without its waits for recoveries; with 0s it depends on the system
     #[arg(long, default_value = "0s", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
     /// Make all runs in this world [default: both, if the system works in a sealed world]
     #[arg(long, value_enum)]
     pub world: Option<World>,
-    /// Number of runs at the same time; 0 for about one on each core in each world
+    /// Number of runs at the same time; 0 for as many as fit on the cores
     #[arg(long = "jobs", alias = "side-by-side", value_name = "JOBS", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=64))]
     pub jobs: u8,
     /// Seed of the search [default: random]
@@ -54,6 +55,9 @@ pub struct HuntSpec {
     /// Settings that all runs have, NAME=VALUE separated by commas; the other settings are random
     #[arg(long, value_name = "SETTINGS", conflicts_with = "continued")]
     pub settings: Option<String>,
+    #[command(flatten)]
+    #[serde(default)]
+    pub(crate) scope: Scope,
     /// Start with all that the latest search of this system in --out has learned, if there is one,
     /// and try its findings first; they count only if they occur again
     #[arg(long, conflicts_with_all = ["continued", "seed"])]

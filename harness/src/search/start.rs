@@ -11,7 +11,9 @@ use systems::seed::stream;
 use super::archive::{StoredSearch, searches};
 use super::controls::Controls;
 use super::driver::{Budget, Hunt};
+use super::places::Places;
 use super::plan::{Common, Plan, Technique};
+use super::scope::Scope;
 use super::space::Space;
 use super::state::State;
 use super::{GROUP, HuntSpec, Hunted, preflight};
@@ -52,12 +54,21 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         .map(FolderLock::take)
         .transpose()?;
     let (subject, mut state) = match &spec.continued {
-        Some(folder) => continued(folder, spec.adapter.as_deref(), &spec.out)?,
+        Some(folder) => continued(folder, spec)?,
         None => begin(spec, &earlier)?,
     };
     let mut existing = spec.continued.as_deref().map(std::path::absolute).transpose()?;
     let shard = spec.shard.shard.map(|shard| {
-        let plan = format!("{} {} {:?} {:?}", state.system, state.settings, state.bug, spec.world);
+        let mut plan =
+            format!("{} {} {:?} {:?}", state.system, state.settings, state.bug, spec.world);
+        plan.extend(
+            state
+                .scope
+                .workload
+                .iter()
+                .chain(&state.scope.faults)
+                .map(|names| format!(" {}", names.join(","))),
+        );
         ShardRecord::new(GROUP, shard, plan, Some(&subject.description))
     });
     let home = shard.as_ref().map_or_else(|| Ok(earlier.clone()), |shard| shard.home(&spec.out))?;
@@ -76,6 +87,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         .read()?
         .and_documented(&subject.description)?;
     let mut space = Space::new(&subject, &state.settings)?;
+    space.narrow(&state.scope)?;
     let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
     let mut plan = plan(spec, &subject, space, &state)?;
     preflight::check(&plan)?;
@@ -94,7 +106,9 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let runs = ChildRuns::prepare()?;
     // The descriptions of built-in systems state what these runs would show.
     let found = match subject.adapter {
-        Some(_) => preflight::run(&runs, &folder, &mut plan, &accepted)?,
+        Some(_) => {
+            preflight::run(&runs, &folder, &mut plan, &mut state.corpus.measured, &accepted)?
+        }
         None => Vec::new(),
     };
     // A budget of 0 s only explains.
@@ -104,9 +118,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     {
         state.controls = controls;
     }
-    if plan.jobs == 0 {
-        plan.jobs = plan.jobs_on(cores());
-    }
+
     let budget = Budget {
         search: shard.as_ref().map_or(spec.budget, |shard| shard.left_of(spec.budget)),
         grace: spec.grace.unwrap_or(GRACE),
@@ -147,7 +159,15 @@ fn leave_out_triggers(
         let mut report = EntryReport::new(entry, mismatch.clone());
         if mismatch.is_none() {
             let mut gone = space.workloads.clone();
+            let is_pinned = entry
+                .settings
+                .iter()
+                .all(|setting| constant.contains_key(crate::failure::Needs::name_of(setting)));
             for part in &entry.leave_out {
+                if entry.leaves_out_by_settings() && !is_pinned {
+                    space.exclude(part, &entry.settings);
+                    continue;
+                }
                 space
                     .leave_out(part)
                     .map_err(|BadUsage(reason)| BadUsage(format!("{}: {reason}", entry.label())))?;
@@ -201,6 +221,7 @@ fn needs(plan: &Plan) -> Needs {
 
 /// The system and the state of a new search.
 fn begin(spec: &HuntSpec, results: &Nights) -> Result<(Subject, State), BadUsage> {
+    spec.scope.programs.iter().for_each(|folder| systems::use_programs(folder));
     let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), &spec.out)?;
     let seed = spec.seed.unwrap_or_else(random_seed);
     let mut state = State::new(subject.name().to_owned(), spec.bug.clone(), seed);
@@ -214,18 +235,18 @@ fn begin(spec: &HuntSpec, results: &Nights) -> Result<(Subject, State), BadUsage
         output::note(&format!("starting from the search {name}"));
         state = latest.successor(name, spec.bug.clone());
     }
+    state.scope = spec.scope.or(&Scope::default());
     Ok((subject, state))
 }
 
-/// The system and the state of the search in this folder. `given` may be the new place of its
+/// The system and the state of the search in this folder. --adapter may be the new place of its
 /// description.
-fn continued(
-    folder: &Path,
-    given: Option<&Path>,
-    out: &Path,
-) -> Result<(Subject, State), BadUsage> {
+fn continued(folder: &Path, spec: &HuntSpec) -> Result<(Subject, State), BadUsage> {
     let mut state = State::read(folder)?;
-    let subject = match given.or(state.adapter.as_deref()) {
+    state.scope = spec.scope.or(&state.scope);
+    state.scope.programs.iter().for_each(|folder| systems::use_programs(folder));
+    let out = &spec.out;
+    let subject = match spec.adapter.as_deref().or(state.adapter.as_deref()) {
         Some(path) => Subject::from_file(path, out)?,
         None => Subject::resolve(&state.system, None, out)?,
     };
@@ -269,12 +290,19 @@ fn plan(
         seed: state.seed,
         space,
         world: spec.world.or(only_real),
-        jobs: spec.jobs.into(),
+        places: match spec.jobs {
+            // Its runs would meet in one cluster.
+            0 if subject.description.external.is_some() => Places::Jobs(1),
+            0 => Places::Cores(cores()),
+            jobs => Places::Jobs(jobs.into()),
+        },
         common: Common {
             subject: Some(subject.clone()),
             bug: state.bug.clone(),
             time_limit,
             without_operations,
+            programs: state.scope.programs.clone(),
+            upgrade_to: state.scope.upgrade_to.clone(),
         },
         without: spec
             .without

@@ -16,6 +16,7 @@ use super::coverage::Gap;
 use super::finding::Finding;
 use super::findings::Findings;
 use super::goals::Goals;
+use super::scope::Scope;
 use super::test_commands::TestCommands;
 use super::unjudged::Unjudged;
 use crate::campaign::shards::Merged;
@@ -44,6 +45,8 @@ pub(super) struct State {
     /// The settings that all runs have, as on the command line.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) settings: String,
+    #[serde(default)]
+    pub(super) scope: Scope,
     pub(super) bug: Option<String>,
     pub(super) seed: u64,
     /// Time of the search so far, in seconds.
@@ -135,6 +138,8 @@ impl State {
     /// A new search with the knowledge of this one, whose folder has this name.
     pub(super) fn successor(mut self, name: String, bug: Option<String>) -> State {
         self.corpus.coverage.begin_night();
+        // The programs may have changed.
+        self.corpus.steering = Default::default();
         let origin = Origin { name, simulated: self.simulated_ever(), findings: self.findings.0 };
         State {
             adapter: self.adapter,

@@ -1,157 +1,95 @@
-//! Keeps a search away from runs that would end in a known finding, or be spoiled. Pure.
+//! Keeps a search from seeing the same failure again and again. Pure.
 //!
-//! It avoids them only while they cost too much. Other defects may need the same faults.
+//! The suspects of a failure are the switches that all runs with that failure had. A new run with all
+//! suspects mostly leaves out one of them, and keeps the rest, because other defects are often near. If
+//! the failure comes again, that switch is no suspect any more.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use nemesis::FaultClass;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
-use super::trial::Trial;
-use crate::failure::Needs;
-use crate::run::combined;
-use crate::scenario::Step;
+use super::maps::join_maps;
+use super::switches::{Switch, Switches};
+use crate::failure::Signature;
 
-/// The share of the runs that known findings may cost.
-const TOLERATED: f64 = 0.08;
-/// Shares of the runs that avoid them: while they cost more than that, and otherwise.
-const AVOIDING_IF_COSTLY: f64 = 0.95;
-const AVOIDING: f64 = 0.3;
+/// Most failures that are remembered. A system may crash with other words each time.
+const FAILURES_MAX: usize = 200;
 
-/// The part of the risk of a workload that it is assumed to have with a setting that it never had.
-const UNTRIED: f64 = 0.5;
-
-/// The runs so far, and those that ended in a known finding.
-#[derive(Debug, Clone, Copy, Default)]
-struct Losses {
-    runs: f64,
-    lost: f64,
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Known {
+    suspects: Switches,
+    /// Number of runs with the failure, and of the runs that had all suspects without it.
+    failed: u32,
+    passed: u32,
 }
 
-impl Losses {
-    fn risk(self) -> f64 {
-        self.lost / (self.runs + 1.0)
-    }
-}
-
-/// The losses with each workload and each kind of fault.
-#[derive(Debug, Default)]
-pub(super) struct Steering {
-    /// By the name of a workload, of a kind of fault, by that and ` at an event`, or by a workload with a
-    /// setting.
-    choices: BTreeMap<String, Losses>,
-    all: Losses,
-}
+/// By the texts of the failures.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Steering(BTreeMap<String, Known>);
 
 impl Steering {
-    pub(super) fn add_run(&mut self, trial: &Trial) {
-        self.all.runs += 1.0;
-
-        for choice in choices(trial, None).into_iter().chain(all_with_settings(trial)) {
-            self.choices.entry(choice).or_default().runs += 1.0;
+    /// Counts a run with these switches, and with these failures that are worth avoiding.
+    pub(super) fn add_run(&mut self, switches: &Switches, failures: &[Signature]) {
+        let mut seen = BTreeMap::from_iter(failures.iter().map(|failure| {
+            (
+                failure.anywhere().to_string(),
+                Known { suspects: switches.clone(), failed: 1, passed: 0 },
+            )
+        }));
+        for (failure, known) in &mut self.0 {
+            known.passed +=
+                u32::from(!seen.contains_key(failure) && known.suspects.is_subset(switches));
         }
+        seen.retain(|failure, _| self.0.len() < FAILURES_MAX || self.0.contains_key(failure));
+        self.join(Steering(seen));
     }
 
-    /// Counts a run as lost to a finding with these needs.
-    pub(super) fn add_loss(&mut self, trial: &Trial, needs: Option<&Needs>) {
-        self.all.lost += 1.0;
-        for choice in choices(trial, needs).into_iter().chain(all_with_settings(trial)) {
-            self.choices.entry(choice).or_default().lost += 1.0;
-        }
+    pub(super) fn join(&mut self, other: Steering) {
+        join_maps(&mut self.0, other.0, |own, other| {
+            own.suspects.retain(|switch| other.suspects.contains(switch));
+            own.failed += other.failed;
+            own.passed += other.passed;
+        });
     }
 
-    /// The chance with which the next run should avoid known findings; none if there are none.
-    pub(super) fn avoiding(&self) -> Option<f64> {
-        let is_costly = self.all.lost > TOLERATED * self.all.runs;
-        let has_losses = self.choices.values().any(|losses| losses.lost > 0.0);
-        has_losses.then_some(if is_costly { AVOIDING_IF_COSTLY } else { AVOIDING })
-    }
-
-    /// Whether known findings take most runs, whichever are chosen.
-    pub(super) fn loses_most_runs(&self) -> bool {
-        self.all.risk() > 0.5
-    }
-
-    /// A measure for the chance that this trial is lost. A choice with many losses outweighs several
-    /// that were only in the same runs. A workload is as safe as its safest setting makes it.
-    pub(super) fn risk(&self, trial: &Trial) -> f64 {
-        let risk = |choice: &String| self.choices.get(choice).map(|losses| losses.risk());
-        let least = |choice: String| {
-            let alone = risk(&choice).unwrap_or(0.0);
-            let with =
-                with_settings(trial, &choice).map(|pair| risk(&pair).unwrap_or(alone * UNTRIED));
-            with.fold(alone, f64::min)
+    /// The sets of suspects that the next run should not have as a whole. A failure that is rare even
+    /// with all its suspects costs little, and is seldom avoided.
+    pub(super) fn avoided(&self, rng: &mut ChaCha8Rng) -> Vec<&Switches> {
+        let is_avoided = |known: &&Known| {
+            let recurrence =
+                f64::from(known.failed + 1) / f64::from(known.failed + known.passed + 2);
+            rng.random_bool(recurrence.sqrt())
         };
-        choices(trial, None).into_iter().map(|choice| least(choice).powi(2)).sum()
+        self.0.values().filter(is_avoided).map(|known| &known.suspects).collect()
     }
-}
 
-/// A workload of this trial with each of its settings; nothing for another choice.
-fn with_settings<'a>(trial: &'a Trial, workload: &'a str) -> impl Iterator<Item = String> {
-    let is_workload = combined::parts(&trial.spec.workload).any(|own| own == workload);
-    let settings =
-        trial.spec.settings.iter().filter(move |_| is_workload).flat_map(|all| all.split(','));
-    settings.map(move |setting| format!("{workload} with {setting}"))
-}
-
-fn all_with_settings(trial: &Trial) -> impl Iterator<Item = String> {
-    combined::parts(&trial.spec.workload).flat_map(|workload| with_settings(trial, workload))
-}
-
-fn step_choice(step: &Step) -> String {
-    format!("{}{}", step.fault, if step.is_at_event() { " at an event" } else { "" })
-}
-
-/// The workloads of a trial, and those of its faults that a finding with these needs may depend on.
-fn choices(trial: &Trial, needs: Option<&Needs>) -> BTreeSet<String> {
-    let is_needed = |kind: &str| {
-        let mut classes = FaultClass::of(kind).into_iter().flat_map(FaultClass::and_milder);
-        needs.is_none_or(|needs| classes.any(|class| needs.faults.contains(&class)))
-    };
-    let drawn = trial.faults().into_iter().filter(|kind| is_needed(kind));
-    let steps = trial.spec.steps.iter().filter(|step| is_needed(&step.fault)).map(step_choice);
-    drawn.chain(combined::parts(&trial.spec.workload)).map(str::to_owned).chain(steps).collect()
+    pub(super) fn suspects(&self, switch: &Switch) -> bool {
+        self.0.values().any(|known| known.suspects.contains(switch))
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use rand::SeedableRng;
+
     use super::*;
-    use crate::run::RunSpec;
+    use crate::search::switches::example;
 
     #[test]
-    fn choices_that_were_lost_are_avoided_while_that_costs_too_much() {
-        let trial =
-            |workload, faults| Trial::new(RunSpec::default().workload(workload).faults(faults));
-        let mut steering = Steering::default();
-        let lost = trial("watch", "kill");
-        steering.add_run(&lost);
-        assert_eq!(steering.avoiding(), None);
-        steering.add_loss(&lost, None);
-        assert_eq!(steering.avoiding(), Some(AVOIDING_IF_COSTLY));
-        let risks =
-            [lost, trial("set", "kill"), trial("set", "pause")].map(|trial| steering.risk(&trial));
-        assert!(risks[0] > risks[1] && risks[1] > risks[2], "{risks:?}");
-        (0..30).for_each(|_| steering.add_run(&trial("set", "pause")));
-        assert_eq!(steering.avoiding(), Some(AVOIDING));
-    }
-
-    #[test]
-    fn a_workload_is_not_avoided_with_a_setting_that_spares_it() {
-        let trial = |settings: &str| {
-            let mut spec = RunSpec::default().workload("watch").faults("none");
-            spec.settings = Some(settings.to_owned());
-            Trial::new(spec)
+    fn the_common_switches_of_a_failure_are_avoided_until_it_turns_out_to_be_rare() {
+        let avoiding = |steering: &Steering| {
+            let mut rng = ChaCha8Rng::seed_from_u64(1);
+            (0..100).filter(|_| steering.avoided(&mut rng) == [&example("operation:cas")]).count()
         };
         let mut steering = Steering::default();
-        for settings in
-            ["a=1,progress=on", "a=2,progress=on", "a=1,progress=off", "a=2,progress=off"]
-        {
-            steering.add_run(&trial(settings));
-            if settings.ends_with("on") {
-                steering.add_loss(&trial(settings), Some(&Needs::default()));
-            }
+        for run in ["operation:cas fault:kill", "operation:cas fault:pause"] {
+            steering.add_run(&example(run), &[Signature::of_check("crash")]);
         }
-        let [on, off] =
-            ["a=1,progress=on", "a=1,progress=off"].map(|all| steering.risk(&trial(all)));
-        assert!(on > off, "{on} {off}");
+        (0..100).for_each(|_| steering.add_run(&example("fault:kill"), &[]));
+        assert!(avoiding(&steering) > 75);
+        (0..100).for_each(|_| steering.add_run(&example("operation:cas"), &[]));
+        assert!(avoiding(&steering) < 30);
     }
 }

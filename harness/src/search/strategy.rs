@@ -1,26 +1,25 @@
-//! Chooses the next run: its world, and then one of the sweep, or one that is drawn (`draw`) away
-//! from the findings that are known.
+//! Hands out the runs of a search: chooses the world of each run, has it drawn (`draw`), and remembers
+//! it until it ends.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
-use rand::RngExt;
 use rand::seq::IteratorRandom;
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::SeedableRng;
-use systems::setup::SetupSpec;
 
-use super::chain::{Chain, with_one_fault};
+use super::chain::Chain;
 use super::corpus::Corpus;
 use super::draw::Draw;
 use super::finding::Finding;
 use super::findings::{Findings, Repetition};
+use super::places::{Occupancy, Usage};
 use super::plan::Plan;
-use super::steering::Steering;
-use super::sweep::{SweepRun, sweep};
-use super::trial::{Course, Ranges, Trial};
-use crate::campaign::jobs::Job;
-use crate::campaign::seeds::{SEEDS, complete_seed, staged_seed};
+use super::switches::Switches;
+use super::trial::Trial;
+use crate::campaign::jobs::{Job, OVERHEAD};
+use crate::campaign::seeds::{SEEDS, complete_seed};
 use crate::run::World;
 use crate::run::sealed_world::Observation;
 
@@ -30,14 +29,10 @@ const WATCHED_FIRST: u32 = 3;
 const WATCHED_EVERY: u64 = 8;
 /// One of so many of those is watched from the start of its cluster.
 const WATCHED_FROM_START: u32 = 32;
-/// Number of runs that are drawn to avoid known findings. The one with the least risk is made.
-const STEERED_CANDIDATES: usize = 8;
-/// Share of those with a single fault, while known findings take most runs all the same.
-const ONE_FAULT_SHARE: f64 = 0.7;
-/// If both worlds are used by one run at a time, one of so many runs is real.
-const REAL_EVERY: u64 = 10;
-/// Share of the sealed runs that take the choices of a real finding that does not repeat.
-const MOVED_SHARE: f64 = 0.4;
+/// One of so many sealed runs takes the choices of a real finding that does not repeat.
+const MOVED_EVERY: u32 = 10;
+/// The shortest real run that has room for an episode.
+const REAL_RUN_MIN: Duration = Duration::from_secs(6);
 /// The sealed world is given up after so many failed runs in a row, or if the first one fails.
 const SEALED_FAILURES_MAX: u32 = 3;
 
@@ -46,6 +41,7 @@ const SEALED_FAILURES_MAX: u32 = 3;
 pub(super) struct Started {
     pub(super) trial: Trial,
     pub(super) chain: Chain,
+    pub(super) switches: Switches,
     pub(super) watches_functions: bool,
     /// Number of earlier attempts at this run whose cluster did not start.
     pub(super) failed_starts: u32,
@@ -58,26 +54,57 @@ pub(super) struct Search {
     started: BTreeMap<String, Started>,
     /// The file with the functions that sealed runs need not watch.
     pub(super) skipped: Option<PathBuf>,
-    sweep: Vec<SweepRun>,
-    /// The names of the sweep's runs that have not ended.
-    sweeping: BTreeSet<String>,
+    /// All runs on the machine, with experiments and repetitions.
+    occupancy: Occupancy,
+    latest_real_start: Instant,
     /// Number of sealed runs in a row that may still fail.
     sealed_attempts: u32,
-    pub(super) steering: Steering,
 }
 
 impl Search {
     pub(super) fn new(plan: Plan) -> Search {
-        let sweep = sweep(plan.seed, &plan.space.workloads, &plan.space.faults(World::Real));
+        let occupancy = Occupancy { simulates: plan.simulates(), ..Occupancy::default() };
         Search {
             plan,
             started: BTreeMap::new(),
             skipped: None,
-            sweep,
-            sweeping: BTreeSet::new(),
+            occupancy,
+            latest_real_start: Instant::now(),
             sealed_attempts: 1,
-            steering: Steering::default(),
         }
+    }
+
+    /// Notes that a run takes its place on the machine.
+    pub(super) fn occupy(&mut self, job: &Job) {
+        self.usage(job).running += 1;
+        if !job.spec.is_sealed() {
+            self.latest_real_start = Instant::now();
+        }
+    }
+
+    pub(super) fn release(&mut self, job: &Job, took: Duration) {
+        let usage = self.usage(job);
+        usage.running = usage.running.saturating_sub(1);
+        usage.spent += took;
+    }
+
+    fn usage(&mut self, job: &Job) -> &mut Usage {
+        if job.spec.is_sealed() { &mut self.occupancy.sealed } else { &mut self.occupancy.real }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.occupancy.real.running + self.occupancy.sealed.running == 0
+    }
+
+    /// The world that has room for a run that ends within `time_left`.
+    pub(super) fn free_world(&self, corpus: &Corpus, time_left: Duration) -> Option<World> {
+        let shortest = self.plan.space.time_limits().min().unwrap_or(REAL_RUN_MIN);
+        let has_real_time = time_left >= OVERHEAD.max(corpus.measured.start() * 2) + shortest;
+        let only = self.plan.world.or((!has_real_time).then_some(World::Sealed));
+        let now =
+            Occupancy { since_real_start: self.latest_real_start.elapsed(), ..self.occupancy };
+        let world = self.plan.places.next_world(only, now, &corpus.measured)?;
+        (world == World::Sealed || has_real_time).then_some(world)
     }
 
     /// The next run that confirms a finding, if one is due.
@@ -86,8 +113,9 @@ impl Search {
         corpus: &Corpus,
         findings: &mut Findings,
     ) -> Option<Job> {
-        let Repetition { trial, seed, name } = findings.start_repetition()?;
-        let job = self.job(corpus, trial, seed, &format!("-again-{name}"));
+        let Repetition { trial, seed, name, stop_at } = findings.start_repetition()?;
+        let mut job = self.job(corpus, trial, seed, &format!("-again-{name}"));
+        job.spec.stop_at = stop_at;
         self.started
             .insert(job.name.clone(), Started { trial: trial.clone(), ..Started::default() });
         Some(Job { is_repetition: true, ..job })
@@ -125,125 +153,82 @@ impl Search {
         job
     }
 
+    /// Lets a job count as a further run of this trial.
+    pub(super) fn adopt(&mut self, job: &Job, started: Started) {
+        self.started.insert(job.name.clone(), started);
+    }
+
     /// A short run with only this workload; none if the search does not have the workload.
     pub(super) fn next_with(&mut self, corpus: &mut Corpus, workload: &str) -> Option<Job> {
-        let space = &self.plan.space;
-        let workload = space.workloads.iter().find(|own| **own == workload)?;
-        corpus.trials += 1;
-        let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
-        rng.set_stream(corpus.trials);
+        let unjudged = Some(*self.plan.space.workloads.iter().find(|own| **own == workload)?);
+        let mut rng = self.next_stream(corpus);
         let world = self.plan.world.unwrap_or(World::Sealed);
-        let mut faults = space.faults(world);
-        faults.retain(|kind| corpus.coverage.is_usable(kind));
-        let draw = |_| {
-            let mut trial = Trial::draw(
-                &mut rng,
-                &Ranges {
-                    space,
-                    world,
-                    workload,
-                    faults: &faults,
-                    due: &[],
-                    course: Course::Short,
-                },
-            );
-            trial.fit(space);
-            // Each further kind is a further chance to miss.
-            trial.change_faults(|kinds| kinds.truncate(1));
-            trial
-        };
-        let mut trial = (0..STEERED_CANDIDATES)
-            .map(draw)
-            .min_by(|one, other| self.steering.risk(one).total_cmp(&self.steering.risk(other)))?;
-        let seed = self.seed(&mut trial, rng.random_range(0..SEEDS));
-        Some(self.start(corpus, Started { trial, ..Started::default() }, seed))
-    }
-
-    /// The next run.
-    pub(super) fn next(&mut self, corpus: &mut Corpus, findings: &Findings) -> Job {
-        corpus.trials += 1;
-        // A stream for each trial, so that a continued search does not repeat its first runs.
-        let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
-        rng.set_stream(corpus.trials);
-        let world = self.world(corpus.trials);
-        let space = &self.plan.space;
-        let sweeps = world == World::Real && self.sweeping.len() < self.plan.sweep_places();
-        let swept = self.sweep.get(corpus.swept).filter(|_| sweeps);
-        let is_swept = swept.is_some();
-        let mut started = match swept {
-            Some(&SweepRun { workload, ref faults, course }) => {
-                let ranges = Ranges { space, world, workload, faults, due: &[], course };
-                let mut trial = Trial::draw(&mut rng, &ranges);
-                trial.fit(space);
-                Started { trial, ..Started::default() }
-            }
-            None => self.draw(corpus, findings, world, &mut rng),
-        };
-        let seed = self.seed(&mut started.trial, rng.random_range(0..SEEDS));
-        corpus.count(&started);
-        let job = self.start(corpus, started, seed);
-        if is_swept {
-            corpus.swept += 1;
-            self.sweeping.insert(job.name.clone());
+        let started = Draw {
+            plan: &self.plan,
+            corpus,
+            world,
+            parent: None,
+            unjudged,
+            length_max: Duration::MAX,
         }
-        job
+        .run(&mut rng);
+        corpus.count(&started);
+        Some(self.start(corpus, started, rng.random_range(0..SEEDS)))
     }
 
-    /// Draws a run that is not of the sweep.
-    fn draw(
-        &self,
+    /// The next run in this world.
+    pub(super) fn next(
+        &mut self,
         corpus: &mut Corpus,
         findings: &Findings,
         world: World,
-        rng: &mut ChaCha8Rng,
-    ) -> Started {
+        time_left: Duration,
+    ) -> Job {
+        let rng = &mut self.next_stream(corpus);
+        let seed = rng.random_range(0..SEEDS);
         let space = &self.plan.space;
         let unrepeated = findings.counting().filter(|finding| finding.needs_sealed_run());
         let unrepeated = unrepeated.filter_map(Finding::trial).filter(|trial| space.allows(trial));
         if let Some(real) = unrepeated.choose(rng)
             && world == World::Sealed
-            && rng.random_bool(MOVED_SHARE)
+            && rng.random_ratio(1, MOVED_EVERY)
         {
-            return Started { trial: real.in_sealed_world(space, rng), ..Started::default() };
+            let trial = real.in_sealed_world(space);
+            // The runs of earlier releases draw their faults from the seed.
+            let seed = complete_seed(&self.plan.common.run(&trial), seed).unwrap_or(seed);
+            return self.start(corpus, Started { trial, ..Started::default() }, seed);
         }
         let fits = |trial: &Trial| {
             trial.is_in(world) && space.allows(trial) && space.allows_time_limit(trial)
         };
         let parent = corpus.parent(fits, rng);
-        let steers = self.steering.avoiding().is_some_and(|chance| rng.random_bool(chance));
-        let expects_violation =
-            findings.counting().next().is_some() || self.steering.avoiding().is_some();
-        let draw =
-            Draw { plan: &self.plan, corpus, world, parent: parent.as_ref(), expects_violation };
-        let candidates = if steers { STEERED_CANDIDATES } else { 1 };
-        let risk = |started: &Started| self.steering.risk(&started.trial);
-        let has_one_fault =
-            steers && self.steering.loses_most_runs() && rng.random_bool(ONE_FAULT_SHARE);
-        let candidate = |_| {
-            let started = draw.run(rng);
-            let shorter = has_one_fault.then(|| with_one_fault(&started.trial, space, rng));
-            shorter.flatten().map_or(started, |trial| Started { trial, ..Started::default() })
+        let length_max = match world {
+            World::Sealed => Duration::MAX,
+            // Recoveries postpone its end.
+            World::Real => Duration::from_secs(
+                (time_left.saturating_sub(OVERHEAD + corpus.measured.start()) / 3 * 2).as_secs(),
+            )
+            .max(REAL_RUN_MIN),
         };
-        (0..candidates)
-            .map(candidate)
-            .min_by(|one, other| risk(one).total_cmp(&risk(other)))
-            .expect("there are candidates")
+        let started = Draw {
+            plan: &self.plan,
+            corpus,
+            world,
+            parent: parent.as_ref(),
+            unjudged: None,
+            length_max,
+        }
+        .run(rng);
+        corpus.count(&started);
+        self.start(corpus, started, seed)
     }
 
-    /// A seed from this one on with which the drawn faults of a trial can act. Without one the trial
-    /// loses its setup or some of its faults, because the run would end `unknown` by its own plan.
-    fn seed(&self, trial: &mut Trial, drawn: u64) -> u64 {
-        loop {
-            let run = self.plan.common.run(trial);
-            let staged = trial.is_staged().then(|| staged_seed(&run, drawn)).flatten();
-            match staged.or_else(|| complete_seed(&run, drawn)) {
-                Some(seed) => return seed,
-                None if !trial.spec.setup.fixed.is_empty() => {
-                    trial.spec.setup = SetupSpec::default()
-                }
-                None => trial.change_faults(|kinds| drop(kinds.pop())),
-            }
-        }
+    /// Each trial has its own random numbers, so that a continued search does not repeat its first runs.
+    fn next_stream(&self, corpus: &mut Corpus) -> ChaCha8Rng {
+        corpus.trials += 1;
+        let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
+        rng.set_stream(corpus.trials);
+        rng
     }
 
     /// The job of a new run. A sealed one is observed.
@@ -272,15 +257,6 @@ impl Search {
         Job { is_short: job.spec.is_sealed(), ..job }
     }
 
-    fn world(&self, number: u64) -> World {
-        let real = self.started.values().filter(|started| started.trial.is_in(World::Real)).count();
-        let is_real = match self.plan.jobs {
-            1 => number.is_multiple_of(REAL_EVERY),
-            _ => number > 1 && real < self.plan.real_places(),
-        };
-        self.plan.world.unwrap_or(if is_real { World::Real } else { World::Sealed })
-    }
-
     /// Counts a sealed run. Returns whether its failure ends the use of that world.
     pub(super) fn gives_up_sealed_world(&mut self, trial: &Trial, has_failed: bool) -> bool {
         if !trial.is_in(World::Sealed) || self.plan.world.is_some() {
@@ -296,7 +272,6 @@ impl Search {
 
     /// Notes the end of the job with this name.
     pub(super) fn ended(&mut self, name: &str) -> Option<Started> {
-        self.sweeping.remove(name);
         self.started.remove(name)
     }
 }

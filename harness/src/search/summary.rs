@@ -15,6 +15,9 @@ pub(super) fn render(state: &State, known: &[Finding], working_folder: &Path) ->
     let mut summary =
         JobSummary::new(&format!("{sign} Search of {}: {}", state.system, state.word()));
     summary.paragraph(&format!("Runs: {}.", state.effort()));
+    if let Some(totals) = state.corpus.coverage.totals() {
+        summary.paragraph(&format!("Faults: {totals}."));
+    }
     state.merged.iter().for_each(|merged| merged.add_to(&mut summary));
 
     let prefix = format!("{}/", working_folder.display());

@@ -27,6 +27,8 @@ pub(super) fn summary(state: &State, gaps: &[Gap<'_>], folder: &Path) -> String 
             words::count(state.operations)
         );
     }
+    text.extend(state.corpus.coverage.totals().map(|totals| format!("faults      {totals}\n")));
+    text.extend(state.corpus.measured.words().map(|times| format!("times       {times}\n")));
     text += &format!("behaviours  {}", words::count(state.corpus.behaviours.len() as u64));
     text.extend(state.last_novelty().map(|seconds| {
         format!(

@@ -125,11 +125,7 @@ impl Triage {
         Some(Due { task: Task { id: finding.id, experiment: None }, spec, deadline })
     }
 
-    pub(super) fn is_running(&self, job: &str) -> bool {
-        self.running.contains_key(job)
-    }
-
-    /// Records one of its runs. Returns whether it needs the folder of the run.
+    /// Records a run, if it is one of its runs. Returns whether it needs the folder of the run.
     pub(super) fn end(
         &mut self,
         findings: &mut Findings,

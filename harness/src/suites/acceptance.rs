@@ -60,8 +60,14 @@ impl Acceptance {
             let mut report = EntryReport::new(entry, entry.mismatch(name, &BTreeMap::new()));
             if let Some(subject) = subject.filter(|_| shard.is_none_or(|shard| shard.has(position)))
             {
-                let stage =
-                    Stage { runs, night: &night.path, subject, bug, accepted: &self.accepted };
+                let stage = Stage {
+                    runs,
+                    night: &night.path,
+                    subject,
+                    bug,
+                    programs: None,
+                    accepted: &self.accepted,
+                };
                 if let Some(mut ended) = report.try_scenario(position, &stage)?.into_iter().next() {
                     let workloads = Vec::from_iter(ended.evidence.conditions.workloads).join("+");
                     let case = CaseRecord::new(

@@ -8,6 +8,16 @@ use crate::events::{STORE, run};
 pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::new(
+            "episodes::an_episode_can_wait_for_the_recovery",
+            &[SealedWorld],
+            an_episode_can_wait_for_the_recovery,
+        ),
+        Test::new(
+            "episodes::a_run_that_stops_early_is_the_same_until_then",
+            &[SealedWorld],
+            a_run_that_stops_early_is_the_same_until_then,
+        ),
+        Test::new(
             "episodes::no_later_fault_cures_a_stuck_node",
             &[SealedWorld],
             no_later_fault_cures_a_stuck_node,
@@ -68,4 +78,42 @@ fn a_crash_of_all_includes_stalled_nodes() {
     let (dir, _) = run(&format!("{STORE} --time-limit=2s"), &steps, 0);
     let kill = &dir.only_run().installed("kill")[0];
     assert_eq!(kill["targets"].as_array().map(Vec::len), Some(3), "{kill}");
+}
+
+fn an_episode_can_wait_for_the_recovery() {
+    // With these ticks an election takes at least a second.
+    let options = format!("{STORE} --time-limit=3s --setup=plain,tick-ms=100");
+    let steps = [
+        "500ms for 100ms: kill all",
+        "1100ms for 500ms: pause one",
+        "1700ms for 100ms: kill one, after answer",
+    ];
+    let (fixed, _) = run(&format!("{options} --episodes"), &steps, 0);
+    assert!(fixed.only_run().installed("pause").is_empty());
+
+    let (dir, _) = run(&format!("{options} --await-recovery"), &steps, 0);
+    let milliseconds = |time: &serde_json::Value| time.as_u64().expect("it is a time") / 1_000_000;
+    let pause = &dir.only_run().installed("pause")[0];
+    let delay = milliseconds(&pause["parameters"]["postponed"]);
+    assert_eq!(milliseconds(&pause["planned_time"]), 1_100 + delay);
+    assert!(milliseconds(&pause["healed_time"]) >= 1_600 + delay, "{pause}");
+    let crash = &dir.only_run().installed("kill")[1];
+    assert!(milliseconds(&crash["installed_time"]) >= 1_699 + delay, "{crash}");
+}
+
+fn a_run_that_stops_early_is_the_same_until_then() {
+    let history = |more: &str| {
+        let (dir, _) = run(
+            &format!("{STORE} --time-limit=5s --await-recovery{more}"),
+            &["500ms for 300ms: kill one"],
+            0,
+        );
+        let text = std::fs::read_to_string(format!("{}/history.jsonl", dir.only_run().path()))
+            .expect("it has a history");
+        Vec::from_iter(text.lines().map(str::to_owned))
+    };
+    let whole = history("");
+    let short = history(" --stop-at=2500ms");
+    assert!(short.len() * 4 < whole.len() * 3);
+    assert_eq!(short[..whole.len() / 3], whole[..whole.len() / 3]);
 }

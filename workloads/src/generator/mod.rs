@@ -46,6 +46,17 @@ pub fn only_reads(f: &str, value: &Value) -> bool {
     }
 }
 
+/// A kind of operation that only some runs of a workload have.
+#[derive(Debug, Clone, Copy)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct OptionalOperation {
+    /// Its name in `--with-operations` and `--without-operations`.
+    pub name: &'static str,
+    /// Its function in a history.
+    pub f: &'static str,
+}
+
 /// Options of a generator.
 #[derive(Debug, Clone)]
 pub struct GeneratorOptions {
@@ -66,6 +77,10 @@ pub trait Generator: Send {
     fn is_ready(&self, _worker: usize) -> bool {
         true
     }
+
+    /// Turns one of the [optional operations](crate::workload::Workload::optional_operations) on or off.
+    #[doc(hidden)]
+    fn switch(&mut self, _name: &str, _is_on: bool) {}
 
     /// Reports the completion of an operation of `worker`, so that later operations can build on
     /// it.

@@ -16,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::key_groups::KeyGroups;
 use super::watch::revision;
-use super::{Generator, GeneratorOptions, Invocation};
+use super::{Generator, GeneratorOptions, Invocation, OptionalOperation};
 
 /// The error with which a system refuses `compact`, `read-put` and `"at"`. They are not asked again.
 pub const NO_OLD_REVISIONS: &str = "old revisions are not available to this run";
@@ -29,6 +29,16 @@ const KEYS: [&str; 6] = ["a", "a0", "aa", "b", "b0", "c"];
 const LIFETIMES: [u32; 8] = [4, 4, 4, 4, 16, 16, 64, 256];
 /// Limit of a poll that takes all responses.
 const ALL: i64 = 4_000;
+
+/// The names of the [`Features`].
+pub(crate) const OPTIONAL: &[OptionalOperation] = &[
+    OptionalOperation { name: "compact", f: "compact" },
+    OptionalOperation { name: "old-scan", f: "scan" },
+    OptionalOperation { name: "read-put", f: "read-put" },
+    OptionalOperation { name: "old-watch", f: "watch" },
+    OptionalOperation { name: "future-watch", f: "watch" },
+    OptionalOperation { name: "slow-poll", f: "poll" },
+];
 
 /// The parts of the workload that a run has. Each is left out of some runs, so that a defect which
 /// one of them provokes does not hide all others (Groce and others, "Swarm Testing", 2012).
@@ -178,6 +188,18 @@ impl Generator for RevisionsGenerator {
             (0, _) => self.write_or_scan(worker),
             (_, 0) => self.watch(worker),
             _ => self.poll(worker),
+        }
+    }
+
+    fn switch(&mut self, name: &str, is_on: bool) {
+        match name {
+            "compact" => self.features.compactions = is_on,
+            "old-scan" => self.features.old_scans = is_on,
+            "read-put" => self.features.transactions = is_on,
+            "old-watch" => self.features.old_watches = is_on,
+            "future-watch" => self.features.future_watches = is_on,
+            "slow-poll" => self.features.slow_readers = is_on,
+            _ => {}
         }
     }
 

@@ -174,6 +174,12 @@ pub struct Workload {
 }
 
 impl Workload {
+    /// The operations that the seed of a run turns on or off, unless its options name them.
+    #[doc(hidden)]
+    pub fn optional_operations(&self) -> &'static [crate::generator::OptionalOperation] {
+        if self.name == REVISIONS.name { crate::generator::revisions::OPTIONAL } else { &[] }
+    }
+
     /// Whether it is one of [`crate::registry::WORKLOADS`], and not that of a description or a program.
     pub fn is_built_in(&self) -> bool {
         crate::registry::WORKLOADS.iter().any(|built_in| built_in.name == self.name)

@@ -13,8 +13,9 @@ pub const REVISIONS: Workload = Workload {
     name: "revisions",
     about: "Half of the clients keep watches open for seconds, some with many others on one stream, \
             and some read them slowly. The other half put, delete, scan in pages, and ask nodes for \
-            their revision. If the system keeps old revisions, they also read at those and compact them. The seed leaves some of \
-            these out. Finds watches that lose or repeat changes when a node catches up, members \
+            their revision. If the system keeps old revisions, they also read at those and compact them. \
+            The seed chooses among the optional operations compact, old-scan, read-put, old-watch, \
+            future-watch and slow-poll. Finds watches that lose or repeat changes when a node catches up, members \
             that disagree on a revision, and pages that skip keys.",
     interface: Interface::Watch,
     required: &["put", "scan", "poll"],

@@ -226,7 +226,7 @@ fn gap(load: &LoadRecord, span: Range<u64>, attempts: &[&DueOperation<'_>]) -> O
 
 /// The node that leads in the highest term. None if several do, as in a system without a leader.
 pub(crate) fn leader_of(sample: &RoleSample) -> Option<NodeId> {
-    let leaders = || sample.nodes.iter().filter(|(_, it)| it.role == "leader");
+    let leaders = || sample.nodes.iter().filter(|(_, it)| it.leads());
     let (node, newest) = leaders().max_by_key(|(_, it)| it.term)?;
     (leaders().filter(|(_, it)| it.term == newest.term).count() == 1).then_some(*node)
 }

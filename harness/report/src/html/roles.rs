@@ -113,7 +113,7 @@ fn bar(frame: &Frame, stay: &RolePeriod<'_>, role: &NodeRole, node: NodeId, y: f
     let (x, end) = (frame.x(stay.from), frame.x(stay.to));
     let width = (end - x).max(SPOT);
     let (class, inset) = match role.role.as_str() {
-        "leader" => ("leader", 2.0),
+        "leader" | "primary" => ("leader", 2.0),
         "follower" => ("follower", 7.0),
         _ => ("other", 5.0),
     };

@@ -58,6 +58,8 @@ pub enum Request {
         /// The node that `of same` means.
         node: Option<u16>,
     },
+    /// Moves the start of all triggered faults that are held back. Answered by nothing.
+    PostponeStrikes(std::time::Duration),
     /// Gives up one triggered fault. Answered by whether it was still waiting.
     GiveUpStrike {
         /// Its position in the [`Setup`](crate::Setup).

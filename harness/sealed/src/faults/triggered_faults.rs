@@ -127,6 +127,13 @@ impl TriggeredFaults {
         }
     }
 
+    /// Moves the start of the triggered faults that are held back.
+    pub(crate) fn postpone(&mut self, delay: std::time::Duration) {
+        for pending in self.pending.iter_mut().filter(|pending| pending.is_held) {
+            pending.from = pending.from.saturating_add(delay.as_nanos() as u64);
+        }
+    }
+
     /// Notes that the first program kills a node. It has to start it again, and no pause outlasts that.
     pub(crate) fn take_over(&mut self, node: u16) {
         self.down.remove(&node);

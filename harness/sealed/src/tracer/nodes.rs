@@ -184,6 +184,10 @@ impl World {
                 self.triggered_faults.leaders = nodes;
                 Ok(Value::Null)
             }
+            Request::PostponeStrikes(delay) => {
+                self.triggered_faults.postpone(delay);
+                Ok(Value::Null)
+            }
             Request::ArmStrike { index, node } => {
                 self.triggered_faults.arm(index, node);
                 Ok(Value::Null)

@@ -34,6 +34,9 @@ pub(crate) struct Entry {
     pub(crate) faults: BTreeSet<FaultClass>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) settings: BTreeSet<String>,
+    /// It holds only for runs with so many nodes or more.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) nodes_min: Option<u16>,
     /// A search does not use these, and the entry holds only for runs with one of them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) leave_out: Vec<LeftOut>,
@@ -50,6 +53,8 @@ pub(crate) struct Entry {
     /// Release dbbe8669 wrote this table in place of the fields above.
     #[serde(skip_serializing, rename = "finding")]
     pub(crate) released: Option<Identity>,
+    #[serde(skip)]
+    pub(crate) is_documented: bool,
 }
 
 /// The name by which results refer to an entry.
@@ -110,6 +115,7 @@ impl Entry {
 
     fn holds_for(&self, run: &Conditions) -> bool {
         self.system == run.system
+            && self.nodes_min.zip(run.nodes).is_none_or(|(least, nodes)| nodes >= least)
             && (self.leave_out.is_empty() || self.leave_out.iter().any(|part| part.is_in(run)))
     }
 
@@ -177,7 +183,20 @@ impl Entry {
     /// A sentence about the things that a search leaves out.
     pub(crate) fn not_tested(&self) -> Option<String> {
         let parts = Vec::from_iter(self.leave_out.iter().map(LeftOut::words));
-        (!parts.is_empty()).then(|| format!("no longer tested: {}", words::list(&parts)))
+        let settings = Vec::from_iter(&self.settings);
+        let condition = match self.leaves_out_by_settings() {
+            true => format!(" with {}", words::list(&settings)),
+            false => String::new(),
+        };
+        (!parts.is_empty()).then(|| format!("no longer tested: {}{condition}", words::list(&parts)))
+    }
+
+    /// Whether runs with other settings keep the faults that it leaves out. A manual names the settings
+    /// that matter, while an accepted finding may only list the settings that its run had.
+    pub(crate) fn leaves_out_by_settings(&self) -> bool {
+        self.is_documented
+            && !self.settings.is_empty()
+            && self.leave_out.iter().all(|part| matches!(part, LeftOut::Fault(_)))
     }
 
     /// Refuses an entry that would turn a check off in all runs, given that the failure needs these.
@@ -278,6 +297,7 @@ pub(crate) fn documented(description: &Adapter) -> Result<Vec<Entry>, BadUsage> 
         let entry = Entry {
             system: description.name().to_owned(),
             title: format!("Documented: {}", entry.title),
+            is_documented: true,
             ..entry
         };
         entry.check().map(|()| entry)

@@ -33,6 +33,16 @@ pub(super) fn excerpt(spec: &RunSpec, span: &RangeInclusive<Duration>) -> Option
     is_short.then(|| spec.clone().steps(steps).duration(time_limit))
 }
 
+/// The run without the steps and most of the load after this time; none if that saves too little.
+pub(super) fn until(spec: &RunSpec, time: Duration) -> Option<RunSpec> {
+    let early = Vec::from_iter(spec.steps.iter().filter(|step| step.at <= time).cloned());
+    let steps = scenario::with_steps_before(&spec.steps, &early);
+    let time_limit = steps.iter().map(Step::end).fold(time, Duration::max) + TAIL;
+    let time_limit = Duration::from_secs(time_limit.as_secs());
+    (time_limit <= spec.time_limit.mul_f64(SHARE_MAX))
+        .then(|| spec.clone().steps(steps).duration(time_limit))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

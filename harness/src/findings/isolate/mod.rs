@@ -73,7 +73,7 @@ impl Specimen {
         baseline: &Baseline,
     ) -> anyhow::Result<Specimen> {
         let variations = Variations::new(run, baseline)?;
-        let smaller = variations.smaller(failure);
+        let smaller = variations.smaller(failure, &super::kept_test::faults_of(run)?);
         let first = FailedRun {
             folder: run.to_owned(),
             faults: evidence::of_run(run)?.conditions.had.faults,

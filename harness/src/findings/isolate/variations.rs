@@ -9,10 +9,11 @@ use nemesis::FaultClass;
 use nemesis::fault::{ClusterShape, FAULTS, FaultKind};
 use nemesis::faults::{KILL, PARTITION, PAUSE};
 use nemesis::spec::Target;
+use record::FaultRecord;
 use report::recorded_run;
 use systems::Adapter;
 
-use super::excerpt::excerpt;
+use super::excerpt::{excerpt, until};
 use crate::campaign::evidence::{SYSTEM_OPTIONS, unusual_options, usual_options};
 use crate::failure::{Failure, Needs};
 use crate::findings::kept_test::{begun_steps, faults_of};
@@ -154,17 +155,20 @@ impl Variations {
     }
 
     /// Smaller runs that may have the failure too, in the order in which to try them: the episodes
-    /// around it, and only its workload.
-    pub(super) fn smaller(&self, failure: &Failure) -> VecDeque<RunSpec> {
+    /// around it, and only its workload up to the failure.
+    pub(super) fn smaller(&self, failure: &Failure, faults: &[FaultRecord]) -> VecDeque<RunSpec> {
+        let in_steps = |time: u64| scenario::time_in_steps(faults, Duration::from_nanos(time));
         let alone = self
             .spec
             .clone()
             .workload(failure.signature.workload.as_deref().unwrap_or(&self.spec.workload));
-        let span = failure
+        let span = failure.span.as_ref().map(|span| in_steps(span.start)..=in_steps(span.end));
+        let short = span.and_then(|span| excerpt(&alone, &span));
+        let alone = failure
             .span
             .as_ref()
-            .map(|span| Duration::from_nanos(span.start)..=Duration::from_nanos(span.end));
-        let short = span.and_then(|span| excerpt(&alone, &span));
+            .and_then(|span| until(&alone, in_steps(span.end)))
+            .unwrap_or(alone);
         let forms = short.iter().chain((alone != self.spec).then_some(&alone));
         let seed = self.spec.seed.unwrap_or_default();
         let tries =

@@ -40,6 +40,9 @@ pub(super) struct Bursts {
     /// Both in order.
     lulls: Vec<Range<Duration>>,
     volleys: Vec<Duration>,
+    /// The start of the first episode that may still be postponed, and the lulls from there on.
+    held_from: Option<Duration>,
+    held_lulls: Vec<Range<Duration>>,
 }
 
 impl Bursts {
@@ -60,7 +63,19 @@ impl Bursts {
         }
         volleys.sort();
         volleys.dedup_by(|later, earlier| *later < *earlier + VOLLEY_GAP);
-        Bursts { lulls: between(busy), volleys }
+        Bursts { lulls: between(busy), volleys, ..Bursts::default() }
+    }
+
+    /// Moves the part that was held, and holds the part from `held_from` on.
+    pub(super) fn postpone(&mut self, delay: Duration, held_from: Option<Duration>) {
+        let moved_from = self.held_from.unwrap_or(Duration::MAX).saturating_sub(LEAD_MAX);
+        self.volleys.iter_mut().filter(|time| **time >= moved_from).for_each(|time| *time += delay);
+        self.lulls
+            .extend(self.held_lulls.drain(..).map(|lull| lull.start + delay..lull.end + delay));
+        let kept =
+            self.lulls.partition_point(|lull| held_from.is_none_or(|held| lull.start < held));
+        self.held_lulls = self.lulls.split_off(kept);
+        self.held_from = held_from;
     }
 
     /// The next start of a client that has started an operation at `last`, and would wait for `gap`
@@ -78,6 +93,16 @@ impl Bursts {
             let within = rest.div_f64(LULL).min(lull.end - from);
             due += within.mul_f64(1.0 - LULL);
         }
+        self.or_volley(last, due, rng)
+    }
+
+    /// The time `due`, or a volley between `last` and that time.
+    pub(super) fn or_volley(
+        &self,
+        last: Duration,
+        due: Duration,
+        rng: &mut ChaCha8Rng,
+    ) -> Duration {
         let volley = self.volleys.get(self.volleys.partition_point(|time| *time <= last));
         volley.copied().filter(|time| *time < due && rng.random_bool(CLIENTS_SHARE)).unwrap_or(due)
     }

@@ -14,4 +14,4 @@ pub(crate) mod recorder;
 pub(crate) mod runner;
 pub(crate) mod scheduler;
 pub(crate) mod sources;
-mod variety;
+pub(crate) mod variety;

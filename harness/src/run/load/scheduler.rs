@@ -6,6 +6,8 @@
 //! Open loop: every worker has its own schedule, which does not wait for completions. A worker that
 //! is delayed starts its operations late, and latency counts from the scheduled start.
 
+mod episodes;
+
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
@@ -19,8 +21,10 @@ use systems::only_reads;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, EventKind};
 
+pub(crate) use self::episodes::{Demand, Timetable};
 use super::bursts::Bursts;
 use super::first_reads::{FirstReads, SERVICE_TIMEOUT, START_TIMEOUT};
+use crate::run::read_only;
 
 /// Largest delay of a worker; operations that are further behind are dropped. Without a limit, a
 /// burst that measures only itself would follow each long fault.
@@ -76,13 +80,24 @@ pub(super) struct Source {
     generator: Box<dyn Generator>,
     workers: Range<usize>,
     first_reads: FirstReads,
+    read_only_exception: read_only::Exception,
     /// Mean time between two starts of one worker.
     gap: Duration,
 }
 
 impl Source {
-    pub(super) fn new(generator: Box<dyn Generator>, workers: Range<usize>) -> Source {
-        Source { generator, workers, first_reads: FirstReads::default(), gap: Duration::ZERO }
+    pub(super) fn new(
+        generator: Box<dyn Generator>,
+        workers: Range<usize>,
+        read_only_exception: read_only::Exception,
+    ) -> Source {
+        Source {
+            generator,
+            workers,
+            read_only_exception,
+            first_reads: FirstReads::default(),
+            gap: Duration::ZERO,
+        }
     }
 
     /// Sets the operations per second over its workers; none for a closed loop.
@@ -103,6 +118,8 @@ struct Worker {
     busy: bool,
     /// Next scheduled start.
     start: Duration,
+    /// Start of its latest operation.
+    latest: Duration,
     /// Operations of the final phase.
     last: VecDeque<Invocation>,
     /// Number of its latest operations that did not succeed.
@@ -129,6 +146,10 @@ pub struct Scheduler {
     dropped: Vec<Backlog>,
     /// The due times of the operations that a first read replaced, in nanoseconds.
     replaced: Vec<u64>,
+    /// None once the main phase is stopped.
+    timetable: Option<Timetable>,
+    /// The time from which an open recovery lets all clients write.
+    writes_from: Duration,
 }
 
 impl Scheduler {
@@ -138,7 +159,7 @@ impl Scheduler {
         generator: Box<dyn Generator>,
         plan: &[PlannedFault],
     ) -> Scheduler {
-        let source = Source::new(generator, 0..options.concurrency);
+        let source = Source::new(generator, 0..options.concurrency, Default::default());
         Scheduler::with_sources(options, vec![source], Bursts::default(), plan)
     }
 
@@ -166,6 +187,7 @@ impl Scheduler {
                 process: worker as u64,
                 busy: false,
                 start: source.gap.mul_f64(rng.random_range(0.0..1.0)),
+                latest: Duration::ZERO,
                 last: VecDeque::new(),
                 failures: 0,
             }));
@@ -181,6 +203,8 @@ impl Scheduler {
             phase: Phase::Main,
             dropped: Vec::new(),
             replaced: Vec::new(),
+            timetable: Some(Timetable::default()),
+            writes_from: Duration::MAX,
         }
     }
 
@@ -236,6 +260,7 @@ impl Scheduler {
     /// at once, because the operation of a paused client cannot end before.
     pub fn stop(&mut self) {
         self.options.time_limit = Duration::ZERO;
+        self.timetable = None;
         if !self.actions.is_empty() {
             self.actions = [(Duration::ZERO, Action::HealAll)].into();
         }
@@ -253,25 +278,16 @@ impl Scheduler {
         self.phase = Phase::Main;
         self.load_end = self.load_end.min(now);
         self.options.time_limit = time_limit;
+        self.timetable = None;
         // Most of the time must remain for the writes.
         let timeout = SERVICE_TIMEOUT.min(time_limit.saturating_sub(now) / 4);
+        self.writes_from = now + timeout;
         for source in &mut self.sources {
             let least = RESUMED_RATE_MIN * source.workers.len() as f64;
             source.set_rate(self.options.rate.map(|rate| rate.max(least)));
             source.first_reads.give_up_by(now + timeout);
         }
         self.workers.iter_mut().for_each(|worker| worker.start = now);
-    }
-
-    /// Lets the `awaited` workers start an operation soon, and write from `writes_from` on, so that the schedule
-    /// alone cannot prevent a recovery between episodes.
-    pub(crate) fn hurry(&mut self, now: Duration, writes_from: Duration, awaited: &[Range<usize>]) {
-        let latest = now + Duration::from_secs_f64(1.0 / RESUMED_RATE_MIN);
-        for position in awaited.iter().cloned().flatten() {
-            let worker = &mut self.workers[position];
-            worker.start = worker.start.min(latest);
-        }
-        self.sources.iter_mut().for_each(|source| source.first_reads.give_up_by(writes_from));
     }
 
     /// Starts the final phase: the generator's last operations, in sequence on each worker.
@@ -300,7 +316,7 @@ impl Scheduler {
 
     /// Whether the main phase starts no further operation and no further fault.
     pub(crate) fn is_over(&self, now: Duration) -> bool {
-        now >= self.options.time_limit && self.actions.is_empty()
+        now >= self.time_limit() && self.actions.is_empty()
     }
 
     /// Number of scheduled operations that were dropped because a worker was too far behind.
@@ -313,21 +329,27 @@ impl Scheduler {
         let mut record = LoadRecord::default();
         record.pacing = self.options.rate.map_or(Pacing::ClosedLoop, |_| Pacing::OpenLoop);
         record.clients = self.workers.len();
-        record.end = self.load_end.as_nanos() as u64;
+        record.end = self.load_end.as_nanos().try_into().unwrap_or(u64::MAX);
         record.dropped.clone_from(&self.dropped);
         record.first_reads.clone_from(&self.replaced);
         record
     }
 
     fn next_main(&mut self, now: Duration) -> Decision {
-        if let Some((time, action)) = self.actions.front().copied()
+        let held_from = self.held_from();
+        let front = self
+            .actions
+            .front()
+            .copied()
+            .filter(|(time, _)| held_from.is_none_or(|held| *time < held));
+        if let Some((time, action)) = front
             && time <= now
         {
             self.actions.pop_front();
             return Decision::Fault(action);
         }
-        let next_action = self.actions.front().map(|(time, _)| *time);
-        let over = now >= self.options.time_limit;
+        let next_action = front.map(|(time, _)| time);
+        let over = now >= self.time_limit();
         if over {
             self.load_end = self.load_end.min(now);
         }
@@ -346,12 +368,14 @@ impl Scheduler {
         match earliest {
             Some((start, worker)) if start <= now => self.invoke(worker, start, now),
             Some((start, _)) => {
-                let wake = start.min(self.options.time_limit);
+                let wake = start.min(self.time_limit());
                 Decision::WaitUntil(next_action.map_or(wake, |time| time.min(wake)))
             }
             None => match next_action {
                 Some(time) => Decision::WaitUntil(time),
-                None if self.workers.iter().any(|worker| worker.busy) => Decision::Pending,
+                None if held_from.is_some() || self.workers.iter().any(|worker| worker.busy) => {
+                    Decision::Pending
+                }
                 None => Decision::Done,
             },
         }
@@ -376,7 +400,10 @@ impl Scheduler {
 
     fn invoke(&mut self, worker: usize, scheduled: Duration, now: Duration) -> Decision {
         let state = &mut self.workers[worker];
-        let Source { generator, workers, first_reads, gap } = &mut self.sources[state.source];
+        let Source { generator, workers, first_reads, read_only_exception, gap } =
+            &mut self.sources[state.source];
+        read_only_exception.set(now >= self.writes_from);
+        state.latest = now;
         let first_read = first_reads.next(worker, now);
         self.replaced.extend(first_read.is_some().then_some(scheduled.as_nanos() as u64));
         let invocation = first_read.unwrap_or_else(|| generator.next(worker - workers.start));

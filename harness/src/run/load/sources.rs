@@ -34,6 +34,8 @@ pub(in crate::run) fn scheduler(
             seed: stream(run.seed, "generator"),
         };
         let mut generator = description.generator(part.workload, &options);
+        spec.added_operations().for_each(|name| generator.switch(name, true));
+        spec.left_out_operations().for_each(|name| generator.switch(name, false));
         if spec.vary_load {
             let seed = stream(stream(run.seed, "variety"), part.workload.name);
             generator = variety::vary(generator, part.workload, seed);
@@ -42,12 +44,14 @@ pub(in crate::run) fn scheduler(
             generator = own_keys::separate(generator, position);
         }
         let only_read = nodes_of_workers[workers.clone()].iter().map(only_reads).collect();
+        let exception = read_only::Exception::default();
         generator = read_only::limit(
             generator,
             only_read,
+            exception.clone(),
             spec.left_out_operations().map(str::to_owned).collect(),
         );
-        sources.push(Source::new(generator, workers));
+        sources.push(Source::new(generator, workers, exception));
     }
     let options = SchedulerOptions {
         concurrency: run.concurrency,

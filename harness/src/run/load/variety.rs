@@ -21,7 +21,7 @@ use crate::run::combined;
 const ESSENTIAL_SHARES: &[f64] = &[1.0, 1.0, 0.5, 0.25];
 const OTHER_SHARES: &[f64] = &[1.0, 1.0, 0.25, 0.05, 0.0];
 /// Functions that are never dropped, because they use up what others leave, or hold a client's state.
-const NEVER_DROPPED: [&str; 4] = ["dequeue", "poll", "release", "watch"];
+pub(crate) const NEVER_DROPPED: [&str; 4] = ["dequeue", "poll", "release", "watch"];
 /// Successes of a kind before any of it is dropped.
 const SUCCESSES_MIN: usize = 3;
 /// Most operations in a row that are dropped. A generator that has no other gets its way then.

@@ -135,10 +135,18 @@ impl ProofOfService {
         self.missing.iter().map(|wanted| wanted.clients.workers()).collect()
     }
 
+    /// The same for the operations that have not begun.
+    pub(super) fn untried_workers(&self) -> Vec<Range<usize>> {
+        self.missing
+            .iter()
+            .filter(|wanted| wanted.is_untried())
+            .map(|wanted| wanted.clients.workers())
+            .collect()
+    }
+
     /// Whether it lacks only operations that were not attempted. Those say nothing about the system.
     pub(crate) fn awaits_attempts(&self) -> bool {
-        let is_untried = |wanted: &Wanted| wanted.errors.is_empty() && !wanted.is_invoked;
-        !self.is_complete() && self.missing.iter().all(is_untried)
+        !self.is_complete() && self.missing.iter().all(Wanted::is_untried)
     }
 
     /// A failure for each operation that has not succeeded.
@@ -148,6 +156,10 @@ impl ProofOfService {
 }
 
 impl Wanted {
+    fn is_untried(&self) -> bool {
+        self.errors.is_empty() && !self.is_invoked
+    }
+
     /// A transaction that only reads does not show that writes work.
     fn is_attempt(&self, event: &Event) -> bool {
         event.f == self.f

@@ -1,7 +1,6 @@
 //! A proof of service in the middle of a run, from the operations that run anyway. The watcher of the
 //! episodes asks for it, and the dispatcher serves it.
 
-use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -11,6 +10,7 @@ use tokio::time::timeout;
 use workloads::history::Event;
 
 use super::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
+use crate::run::load::scheduler::{Demand, Timetable};
 
 pub(crate) struct ProofUnderLoad {
     /// The time before which no fault has begun.
@@ -18,6 +18,7 @@ pub(crate) struct ProofUnderLoad {
     /// The completions of that time.
     healthy: Mutex<Vec<Event>>,
     open: Mutex<Option<Open>>,
+    timetable: Mutex<Option<Timetable>>,
     has_ended: AtomicBool,
     completed: Notify,
     asked: Notify,
@@ -25,16 +26,11 @@ pub(crate) struct ProofUnderLoad {
 
 struct Open {
     proof: ProofOfService,
+    since: Instant,
     /// The time from which writes must be attempted, even if reads should come first.
     writes_from: Instant,
     /// An operation that begins later may still be open at the limit without any fault of the system.
     half_time: Instant,
-}
-
-/// The operations that an open proof needs.
-pub(crate) struct Demand {
-    pub(crate) workers: Vec<Range<usize>>,
-    pub(crate) writes_from: Instant,
 }
 
 /// Closes the proof, also if the wait for it is cancelled.
@@ -52,6 +48,7 @@ impl ProofUnderLoad {
             healthy_time,
             healthy: Mutex::default(),
             open: Mutex::default(),
+            timetable: Mutex::default(),
             has_ended: AtomicBool::new(false),
             completed: Notify::new(),
             asked: Notify::new(),
@@ -66,8 +63,12 @@ impl ProofUnderLoad {
     ) -> Proved {
         let began = Instant::now();
         let proof = make(&self.healthy.lock());
-        *self.open.lock() =
-            Some(Open { proof, writes_from: began + limit / 4, half_time: began + limit / 2 });
+        *self.open.lock() = Some(Open {
+            proof,
+            since: began,
+            writes_from: began + limit / 4,
+            half_time: began + limit / 2,
+        });
         let _closing = Closing(&self.open);
         self.asked.notify_one();
         let holds = |condition: fn(&ProofOfService) -> bool| {
@@ -98,14 +99,29 @@ impl ProofUnderLoad {
         self.has_ended.load(Ordering::Relaxed)
     }
 
-    /// None unless a proof is open.
-    pub(crate) fn demand(&self) -> Option<Demand> {
+    /// None unless a proof is open. Its times count from `began`.
+    pub(crate) fn demand(&self, began: Instant) -> Option<Demand> {
         let open = self.open.lock();
-        let Open { proof, writes_from, .. } = open.as_ref()?;
-        Some(Demand { workers: proof.awaited_workers(), writes_from: *writes_from })
+        let Open { proof, since, writes_from, .. } = open.as_ref()?;
+        Some(Demand {
+            since: since.saturating_duration_since(began),
+            awaited: proof.awaited_workers(),
+            untried: proof.untried_workers(),
+            writes_from: writes_from.saturating_duration_since(began),
+        })
     }
 
-    /// Waits until a proof is opened, or the load must end.
+    pub(in crate::run) fn set_timetable(&self, timetable: Timetable) {
+        *self.timetable.lock() = Some(timetable);
+        self.asked.notify_one();
+    }
+
+    /// None for a run whose episodes have fixed times.
+    pub(crate) fn timetable(&self) -> Option<Timetable> {
+        *self.timetable.lock()
+    }
+
+    /// Waits until a proof is opened, the timetable changes, or the load must end.
     pub(crate) async fn asked(&self) {
         self.asked.notified().await;
     }

@@ -183,6 +183,7 @@ pub(in crate::run) async fn record(
         stop.clone(),
     );
     dispatcher.follow(following);
+    dispatcher.stop_at(spec.stop_at);
     if description.has_own_load() {
         dispatcher.leave_operations_open();
     }
@@ -212,7 +213,7 @@ pub(in crate::run) async fn record(
         &dispatched.faults,
         &plan,
         &test_commands::without_idle_waits(dispatcher.events(), options),
-        spec.time_limit,
+        spec.time_limit + episodes.as_ref().map_or(Duration::ZERO, EpisodeWatch::delay),
     );
     if spec.episodes {
         untested.iter_mut().for_each(|fault| fault.parameters[OPTIONAL] = true.into());
@@ -408,7 +409,10 @@ fn load_record(
         // Test commands have no schedule that they could miss.
         load.dropped.clear();
     }
-    load.episodes = sequence.episodes().iter().map(|episode| nanoseconds(episode.start)).collect();
+    load.episodes = (0..)
+        .zip(sequence.episodes())
+        .map(|(position, episode)| nanoseconds(episode.start + sequence.delay_of_episode(position)))
+        .collect();
     let interventions = cluster.interventions.lock();
     load.interventions = interventions.iter().map(|time| nanoseconds(*time - began)).collect();
     load.needs_operator = options.description().has_after_heal();

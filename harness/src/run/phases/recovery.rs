@@ -171,7 +171,7 @@ pub(in crate::run) async fn measure_under_load(
     let mut time = began.elapsed();
     if recovery.failures.is_empty() {
         cluster.note_serving();
-        let left = options.recovery_limit().saturating_sub(time);
+        let left = options.recovery_limit().saturating_sub(time).max(PROBE_MIN);
         let proof = |events: &[Event]| proof_of_service(options, cluster, events);
         let Proved { gaps, took } = under_load.prove(proof, left).await;
         recovery.failures = gaps;

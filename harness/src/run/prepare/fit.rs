@@ -1,6 +1,7 @@
 //! Decides which faults and runs a described system can have.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use nemesis::fault::{FaultKind, Requirement};
 use nemesis::faults::{MEMBERSHIP, SNAPSHOT, TRANSFER, WIPE};
@@ -9,9 +10,13 @@ use workloads::history::Value;
 use workloads::workload::Workload;
 
 use super::resolved::ResolvedRun;
-use crate::run::RunSpec;
+use crate::run::spec::FinalReads;
+use crate::run::{RunSpec, read_only};
 use crate::scenario::Scenario;
 use crate::usage::BadUsage;
+
+/// Least time between two comparisons of the replicas.
+const COMPARISON_MIN: Duration = Duration::from_millis(100);
 
 /// A fault that needs a command of `[operators]`.
 struct OperatorFault {
@@ -104,4 +109,53 @@ pub(crate) fn without_operations(
         workload.name,
         names.unwrap_or_default()
     )))
+}
+
+/// Refuses steps with a `[[fault]]` that the description does not have in this world.
+pub(super) fn check_commands(run: &ResolvedRun) -> Result<(), String> {
+    let description = run.description();
+    let faults = description.own_faults();
+    run.plan.iter().filter(|planned| planned.kind.needs_adapter()).try_for_each(|planned| {
+        nemesis::faults::check_command(faults, &planned.fault.variant(), run.spec.is_sealed())
+    })
+}
+
+/// Refuses ways to expose hidden damage that the system or the workload does not have.
+pub(super) fn check_exposures(run: &ResolvedRun) -> Result<(), String> {
+    let description = run.description();
+    if run.spec.final_reads == FinalReads::EachLeader
+        && !description.has_operator(Operator::Transfer)
+    {
+        return Err(
+            "--final-reads each-leader needs operators.transfer in the description".to_owned()
+        );
+    }
+    if run.spec.compare_every.is_some_and(|pause| pause < COMPARISON_MIN) {
+        return Err(format!("--compare-every must be at least {COMPARISON_MIN:?}"));
+    }
+    match run.spec.read_only_nodes {
+        0 => Ok(()),
+        count if usize::from(count) >= description.served_nodes(run.spec.nodes) => {
+            Err("--read-only-nodes leaves no node for writes".to_owned())
+        }
+        _ => run
+            .parts
+            .iter()
+            .find_map(|part| read_only::refusal(&description, part.workload))
+            .map_or(Ok(()), |reason| Err(format!("--read-only-nodes: {reason}"))),
+    }
+}
+
+/// Refuses names in `--with-operations` that no workload of the run has.
+pub(super) fn check_added_operations(run: &ResolvedRun) -> Result<(), BadUsage> {
+    let optional = run.parts.iter().flat_map(|part| part.workload.optional_operations());
+    let known = Vec::from_iter(optional.map(|operation| operation.name));
+    match run.spec.added_operations().find(|name| !known.contains(name)) {
+        Some(_) if known.is_empty() => Err(BadUsage(format!(
+            "--with-operations: the workload {} has no optional operations",
+            run.workload_name()
+        ))),
+        Some(name) => Err(crate::usage::unknown("optional operation", name, known.into_iter())),
+        None => Ok(()),
+    }
 }

@@ -10,7 +10,7 @@ use nemesis::plan::{PlannedFault, left_out};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
 use record::program;
-use systems::{Adapter, Operator, ReadMode, Settings, StorageMode, SystemEntry};
+use systems::{Adapter, ReadMode, Settings, StorageMode, SystemEntry};
 use workloads::workload::Workload;
 
 use super::operation_limits::Limits;
@@ -21,9 +21,9 @@ use crate::run::World;
 use crate::run::combined;
 use crate::run::fail_fast::FailFast;
 use crate::run::random_seed;
-use crate::run::read_only;
+
 use crate::run::sealed_world::{near, search_path};
-use crate::run::spec::{Ending, FinalReads, RunSpec};
+use crate::run::spec::{Ending, RunSpec};
 use crate::scenario::{self, Scenario, Step};
 use crate::usage::{BadUsage, check_bug, unknown};
 use check::promise::{self, Part, Promise};
@@ -40,8 +40,9 @@ const WORKLOAD_NAMES_MAX: usize = 60;
 /// The time before the time limit at which the fault of `--ending` begins, and its length.
 pub(crate) const ENDING_LEAD: Duration = Duration::from_millis(600);
 const ENDING_LENGTH: Duration = Duration::from_millis(300);
-/// Least time between two comparisons of the replicas.
-const COMPARISON_MIN: Duration = Duration::from_millis(100);
+
+/// Time after a recovery for its last probes and for the comparison of the replicas.
+const EPISODE_OVERTIME: Duration = Duration::from_secs(20);
 
 /// A specification that was checked, with everything that follows from it.
 #[derive(Clone)]
@@ -79,8 +80,9 @@ impl ResolvedRun {
             run.add_steps(steps)?;
         }
         super::fit::check_faults(&run)?;
-        run.check_exposures().map_err(BadUsage)?;
-        run.check_commands().map_err(BadUsage)?;
+        super::fit::check_added_operations(&run)?;
+        super::fit::check_exposures(&run).map_err(BadUsage)?;
+        super::fit::check_commands(&run).map_err(BadUsage)?;
         services::check_steps(&run).map_err(BadUsage)?;
         near::check(&run)?;
         Ok(run)
@@ -110,6 +112,7 @@ impl ResolvedRun {
             let has_faults = !scenario.steps.is_empty();
             spec.faults = if has_faults { scenario.kinds().join(",") } else { "none".to_owned() };
         }
+        spec.episodes |= spec.await_recovery;
         if let Some(folder) = &spec.programs {
             systems::use_programs(folder);
         }
@@ -188,41 +191,6 @@ impl ResolvedRun {
         Ok(())
     }
 
-    /// Refuses steps with a `[[fault]]` that the description does not have in this world.
-    fn check_commands(&self) -> Result<(), String> {
-        let description = self.description();
-        let faults = description.own_faults();
-        self.plan.iter().filter(|planned| planned.kind.needs_adapter()).try_for_each(|planned| {
-            nemesis::faults::check_command(faults, &planned.fault.variant(), self.spec.is_sealed())
-        })
-    }
-
-    /// Refuses ways to expose hidden damage that the system or the workload does not have.
-    fn check_exposures(&self) -> Result<(), String> {
-        let description = self.description();
-        if self.spec.final_reads == FinalReads::EachLeader
-            && !description.has_operator(Operator::Transfer)
-        {
-            return Err(
-                "--final-reads each-leader needs operators.transfer in the description".to_owned()
-            );
-        }
-        if self.spec.compare_every.is_some_and(|pause| pause < COMPARISON_MIN) {
-            return Err(format!("--compare-every must be at least {COMPARISON_MIN:?}"));
-        }
-        match self.spec.read_only_nodes {
-            0 => Ok(()),
-            count if usize::from(count) >= description.served_nodes(self.spec.nodes) => {
-                Err("--read-only-nodes leaves no node for writes".to_owned())
-            }
-            _ => self
-                .parts
-                .iter()
-                .find_map(|part| read_only::refusal(&description, part.workload))
-                .map_or(Ok(()), |reason| Err(format!("--read-only-nodes: {reason}"))),
-        }
-    }
-
     /// Whether the nodes get disks that can fail. In a sealed world `--disk-model` is enough, so that
     /// a power loss can be added to the run later.
     pub(crate) fn has_disks(&self) -> bool {
@@ -270,6 +238,20 @@ impl ResolvedRun {
         self.spec.recovery_limit + self.refusal_time()
     }
 
+    /// Longest postponement of one episode: a recovery limit for late heals, and another for the recovery.
+    pub(in crate::run) fn episode_timeout(&self) -> Duration {
+        if self.spec.await_recovery {
+            self.recovery_limit() * 2 + EPISODE_OVERTIME
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    /// The latest end of the load.
+    pub(in crate::run) fn longest_load(&self) -> Duration {
+        self.spec.time_limit + self.episode_timeout() * self.plan.len() as u32
+    }
+
     /// The part of it that only a node without a free session gets.
     pub(in crate::run) fn refusal_time(&self) -> Duration {
         self.setup.as_ref().map_or(Duration::ZERO, processes::refusal_time)
@@ -279,7 +261,7 @@ impl ResolvedRun {
     pub(crate) fn limits(&self) -> Limits {
         let running = match self.description().has_own_load() {
             // Its client ends a command.
-            true => self.spec.time_limit + self.time_of_services(),
+            true => self.longest_load() + self.time_of_services(),
             false => self.spec.operation_timeout,
         };
         if self.needs(Requirement::Clients) {
@@ -332,7 +314,7 @@ impl ResolvedRun {
 }
 
 /// The step of `--ending`.
-fn ending(spec: &RunSpec) -> Result<Option<Step>, BadUsage> {
+pub(crate) fn ending(spec: &RunSpec) -> Result<Option<Step>, BadUsage> {
     let fault = match spec.ending {
         Ending::None => return Ok(None),
         Ending::Restart => "kill",

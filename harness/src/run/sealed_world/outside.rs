@@ -247,7 +247,7 @@ fn world_options(
             &options.description(),
         ),
         seed: options.seed,
-        limit: options.spec.time_limit
+        limit: options.longest_load()
             + options.recovery_limit()
             + options.spec.settle.or(options.description().settle()).unwrap_or_default()
             + options.time_of_services()

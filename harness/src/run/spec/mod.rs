@@ -101,6 +101,14 @@ pub struct RunSpec {
     /// Faults that overlap or are less than 500 ms apart form an episode; see docs/reference/faults.md.
     #[arg(long)]
     pub episodes: bool,
+    /// Like --episodes, but postpone an episode until the cluster has recovered, instead of skipping it
+    ///
+    /// All later steps and the end of the run move by the same time.
+    #[arg(long)]
+    pub await_recovery: bool,
+    /// End the load at this time, without changing anything before it
+    #[arg(long, hide = true, value_parser = crate::usage::duration)]
+    pub(crate) stop_at: Option<Duration>,
     /// End with a fault of all nodes, which shows damage that memory has hidden
     #[arg(long, value_enum, default_value_t)]
     pub ending: Ending,
@@ -116,6 +124,9 @@ pub struct RunSpec {
     /// Operations that the clients leave out, separated by commas, such as cas
     #[arg(long, value_name = "NAMES")]
     pub without_operations: Option<String>,
+    /// Optional operations that the clients make with every seed, such as compact; see `list workloads`
+    #[arg(long, value_name = "NAMES")]
+    pub with_operations: Option<String>,
 
     /// Use a random mix of operations, with random sizes
     #[arg(long)]
@@ -238,6 +249,11 @@ impl RunSpec {
     pub fn step(mut self, step: Step) -> RunSpec {
         self.steps.push(step);
         self
+    }
+
+    /// The names in `--with-operations`.
+    pub(crate) fn added_operations(&self) -> impl Iterator<Item = &str> {
+        self.with_operations.iter().flat_map(|names| names.split(',')).map(str::trim)
     }
 
     /// The names in `--without-operations`.

@@ -83,6 +83,7 @@ options! {
     "keys" keys: pub fn keys(u16);
     "read-only-nodes" read_only_nodes: pub fn read_only_nodes(u16);
     "without-operations" without_operations: pub fn without_operations(&str) as String;
+    "with-operations" with_operations: pub fn with_operations(&str) as String;
     "vary-load" vary_load: pub fn vary_load(bool);
     "bursts" bursts: pub fn bursts(bool);
     "operation-timeout" operation_timeout: pub fn operation_timeout(Duration);
@@ -98,6 +99,7 @@ options! {
     "step" steps: pub fn steps(Vec<Step>);
     "near" near: pub fn near(&str) as String;
     "episodes" episodes: pub fn episodes(bool);
+    "await-recovery" await_recovery: pub fn await_recovery(bool);
     "ending" ending: pub fn ending(Ending);
 
     "property" property: pub fn property(&str) as String;
@@ -125,6 +127,7 @@ options! {
     "hold" hold: pub fn hold(bool);
 
     "earlier-release" earlier_release: pub(crate) fn earlier_release(bool);
+    "stop-at" stop_at: pub(crate) fn stop_at(Duration);
     "full-log" full_log: pub(crate) fn full_log(bool);
     "leak-clock" leak_clock: pub(crate) fn leak_clock(bool);
     "branch" branch: pub(crate) fn branch([u64; 2]);

@@ -3,19 +3,23 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::future::join;
+use futures_util::FutureExt;
 use nemesis::sequence::{Healed, Sequence};
 use report::results::RunFacts;
 use report::words;
 use systems::System;
-use tokio::time::{sleep_until, timeout_at};
+use tokio::time::{sleep_until, timeout};
 use workloads::checker::Check;
 
 use super::replica_watch::Compared;
+use crate::run::load::scheduler::Timetable;
 use crate::run::nodes::cluster::Cluster;
 use crate::run::phases::proof_under_load::ProofUnderLoad;
 use crate::run::phases::recovery::{self, Recovery};
 use crate::run::prepare::resolved::ResolvedRun;
+
+/// Time between a recovery and the postponed episode, in which `--bursts` can start operations.
+const NOTICE: Duration = Duration::from_millis(20);
 
 /// The episodes of a run, and what was seen after them.
 pub(in crate::run) struct EpisodeWatch<'a> {
@@ -23,7 +27,7 @@ pub(in crate::run) struct EpisodeWatch<'a> {
     sequence: Arc<Sequence>,
     began: Instant,
     proof: Arc<ProofUnderLoad>,
-    /// The time from which the end of the run takes over, because the operations stop.
+    /// The planned time from which the end of the run takes over, because the operations stop.
     end: Duration,
     compared: Compared,
     /// The heal from which the cluster has not recovered yet.
@@ -65,19 +69,35 @@ impl<'a> EpisodeWatch<'a> {
     ) -> T {
         let sequence = self.sequence.clone();
         let began = self.began;
+        let proof = self.proof.clone();
+        let options = self.options;
+        let planned_end = self.end;
+        if options.spec.await_recovery {
+            let next_episode = sequence.episodes().first().map(|episode| episode.start);
+            proof.set_timetable(Timetable { delay: Duration::ZERO, next_episode });
+        }
         let decide = async {
-            for episode in sequence.episodes() {
-                sleep_until((began + episode.start).into()).await;
-                sequence.decide_next_episode();
-            }
+            let delay = begin_episodes(&sequence, &proof, options, began).await;
+            sleep_until((began + planned_end + delay).into()).await;
         };
-        let judge = timeout_at((began + self.end).into(), self.judge(system, cluster));
+        let judge = async {
+            self.judge(system, cluster).await;
+            std::future::pending::<()>().await
+        };
+        let watch = async {
+            tokio::select! { biased; () = decide => {} () = judge => {} }
+        };
         let mut main = std::pin::pin!(main);
         tokio::select! {
             biased;
             result = &mut main => result,
-            _ = join(decide, judge) => main.await,
+            () = watch => main.await,
         }
+    }
+
+    /// The time by which the end of the run is postponed.
+    pub(in crate::run) fn delay(&self) -> Duration {
+        self.proof.timetable().unwrap_or_default().delay
     }
 
     /// Returns when a recovery has failed.
@@ -124,7 +144,7 @@ impl<'a> EpisodeWatch<'a> {
             return Some(Duration::ZERO);
         };
         facts.final_heal = Some(nanoseconds(healed));
-        Some(self.end.min(self.began.elapsed()).saturating_sub(healed.time))
+        Some((self.end + self.delay()).min(self.began.elapsed()).saturating_sub(healed.time))
     }
 
     /// Names the episode from which the cluster has not recovered, if there is one.
@@ -136,7 +156,9 @@ impl<'a> EpisodeWatch<'a> {
             ", after episode {} ({} at {})",
             position + 1,
             episode.kinds.join(", "),
-            words::moment(episode.start.as_nanos() as u64)
+            words::moment(
+                (episode.start + self.sequence.delay_of_episode(position)).as_nanos() as u64
+            )
         );
     }
 
@@ -144,6 +166,31 @@ impl<'a> EpisodeWatch<'a> {
     pub(in crate::run) fn finish(self, at_end: Option<Check>) -> Option<Check> {
         self.compared.add_to(at_end, "after episodes")
     }
+}
+
+/// Decides each episode when it is due. Returns the time by which the last episode was postponed.
+async fn begin_episodes(
+    sequence: &Sequence,
+    proof: &ProofUnderLoad,
+    options: &ResolvedRun,
+    began: Instant,
+) -> Duration {
+    let mut delay = Duration::ZERO;
+    let mut waits = options.spec.await_recovery;
+    for (position, episode) in sequence.episodes().iter().enumerate() {
+        sleep_until((began + episode.start + delay).into()).await;
+        if waits && sequence.ready().now_or_never().is_none() {
+            // If a fault cannot be healed, the remaining episodes keep their distances and are skipped.
+            waits = timeout(options.episode_timeout(), sequence.ready()).await.is_ok();
+            delay = began.elapsed().saturating_sub(episode.start) + NOTICE;
+        }
+        sequence.decide_postponed_episode(delay);
+        if options.spec.await_recovery {
+            let next_episode = sequence.episodes().get(position + 1).map(|next| next.start);
+            proof.set_timetable(Timetable { delay, next_episode });
+        }
+    }
+    delay
 }
 
 fn nanoseconds(healed: Healed) -> u64 {

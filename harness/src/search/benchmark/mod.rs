@@ -1,4 +1,5 @@
-//! The benchmark of the search: the CPU time that it needs for each planted bug.
+//! The benchmark of the search: the CPU time that it needs for each planted bug, or for each
+//! published bug of the `exam`.
 //!
 //! ```text
 //! for each variant and seed:  hunt --bug observe ──> the runs in which each bug would have acted
@@ -7,12 +8,14 @@
 //!
 //! So one search serves for all bugs. The search never sees where they would act.
 
+mod exam;
 mod observations;
+mod searches;
 mod table;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::PathBuf;
+
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -24,22 +27,25 @@ use report::exit_code::{Exit, Tally};
 
 use self::observations::Observation;
 pub(super) use self::observations::record;
-use super::GROUP;
-use super::archive::searches;
+use self::searches::Wanted;
 use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::Nights;
+
 use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
 use crate::campaign::pool::cores;
 use crate::usage::{BadUsage, check_bug, duration};
 
-/// The budget in real time is so many times that in CPU time, for a machine that is busy.
-const REAL_TIME_FACTOR: u32 = 10;
 /// Time limit of all repetitions.
 const REPEATING_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// The options of `bench-hunt`.
 #[derive(Debug, Args)]
 pub(crate) struct BenchmarkSpec {
+    /// Search the released programs of the exam in this folder, instead of the planted bugs
+    #[arg(long, value_name = "FOLDER", num_args = 0..=1, default_missing_value = "harness/exam", conflicts_with_all = ["variants", "held_out", "repetitions"])]
+    exam: Option<PathBuf>,
+    /// Only these programs of the exam, separated by commas
+    #[arg(long, value_delimiter = ',', value_name = "PROGRAMS", requires = "exam")]
+    only: Vec<String>,
     /// The searches to compare, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', default_value = "whole,blind")]
     variants: Vec<Variant>,
@@ -116,6 +122,9 @@ pub(crate) fn benchmark(spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
         let hint = "another --out, or --reuse if the harness has not changed";
         return Err(BadUsage(format!("{} exists\nhint: {hint}", spec.out.display())).into());
     }
+    if let Some(folder) = &spec.exam {
+        return exam::take(folder, spec);
+    }
     let searches = search_all(spec)?;
     let bugs = BUGS.iter().filter(|bug| bug.is_held_out == spec.held_out);
     let mut measurements: Vec<Measurement<'_>> = bugs
@@ -134,63 +143,20 @@ pub(super) fn is_observing(bug: &str) -> bool {
     unpadded(bug) == OBSERVE
 }
 
-/// Makes one search on each core at a time.
 fn search_all(spec: &BenchmarkSpec) -> anyhow::Result<Vec<Searched>> {
-    let all = || {
-        spec.variants
-            .iter()
-            .flat_map(|&variant| spec.seeds.iter().map(move |&seed| (variant, seed)))
+    let of_variant = |&variant: &Variant| {
+        spec.seeds.iter().map(move |&seed| Searched { variant, seed, runs: Vec::new() })
     };
-    let waiting = Mutex::new(all());
-    let folder = |variant: Variant, seed| spec.out.join(format!("{}-{seed}", variant.name()));
-    let work = || -> anyhow::Result<()> {
-        loop {
-            let Some((variant, seed)) = waiting.lock().next() else { return Ok(()) };
-            if finished(&folder(variant, seed)).is_err() {
-                output::note(&format!("searching: {}, seed {seed}", variant.name()));
-                search(variant, seed, spec.budget, &folder(variant, seed))?;
-            }
-        }
-    };
-    std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..cores()).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().expect("a worker does not panic"))
-    })?;
-    let read = |(variant, seed)| {
-        Ok(Searched {
-            variant,
-            seed,
-            runs: observations::read(&finished(&folder(variant, seed))?)?,
-        })
-    };
-    all().map(read).collect()
-}
-
-fn search(variant: Variant, seed: u64, budget: Duration, out: &Path) -> anyhow::Result<()> {
-    std::fs::create_dir_all(out)?;
-    let log = std::fs::File::create(out.join("log"))?;
-    Command::new(std::env::current_exe()?)
-        .args(["hunt", "--world=sealed", "--jobs=1", "--explain-budget=0s"])
-        .arg(format!("--bug={}", padded(OBSERVE)))
-        .arg(format!("--seed={seed}"))
-        .arg(format!("--cpu-budget={}ms", budget.as_millis()))
-        .arg(format!("--budget={}s", (budget * REAL_TIME_FACTOR).as_secs()))
-        .args(variant.argument())
-        .arg("--out")
-        .arg(out)
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .status()?;
-    finished(out).map(drop)
-}
-
-/// The folder of the latest search below `out`, if that has used its budget.
-fn finished(out: &Path) -> anyhow::Result<PathBuf> {
-    let nights = Nights::new(out, GROUP)?;
-    let latest = searches(nights.dated()).next().filter(|search| !search.state.is_unfinished);
-    let reason = || format!("a search has not finished; see {}", out.join("log").display());
-    latest.map(|search| search.night.path).with_context(reason)
+    let mut all = Vec::from_iter(spec.variants.iter().flat_map(of_variant));
+    let wanted = Vec::from_iter(all.iter().map(|Searched { variant, seed, .. }| {
+        let mut arguments = vec!["--world=sealed".to_owned(), format!("--bug={}", padded(OBSERVE))];
+        arguments.extend(variant.argument().map(str::to_owned));
+        Wanted { name: variant.name(), seed: *seed, arguments }
+    }));
+    for (search, stored) in all.iter_mut().zip(searches::make(&wanted, spec, cores())?) {
+        search.runs = observations::read(&stored.night.path)?;
+    }
+    Ok(all)
 }
 
 impl<'a> Measurement<'a> {

@@ -1,107 +1,177 @@
-//! Episodes that need no knowledge of the system.
+//! Episodes that need no knowledge of the system's code.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use nemesis::fault::Fault;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger};
 
-use super::episode::{Cluster, Episode, for_power_loss, millis, step};
+use super::catch_up;
+use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
+use super::faults::{COMMAND, Choice, Menu, OUTAGES, SNAPSHOT};
 use crate::scenario::Step;
-use crate::search::trial::STRONG;
 
-/// Numbers of faults in an episode.
-const COUNTS: [usize; 5] = [1, 2, 2, 2, 3];
-/// Share of the faults that hit the leader, of the kinds that can aim at it.
-const LEADER_SHARE: f64 = 0.6;
-/// Kinds that do their work in a moment, and the share of their faults that are short for that reason.
-const SUDDEN: [&str; 4] = ["kill", "power-loss", "transfer", "snapshot"];
-const SHORT_SHARE: f64 = 0.6;
-/// Share of the crashes and pauses of a sealed run that wait for one of the next events.
-const AT_EVENT_SHARE: f64 = 0.35;
-/// The kinds of those events, which every system has, and their greatest number.
+/// Most faults of an episode.
+const FAULTS_MAX: usize = 3;
+const CRASHES: [&str; 2] = ["kill", "power-loss"];
+/// Commands that are repeated until they succeed, so that no other fault prevents them.
+const REPEATED: [&str; 3] = ["transfer", SNAPSHOT, COMMAND];
+/// The kinds of event that every system has, and the latest of them at which a fault begins.
 const EVENTS: [Kind; 4] = [Kind::Sync, Kind::Sync, Kind::Message, Kind::Answer];
 const EVENTS_MAX: u64 = 3;
 /// A short crash at an event comes so many times, because chance decides what it tears.
 const VOLLEY: u32 = 4;
-const VOLLEY_GAP: Duration = Duration::from_millis(300);
-/// The faults of a long outage. One that stands twice is drawn twice as often.
-const OUTAGES: [Outage; 7] = [
-    Outage { kind: "partition", variant: "leader, both" },
-    Outage { kind: "partition", variant: "leader, both" },
-    Outage { kind: "partition", variant: "leader, both" },
-    Outage { kind: "partition", variant: "one, both" },
-    Outage { kind: "pause", variant: "leader" },
-    Outage { kind: "kill", variant: "leader" },
-    Outage { kind: "kill", variant: "one" },
-];
 
-struct Outage {
+/// A variant of a kind of fault.
+struct Drawn {
     kind: &'static str,
-    variant: &'static str,
+    fault: Arc<dyn Fault>,
 }
 
-/// One to three overlapping faults of these kinds; none if the cluster can have none of them. A kind
-/// that stands twice is drawn twice as often.
-/// With `may_wait` some begin at events.
+/// One to three overlapping faults; none if the menu is empty. With `may_wait` some begin at events.
 pub(super) fn draw(
-    palette: &[&'static str],
-    required: Option<&'static str>,
+    menu: &mut Menu,
     cluster: &Cluster<'_>,
     may_wait: bool,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
-    let count = if cluster.shape.keep_quorum { 1 } else { *COUNTS.choose(rng)? };
-    let mut drawn: Vec<&str> = palette.iter().copied().filter(|kind| cluster.has(kind)).collect();
-    drawn.shuffle(rng);
-    // Most faults only slow a cluster down, so one of the others comes along.
-    let strong = drawn.iter().find(|kind| STRONG.contains(kind));
-    let mut kinds: Vec<&str> = Vec::new();
-    for kind in required.iter().filter(|kind| cluster.has(kind)).chain(strong).chain(&drawn) {
-        if kinds.len() < count && !kinds.contains(kind) {
-            kinds.push(kind);
-        }
+    let first = menu.next(|_| true, rng)?;
+    if first == Choice::CatchUp {
+        return catch_up::draw(cluster, true, rng);
     }
-    kinds.shuffle(rng);
+    let least = if first.is_weak() { 2 } else { 1 };
+    let count = if cluster.shape.keep_quorum || !first.is_single() {
+        1
+    } else {
+        rng.random_range(least..=FAULTS_MAX)
+    };
+    let mut choices = vec![first];
+    for _ in 1..count {
+        // A weak fault alone only slows a cluster down.
+        let needs_strong = choices.iter().all(Choice::is_weak);
+        let fits = |choice: &Choice| {
+            choice.is_single() && !choices.contains(choice) && !(needs_strong && choice.is_weak())
+        };
+        choices.extend(menu.next(fits, rng));
+    }
+    let mut faults =
+        Vec::from_iter(choices.iter().filter_map(|choice| variant(choice, cluster, rng)));
+    faults.shuffle(rng);
+    faults.sort_by_key(|drawn| {
+        REPEATED.contains(&drawn.kind)
+            || !drawn.fault.footprint(cluster.shape.nodes.into()).needs_calm()
+    });
+
     let mut episode = Episode::default();
-    for kind in kinds {
-        let variants = cluster.variants(kind);
-        let aims = rng.random_bool(LEADER_SHARE);
-        let aimed: Vec<_> =
-            variants.iter().filter(|fault| aims && fault.variant().contains("leader")).collect();
-        let fault = aimed.choose(rng).copied().or_else(|| variants.choose(rng))?;
-        if let Some(length) = fault.length_min() {
-            // A staged variant is an episode in itself.
-            let mut staged = Episode::default();
-            staged.add(step(Duration::ZERO, length, kind, &fault.variant()), Duration::ZERO);
-            return Some(staged);
-        }
-        let is_short = SUDDEN.contains(&kind) && rng.random_bool(SHORT_SHARE);
-        let length = millis(rng, if is_short { 150..=400 } else { 1_200..=3_200 });
-        // It begins at the latest a moment after the others have ended.
-        let latest = episode.length.as_millis() as u64 + 200;
-        let latest = if rng.random_bool(0.5) { latest.min(600) } else { latest };
-        let at = if episode.steps.is_empty() { Duration::ZERO } else { millis(rng, 0..=latest) };
-        let timed = step(at, length, kind, &fault.variant());
-        let waiting = (may_wait && rng.random_bool(AT_EVENT_SHARE))
-            .then(|| at_next_event(&timed, cluster, rng));
+    for (position, drawn) in faults.iter().enumerate() {
+        let Some(at) = start(drawn, &faults[..position], &episode, cluster, rng) else { continue };
+        let length = length(drawn, cluster, rng);
+        let timed = step(at, length, drawn.kind, &drawn.fault.variant());
+        let waiting =
+            (may_wait && rng.random_ratio(1, 3)).then(|| at_next_event(&timed, cluster, rng));
         let Some(waiting) = waiting.flatten() else {
             episode.add(timed, at);
             continue;
         };
-        for number in 0..if is_short { VOLLEY } else { 1 } {
-            let at = at + (length + VOLLEY_GAP) * number;
+        for number in 0..if length < MOMENT * 2 { VOLLEY } else { 1 } {
+            let at = at + (length + MOMENT) * number;
             episode.add(Step { at, ..waiting.clone() }, at);
         }
     }
     (!episode.steps.is_empty()).then_some(episode)
 }
 
+/// One fault that no other fault can prevent, and that is strong if the menu has such a fault.
+pub(super) fn single(
+    menu: &mut Menu,
+    cluster: &Cluster<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Option<Episode> {
+    let strong = menu.next(|choice| choice.is_single() && !choice.is_weak(), rng);
+    let drawn = variant(&strong.or_else(|| menu.next(Choice::is_single, rng))?, cluster, rng)?;
+    Some(Episode::of(step(
+        Duration::ZERO,
+        length(&drawn, cluster, rng),
+        drawn.kind,
+        &drawn.fault.variant(),
+    )))
+}
+
+/// Half of the faults that can aim at the leader do so.
+fn variant(choice: &Choice, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Drawn> {
+    let kind = match choice {
+        Choice::Plain(kind) | Choice::Staged(kind) => *kind,
+        Choice::Command(name) => {
+            return Some(Drawn {
+                kind: COMMAND,
+                fault: nemesis::faults::named_command(&nemesis::faults::COMMAND, name)?,
+            });
+        }
+        Choice::CatchUp => return None,
+    };
+    let mut variants = cluster.variants(kind);
+    variants.retain(|fault| fault.length_min().is_none() == choice.is_single());
+    let aims: bool = rng.random();
+    let aimed =
+        Vec::from_iter(variants.iter().filter(|fault| aims && fault.variant().contains("leader")));
+    let fault = aimed.choose(rng).copied().or_else(|| variants.choose(rng))?;
+    Some(Drawn { kind, fault: fault.clone() })
+}
+
+/// A time during the earlier faults, or right after them if they would prevent this fault. None if it
+/// needs a cluster that has recovered from them.
+fn start(
+    drawn: &Drawn,
+    earlier: &[Drawn],
+    episode: &Episode,
+    cluster: &Cluster<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Option<Duration> {
+    let nodes = usize::from(cluster.shape.nodes);
+    let own = drawn.fault.footprint(nodes);
+    // A node can crash while its disk is in trouble.
+    let obstacles = earlier
+        .iter()
+        .filter(|other| !(CRASHES.contains(&drawn.kind) && other.kind.contains("disk")));
+    let others = Vec::from_iter(obstacles.map(|other| other.fault.footprint(nodes)));
+    if earlier.is_empty() {
+        return Some(Duration::ZERO);
+    }
+    if !REPEATED.contains(&drawn.kind) && own.is_prevented_by(&others, nodes) {
+        return (!own.needs_calm()).then_some(episode.length + MOMENT);
+    }
+    let head_start =
+        if others.iter().any(|other| other.needs_calm()) { MOMENT } else { Duration::ZERO };
+    let span = (episode.length + MOMENT).saturating_sub(head_start);
+    let span = if rng.random() { span.min(MOMENT * 2) } else { span };
+    Some(head_start + millis(rng, 0..=span.as_millis() as u64))
+}
+
+/// An outage ends before, around or after a failover. Crashes and commands are often over at once.
+fn length(Drawn { kind, fault }: &Drawn, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Duration {
+    let failover = cluster.failover.as_millis() as u64;
+    if let Some(stages) = fault.length_min() {
+        cluster.past_failover(stages + millis(rng, 0..=3_000))
+    } else if (CRASHES.contains(kind) || REPEATED.contains(kind)) && rng.random() {
+        millis(rng, 150..=400)
+    } else if !OUTAGES.contains(kind) && !["stuck-disk", "partial", "half-open"].contains(kind) {
+        millis(rng, 1_200..=3_200)
+    } else if rng.random_ratio(1, 3) {
+        millis(rng, failover / 2..=failover * 5 / 4)
+    } else {
+        cluster.past_failover(millis(rng, 1_500..=4_500))
+    }
+}
+
 /// A crash or a pause like this one, which begins at one of the next syncs or messages.
 fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Step> {
-    let mut trigger = Trigger::after(*EVENTS.choose(rng)?);
+    let is_alone = cluster.shape.nodes == 1;
+    let kind = *EVENTS.choose(rng)?;
+    let mut trigger = Trigger::after(if cluster.has_events(kind) { kind } else { Kind::Answer });
     trigger.number = rng.random_range(1..=EVENTS_MAX);
     let effect = match timed.fault.as_str() {
         "kill" => Effect::Kill,
@@ -111,6 +181,7 @@ fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> O
     };
     trigger.scope = match effect {
         Effect::Pause => Scope::Thread,
+        _ if is_alone => Scope::One,
         _ => *[Scope::One, Scope::One, Scope::Peer, Scope::All].choose(rng)?,
     };
     trigger.is_after =
@@ -121,18 +192,24 @@ fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> O
     cluster.step_at_event(effect, &trigger, timed.at, timed.length)
 }
 
-/// One fault that outlasts the timeouts of a system; none if the cluster can have no such fault.
+/// One fault of the leader that outlasts the timeouts of a system; none if the cluster can have no
+/// such fault.
 pub(super) fn outage(
     length: Duration,
     cluster: &Cluster<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
-    let is_possible = |Outage { kind, variant }: &&Outage| {
-        cluster.has(kind) && cluster.variants(kind).iter().any(|fault| fault.variant() == *variant)
-    };
-    let possible: Vec<&Outage> = OUTAGES.iter().filter(is_possible).collect();
-    let Outage { kind, variant } = possible.choose(rng)?;
-    let mut episode = Episode::default();
-    episode.add(step(Duration::ZERO, length, kind, variant), Duration::ZERO);
-    Some(episode)
+    let silent = Vec::from_iter(
+        ["partition", "partition", "pause"].into_iter().filter(|kind| cluster.has(kind)),
+    );
+    let kind = silent
+        .choose(rng)
+        .copied()
+        .or_else(|| CRASHES.into_iter().find(|kind| cluster.has(kind)))?;
+    Some(Episode::of(step(
+        Duration::ZERO,
+        length,
+        kind,
+        if kind == "partition" { "leader, both" } else { "leader" },
+    )))
 }

@@ -11,16 +11,20 @@ use rand_chacha::ChaCha8Rng;
 use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger};
 
-use super::Attempt;
+use super::faults::{COMMAND, Choice};
+use super::{Attempt, Outline};
 use crate::run::RunSpec;
 use crate::scenario::{self, Setting, Step};
-use crate::search::space::Space;
+use crate::search::measured::FAILOVER_MIN;
+use crate::search::sites::Sites;
+use crate::search::switches::Switches;
 
 /// A step that would be shorter hardly acts.
 const STEP_MIN: Duration = Duration::from_millis(100);
 
-/// The length of a crash at the end of an episode, and the most by which that of a leader comes before it.
-const LAST_CRASH: Duration = Duration::from_millis(200);
+/// The length of a short crash, and the gap between two faults that follow each other closely.
+pub(super) const MOMENT: Duration = Duration::from_millis(300);
+/// The most by which the crash of a leader comes before the end of an episode, in milliseconds.
 const LEADER_EARLIER_MAX: u64 = 900;
 
 /// Faults that overlap or follow each other closely. Times count from its start.
@@ -30,9 +34,14 @@ pub(super) struct Episode {
     /// The time by which its events have probably come, and its faults are healed.
     pub(super) length: Duration,
     pub(super) attempts: Vec<Attempt>,
+    pub(super) is_catch_up: bool,
 }
 
 impl Episode {
+    pub(super) fn of(step: Step) -> Episode {
+        Episode { length: step.end(), steps: vec![step], ..Episode::default() }
+    }
+
     /// Adds a step that is expected to begin at `start`, which is later than its `at` if it waits.
     pub(super) fn add(&mut self, step: Step, start: Duration) {
         self.length = self.length.max(start.max(step.at) + step.length);
@@ -46,7 +55,7 @@ impl Episode {
             true => ("all", self.length + millis(rng, 0..=400)),
             false => ("leader", self.length.saturating_sub(millis(rng, 0..=LEADER_EARLIER_MAX))),
         };
-        self.add(step(at, LAST_CRASH, kind, variant), at);
+        self.add(step(at, MOMENT, kind, variant), at);
     }
 
     /// Shortens it to this time.
@@ -60,7 +69,12 @@ impl Episode {
     /// earlier ones.
     pub(super) fn possible_in(mut self, cluster: &Cluster<'_>) -> Episode {
         let setting = Setting { cluster: cluster.shape, time_limit: Duration::MAX, seed: 0 };
-        let is_allowed = |step: &Step| cluster.has(&step.fault) && step.length >= STEP_MIN;
+        let is_left_out = |step: &Step| {
+            Choice::of(step, cluster.shape)
+                .is_some_and(|choice| cluster.left_out.contains(&choice.switch()))
+        };
+        let is_allowed =
+            |step: &Step| cluster.has(&step.fault) && !is_left_out(step) && step.length >= STEP_MIN;
         self.steps = scenario::possible(self.steps, &setting, is_allowed);
         self.attempts.retain(|attempt| self.steps.contains(&attempt.step));
         self
@@ -81,13 +95,44 @@ impl Episode {
 pub(super) struct Cluster<'a> {
     pub(super) shape: ClusterShape,
     pub(super) is_sealed: bool,
-    usable: &'a [&'static str],
+    pub(super) usable: &'a [&'static str],
+    /// The names of the `[[fault]]`s that it may get.
+    pub(super) commands: Vec<String>,
+    pub(super) failover: Duration,
+    has_syncs: bool,
+    left_out: &'a Switches,
 }
 
 impl<'a> Cluster<'a> {
-    pub(super) fn new(space: &Space, spec: &RunSpec, usable: &'a [&'static str]) -> Cluster<'a> {
-        let shape = ClusterShape { nodes: space.nodes(spec), keep_quorum: spec.keep_quorum };
-        Cluster { shape, is_sealed: spec.is_sealed(), usable }
+    pub(super) fn new(outline: &Outline<'a>, spec: &RunSpec) -> Cluster<'a> {
+        let Outline { space, usable, failover, chooser, sites, .. } = *outline;
+        let commands = space.description.own_faults().iter().filter(|fault| {
+            usable.contains(&COMMAND) && (!spec.is_sealed() || fault.is_drawn_sealed())
+        });
+        Cluster {
+            shape: ClusterShape { nodes: space.nodes(spec), keep_quorum: spec.keep_quorum },
+            is_sealed: spec.is_sealed(),
+            usable,
+            commands: commands.map(|fault| fault.name.clone()).collect(),
+            failover,
+            has_syncs: sites.is_none_or(Sites::has_busy_sync),
+            left_out: chooser.left_out,
+        }
+    }
+
+    /// Adapts a length that outlasts the quickest failover to the failover of this system. Shorter
+    /// lengths stay as they are.
+    pub(super) fn past_failover(&self, length: Duration) -> Duration {
+        if length > FAILOVER_MIN { length - FAILOVER_MIN + self.failover } else { length }
+    }
+
+    /// Whether events of this kind come all the time.
+    pub(super) fn has_events(&self, kind: Kind) -> bool {
+        match kind {
+            Kind::Sync => self.has_syncs,
+            Kind::Message => self.shape.nodes > 1,
+            _ => true,
+        }
     }
 
     pub(super) fn has(&self, kind: &str) -> bool {

@@ -3,43 +3,37 @@
 
 use std::time::Duration;
 
-use super::episode::{Cluster, Episode, step};
+use rand_chacha::ChaCha8Rng;
 
-const SHORT: Duration = Duration::from_millis(200);
-const LONG: Duration = Duration::from_millis(2_000);
-/// Most variants of one kind.
-const VARIANTS_MAX: usize = 4;
+use super::catch_up;
+use super::episode::{Cluster, Episode, MOMENT, step};
+use super::faults::COMMAND;
 
-struct Surveyed {
-    kind: &'static str,
-    /// The start of its variant; empty for several.
-    variant: &'static str,
-    length: Duration,
-}
-
-/// A node that has fallen behind, a start, a change of the leader, and the commands of operators.
-const SURVEYED: [Surveyed; 7] = [
-    Surveyed { kind: "kill", variant: "one", length: LONG },
-    Surveyed { kind: "transfer", variant: "anybody", length: SHORT },
-    Surveyed { kind: "kill", variant: "one", length: SHORT },
-    Surveyed { kind: "partition", variant: "leader, both", length: LONG },
-    Surveyed { kind: "snapshot", variant: "any", length: SHORT },
-    Surveyed { kind: "command", variant: "", length: Duration::from_secs(1) },
-    Surveyed { kind: "membership", variant: "shrink", length: LONG },
-];
-
-/// Those that this cluster can have.
-pub(super) fn episodes(cluster: &Cluster<'_>) -> Vec<Episode> {
-    let mut episodes = Vec::new();
-    for Surveyed { kind, variant, length } in SURVEYED.iter().filter(|one| cluster.has(one.kind)) {
-        let faults =
-            cluster.variants(kind).into_iter().filter(|fault| fault.length_min().is_none());
-        let variants = faults.map(|fault| fault.variant()).filter(|own| own.starts_with(variant));
-        for variant in variants.take(if variant.is_empty() { VARIANTS_MAX } else { 1 }) {
-            let mut episode = Episode::default();
-            episode.add(step(Duration::ZERO, *length, kind, &variant), Duration::ZERO);
-            episodes.push(episode);
-        }
-    }
-    episodes
+/// A change of the leader, a node that has fallen behind, a start, and the commands of operators, as far
+/// as this cluster can have them.
+pub(super) fn episodes(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Vec<Episode> {
+    let long = cluster.past_failover(Duration::from_millis(2_500));
+    let plain = |kind: &str, start_of_variant: &str, length: Duration| {
+        let faults = cluster
+            .variants(kind)
+            .into_iter()
+            .filter(|fault| fault.length_min().is_none() && cluster.has(kind));
+        let variant =
+            faults.map(|fault| fault.variant()).find(|own| own.starts_with(start_of_variant))?;
+        Some(Episode::of(step(Duration::ZERO, length, kind, &variant)))
+    };
+    let usual = [
+        plain("partition", "leader, both", long),
+        plain("kill", "one", MOMENT),
+        plain("kill", "one", long),
+        plain("transfer", "anybody", MOMENT),
+        plain("snapshot", "any", MOMENT),
+        catch_up::draw(cluster, false, rng).filter(|_| cluster.has("snapshot")),
+        plain("membership", "shrink", long),
+    ];
+    let commands = cluster
+        .commands
+        .iter()
+        .map(|name| Episode::of(step(Duration::ZERO, MOMENT, COMMAND, name)));
+    usual.into_iter().flatten().chain(commands).collect()
 }

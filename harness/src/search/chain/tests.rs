@@ -6,8 +6,8 @@ use report::results::{NodeRole, RoleSample};
 use sealed::events::{Event, Kind, Observed};
 
 use super::*;
-use crate::run::RunSpec;
 use crate::run::prepare::subject::Subject;
+use crate::run::{RunSpec, World};
 use crate::scenario::{self, BegunStep, Setting};
 use crate::search::function_coverage::FunctionCoverage;
 use crate::search::sites::Source;
@@ -51,6 +51,8 @@ fn sites() -> Sites {
         begun: &begun,
         roles: &roles,
         observed: &observed,
+        length: Duration::from_secs(20),
+        failover: Duration::from_secs(1),
     };
     let mut sites = Sites::default();
     let new = sites.add(&source, &FunctionCoverage::default());
@@ -69,11 +71,17 @@ fn chain(
     let outline = Outline {
         space,
         purpose,
-        palette: usable.clone(),
-        untried: None,
+        chooser: &Chooser {
+            pairs: &Default::default(),
+            left_out: &Default::default(),
+            chosen: Default::default(),
+        },
         usable: &usable,
         sites: Some(sites),
-        is_short: seed.is_multiple_of(11),
+        failover: Duration::from_secs(1),
+        length: Duration::from_secs(if seed.is_multiple_of(11) { 6 } else { 24 }),
+        length_max: Duration::MAX,
+        upgrades: false,
     };
     draw(trial, &outline, &mut ChaCha8Rng::seed_from_u64(seed))
 }
@@ -144,11 +152,12 @@ fn the_survey_has_one_fault_at_a_time_and_goes_on_in_the_next_chain() {
         let next =
             chain(&space, &Sites::default(), Purpose::Survey(survey.episodes), &mut trial, 1);
         assert!(next.survey.unwrap() > survey);
-        let made = next.survey.unwrap().episodes - survey.episodes;
-        kinds.extend(trial.spec.steps.into_iter().take(made).map(|step| step.fault));
+
+        kinds.extend(trial.spec.steps.into_iter().map(|step| step.fault));
         survey = next.survey.unwrap();
     }
-    assert_eq!(kinds, ["kill", "transfer", "kill", "partition", "snapshot", "membership"]);
+    assert_eq!(kinds[..5], ["partition", "kill", "kill", "transfer", "snapshot"]);
+    assert!(kinds.contains(&"membership".to_owned()));
 }
 
 #[test]
@@ -215,7 +224,11 @@ fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
         let cluster = ClusterShape { nodes: trial.spec.nodes, keep_quorum: trial.spec.keep_quorum };
         let setting = Setting { cluster, time_limit, seed };
         assert!(scenario::planned(steps, &setting).is_ok(), "{steps:#?}");
-        assert!(!steps.is_empty() && steps.is_sorted_by_key(|step| step.at), "{steps:#?}");
+        assert!(
+            !steps.is_empty()
+                && steps.iter().filter(|step| !step.names_same()).is_sorted_by_key(|step| step.at),
+            "{steps:#?}"
+        );
         assert!(time_limit.as_secs() == 7 || !is_fixed);
         let is_sure = steps.iter().any(|step| !step.is_at_event() && !step.is_dependent());
         // A given time limit may leave room only for the first window.

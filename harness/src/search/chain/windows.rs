@@ -9,7 +9,7 @@ use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger, Whose};
 
 use super::Attempt;
-use super::episode::{Cluster, Episode, for_power_loss, millis, step};
+use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
 use crate::scenario::Step;
 use crate::search::sites::{Cause, Opening, Site, Sites, Window};
 
@@ -17,7 +17,7 @@ use crate::search::sites::{Cause, Opening, Site, Sites, Window};
 struct Choice {
     effect: Effect,
     scope: Scope,
-    /// In milliseconds.
+    /// In milliseconds; see [`Cluster::past_failover`].
     lengths: &'static [u64],
 }
 
@@ -60,17 +60,14 @@ const DISRUPTIONS: [Choice; 8] = [
 ];
 /// Most crashes in one episode. Each costs little, and a restart leads to the sites of a start.
 const CRASHES_MAX: usize = 7;
-/// Time that each further crash adds to an episode, and by which it begins to wait later.
-const CRASH_SPACING: Duration = Duration::from_millis(300);
 /// A node is cut off for so long that the others elect a leader and go on.
 const CUT: Duration = Duration::from_millis(2_400);
 /// Lengths of a stall, in milliseconds: it ends while its node is cut off, or afterwards.
 const STALLS: [u64; 2] = [2_000, 3_400];
 /// Share of the stalls and outages after which nodes crash, so that they must do with their files.
 const FOLLOWED_SHARE: f64 = 0.4;
-/// Time for which all nodes wait at a site before they crash, and the length of that crash.
+/// Time for which all nodes wait at a site before they crash.
 const GATHERING: Duration = Duration::from_millis(600);
-const CRASH_OF_ALL: Duration = Duration::from_millis(300);
 
 /// An episode with this window, and with crashes at further sites that fit. If the cluster cannot have
 /// its faults, the site gets another window.
@@ -141,7 +138,8 @@ impl Target<'_> {
             if choice.effect == Effect::PowerLoss {
                 for_power_loss(&mut trigger, rng);
             }
-            let length = Duration::from_millis(*choice.lengths.choose(rng)?);
+            let length =
+                self.cluster.past_failover(Duration::from_millis(*choice.lengths.choose(rng)?));
             self.cluster.step_at_event(choice.effect, &trigger, at, length)
         });
         possible.collect::<Vec<_>>().choose(rng).cloned()
@@ -163,9 +161,9 @@ impl Target<'_> {
                 _ => &CRASHES_OF_ONE,
             };
             let other = Target { site, ..*self };
-            let Some(step) = other.fault(choices, CRASH_SPACING * number, rng) else { continue };
+            let Some(step) = other.fault(choices, MOMENT * number, rng) else { continue };
             episode.add(step.clone(), self.cause.delay);
-            episode.length += CRASH_SPACING;
+            episode.length += MOMENT;
             episode.attempts.push(Attempt {
                 site: site.key(),
                 window: Window::Crash,
@@ -181,12 +179,17 @@ impl Target<'_> {
         if self.site.is_on_leader && self.cause.steps.is_empty() {
             trigger.whose = Some(Whose::Leader);
         }
-        let length = Duration::from_millis(*STALLS.choose(rng)?);
+        let length = self.cluster.past_failover(Duration::from_millis(*STALLS.choose(rng)?));
         let stall = self.cluster.step_at_event(Effect::Pause, &trigger, Duration::ZERO, length)?;
         episode.add(stall.clone(), self.cause.delay);
         // The other threads of the node may go on for a moment. No step must come between the two.
         let latest = if self.cause.steps.is_empty() && rng.random_bool(0.5) { 450 } else { 0 };
-        let cut = step(millis(rng, 0..=latest), CUT, "partition", "same, both");
+        let cut = step(
+            millis(rng, 0..=latest),
+            self.cluster.past_failover(CUT),
+            "partition",
+            "same, both",
+        );
         episode.add(cut, self.cause.delay);
         Some(stall)
     }
@@ -199,13 +202,13 @@ impl Target<'_> {
         let mut first = None;
         for node in 1..=self.cluster.shape.nodes {
             trigger.node = Some(node);
-            let length = crash_at + CRASH_OF_ALL;
+            let length = crash_at + MOMENT;
             let wait =
                 self.cluster.step_at_event(Effect::Pause, &trigger, Duration::ZERO, length)?;
             first.get_or_insert_with(|| wait.clone());
             episode.add(wait, Duration::ZERO);
         }
-        episode.add(step(crash_at, CRASH_OF_ALL, kind, "all"), crash_at);
+        episode.add(step(crash_at, MOMENT, kind, "all"), crash_at);
         first
     }
 }

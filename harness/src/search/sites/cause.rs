@@ -76,6 +76,7 @@ impl Cause {
             Timing::Regular => 1.0,
             Timing::Early => EARLY_FACTOR,
             Timing::Caused if self.steps.is_empty() => UNKNOWN_FACTOR,
+            Timing::Caused if self.is_outage() => FAULT_FACTOR,
             Timing::Caused => FAULT_FACTOR / (self.steps.len() as f64).powi(2),
         };
         chance * factor / (self.delay.as_secs_f64() + OVERHEAD)
@@ -87,10 +88,12 @@ impl Cause {
         Some(only.fault.as_str()).filter(|kind| COMMANDS.contains(kind))
     }
 
-    /// Whether it is one fault that only keeps nodes away for a while.
+    /// Whether it only keeps nodes away for a while, in which the others may take snapshots.
     pub(super) fn is_outage(&self) -> bool {
-        let [only] = &self.steps[..] else { return false };
-        only.length > SHORT && OUTAGES.contains(&only.fault.as_str())
+        let [first, rest @ ..] = &self.steps[..] else { return false };
+        first.length > SHORT
+            && OUTAGES.contains(&first.fault.as_str())
+            && rest.iter().all(|step| step.fault == "snapshot")
     }
 
     /// Whether its site comes all the time.

@@ -21,11 +21,9 @@ use crate::search::trial::Trial;
 /// Most faults of a cause.
 const STEPS_MAX: usize = 3;
 /// Bounds of an outage as the cause of a site that came after its heal. A short one may have been
-/// enough only under a high load.
+/// enough only under a high load. The upper bound counts from the failover.
 const FAULT_MIN: Duration = Duration::from_secs(2);
-const FAULT_MAX: Duration = Duration::from_secs(4);
-/// A fault counts as a cause until so long after its heal.
-const AFTERMATH: Duration = Duration::from_millis(2_500);
+const FAULT_MAX: Duration = Duration::from_secs(3);
 /// Faults whose times are no further apart belong together.
 const CLOSE: Duration = Duration::from_millis(500);
 /// Time that a site may come later than it did before, and the longest wait for a regular one.
@@ -57,6 +55,9 @@ pub(in crate::search) struct Source<'a> {
     pub(in crate::search) begun: &'a [BegunStep],
     pub(in crate::search) roles: &'a [RoleSample],
     pub(in crate::search) observed: &'a Observed,
+    /// The end of its load, with all postponements.
+    pub(in crate::search) length: Duration,
+    pub(in crate::search) failover: Duration,
 }
 
 /// An event or a call at a site.
@@ -97,7 +98,7 @@ impl Source<'_> {
     /// The time of an event, if it came while the run had its load, and before the fault of `--ending`.
     fn time(&self, nanoseconds: i64) -> Option<Duration> {
         let time = Duration::from_nanos(nanoseconds.try_into().ok()?);
-        (time + ENDING_LEAD < self.trial.spec.time_limit).then_some(time)
+        (time + ENDING_LEAD < self.length).then_some(time)
     }
 
     fn events(&self) -> Occurrences {
@@ -163,7 +164,7 @@ impl Source<'_> {
             let time = occurrence.time.as_nanos() as u64;
             let sample = self.roles.iter().rfind(|sample| sample.time <= time);
             let role = sample.and_then(|sample| sample.nodes.get(&NodeId(occurrence.node)));
-            role.is_some_and(|role| role.role == "leader")
+            role.is_some_and(|role| role.leads())
         };
         Some(Site {
             kind,
@@ -180,7 +181,7 @@ impl Source<'_> {
 
     /// The wait for a site that comes by itself, all through the run and more often than faults do.
     fn regular(&self, all: &[Occurrence], nodes: usize) -> Option<Cause> {
-        let limit = self.trial.spec.time_limit;
+        let limit = self.length;
         let quarter = |occurrence: &Occurrence| (occurrence.time * 4).div_duration_f64(limit) as u8;
         let quarters: BTreeSet<u8> = all.iter().map(quarter).collect();
         let period = limit.mul_f64(nodes as f64 / all.len() as f64);
@@ -242,14 +243,14 @@ impl Source<'_> {
         before.sort_by_key(|begun| std::cmp::Reverse(begun.time));
         let mut faults: Vec<&BegunStep> = Vec::new();
         for begun in before {
-            let reach = if faults.is_empty() { AFTERMATH } else { CLOSE };
-            let next = faults.last().map_or(time, |later| later.time);
-            if faults.len() < STEPS_MAX && begun.time + begun.step.length + reach >= next {
+            let is_close =
+                |later: &&BegunStep| begun.time + begun.step.length + CLOSE >= later.time;
+            if faults.len() < STEPS_MAX && faults.last().is_none_or(is_close) {
                 faults.push(begun);
             }
         }
         faults.reverse();
-        cause(&faults, time)
+        cause(&faults, time, self.failover)
     }
 
     /// The commands of operators that a regular site followed at once.
@@ -258,14 +259,14 @@ impl Source<'_> {
         commands.filter_map(|begun| {
             let span = begun.time..begun.time + AT_ONCE;
             let during = all.iter().find(|occurrence| span.contains(&occurrence.time))?;
-            Some(cause(&[begun], during.time))
+            Some(cause(&[begun], during.time, self.failover))
         })
     }
 }
 
 /// The cause of an event at this time. Its steps begin at the times at which these did, because
 /// their own events may not come again.
-fn cause(faults: &[&BegunStep], time: Duration) -> Cause {
+fn cause(faults: &[&BegunStep], time: Duration, failover: Duration) -> Cause {
     let Some(first) = faults.first() else {
         return Cause { delay: Duration::from_secs(1), ..Cause::default() };
     };
@@ -273,7 +274,7 @@ fn cause(faults: &[&BegunStep], time: Duration) -> Cause {
         && only.step.length > SHORT
         && time >= only.time + only.step.length
     {
-        let length = only.step.length.clamp(FAULT_MIN, FAULT_MAX);
+        let length = only.step.length.clamp(FAULT_MIN, failover + FAULT_MAX);
         let steps = vec![Step { at: Duration::ZERO, length, ..only.timed() }];
         let delay = whole(time - only.time - only.step.length + length + SLACK);
         // It is not known whether a shorter fault is enough.

@@ -196,6 +196,10 @@ impl Sites {
         self.0.get(key)
     }
 
+    pub(super) fn has_busy_sync(&self) -> bool {
+        self.0.values().any(Site::is_busy_sync)
+    }
+
     /// Draws one of these windows, at a site with a cause that fits.
     pub(super) fn draw(
         &self,

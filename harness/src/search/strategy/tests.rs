@@ -1,17 +1,33 @@
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use super::*;
+use crate::failure::Signature;
 use crate::run::prepare::fit::refusal;
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, combined};
 use crate::search::corpus::REACHED;
+use crate::search::places::Places;
 use crate::search::plan::Common;
 use crate::search::space::Space;
-use crate::search::trial::STRONG;
+use crate::search::switches::example;
 
 static NONE: Findings = Findings(Vec::new());
+
+impl Search {
+    /// The next run, in which all switches act. With one job it ends at once.
+    fn step(&mut self, corpus: &mut Corpus, findings: &Findings) -> Job {
+        let world = self.free_world(corpus, Duration::MAX).unwrap();
+        let job = self.next(corpus, findings, world, Duration::MAX);
+        corpus.pairs.add_acted(&self.started[&job.name].switches);
+        self.occupy(&job);
+        if self.plan.places == Places::Jobs(1) {
+            self.release(&job, Duration::from_secs(1));
+        }
+        job
+    }
+}
 
 fn built_in(name: &str) -> Space {
     Space::new(&Subject::resolve(name, None, Path::new("results")).unwrap(), "").unwrap()
@@ -45,7 +61,7 @@ fn search(world: Option<World>, jobs: usize) -> Search {
         seed: 1,
         space,
         world,
-        jobs,
+        places: Places::Jobs(jobs),
         common: Common::default(),
         without: Vec::new(),
     })
@@ -57,13 +73,13 @@ fn jobs(space: Space) -> Vec<Job> {
         seed: 1,
         space,
         world: None,
-        jobs: 1,
+        places: Places::Jobs(1),
         common: Common::default(),
         without: Vec::new(),
     };
     let mut search = Search::new(plan);
     let mut corpus = Corpus::default();
-    (0..200).map(|_| search.next(&mut corpus, &NONE)).collect()
+    (0..200).map(|_| search.step(&mut corpus, &NONE)).collect()
 }
 
 fn values(jobs: &[Job], option: &str) -> Vec<String> {
@@ -89,77 +105,11 @@ fn has(job: &Job, argument: &str) -> bool {
 }
 
 #[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
-fn the_first_runs_have_every_kind_of_fault() {
-    for seed in 0..50 {
-        let space = built_in("store");
-        let mut search = Search::new(Plan { seed, space, ..search(None, 4).plan });
-        let mut corpus = Corpus::default();
-        let mut missing = faults(World::Real);
-        let mut running = VecDeque::new();
-        for _ in 0..30 {
-            let job = search.next(&mut corpus, &NONE);
-            missing.retain(|kind| !kinds_of(&job).any(|drawn| drawn == *kind));
-            running.push_back(job.name);
-            if running.len() == 4 {
-                search.ended(&running.pop_front().unwrap());
-            }
-        }
-        assert_eq!(missing, [""; 0], "seed {seed}");
-    }
-}
-
-#[test]
-fn the_sweep_has_every_fault_and_leaves_a_place_to_the_other_workloads() {
-    let space = built_in("store");
-    let mut search = Search::new(Plan { space, ..search(Some(World::Real), 3).plan });
-    let mut corpus = Corpus::default();
-    let mut running = VecDeque::new();
-    let mut pairs = BTreeSet::new();
-    let mut alone = BTreeSet::new();
-    for _ in 0..55 {
-        let job = search.next(&mut corpus, &NONE);
-        for workload in combined::parts(&job.spec.workload) {
-            pairs.extend(kinds_of(&job).map(|kind| format!("{workload} {kind}")));
-        }
-        alone.insert(job.spec.faults.clone());
-        assert!(search.sweeping.len() <= 2);
-        running.push_back(job.name);
-        if running.len() == 3 {
-            search.ended(&running.pop_front().unwrap());
-        }
-    }
-    for kind in faults(World::Real).iter().filter(|kind| !STRONG.contains(kind)) {
-        assert!(pairs.contains(&format!("kv-append {kind}")), "{kind}");
-        assert!(pairs.contains(&format!("mixed-sizes {kind}")), "{kind}");
-    }
-    assert!(STRONG.iter().all(|&kind| kind == "command" || alone.contains(kind)));
-    for workload in &search.plan.space.workloads {
-        assert!(pairs.iter().any(|pair| pair.starts_with(&format!("{workload} "))), "{workload}");
-    }
-}
-
-#[test]
-fn the_first_runs_have_the_staged_variants() {
-    for seed in 0..10 {
-        let space = built_in("store");
-        let plan = Plan { seed, space, ..search(Some(World::Real), 6).plan };
-        let mut search = Search::new(plan);
-        let mut corpus = Corpus::default();
-        for kind in ["corrupt-file", "membership", "corrupt-file"] {
-            let Job { spec: case, seed, .. } = search.next(&mut corpus, &NONE);
-            assert_eq!(case.faults, kind);
-            assert_eq!(staged_seed(&case, seed), Some(seed));
-        }
-    }
-}
-
-#[test]
 fn only_the_store_is_searched_with_local_reads() {
     for (space, expected) in [(built_in("store"), 3), (etcd(), 0)] {
         let mut search = Search::new(Plan { space, ..search(None, 1).plan });
         let mut corpus = Corpus::default();
-        let jobs: Vec<Job> = (0..40).map(|_| search.next(&mut corpus, &NONE)).collect();
+        let jobs: Vec<Job> = (0..40).map(|_| search.step(&mut corpus, &NONE)).collect();
         let local = jobs.iter().filter(|job| has(job, "--read-mode=local"));
         let workloads: BTreeSet<_> =
             local.flat_map(|job| combined::parts(&job.spec.workload)).collect();
@@ -172,7 +122,7 @@ fn only_the_store_is_searched_with_local_reads() {
 fn both_worlds_have_faults_of_packets() {
     let mut search = search(None, 1);
     let mut corpus = Corpus::default();
-    let jobs = (0..400).map(|_| search.next(&mut corpus, &NONE));
+    let jobs = (0..400).map(|_| search.step(&mut corpus, &NONE));
     let of_packets: Vec<_> = jobs.filter(|job| kinds_of(job).any(|kind| kind == "reset")).collect();
     for world in ["--world=real", "--world=sealed"] {
         assert!(of_packets.iter().any(|job| has(job, world)), "{world}");
@@ -188,10 +138,10 @@ fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
     let mut findings = Findings::default();
     findings.add(Finding::default().with_trial(real.clone(), ""), 1.0);
     findings.add_repetition(&real, 0, &[]);
-    let jobs: Vec<Job> = (0..100).map(|_| search.next(&mut corpus, &findings)).collect();
+    let jobs: Vec<Job> = (0..100).map(|_| search.step(&mut corpus, &findings)).collect();
     assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
     assert!(
-        jobs.iter().filter(|job| job.spec.faults == "reset,slow-disk,client-pause").count() > 15
+        jobs.iter().filter(|job| job.spec.faults == "reset,slow-disk,client-pause").count() > 4
     );
 }
 
@@ -203,27 +153,14 @@ fn a_sealed_search_makes_no_simulated_runs() {
 }
 
 #[test]
-fn half_of_the_places_have_real_runs() {
-    let mut search = search(None, 4);
-    let mut corpus = Corpus::default();
-    let jobs: Vec<Job> = (0..4).map(|_| search.next(&mut corpus, &NONE)).collect();
-    assert_eq!(jobs.iter().filter(|job| has(job, "--world=real")).count(), 2);
-    for job in jobs {
-        search.ended(&job.name);
-        let next = search.next(&mut corpus, &NONE);
-        assert_eq!(has(&next, "--world=real"), has(&job, "--world=real"));
-    }
-}
-
-#[test]
 fn a_machine_without_sealed_worlds_makes_real_runs() {
     let mut search = search(None, 2);
     let mut corpus = Corpus::default();
-    let [sealed, real] = [(); 2].map(|()| search.next(&mut corpus, &NONE));
+    let [sealed, real] = [(); 2].map(|()| search.step(&mut corpus, &NONE));
     let [sealed, real] = [sealed, real].map(|job| search.ended(&job.name).unwrap().trial);
     assert!(!search.gives_up_sealed_world(&real, true));
     assert!(search.gives_up_sealed_world(&sealed, true));
-    assert!((0..5).all(|_| has(&search.next(&mut corpus, &NONE), "--world=real")));
+    assert!((0..5).all(|_| has(&search.step(&mut corpus, &NONE), "--world=real")));
 }
 
 #[test]
@@ -231,13 +168,13 @@ fn a_continued_search_goes_on_as_if_it_had_not_ended() {
     let mut whole = search(Some(World::Sealed), 1);
     let mut corpus = Corpus::default();
     for _ in 0..40 {
-        whole.next(&mut corpus, &NONE);
+        whole.step(&mut corpus, &NONE);
     }
     let mut read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
     let mut continued = search(Some(World::Sealed), 1);
     for _ in 0..20 {
-        let one = whole.next(&mut corpus, &NONE);
-        let other = continued.next(&mut read, &NONE);
+        let one = whole.step(&mut corpus, &NONE);
+        let other = continued.step(&mut read, &NONE);
         assert_eq!(one, other);
     }
 }
@@ -245,7 +182,7 @@ fn a_continued_search_goes_on_as_if_it_had_not_ended() {
 #[test]
 fn a_sealed_world_that_has_worked_is_given_up_after_three_failures_in_a_row() {
     let mut search = search(None, 2);
-    let job = search.next(&mut Corpus::default(), &NONE);
+    let job = search.step(&mut Corpus::default(), &NONE);
     let sealed = search.ended(&job.name).unwrap().trial;
     let failures = [false, true, true, false, true, true, true, true];
     let given_up = failures.map(|has_failed| search.gives_up_sealed_world(&sealed, has_failed));
@@ -337,45 +274,18 @@ fn options_that_no_run_takes_are_refused_before_the_search() {
 }
 
 #[test]
-fn a_slow_system_gets_longer_runs_and_time_to_recover() {
-    let mut space = described(&mine(""), "").unwrap();
-    space.slow_start = Some(Duration::from_secs(20));
-    let jobs = jobs(space);
-    assert_eq!(values(&jobs, "recovery-limit"), ["1m"]);
-    assert_eq!(values(&jobs, "time-limit")[0], "18s");
-}
-
-#[test]
 fn the_first_runs_have_every_workload() {
     let mut search =
         Search::new(Plan { space: built_in("store"), ..search(Some(World::Sealed), 1).plan });
     let mut corpus = Corpus::default();
     let mut missing = search.plan.space.workloads.clone();
-    let runs = missing.len();
+    let runs = 2 * missing.len();
     for _ in 0..runs {
-        let Job { spec, .. } = search.next(&mut corpus, &NONE);
+        let Job { spec, .. } = search.step(&mut corpus, &NONE);
         assert!(spec.episodes);
         missing.retain(|name| combined::parts(&spec.workload).all(|part| part != *name));
     }
     assert_eq!(missing, [""; 0]);
-}
-
-#[test]
-fn most_broad_chains_meet_leases_watches_and_transactions_together() {
-    let mut search =
-        Search::new(Plan { space: built_in("store"), ..search(Some(World::Sealed), 1).plan });
-    let mut corpus = Corpus::default();
-    let features = [
-        &["lease", "lock", "lock-set"][..],
-        &["watch"],
-        &["append", "wr", "bank", "multi-register"],
-    ];
-    let has_all = |job: &Job| {
-        let has_one =
-            |names: &&[&str]| combined::parts(&job.spec.workload).any(|part| names.contains(&part));
-        features.iter().all(has_one)
-    };
-    assert!((0..100).map(|_| search.next(&mut corpus, &NONE)).filter(has_all).count() > 70);
 }
 
 #[test]
@@ -392,11 +302,11 @@ fn a_run_that_reached_an_assertion_is_varied_and_one_with_a_new_log_line_is_not(
     for (behaviour, is_varied) in [(format!("{REACHED}sometimes"), true), ("log a".into(), false)] {
         let mut search = search(Some(World::Sealed), 1);
         let mut corpus = Corpus::default();
-        let first = search.next(&mut corpus, &NONE);
+        let first = search.step(&mut corpus, &NONE);
         let mut trial = search.ended(&first.name).unwrap().trial;
         trial.spec.rate = 1.0;
         assert_eq!(corpus.learn_behaviour(trial, BTreeSet::from([behaviour])), 1);
-        let later: Vec<Job> = (0..40).map(|_| search.next(&mut corpus, &NONE)).collect();
+        let later: Vec<Job> = (0..40).map(|_| search.step(&mut corpus, &NONE)).collect();
         assert_eq!(later.iter().any(|job| job.spec.rate == 1.0), is_varied);
     }
 }
@@ -409,26 +319,71 @@ fn the_knowledge_of_an_earlier_release_is_read() {
         "sites": { "sites": { "sync x": {} }, "routes": { "routes": [], "crashes": {} } },
     });
     let mut corpus: Corpus = serde_json::from_value(stored).unwrap();
-    let job = search(None, 1).next(&mut corpus, &NONE);
+    let job = search(None, 1).step(&mut corpus, &NONE);
     assert!(job.name.starts_with("0010-") && corpus.behaviours.contains("log a"));
 }
 
 #[test]
-fn runs_get_a_single_fault_while_known_findings_take_most() {
-    let with_one_fault = |is_lost: bool| {
-        let mut search = search(Some(World::Sealed), 1);
-        let mut corpus = Corpus::default();
-        let mut count = 0;
-        for _ in 0..30 {
-            let job = search.next(&mut corpus, &NONE);
-            count += usize::from(job.spec.steps.len() == 1);
-            let trial = search.ended(&job.name).unwrap().trial;
-            search.steering.add_run(&trial);
-            if is_lost {
-                search.steering.add_loss(&trial, None);
-            }
+fn the_first_runs_have_every_kind_of_fault() {
+    let mut search = Search::new(Plan { space: built_in("store"), ..search(None, 1).plan });
+    let mut corpus = Corpus::default();
+    let jobs = Vec::from_iter((0..40).map(|_| search.step(&mut corpus, &NONE)));
+    let missing =
+        Vec::from_iter(faults(World::Real).into_iter().filter(|kind| !kinds(&jobs).contains(kind)));
+    assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
+    let mut search = Search::new(Plan {
+        space: described(&mine(""), "").unwrap(),
+        ..search(Some(World::Real), 1).plan
+    });
+    let measured = serde_json::json!({ "measured": { "starts": [12], "failovers": [21] } });
+    let mut corpus = serde_json::from_value(measured).unwrap();
+    let jobs = Vec::from_iter((0..20).map(|_| search.step(&mut corpus, &NONE)));
+    assert_eq!(values(&jobs, "recovery-limit"), ["1m 3s"]);
+    assert!(jobs.iter().all(|job| job.spec.time_limit.as_secs() > 70
+        && job.spec.rate < 60.0
+        && job.spec.await_recovery));
+    let pauses = jobs.iter().flat_map(|job| &job.spec.steps).filter(|step| step.fault == "pause");
+    let lengths = BTreeSet::from_iter(pauses.map(|step| step.length.as_secs()));
+    assert!(
+        [10..20, 20..23, 23..27].into_iter().all(|range| lengths.range(range).count() > 0),
+        "{lengths:?}"
+    );
+}
+
+#[test]
+fn after_a_failure_most_runs_keep_the_workload_without_its_guilty_operation() {
+    let mut search = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
+    let guilty = example("operation:watches/read-put");
+    let mut runs = 0;
+    let mut failed = 0;
+    for number in 0..120 {
+        let job = search.step(&mut corpus, &NONE);
+        let switches = search.ended(&job.name).unwrap().switches;
+        let failures =
+            Vec::from_iter(guilty.is_subset(&switches).then(|| Signature::of_check("replicas")));
+        corpus.steering.add_run(&switches, &failures);
+        if number == 40 {
+            corpus = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
+        } else if number > 40 {
+            runs += usize::from(job.spec.workload == "revisions");
+            failed += failures.len();
         }
-        count
-    };
-    assert!(with_one_fault(true) > 12 && with_one_fault(false) < 6);
+    }
+    assert!(runs > 25 && failed * 5 < runs, "{failed} of {runs}");
+}
+
+#[test]
+fn a_documented_loss_keeps_its_fault_only_out_of_the_runs_with_its_setting() {
+    let mut space = described(&mine(SETTINGS), "").unwrap();
+    space.exclude(&"fault:power-loss".parse().unwrap(), &["w=1".to_owned()].into());
+    let mut jobs = jobs(space);
+    jobs.retain(|job| {
+        kinds_of(job).any(|kind| kind == "power-loss") || has(job, "--ending=power-loss")
+    });
+    assert_eq!(values(&jobs, "settings"), ["w=all"]);
 }

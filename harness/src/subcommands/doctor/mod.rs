@@ -15,6 +15,7 @@ mod nodes;
 mod operations;
 mod operators;
 mod sealed_controls;
+mod search_hints;
 mod session;
 mod stray_files;
 mod templates;
@@ -129,6 +130,9 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         Ok(()) => Some(try_clusters(args, &description, &mut checklist)?),
         Err(Halted) => None,
     };
+    if description.external.is_none() {
+        search_hints::name_lacks(&checklist, &description);
+    }
     let (verdict, summary) = checklist.summary();
     output::result(&format!("\n{summary}\n"));
     match folder {

@@ -89,6 +89,7 @@ pub struct Dispatcher {
     proof_under_load: Option<Arc<ProofUnderLoad>>,
     /// Whether the main phase ends while operations are still open.
     leaves_operations_open: bool,
+    stop_at: Option<Duration>,
     stalls: Stalls,
 }
 
@@ -122,6 +123,7 @@ impl Dispatcher {
             cluster: None,
             proof_under_load: None,
             leaves_operations_open: false,
+            stop_at: None,
             stalls: Stalls::default(),
         }
     }
@@ -139,6 +141,11 @@ impl Dispatcher {
     /// Lets the operations of the main phase serve this proof.
     pub(crate) fn serve_proof(&mut self, proof: Arc<ProofUnderLoad>) {
         self.proof_under_load = Some(proof);
+    }
+
+    /// Ends the main phase soon after this time. A timer for that would change a sealed run.
+    pub(crate) fn stop_at(&mut self, time: Option<Duration>) {
+        self.stop_at = time;
     }
 
     /// Lets operations outlast the main phase, until [`Dispatcher::await_open_operations`].
@@ -278,12 +285,17 @@ impl Dispatcher {
             if self.cluster.as_ref().is_some_and(|cluster| cluster.take_outage()) {
                 self.scheduler.note_restart(now);
             }
-            if under_load.as_ref().is_some_and(|proof| proof.has_ended()) {
+            if nemesis.is_some() && self.stop_at.take_if(|time| *time <= now).is_some() {
                 self.scheduler.stop();
             }
-            if let Some(demand) = under_load.as_ref().and_then(|proof| proof.demand()) {
-                let writes_from = demand.writes_from.saturating_duration_since(self.options.began);
-                self.scheduler.hurry(now, writes_from, &demand.workers);
+            if let Some(proof) = &under_load {
+                if proof.has_ended() {
+                    self.scheduler.stop();
+                }
+                if let Some(timetable) = proof.timetable() {
+                    self.scheduler.follow(timetable, now);
+                }
+                self.scheduler.serve(proof.demand(self.options.began), now);
             }
             if self.leaves_operations_open && nemesis.is_some() && self.scheduler.is_over(now) {
                 return Ok(());

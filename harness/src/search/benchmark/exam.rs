@@ -1,0 +1,272 @@
+//! The exam: searches released programs, and looks for their published bugs among the findings.
+//! `harness/exam/README.md` explains its files. The searches never see them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, ensure};
+use nemesis::FaultClass;
+use platform::output;
+use report::exit_code::Tally;
+use serde::Deserialize;
+
+use super::BenchmarkSpec;
+use super::searches::{self, Wanted};
+use crate::campaign::evidence;
+use crate::campaign::pool::cores;
+use crate::failure::{Evidence, Needs, Signature};
+use crate::search::archive::StoredSearch;
+use crate::search::bug_report;
+use crate::search::finding::Finding;
+use crate::search::occurrences::Occurrence;
+use crate::usage::{BadUsage, unknown};
+
+#[derive(Debug, Deserialize)]
+struct Exam {
+    #[serde(rename = "bug")]
+    bugs: Vec<Bug>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Bug {
+    id: String,
+    system: String,
+    /// The name of the program that has it.
+    affected: String,
+    faults: BTreeSet<FaultClass>,
+    #[serde(default)]
+    settings: BTreeSet<String>,
+    nodes: Option<u16>,
+    failures: Vec<Signature>,
+    #[serde(default)]
+    consequences: Vec<Signature>,
+    log: Option<String>,
+}
+
+/// A run that has shown a bug.
+struct Hit<'a> {
+    bug: &'a Bug,
+    /// Searches of earlier releases have not recorded it.
+    cpu_seconds: Option<f64>,
+}
+
+/// The result of one search.
+struct Marks<'a> {
+    seed: u64,
+    hits: Vec<Hit<'a>>,
+    /// A line for each finding that shows no bug of its program.
+    others: Vec<String>,
+}
+
+fn lists(list: &[Signature], seen: &Signature) -> bool {
+    list.iter().any(|own| own.names(seen))
+}
+
+impl Bug {
+    fn explains(&self, failure: &Signature, run: &Evidence) -> bool {
+        let needs = Needs { faults: self.faults.clone(), settings: self.settings.clone() };
+        lists(&self.failures, failure)
+            && run.had_before(std::slice::from_ref(failure)).meet(&needs)
+            && (self.nodes.is_none() || self.nodes == run.conditions.nodes)
+    }
+
+    fn is_logged_in(&self, run: Option<&Path>) -> bool {
+        let Some(text) = &self.log else { return true };
+        let nodes = run
+            .into_iter()
+            .flat_map(|run| std::fs::read_dir(run.join("nodes")))
+            .flatten()
+            .flatten();
+        nodes
+            .filter_map(|node| std::fs::read(node.path().join("log")).ok())
+            .any(|log| String::from_utf8_lossy(&log).contains(text))
+    }
+}
+
+impl Exam {
+    /// The bugs that a failure shows. A consequence of another bug of its run shows nothing.
+    fn shown(&self, failure: &Signature, run: &Evidence) -> Vec<&Bug> {
+        let of_system = || self.bugs.iter().filter(|bug| bug.system == run.conditions.system);
+        let mut occurred =
+            of_system().filter(|bug| run.failures.iter().any(|seen| bug.explains(seen, run)));
+        let is_consequence = occurred.any(|bug| lists(&bug.consequences, failure));
+        of_system().filter(|bug| !is_consequence && bug.explains(failure, run)).collect()
+    }
+
+    fn hits(&self, finding: &Finding, root: &Path) -> Vec<Hit<'_>> {
+        let mut runs = Vec::from_iter(finding.occurrences.iter().cloned());
+        if runs.iter().all(|seen| seen.cpu_seconds.is_none()) {
+            // Earlier releases kept the further runs of a finding only as folders.
+            runs.extend(finding.runs().into_iter().filter_map(|folder| {
+                let run = evidence::of_run(&root.join(folder)).ok()?;
+                Some(Occurrence {
+                    own: run.failures.clone(),
+                    run,
+                    times: 1,
+                    folder: Some(folder.to_owned()),
+                    cpu_seconds: None,
+                })
+            }));
+        }
+        let mut hits = Vec::new();
+        for Occurrence { run, own, folder, cpu_seconds, .. } in runs {
+            let folder = folder.map(|folder| root.join(folder));
+            let bugs = own.iter().flat_map(|failure| self.shown(failure, &run));
+            hits.extend(
+                bugs.filter(|bug| bug.is_logged_in(folder.as_deref()))
+                    .map(|bug| Hit { bug, cpu_seconds }),
+            );
+        }
+        hits
+    }
+
+    fn mark(&self, Wanted { name, seed, .. }: &Wanted, search: &StoredSearch) -> Marks<'_> {
+        let mut marks = Marks { seed: *seed, hits: Vec::new(), others: Vec::new() };
+        for (number, finding) in
+            (1..).zip(&search.state.findings.0).filter(|(_, finding)| finding.accepted.is_none())
+        {
+            let mut hits = self.hits(finding, &search.night.path);
+            let similar =
+                BTreeSet::from_iter(hits.iter().map(|hit| format!(", like {}", hit.bug.id)));
+            hits.retain(|hit| hit.bug.affected == *name && finding.counts());
+            if hits.is_empty() {
+                let page = search.night.path.join(bug_report::file(number, "md"));
+                marks.others.push(format!(
+                    "- {name}, seed {seed}: {} ({}{}): {}\n",
+                    output::one_line(finding.title()),
+                    finding.lead,
+                    String::from_iter(similar),
+                    page.display()
+                ));
+            }
+            marks.hits.append(&mut hits);
+        }
+        marks
+    }
+}
+
+/// Makes a search for each program and seed, and prints the table.
+pub(super) fn take(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
+    let path = folder.join("bugs.toml");
+    let read = || anyhow::Ok(toml::from_str(&std::fs::read_to_string(&path)?)?);
+    let exam: Exam =
+        read().map_err(|error| BadUsage(format!("read {}: {error}", path.display())))?;
+    let programs = BTreeSet::from_iter(exam.bugs.iter().map(|bug| bug.affected.as_str()));
+    if let Some(name) = spec.only.iter().find(|name| !programs.contains(name.as_str())) {
+        return Err(unknown("program", name, programs.into_iter()).into());
+    }
+    let bugs = Vec::from_iter(
+        exam.bugs.iter().filter(|bug| spec.only.is_empty() || spec.only.contains(&bug.affected)),
+    );
+    let mut wanted: Vec<Wanted> = Vec::new();
+    for Bug { system, affected, .. } in &bugs {
+        if wanted.iter().all(|search| search.name != *affected) {
+            let arguments = vec![
+                format!("--system={system}"),
+                format!("--programs={}", unpack(folder, affected)?),
+            ];
+            wanted.extend(spec.seeds.iter().map(|&seed| Wanted {
+                name: affected.clone(),
+                seed,
+                arguments: arguments.clone(),
+            }));
+        }
+    }
+    // Real runs leave a part of their core unused.
+    let searches = searches::make(&wanted, spec, cores() * 3 / 2)?;
+    let marks = Vec::from_iter(
+        wanted.iter().zip(&searches).map(|(wanted, search)| exam.mark(wanted, search)),
+    );
+    output::result(&table(&bugs, &spec.seeds, &marks));
+    Ok(Tally::done())
+}
+
+/// Returns the folder of a program.
+fn unpack(exam: &Path, program: &str) -> anyhow::Result<String> {
+    let script = std::path::absolute(exam.join("unpack"))?;
+    let ended = Command::new(&script).arg(program).stderr(Stdio::inherit()).output();
+    let ended = ended.with_context(|| format!("run {}", script.display()))?;
+    ensure!(ended.status.success(), "{} could not unpack {program}", script.display());
+    Ok(String::from_utf8(ended.stdout)?.trim_end().to_owned())
+}
+
+/// A row in Markdown for each bug, and a column for each seed.
+fn table(bugs: &[&Bug], seeds: &[u64], marks: &[Marks<'_>]) -> String {
+    let row = |head: &str, cell: &dyn Fn(u64) -> String| {
+        format!("| {head} | {} |\n", Vec::from_iter(seeds.iter().copied().map(cell)).join(" | "))
+    };
+    let hits = |bug: &Bug, seed: u64| {
+        let all = marks.iter().filter(|marks| marks.seed == seed).flat_map(|marks| &marks.hits);
+        Vec::from_iter(all.filter(|hit| hit.bug.id == bug.id).map(|hit| hit.cpu_seconds))
+    };
+    let mut text = row("bug", &|seed| format!("seed {seed}")) + &row("---", &|_| "---".to_owned());
+    for bug in bugs {
+        text += &row(&bug.id, &|seed| match hits(bug, seed) {
+            times if times.is_empty() => "-".to_owned(),
+            times => times
+                .into_iter()
+                .flatten()
+                .reduce(f64::min)
+                .map_or("found".to_owned(), |seconds| format!("{seconds:.0}")),
+        });
+    }
+    text += &row("found", &|seed| {
+        format!(
+            "{} of {}",
+            bugs.iter().filter(|bug| !hits(bug, seed).is_empty()).count(),
+            bugs.len()
+        )
+    });
+    let others = Vec::from_iter(marks.iter().flat_map(|marks| &marks.others).cloned());
+    text + &format!(
+        "\nCPU seconds until the bug was found. -: not found.\n\nOther findings: {}\n{}",
+        others.len(),
+        others.concat()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const EXAM: &str = "
+        [[bug]]
+        id = 'divergence'
+        system = 'db'
+        affected = 'db-1'
+        faults = ['restart']
+        failures = [{ anomaly = 'failed-write' }]
+        consequences = [{ anomaly = 'reliable' }]
+        [[bug]]
+        id = 'skip'
+        system = 'db'
+        affected = 'db-1'
+        faults = []
+        failures = [{ anomaly = 'reliable' }]";
+
+    fn shown(faults: &[&str]) -> Vec<String> {
+        let exam: Exam = toml::from_str(EXAM).unwrap();
+        let run = Evidence::example(faults, &["anomaly = 'failed-write'", "anomaly = 'reliable'"]);
+        run.failures
+            .iter()
+            .flat_map(|failure| exam.shown(failure, &run))
+            .map(|bug| bug.id.clone())
+            .collect()
+    }
+
+    #[test]
+    fn a_bug_needs_its_faults_and_its_consequences_show_no_other_bug() {
+        assert_eq!(shown(&["kill"]), ["divergence"]);
+        assert_eq!(shown(&["pause"]), ["skip"]);
+    }
+
+    #[test]
+    fn each_program_of_the_exam_can_be_unpacked() {
+        let exam: Exam = toml::from_str(include_str!("../../../exam/bugs.toml")).unwrap();
+        let packages = include_str!("../../../exam/packages.txt");
+        for bug in exam.bugs {
+            assert!(packages.contains(&format!("\n{} ", bug.affected)), "{}", bug.id);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! An episode in which a node falls so far behind that it needs a snapshot.
+//!
+//! ```text
+//! one node     ████████████████ away     █ perhaps a crash at one of its next syncs
+//! the others           ███████ snapshots or maintenance
+//! ```
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use sealed::events::Kind;
+use sealed::triggers::{Effect, Trigger, Whose};
+
+use super::episode::{Cluster, Episode, MOMENT, step};
+use super::faults::{COMMAND, SNAPSHOT};
+
+/// Time for the snapshots of the other nodes.
+const COMPACTION: Duration = Duration::from_millis(1_500);
+/// The installation of a snapshot takes about so many syncs.
+const SYNCS: u64 = 5;
+
+/// Only under a partition does the node keep its clients, so that stands twice.
+fn outages(cluster: &Cluster<'_>) -> Vec<&'static str> {
+    ["partition", "partition", "pause", "kill"]
+        .into_iter()
+        .filter(|kind| cluster.has(kind))
+        .collect()
+}
+
+pub(super) fn is_possible(cluster: &Cluster<'_>) -> bool {
+    cluster.shape.nodes >= 3 && !outages(cluster).is_empty()
+}
+
+pub(super) fn draw(
+    cluster: &Cluster<'_>,
+    may_crash: bool,
+    rng: &mut ChaCha8Rng,
+) -> Option<Episode> {
+    let kind = *outages(cluster).choose(rng).filter(|_| is_possible(cluster))?;
+    // The node may be the leader.
+    let behind = cluster.past_failover(Duration::from_secs(2));
+    let length = behind + COMPACTION + MOMENT;
+    let mut episode = Episode::of(step(
+        Duration::ZERO,
+        length,
+        kind,
+        if kind == "partition" { "one, both" } else { "one" },
+    ));
+    episode.is_catch_up = true;
+    let mut trigger = Trigger::after(Kind::Sync);
+    trigger.whose = Some(Whose::Same);
+    trigger.number = rng.random_range(1..=SYNCS);
+    let effect = *[Effect::Kill, Effect::PowerLoss].choose(rng)?;
+    if let Some(crash) = cluster
+        .step_at_event(effect, &trigger, length, MOMENT)
+        .filter(|_| may_crash && cluster.has_events(Kind::Sync) && rng.random())
+    {
+        episode.add(crash, length);
+    }
+    if cluster.has(SNAPSHOT) {
+        episode.add(step(behind, COMPACTION, SNAPSHOT, "leader"), behind);
+    } else if let Some(name) = cluster.commands.choose(rng).filter(|_| rng.random()) {
+        episode.add(step(behind, COMPACTION, COMMAND, name), behind);
+    }
+    Some(episode)
+}

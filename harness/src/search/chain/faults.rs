@@ -1,0 +1,150 @@
+//! Faults as switches: the faults among which a run chooses, and the faults that it had.
+
+use nemesis::FaultClass;
+use nemesis::fault::ClusterShape;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+
+use super::episode::Cluster;
+use crate::scenario::Step;
+use crate::search::switches::{Chooser, Kind, Offer, Switch, Switches};
+
+pub(super) const COMMAND: &str = "command";
+pub(super) const SNAPSHOT: &str = "snapshot";
+
+/// The kinds that take nodes away. Most published defects need one of them.
+pub(super) const OUTAGES: [&str; 4] = ["partition", "pause", "kill", "power-loss"];
+const OUTAGE_WEIGHT: f64 = 3.0;
+/// The kinds that make a system run other code, which have the weight 1.
+const STRONG: [&str; 7] =
+    ["restart", "transfer", "membership", "wipe", "stuck-disk", SNAPSHOT, COMMAND];
+/// The weight of all other kinds. Most only slow a cluster down.
+const WEAK_WEIGHT: f64 = 0.3;
+
+/// The faults behind a switch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::search) enum Choice {
+    /// The variants of a kind that have no stages.
+    Plain(&'static str),
+    /// The staged variants of a kind.
+    Staged(&'static str),
+    /// A `[[fault]]` of the description.
+    Command(String),
+    /// A node is away while the others compact their logs, and then has to catch up.
+    CatchUp,
+}
+
+impl Choice {
+    pub(in crate::search) fn switch(&self) -> Switch {
+        Kind::Fault.named(match self {
+            Choice::Plain(kind) => (*kind).to_owned(),
+            Choice::Staged(kind) => format!("staged {kind}"),
+            Choice::Command(name) => format!("{COMMAND} {name}"),
+            Choice::CatchUp => "catch-up".to_owned(),
+        })
+    }
+
+    pub(super) fn of(step: &Step, shape: ClusterShape) -> Option<Choice> {
+        let spec = step.spec().ok()?;
+        Some(match spec.fault(shape, 0).ok()?.length_min() {
+            _ if step.fault == COMMAND => Choice::Command(step.variant.clone()?),
+            Some(_) => Choice::Staged(spec.kind.name),
+            None => Choice::Plain(spec.kind.name),
+        })
+    }
+
+    fn weight(&self) -> f64 {
+        match self {
+            Choice::CatchUp => OUTAGE_WEIGHT,
+            Choice::Plain(kind) if OUTAGES.contains(kind) => OUTAGE_WEIGHT,
+            Choice::Plain(kind) if !STRONG.contains(kind) => WEAK_WEIGHT,
+            _ => 1.0,
+        }
+    }
+
+    pub(super) fn is_weak(&self) -> bool {
+        self.weight() < 1.0
+    }
+
+    /// Whether it can share an episode with other faults.
+    pub(super) fn is_single(&self) -> bool {
+        matches!(self, Choice::Plain(_) | Choice::Command(_))
+    }
+}
+
+/// The switches for the class of a kind of fault, and for the classes that it includes. Nearly every
+/// fault is an outage, so that class is no switch.
+pub(in crate::search) fn classes(kind: &str) -> impl Iterator<Item = Switch> {
+    let classes = FaultClass::of(kind).into_iter().flat_map(FaultClass::and_milder);
+    classes
+        .filter(|class| *class != FaultClass::Outage)
+        .map(|class| Kind::Class.named(class.words()))
+}
+
+pub(in crate::search) fn switches<'a>(
+    steps: impl Iterator<Item = &'a Step>,
+    shape: ClusterShape,
+) -> Switches {
+    steps
+        .flat_map(|step| {
+            classes(&step.fault).chain(Choice::of(step, shape).map(|choice| choice.switch()))
+        })
+        .collect()
+}
+
+/// The faults for the episodes of one run. The weight of each offer is its chance.
+pub(super) struct Menu {
+    offers: Vec<Offer<Choice>>,
+    /// A fault that no run has had. It comes before the others.
+    untried: Option<Choice>,
+}
+
+impl Menu {
+    pub(super) fn new(cluster: &Cluster<'_>, chooser: &Chooser<'_>, rng: &mut ChaCha8Rng) -> Menu {
+        let mut choices = Vec::from_iter(cluster.commands.iter().cloned().map(Choice::Command));
+        for &kind in cluster.usable.iter().filter(|kind| **kind != COMMAND) {
+            let variants = cluster.variants(kind);
+            choices.extend(
+                variants
+                    .iter()
+                    .any(|fault| fault.length_min().is_none())
+                    .then_some(Choice::Plain(kind)),
+            );
+            choices.extend(
+                variants
+                    .iter()
+                    .any(|fault| fault.length_min().is_some())
+                    .then_some(Choice::Staged(kind)),
+            );
+        }
+        choices.extend(super::catch_up::is_possible(cluster).then_some(Choice::CatchUp));
+        choices.retain(|choice| chooser.allows(&choice.switch()));
+        let untried = Vec::from_iter(
+            choices.iter().filter(|choice| chooser.pairs.is_untried(&choice.switch())),
+        );
+        let untried = untried.choose_weighted(rng, |choice| choice.weight()).ok().copied().cloned();
+        let offer = |value: Choice| {
+            let switch = value.switch();
+            Offer { weight: chooser.novelty(&switch, value.weight()), switch, value }
+        };
+        Menu { offers: choices.into_iter().map(offer).collect(), untried }
+    }
+
+    /// Draws a fault that fits, and halves its chance for the rest of the run.
+    pub(super) fn next(
+        &mut self,
+        fits: impl Fn(&Choice) -> bool,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<Choice> {
+        let chance = |offer: &Offer<Choice>| if fits(&offer.value) { offer.weight } else { 0.0 };
+        let choice = match self.untried.take_if(|choice| fits(choice)) {
+            Some(untried) => untried,
+            None => self.offers.choose_weighted(rng, chance).ok()?.value.clone(),
+        };
+        self.offers
+            .iter_mut()
+            .filter(|offer| offer.value == choice)
+            .for_each(|offer| offer.weight /= 2.0);
+        Some(choice)
+    }
+}

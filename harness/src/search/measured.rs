@@ -1,0 +1,201 @@
+//! The times and costs of a system, as its runs have shown them. They set the lengths of faults and
+//! runs, the load, and the number of concurrent runs. Pure.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use nemesis::record::FaultRecord;
+use report::operations::pair;
+use report::recorded_run::RecordedRun;
+use report::results::{RoleSample, elections};
+use report::words;
+use serde::{Deserialize, Serialize};
+use workloads::history::EventKind;
+
+use crate::campaign::pool::ChildRun;
+
+/// Only the latest samples count, because the machine and the programs may change.
+const SAMPLES_MAX: usize = 15;
+/// The failover time of a system in which no failover was seen, and the least that is assumed.
+pub(super) const FAILOVER_MIN: Duration = Duration::from_secs(1);
+/// A system whose leader was away for so long without a successor has no automatic failover.
+const FAILOVER_MAX: Duration = Duration::from_secs(30);
+/// The faults that take a leader away without a warning. After a kill the others may notice at once.
+const SILENT_OUTAGES: [&str; 3] = ["partition", "pause", "power-loss"];
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Samples(VecDeque<f64>);
+
+impl Samples {
+    fn add(&mut self, sample: f64) {
+        self.0.extend(Some(sample).filter(|sample| sample.is_finite()));
+        self.0.drain(..self.0.len().saturating_sub(SAMPLES_MAX));
+    }
+
+    fn median(&self) -> Option<f64> {
+        let mut sorted = Vec::from_iter(self.0.iter().copied());
+        sorted.sort_by(f64::total_cmp);
+        sorted.get(sorted.len() / 2).copied()
+    }
+
+    /// The median of samples in seconds, in whole milliseconds.
+    fn time(&self) -> Option<Duration> {
+        Some(Duration::from_millis((self.median()? * 1e3) as u64))
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Measured {
+    /// Seconds until a real cluster served.
+    starts: Samples,
+    /// Seconds from the loss of the leader until another node led.
+    failovers: Samples,
+    /// The longest time for which the leader was away without a successor.
+    longest_vacancy: Duration,
+    has_one_leader: bool,
+    /// Seconds that a successful operation took before the first fault of a run.
+    latencies: Samples,
+    /// The cores that a real run used.
+    cores: Samples,
+}
+
+impl Measured {
+    pub(super) fn add_real_run(&mut self, run: &ChildRun) {
+        if let Some(start) = run.start_of_cluster() {
+            self.starts.add(start.as_secs_f64());
+            self.cores.add(run.cpu.div_duration_f64(run.took));
+        }
+    }
+
+    pub(super) fn add_history(&mut self, run: &RecordedRun) {
+        self.add_failovers(&run.faults, &run.facts.roles);
+        let first_fault = run.faults.iter().filter_map(|fault| fault.installed_time).min();
+        let calm =
+            run.events.partition_point(|event| first_fault.is_none_or(|time| event.time < time));
+        let succeeded = pair(&run.events[..calm])
+            .into_iter()
+            .filter(|operation| operation.outcome() == EventKind::Ok);
+        let latencies = succeeded.filter_map(|operation| {
+            Some(operation.end()?.saturating_sub(operation.invocation.time) as f64 / 1e9)
+        });
+        if let Some(latency) = Samples(latencies.collect()).median() {
+            self.latencies.add(latency);
+        }
+    }
+
+    /// Only a fault that hit the leader and nothing else tells the time of a failover.
+    fn add_failovers(&mut self, faults: &[FaultRecord], roles: &[RoleSample]) {
+        let sole_leader = |sample: &RoleSample| {
+            let mut leaders = sample.nodes.iter().filter(|(_, role)| role.leads());
+            leaders
+                .next()
+                .filter(|_| leaders.next().is_none() && sample.nodes.len() > 1)
+                .map(|(node, _)| *node)
+        };
+        self.has_one_leader |= roles.first().and_then(sole_leader).is_some();
+        let elections = elections(roles);
+        let span = |fault: &FaultRecord| Some(fault.installed_time?..fault.healed_time?);
+        for fault in faults.iter().filter(|fault| SILENT_OUTAGES.contains(&fault.kind.as_str())) {
+            let Some(own) = span(fault) else { continue };
+            let leader =
+                roles.iter().rfind(|sample| sample.time < fault.planned_time).and_then(sole_leader);
+            let overlapping = faults
+                .iter()
+                .filter_map(span)
+                .filter(|other| other.start < own.end && own.start < other.end);
+            if leader.is_none_or(|leader| fault.targets != [leader]) || overlapping.count() > 1 {
+                continue;
+            }
+            match elections.iter().find(|time| own.contains(time)) {
+                Some(time) => self.failovers.add((time - own.start) as f64 / 1e9),
+                None => {
+                    self.longest_vacancy = self
+                        .longest_vacancy
+                        .max(Duration::from_nanos(own.end.saturating_sub(own.start)))
+                }
+            }
+        }
+    }
+
+    pub(super) fn start(&self) -> Duration {
+        self.starts.time().unwrap_or_default()
+    }
+
+    /// Whether a longer outage of the leader may still show a first failover.
+    pub(super) fn lacks_failover(&self) -> bool {
+        self.has_one_leader && self.failovers.0.is_empty() && self.longest_vacancy < FAILOVER_MAX
+    }
+
+    /// Until a failover is seen, it is taken to last as long as a start, which has an election too.
+    pub(super) fn failover(&self) -> Duration {
+        let assumed =
+            self.lacks_failover().then(|| self.start().max(self.longest_vacancy).min(FAILOVER_MAX));
+        let time = self.failovers.time().or(assumed).unwrap_or_default().max(FAILOVER_MIN);
+        Duration::from_millis(time.as_millis() as u64)
+    }
+
+    /// The operations per second that the system serves to one client.
+    pub(super) fn rate_of_client(&self) -> Option<f64> {
+        self.latencies.median().map(f64::recip)
+    }
+
+    pub(super) fn cores_of_real_run(&self) -> Option<f64> {
+        self.cores.median()
+    }
+
+    /// Such as `start 1.20 s, failover 21.3 s, operation 4.10 ms (medians of the latest runs)`.
+    pub(super) fn words(&self) -> Option<String> {
+        let part = |name: &str, samples: &Samples| {
+            Some(format!("{name} {}", words::duration((samples.median()? * 1e9) as u64)))
+        };
+        let parts = [
+            part("start", &self.starts),
+            part("failover", &self.failovers),
+            part("operation", &self.latencies),
+        ];
+        let parts = Vec::from_iter(parts.into_iter().flatten());
+        (!parts.is_empty()).then(|| format!("{} (medians of the latest runs)", parts.join(", ")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    fn pause(node: &str, until: u64) -> FaultRecord {
+        from_value(json!({
+            "index": 0, "kind": "pause", "description": "", "targets": [node], "parameters": {},
+            "planned_time": SECOND, "installed_time": SECOND, "healed_time": until * SECOND,
+            "outcome": "installed", "evidence": {},
+        }))
+        .unwrap()
+    }
+
+    fn failover(faults: &[FaultRecord], successor: &str) -> u64 {
+        let roles: Vec<RoleSample> = from_value(json!([
+            { "time": 0, "nodes": { "n1": { "role": "primary", "term": 1 }, "n2": { "role": "standby", "term": 1 } } },
+            { "time": 22 * SECOND, "nodes": { "n2": { "role": successor, "term": 2 } } },
+        ])).unwrap();
+        let mut measured = Measured::default();
+        measured.add_failovers(faults, &roles);
+        measured.failover().as_secs()
+    }
+
+    #[test]
+    fn a_failover_is_timed_from_a_fault_of_the_leader_alone() {
+        assert_eq!(failover(&[pause("n1", 40)], "primary"), 21);
+        assert_eq!(failover(&[pause("n2", 40)], "primary"), 1);
+        assert_eq!(failover(&[pause("n1", 40), pause("n2", 20)], "primary"), 1);
+    }
+
+    #[test]
+    fn outages_grow_until_the_system_turns_out_to_have_no_failover() {
+        assert_eq!(failover(&[pause("n1", 9)], "standby"), 8);
+        assert_eq!(failover(&[pause("n1", 40)], "standby"), 1);
+    }
+}

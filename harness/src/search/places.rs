@@ -1,0 +1,112 @@
+//! Divides the machine between real and sealed runs. Pure.
+//!
+//! A sealed run keeps a core busy. A real run mostly waits, so several real runs share a core, as far
+//! as their measured use allows.
+
+use std::time::Duration;
+
+use super::measured::Measured;
+use crate::run::World;
+
+/// Most real runs on one core, because each also takes memory.
+const REAL_RUNS_PER_CORE: usize = 4;
+/// The part of their cores that real runs may use on average. The rest is for their peaks.
+const UTILISATION: f64 = 0.8;
+/// With one run at a time, sealed runs get so many times the time of real runs.
+const SEALED_TIME_FACTOR: u32 = 2;
+
+/// The limit of concurrent runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Places {
+    Jobs(usize),
+    /// As many runs as fit on so many cores.
+    Cores(usize),
+}
+
+/// The runs of one world.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Usage {
+    pub(super) running: usize,
+    /// The total duration of the runs that have ended.
+    pub(super) spent: Duration,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Occupancy {
+    pub(super) real: Usage,
+    pub(super) sealed: Usage,
+    /// Whether the simulation takes the place of a sealed run.
+    pub(super) simulates: bool,
+    /// Time since the latest start of a real run.
+    pub(super) since_real_start: Duration,
+}
+
+impl Places {
+    pub(super) fn jobs_max(self, world: Option<World>) -> usize {
+        match self {
+            Places::Jobs(jobs) => jobs,
+            Places::Cores(cores) if world == Some(World::Sealed) => cores,
+            Places::Cores(cores) => cores * (REAL_RUNS_PER_CORE + 1),
+        }
+    }
+
+    /// The number of runs that can all be busy at the same time.
+    pub(super) fn busy(self) -> usize {
+        let (Places::Jobs(count) | Places::Cores(count)) = self;
+        count
+    }
+
+    /// The world of the next run; none while the machine is full. `only` is the world of all runs.
+    pub(super) fn next_world(
+        self,
+        only: Option<World>,
+        now: Occupancy,
+        measured: &Measured,
+    ) -> Option<World> {
+        let Occupancy { real, sealed, simulates, since_real_start } = now;
+        let cores = match self {
+            Places::Cores(cores) => cores,
+            Places::Jobs(jobs) => {
+                let is_real = match jobs {
+                    1 => real.spent * SEALED_TIME_FACTOR < sealed.spent,
+                    _ => sealed.running > 0 && real.running < jobs / 2,
+                };
+                return only.or(Some(if is_real { World::Real } else { World::Sealed }));
+            }
+        };
+        if only != Some(World::Real) && sealed.running < (cores - usize::from(simulates)).max(1) {
+            return Some(World::Sealed);
+        }
+        let own_cores = cores as f64 * if only.is_some() { UTILISATION } else { 0.5 };
+        let fitting = measured.cores_of_real_run().map_or(0, |used| (own_cores / used) as usize);
+        // A start takes the most CPU time, so further runs do not start together.
+        let has_room = real.running < fitting.min(cores * REAL_RUNS_PER_CORE)
+            && since_real_start >= measured.start() / 2;
+        (only != Some(World::Sealed) && (real.running < cores || has_room)).then_some(World::Real)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn real_runs(cores_of_each: &[f64], seconds_between_starts: u64) -> usize {
+        let measured =
+            serde_json::from_value(serde_json::json!({ "starts": [10], "cores": cores_of_each }))
+                .unwrap();
+        let mut now = Occupancy {
+            since_real_start: Duration::from_secs(seconds_between_starts),
+            ..Occupancy::default()
+        };
+        while Places::Cores(2).next_world(Some(World::Real), now, &measured).is_some() {
+            now.real.running += 1;
+        }
+        now.real.running
+    }
+
+    #[test]
+    fn real_runs_fill_the_cores_by_their_measured_use() {
+        assert_eq!([&[][..], &[1.5], &[0.3], &[0.01]].map(|used| real_runs(used, 9)), [2, 2, 5, 8]);
+        assert_eq!(real_runs(&[0.3], 1), 2);
+    }
+}

@@ -1,0 +1,218 @@
+//! Gives a run values for the options and settings of a [`Space`].
+
+use rand::SeedableRng;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+
+use super::{FEW_NODES, Options, Space, TIME_LIMIT, applied};
+use crate::failure::Needs;
+use crate::findings::isolate::Baseline;
+use crate::run::RunSpec;
+use crate::search::switches::{Chooser, Kind, Offer, Switches};
+use crate::search::trial::Trial;
+use crate::usage::BadUsage;
+
+/// Most combinations of options and settings that are drawn until the description accepts one.
+const ATTEMPTS_MAX: usize = 200;
+/// Among the options of a system, this precedes the name of a single setting.
+const SETTING: &str = "settings.";
+/// Options that hardly change the code which a node runs.
+const OF_THE_TEST: [&str; 9] = [
+    TIME_LIMIT,
+    "first-start",
+    "rate",
+    "interval",
+    "nodes",
+    "disk-model",
+    "recovery-limit",
+    "vary-load",
+    "bursts",
+];
+
+/// Sets some options of a run.
+type Preset = fn(RunSpec) -> RunSpec;
+
+impl Space {
+    /// Draws options and settings that the description accepts, and prefers those that are new to the
+    /// other switches of the run.
+    pub(in crate::search) fn choose(
+        &self,
+        spec: &RunSpec,
+        chooser: &mut Chooser<'_>,
+        rng: &mut ChaCha8Rng,
+    ) -> RunSpec {
+        let before = chooser.chosen.clone();
+        let attempt = |_| {
+            chooser.chosen.clone_from(&before);
+            let mut options = Options::new();
+            for (name, values) in &self.options {
+                options.extend(
+                    chooser
+                        .take(&offers(&format!("--{name}="), values), rng)
+                        .map(|value| (name.clone(), value.to_owned())),
+                );
+            }
+            let settings = Vec::from_iter(
+                self.settings.iter().filter_map(|choices| chooser.take(&offers("", choices), rng)),
+            );
+            options.extend(
+                (!settings.is_empty()).then(|| ("settings".to_owned(), settings.join(","))),
+            );
+            applied(spec.clone(), &options)
+        };
+        let accepted = (0..ATTEMPTS_MAX).map(attempt).find(|spec| self.check(spec).is_ok());
+        accepted.unwrap_or_else(|| applied(spec.clone(), &self.accepted))
+    }
+
+    /// The values that a run has, of the options and settings with a choice.
+    pub(in crate::search) fn switches(&self, spec: &RunSpec) -> Switches {
+        let mut names = Vec::new();
+        for (name, values) in self.options.iter().filter(|(_, values)| values.len() > 1) {
+            let own = values.iter().find(|value| normalised(name, value) == spec.text(name));
+            names.extend(own.map(|value| format!("--{name}={value}")));
+        }
+        let choices = self.settings.iter().filter(|choices| choices.len() > 1).flatten();
+        names.extend(choices.filter(|choice| settings(spec).any(|own| own == *choice)).cloned());
+        names.into_iter().map(|name| Kind::Setting.named(name)).collect()
+    }
+
+    /// Draws options and settings for a run. An option gets the value that `wanted` gives it, if the
+    /// description allows that.
+    pub(in crate::search) fn draw(
+        &self,
+        rng: &mut ChaCha8Rng,
+        spec: &RunSpec,
+        wanted: Preset,
+    ) -> RunSpec {
+        let mut drawn =
+            (0..ATTEMPTS_MAX).map(|_| applied(spec.clone(), &self.draw_any(rng, wanted)));
+        drawn
+            .find(|spec| self.check(spec).is_ok())
+            .unwrap_or_else(|| applied(spec.clone(), &self.accepted))
+    }
+
+    fn draw_any(&self, rng: &mut ChaCha8Rng, wanted: Preset) -> Options {
+        let mut options = Options::new();
+        for (name, values) in &self.options {
+            let is_kept = |value: &&String| {
+                let mut spec = RunSpec::default();
+                spec.set_from_text(name, value).is_ok()
+                    && wanted(spec.clone()).text(name) == spec.text(name)
+            };
+            let drawn = values.choose(rng);
+            let value = drawn.into_iter().chain(values).find(is_kept).or(drawn);
+            options.extend(value.map(|value| (name.clone(), value.clone())));
+        }
+        let settings = self.settings.iter().filter_map(|choices| choices.choose(rng));
+        let settings = settings.map(String::as_str).collect::<Vec<_>>().join(",");
+        options.extend((!settings.is_empty()).then(|| ("settings".to_owned(), settings)));
+        options
+    }
+
+    /// A combination that the description accepts, or its reason for refusing the last one.
+    pub(super) fn accepted_options(&self) -> Result<Options, BadUsage> {
+        let mut rng = ChaCha8Rng::seed_from_u64(0);
+        let mut attempt = || {
+            let options = self.draw_any(&mut rng, |spec| spec);
+            self.check(&applied(RunSpec::default(), &options)).map(|()| options)
+        };
+        (1..ATTEMPTS_MAX).fold(attempt(), |last, _| last.or_else(|_| attempt()))
+    }
+
+    /// The long names of the drawn options that change the code which a node runs.
+    fn options_of_system(&self) -> impl Iterator<Item = &str> {
+        self.described_options().filter(|name| !OF_THE_TEST.contains(name))
+    }
+
+    /// The run with the default of each setting whose default is drawn, if the description allows that.
+    pub(in crate::search) fn with_default_settings(&self, spec: RunSpec) -> RunSpec {
+        let defaults = Baseline::new(&self.description).settings_of(&RunSpec::default());
+        let is_default = |choice: &&String| {
+            defaults.iter().any(|(name, value)| **choice == format!("{name}={value}"))
+        };
+        let chosen = self
+            .settings
+            .iter()
+            .filter_map(|choices| choices.iter().find(is_default).or(choices.first()));
+        let plain = spec.clone().settings(&Vec::from_iter(chosen.cloned()).join(","));
+        if !self.settings.is_empty() && self.check(&plain).is_ok() { plain } else { spec }
+    }
+
+    /// The trial with the fewest nodes, if the description allows that.
+    pub(in crate::search) fn with_fewest_nodes(&self, trial: Trial) -> Trial {
+        let numbers = self.options.get("nodes").into_iter().flatten();
+        let numbers = numbers.filter_map(|nodes| nodes.parse::<u16>().ok());
+        // Most defects of replication need a majority that is not the whole cluster.
+        let Some(fewest) = numbers.filter(|nodes| *nodes >= FEW_NODES).min() else { return trial };
+        let options = Options::from([("nodes".to_owned(), fewest.to_string())]);
+        self.with_options(trial, &options)
+    }
+
+    /// The options and settings of a run that change the code which a node runs.
+    pub(in crate::search) fn system_options(&self, spec: &RunSpec) -> Options {
+        let of_clients = self.description.client_settings();
+        let of_nodes = settings(spec)
+            .filter_map(|setting| setting.split_once('='))
+            .filter(|(name, _)| !of_clients.contains(name));
+        let options =
+            self.options_of_system().filter_map(|name| Some((name.to_owned(), spec.text(name)?)));
+        options
+            .chain(of_nodes.map(|(name, value)| (format!("{SETTING}{name}"), value.to_owned())))
+            .collect()
+    }
+
+    /// The first value that the description has for each of those.
+    pub(in crate::search) fn first_options(&self) -> Options {
+        let first = |name: &str| Some((name.to_owned(), self.options[name].first()?.clone()));
+        let spec =
+            applied(RunSpec::default(), &self.options_of_system().filter_map(first).collect());
+        let settings =
+            Vec::from_iter(self.settings.iter().filter_map(|choices| choices.first()).cloned());
+        self.system_options(&spec.settings(&settings.join(",")))
+    }
+
+    /// The trial with these options of an earlier run, as far as the description allows them.
+    pub(in crate::search) fn with_options(&self, mut trial: Trial, options: &Options) -> Trial {
+        for (name, value) in options {
+            let mut changed = trial.clone();
+            if let Some(name) = name.strip_prefix(SETTING) {
+                let new = format!("{name}={value}");
+                let all = settings(&trial.spec)
+                    .map(|own| if Needs::name_of(own) == name { &new } else { own });
+                changed.spec.settings = Some(Vec::from_iter(all).join(","));
+            } else {
+                // A run resolves its setup.
+                let is_meant = |choice: &String| {
+                    name == "setup" || normalised(name, choice).as_ref() == Some(value)
+                };
+                let is_offered = self.options.get(name).into_iter().flatten().any(is_meant);
+                if !is_offered || changed.spec.set_from_text(name, value).is_err() {
+                    continue;
+                }
+            }
+            if changed != trial && self.allows(&changed) {
+                trial = changed;
+            }
+        }
+        trial
+    }
+}
+
+/// An offer for each different value, whose weight is the number of times that it is listed.
+fn offers<'a>(prefix: &str, values: &'a [String]) -> Vec<Offer<&'a str>> {
+    let offer = |value: &'a String| Offer {
+        value: value.as_str(),
+        switch: Kind::Setting.named(format!("{prefix}{value}")),
+        weight: values.iter().filter(|other| *other == value).count() as f64,
+    };
+    std::collections::BTreeSet::from_iter(values).into_iter().map(offer).collect()
+}
+
+/// The value of an option as a run writes it.
+fn normalised(name: &str, value: &str) -> Option<String> {
+    applied(RunSpec::default(), &Options::from([(name.to_owned(), value.to_owned())])).text(name)
+}
+
+fn settings(spec: &RunSpec) -> impl Iterator<Item = &str> {
+    spec.settings.iter().flat_map(|all| all.split(','))
+}
