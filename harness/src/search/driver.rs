@@ -402,6 +402,10 @@ impl Hunt {
     fn next_of_search(&self, intake: &mut Intake, world: World, budget: Budget) -> Option<Job> {
         let end = self.began + budget.search;
         let left = Hunt::left_for_findings(intake, budget);
+        // Experiments keep pace with the search, so that an early finding does not delay the next findings.
+        let earned =
+            self.began.elapsed() * intake.search.plan.places.busy() as u32 / PARTS_OF_BUDGET;
+        let for_experiments = if intake.on_findings <= earned { left } else { Duration::ZERO };
         let Intake { state, search, triage, unstarted, .. } = intake;
         let repetition =
             (!left.is_zero()).then(|| search.next_repetition(&state.corpus, &mut state.findings));
@@ -412,7 +416,8 @@ impl Hunt {
         if budget.findings.is_some_and(|enough| state.findings.counting().count() >= enough) {
             return None;
         }
-        let deadlines = Deadlines { experiments: end.min(Instant::now() + left), suspects: end };
+        let deadlines =
+            Deadlines { experiments: end.min(Instant::now() + for_experiments), suspects: end };
         let fits = |job: &mut Job| Instant::now() + expected(&job.spec) + budget.grace <= end;
         let job = unstarted.pop_front_if(fits).or_else(|| triage.next(state, deadlines));
         let time_left = end.saturating_duration_since(Instant::now());

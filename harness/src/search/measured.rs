@@ -7,7 +7,7 @@ use std::time::Duration;
 use nemesis::record::FaultRecord;
 use report::operations::pair;
 use report::recorded_run::RecordedRun;
-use report::results::{RoleSample, elections};
+use report::results::RoleSample;
 use report::words;
 use serde::{Deserialize, Serialize};
 use workloads::history::EventKind;
@@ -94,7 +94,7 @@ impl Measured {
                 .map(|(node, _)| *node)
         };
         self.has_one_leader |= roles.first().and_then(sole_leader).is_some();
-        let elections = elections(roles);
+
         let span = |fault: &FaultRecord| Some(fault.installed_time?..fault.healed_time?);
         for fault in faults.iter().filter(|fault| SILENT_OUTAGES.contains(&fault.kind.as_str())) {
             let Some(own) = span(fault) else { continue };
@@ -107,8 +107,12 @@ impl Measured {
             if leader.is_none_or(|leader| fault.targets != [leader]) || overlapping.count() > 1 {
                 continue;
             }
-            match elections.iter().find(|time| own.contains(time)) {
-                Some(time) => self.failovers.add((time - own.start) as f64 / 1e9),
+            // The old leader may still believe that it leads.
+            let has_successor = |sample: &&RoleSample| {
+                sample.nodes.iter().any(|(node, role)| role.leads() && Some(*node) != leader)
+            };
+            match roles.iter().filter(|sample| own.contains(&sample.time)).find(has_successor) {
+                Some(sample) => self.failovers.add((sample.time - own.start) as f64 / 1e9),
                 None => {
                     self.longest_vacancy = self
                         .longest_vacancy

@@ -26,6 +26,12 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("a_final_read_that_fails_is_no_recovery", a_final_read_that_fails),
         sealed("a_client_that_crashes_is_unknown", a_client_that_crashes),
         sealed("changes_after_the_last_fault_prove_nothing", changes_after_the_last_fault),
+        sealed("a_search_keeps_to_the_given_faults", a_search_keeps_to_the_given_faults),
+        Test::new(
+            "exit_codes::a_missed_recovery_counts_only_alone",
+            &[Python],
+            a_missed_recovery_counts_only_alone,
+        ),
         Test::new("exit_codes::a_stopped_suite_repeats_the_cut_run", &[Python], a_stopped_suite),
         Test::new("exit_codes::a_hangup_heals_the_faults", &[Python], a_hangup_heals_the_faults),
     ]
@@ -97,6 +103,30 @@ fn a_node_that_spins() {
     expect(&dir, 1, line, "In the real world it failed in 1 of");
     assert!(text(&night(&dir, "hunt", "hunt.json").join("findings/1.md")).contains("kill"));
     dir.assert_nothing_runs();
+}
+
+fn a_search_keeps_to_the_given_faults() {
+    let dir = folder_with("forgets-all");
+    let limits = "--world=sealed --time-limit=7s --budget=5m --cpu-budget=1s";
+    expect(&dir, 254, &format!("{HUNT} --workload=bank"), "unknown workload");
+    expect(&dir, 0, &format!("{HUNT} {limits} --faults=pause"), "of which 0 were skipped");
+    let again = format!(
+        "hunt --continue={} --jobs=1 --explain-budget=0s {limits}",
+        night(&dir, "hunt", "hunt.json").display()
+    );
+    expect(&dir, 0, &again, "findings    0");
+    expect(&dir, 1, &format!("{again} --faults=kill"), "finding 1 after");
+}
+
+fn a_missed_recovery_counts_only_alone() {
+    for (switch, code) in [("stalls-once", 0), ("stays-down", 1)] {
+        let dir = folder_with(switch);
+        let path = dir.path().join("mine.toml");
+        fs::write(&path, text(&path).replace("keys = [1]", "keys = [1], recovery-limit = ['10s']"))
+            .expect("it is ours");
+        let line = "hunt --adapter=mine.toml --jobs=2 --seed=1 --explain-budget=0s --world=real --time-limit=7s --budget=25s --cpu-budget=1h";
+        expect(&dir, code, line, "only its repetition alone counts");
+    }
 }
 
 fn a_cluster_that_stays_down() {

@@ -20,6 +20,8 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
         registers = dict(json.loads(line) for line in log)
         if switch == "forgets-all":
             registers = {}
+        if switch == "stalls-once" and is_restarted and is_first_of_all_runs():
+            switch = "stays-down"
         server = socket.create_server((ip, int(port)))
         while True:
             with server.accept()[0] as client:
@@ -29,6 +31,14 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
                     client.sendall(json.dumps(reply).encode() + b"\n")
                 except (OSError, ValueError):
                     pass
+
+
+def is_first_of_all_runs() -> bool:
+    try:
+        os.mkdir(os.path.join(os.path.dirname(__file__), "stalled"))
+    except FileExistsError:
+        return False
+    return True
 
 
 def answer(

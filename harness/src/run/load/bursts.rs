@@ -43,6 +43,7 @@ pub(super) struct Bursts {
     /// The start of the first episode that may still be postponed, and the lulls from there on.
     held_from: Option<Duration>,
     held_lulls: Vec<Range<Duration>>,
+    follows_faults: bool,
 }
 
 impl Bursts {
@@ -63,19 +64,25 @@ impl Bursts {
         }
         volleys.sort();
         volleys.dedup_by(|later, earlier| *later < *earlier + VOLLEY_GAP);
-        Bursts { lulls: between(busy), volleys, ..Bursts::default() }
+        Bursts { lulls: between(busy), volleys, follows_faults: true, ..Bursts::default() }
     }
 
-    /// Moves the part that was held, and holds the part from `held_from` on.
+    /// Moves the part that was held, and holds the part from `held_from` on. A long wait is a lull.
     pub(super) fn postpone(&mut self, delay: Duration, held_from: Option<Duration>) {
         let moved_from = self.held_from.unwrap_or(Duration::MAX).saturating_sub(LEAD_MAX);
         self.volleys.iter_mut().filter(|time| **time >= moved_from).for_each(|time| *time += delay);
+        if let Some(wait) = self.lulls.pop_if(|lull| lull.end == Duration::MAX) {
+            self.lulls.extend(Some(wait.start..moved_from + delay).filter(|wait| !wait.is_empty()));
+        }
         self.lulls
             .extend(self.held_lulls.drain(..).map(|lull| lull.start + delay..lull.end + delay));
         let kept =
             self.lulls.partition_point(|lull| held_from.is_none_or(|held| lull.start < held));
         self.held_lulls = self.lulls.split_off(kept);
         self.held_from = held_from;
+        self.lulls.extend(
+            held_from.filter(|_| self.follows_faults).map(|held| held + AFTER..Duration::MAX),
+        );
     }
 
     /// The next start of a client that has started an operation at `last`, and would wait for `gap`

@@ -123,6 +123,9 @@ impl Source<'_> {
                 Kind::Role => event.name.clone(),
                 _ => events::pattern(&event.name),
             };
+            if event.kind.is_of_file() && has_random_word(&name) {
+                continue;
+            }
             let all = occurrences.entry((event.kind, name)).or_default();
             // A rename mostly makes a task take effect.
             let weight = if event.kind == Kind::Rename { 2.0 } else { 1.0 };
@@ -288,4 +291,13 @@ fn cause(faults: &[&BegunStep], time: Duration, failover: Duration) -> Cause {
 
 fn whole(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64)
+}
+
+/// Whether a path has a word like `HLFoMv`, which no other run will have. Most random words have a
+/// digit, so that their pattern gives the same site a lasting name.
+fn has_random_word(path: &str) -> bool {
+    path.split(|sign: char| !sign.is_ascii_alphabetic()).any(|word| {
+        let capitals = word.chars().filter(char::is_ascii_uppercase).count();
+        word.len() >= 6 && capitals < word.len() && capitals * 3 >= word.len()
+    })
 }

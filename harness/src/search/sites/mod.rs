@@ -241,7 +241,9 @@ impl Sites {
         let is_due = |site: &&Site| {
             let comes_anyway = |own: &&Cause| own.timing == Timing::Regular || own.is_restart();
             let mut causes = site.good_causes().filter(comes_anyway).chain(site.causes.get(&key));
+            let has_only_missed = site.opened.is_empty() && !site.tries.is_empty();
             !matches!(site.kind, Kind::Call | Kind::Role)
+                && !has_only_missed
                 && (site.tries(Window::Crash) < ADDED_CRASHES_MAX || site.is_busy_sync())
                 && causes.any(|own| fits(site, own))
         };

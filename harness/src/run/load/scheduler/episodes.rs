@@ -3,7 +3,12 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use rand::RngExt;
+
 use super::{RESUMED_RATE_MIN, Scheduler};
+
+/// In a long recovery, each worker pauses for one of so many parts of the time so far.
+const BACKOFF_PARTS: u32 = 50;
 
 /// The state of the plan in a run with `--await-recovery`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -36,6 +41,11 @@ impl Scheduler {
             if timetable.next_episode.is_some() { Duration::MAX } else { self.options.time_limit };
         self.bursts.postpone(further, self.held_from());
         for worker in self.workers.iter_mut().filter(|_| !further.is_zero()) {
+            // The wait may have been a lull.
+            let gap = self.sources[worker.source].gap;
+            if worker.start > now + gap * 2 {
+                worker.start = now + gap.mul_f64(self.rng.random());
+            }
             worker.start = self.bursts.or_volley(now, worker.start, &mut self.rng);
         }
     }
@@ -57,7 +67,8 @@ impl Scheduler {
         if let Some(position) = free.min_by_key(|position| self.workers[*position].latest) {
             self.workers[position].start = self.workers[position].start.min(now);
         }
-        let pause = Duration::from_secs_f64(1.0 / RESUMED_RATE_MIN);
+        let pause = Duration::from_secs_f64(1.0 / RESUMED_RATE_MIN)
+            .max(now.saturating_sub(since) / BACKOFF_PARTS);
         for position in awaited.into_iter().flatten().filter(|_| now >= since + pause) {
             let worker = &mut self.workers[position];
             worker.start = worker.start.min(now.max(worker.latest + pause));
