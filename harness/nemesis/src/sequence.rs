@@ -29,6 +29,10 @@ pub const EPISODE_GAP: Duration = Duration::from_millis(500);
 /// The parameter of a record with the nanoseconds by which its episode was postponed.
 const POSTPONED: &str = "postponed";
 
+/// The reason in the record of a step whose run ended before its episode.
+#[doc(hidden)]
+pub const NEVER_DUE: &str = "its episode never began";
+
 /// The time by which a fault was due later than its step says.
 #[doc(hidden)]
 pub fn postponement(record: &FaultRecord) -> Duration {
@@ -362,7 +366,7 @@ impl Sequence {
 
     fn permission(&self, state: &State, step: &Step) -> Permission {
         match state.admitted.get(step.episode) {
-            None if state.has_ended => return Permission::Refused("its episode never began"),
+            None if state.has_ended => return Permission::Refused(NEVER_DUE),
             None => return Permission::Pending,
             Some(false) => {
                 return Permission::Refused(

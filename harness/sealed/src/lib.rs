@@ -69,6 +69,10 @@ pub use record::host_files::HostFiles;
 #[cfg(target_arch = "x86_64")]
 pub use tracer::run::trace_world;
 
+/// The wall clock at the start of a world, in nanoseconds since 1970: 2026-01-01 00:00:00 UTC.
+#[doc(hidden)]
+pub const WALL_START: u64 = 1_767_225_600_000_000_000;
+
 /// Returns an error, because only x86-64 is supported.
 ///
 /// # Errors

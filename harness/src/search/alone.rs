@@ -1,5 +1,7 @@
 //! A real cluster can miss its recovery limit only because other runs kept the machine busy. So such a
-//! run is made again alone, and its failed recovery counts only if it fails again.
+//! run is made again alone, and its failed recovery counts only if it fails again. If that
+//! excuses one run and a later run misses its limit too, the cause may be a rare hang, and the search
+//! cannot pass.
 
 use std::collections::VecDeque;
 
@@ -13,6 +15,7 @@ const SUFFIX: &str = "-alone";
 pub(super) struct Alone {
     pub(super) waiting: VecDeque<Job>,
     pub(super) is_running: bool,
+    has_excused: bool,
 }
 
 pub(super) fn is_alone(job: &Job) -> bool {
@@ -25,6 +28,11 @@ pub(super) fn subject(job: &Job) -> String {
 }
 
 impl Alone {
+    pub(super) fn end(&mut self, ended: &EndedJob) {
+        self.is_running = false;
+        self.has_excused |= ended.evidence.failures.iter().all(|failure| failure.check != RECOVERY);
+    }
+
     /// Replaces the failed recovery of a run by a gap, and returns the job that decides about it. A
     /// crash explains a failed recovery, and a failure that `is_settled` needs no further proof.
     pub(super) fn withhold(
@@ -44,10 +52,11 @@ impl Alone {
         }
         evidence.failures.retain(|failure| !is_doubted(failure));
         let folder = record.folder.as_deref().unwrap_or_default();
-        let reason = format!(
-            "it missed its recovery limit beside other runs, so only its repetition alone counts; see {folder}"
-        );
-        evidence.gaps.insert(0, Gap::new(GapKind::Missed, RECOVERY, reason));
+        let gap = match self.has_excused {
+false => Gap::new(GapKind::Missed, RECOVERY, format!("it missed its recovery limit beside other runs, so only its repetition alone counts; see {folder}")),
+true => Gap::new(GapKind::Undecided, RECOVERY, "a further run missed its limit beside other runs; --jobs 1 tells a busy machine from a rare hang".to_owned()),
+};
+        evidence.gaps.insert(0, gap);
         let name = format!("{}{SUFFIX}", job.slot);
         self.waiting.push_back(Job::new(&name, job.spec.clone(), job.seed, name.clone()));
         self.waiting.back()

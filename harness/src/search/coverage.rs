@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::record::{FaultOutcome, FaultRecord};
+use nemesis::sequence::NEVER_DUE;
 use platform::NodeId;
 use report::results::{RoleSample, elections};
 use report::words;
@@ -70,9 +71,10 @@ impl Coverage {
         roles: &[RoleSample],
         installed: &[(u64, NodeId)],
     ) {
-        let with = |outcome| faults.iter().filter(move |fault| fault.outcome == outcome);
+        let due = || faults.iter().filter(|fault| fault.reason.as_deref() != Some(NEVER_DUE));
+        let with = |outcome| due().filter(move |fault| fault.outcome == outcome);
         self.has_seen_installation |= !installed.is_empty();
-        self.counts.due += faults.len() as u64;
+        self.counts.due += due().count() as u64;
         for fault in with(FaultOutcome::Skipped) {
             match fault.parameters.get(record::EVENT) {
                 Some(_) => self.counts.missed_events += 1,

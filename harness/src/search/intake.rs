@@ -91,7 +91,7 @@ impl Intake {
     ) -> anyhow::Result<()> {
         self.search.release(&ended.job, ended.run.took);
         if alone::is_alone(&ended.job) {
-            self.alone.is_running = false;
+            self.alone.end(ended);
             if ended.run.results.is_some() && !ended.is_late {
                 self.state.ledger().forget(&alone::subject(&ended.job));
             }
@@ -214,9 +214,7 @@ impl Intake {
         self.judge_start(started, ended);
         let standing = self.count(started, ended);
         let found = self.findings_of(ended);
-        if !ended.job.spec.is_sealed() {
-            self.state.corpus.measured.add_real_run(&ended.run);
-        }
+        self.state.corpus.measured.add_start(&ended.run, trial.spec.world);
         if let Some(folder) = &ended.run.folder {
             self.learn(folder, started, &ended.evidence, &standing);
         }

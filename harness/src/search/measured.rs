@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use workloads::history::EventKind;
 
 use crate::campaign::pool::ChildRun;
+use crate::run::World;
 
 /// Only the latest samples count, because the machine and the programs may change.
 const SAMPLES_MAX: usize = 15;
@@ -20,7 +21,7 @@ const SAMPLES_MAX: usize = 15;
 pub(super) const FAILOVER_MIN: Duration = Duration::from_secs(1);
 /// A system whose leader was away for so long without a successor has no automatic failover.
 const FAILOVER_MAX: Duration = Duration::from_secs(30);
-/// The faults that take a leader away without a warning. After a kill the others may notice at once.
+/// The faults that take a leader away without a warning.
 const SILENT_OUTAGES: [&str; 3] = ["partition", "pause", "power-loss"];
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -30,6 +31,10 @@ impl Samples {
     fn add(&mut self, sample: f64) {
         self.0.extend(Some(sample).filter(|sample| sample.is_finite()));
         self.0.drain(..self.0.len().saturating_sub(SAMPLES_MAX));
+    }
+
+    fn or<'a>(&'a self, other: &'a Samples) -> &'a Samples {
+        if self.0.is_empty() { other } else { self }
     }
 
     fn median(&self) -> Option<f64> {
@@ -49,8 +54,12 @@ impl Samples {
 pub(super) struct Measured {
     /// Seconds until a real cluster served.
     starts: Samples,
+    /// The same in virtual time.
+    sealed_starts: Samples,
     /// Seconds from the loss of the leader until another node led.
     failovers: Samples,
+    /// The same after a kill, which the other nodes may notice at once.
+    failovers_after_kills: Samples,
     /// The longest time for which the leader was away without a successor.
     longest_vacancy: Duration,
     has_one_leader: bool,
@@ -61,8 +70,12 @@ pub(super) struct Measured {
 }
 
 impl Measured {
-    pub(super) fn add_real_run(&mut self, run: &ChildRun) {
-        if let Some(start) = run.start_of_cluster() {
+    pub(super) fn add_start(&mut self, run: &ChildRun, world: World) {
+        if world == World::Sealed {
+            if let Some(serving) = run.results.as_ref().and_then(|results| results.facts.began_at) {
+                self.sealed_starts.add(serving.saturating_sub(sealed::WALL_START) as f64 / 1e9);
+            }
+        } else if let Some(start) = run.start_of_cluster() {
             self.starts.add(start.as_secs_f64());
             self.cores.add(run.cpu.div_duration_f64(run.took));
         }
@@ -96,7 +109,10 @@ impl Measured {
         self.has_one_leader |= roles.first().and_then(sole_leader).is_some();
 
         let span = |fault: &FaultRecord| Some(fault.installed_time?..fault.healed_time?);
-        for fault in faults.iter().filter(|fault| SILENT_OUTAGES.contains(&fault.kind.as_str())) {
+        for fault in faults
+            .iter()
+            .filter(|fault| fault.kind == "kill" || SILENT_OUTAGES.contains(&fault.kind.as_str()))
+        {
             let Some(own) = span(fault) else { continue };
             let leader =
                 roles.iter().rfind(|sample| sample.time < fault.planned_time).and_then(sole_leader);
@@ -107,12 +123,17 @@ impl Measured {
             if leader.is_none_or(|leader| fault.targets != [leader]) || overlapping.count() > 1 {
                 continue;
             }
+            let samples = if fault.kind == "kill" {
+                &mut self.failovers_after_kills
+            } else {
+                &mut self.failovers
+            };
             // The old leader may still believe that it leads.
             let has_successor = |sample: &&RoleSample| {
                 sample.nodes.iter().any(|(node, role)| role.leads() && Some(*node) != leader)
             };
             match roles.iter().filter(|sample| own.contains(&sample.time)).find(has_successor) {
-                Some(sample) => self.failovers.add((sample.time - own.start) as f64 / 1e9),
+                Some(sample) => samples.add((sample.time - own.start) as f64 / 1e9),
                 None => {
                     self.longest_vacancy = self
                         .longest_vacancy
@@ -123,7 +144,7 @@ impl Measured {
     }
 
     pub(super) fn start(&self) -> Duration {
-        self.starts.time().unwrap_or_default()
+        self.starts.or(&self.sealed_starts).time().unwrap_or_default()
     }
 
     /// Whether a longer outage of the leader may still show a first failover.
@@ -135,7 +156,13 @@ impl Measured {
     pub(super) fn failover(&self) -> Duration {
         let assumed =
             self.lacks_failover().then(|| self.start().max(self.longest_vacancy).min(FAILOVER_MAX));
-        let time = self.failovers.time().or(assumed).unwrap_or_default().max(FAILOVER_MIN);
+        let time = self
+            .failovers
+            .or(&self.failovers_after_kills)
+            .time()
+            .or(assumed)
+            .unwrap_or_default()
+            .max(FAILOVER_MIN);
         Duration::from_millis(time.as_millis() as u64)
     }
 
@@ -154,8 +181,8 @@ impl Measured {
             Some(format!("{name} {}", words::duration((samples.median()? * 1e9) as u64)))
         };
         let parts = [
-            part("start", &self.starts),
-            part("failover", &self.failovers),
+            part("start", self.starts.or(&self.sealed_starts)),
+            part("failover", self.failovers.or(&self.failovers_after_kills)),
             part("operation", &self.latencies),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());

@@ -80,6 +80,7 @@ impl Plan {
     pub(super) fn simulates(&self) -> bool {
         cfg!(feature = "simulation")
             && self.space.description.hunt().simulation
+            && !self.space.is_narrowed
             && self.world != Some(World::Sealed)
     }
 }

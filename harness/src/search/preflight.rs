@@ -223,9 +223,7 @@ fn attempt(
             pool.signal(Signal::SIGKILL);
         }
     };
-    if world == World::Real {
-        measured.add_real_run(&run);
-    }
+    measured.add_start(&run, world);
     let mut attempt = Attempt::new(command, &run);
     // Services without assertions can still crash.
     attempt.works |= plan.space.description.has_own_load()

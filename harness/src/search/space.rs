@@ -37,6 +37,7 @@ type Options = BTreeMap<String, String>;
 struct Exclusion {
     part: LeftOut,
     settings: Needs,
+    nodes_min: u16,
 }
 
 /// The choices for the runs of one system.
@@ -52,6 +53,8 @@ pub(super) struct Space {
     /// A combination that the description accepts.
     accepted: Options,
     exclusions: Vec<Exclusion>,
+    /// Whether the command line names programs, workloads or faults. The simulation knows none of those.
+    pub(super) is_narrowed: bool,
     /// The value of `--without-operations` for all runs.
     pub(super) without_operations: Option<String>,
 }
@@ -77,6 +80,7 @@ impl Space {
             settings,
             accepted: Options::new(),
             exclusions: Vec::new(),
+            is_narrowed: false,
             without_operations: None,
         };
         if let Some(nodes) = space.description.hosts().map(|hosts| hosts.nodes.len()) {
@@ -92,6 +96,7 @@ impl Space {
 
     /// Replaces the workloads and faults of the description by those of the command line.
     pub(super) fn narrow(&mut self, scope: &Scope) -> Result<(), BadUsage> {
+        self.is_narrowed = *scope != Scope::default();
         if let Some(names) = &scope.workload {
             let names =
                 names.iter().flat_map(|name| combined::parts(name.trim())).map(str::to_owned);
@@ -118,7 +123,7 @@ impl Space {
         Ok(())
     }
 
-    fn nodes_max(&self) -> u16 {
+    pub(super) fn nodes_max(&self) -> u16 {
         let nodes = self.options.get("nodes").into_iter().flatten();
         let most = nodes.filter_map(|nodes| nodes.parse().ok()).max();
         most.unwrap_or(self.nodes(&applied(RunSpec::default(), &self.accepted)))
@@ -193,10 +198,10 @@ impl Space {
         Ok(())
     }
 
-    /// Keeps a fault out of the runs with these settings.
-    pub(super) fn exclude(&mut self, part: &LeftOut, settings: &BTreeSet<String>) {
+    /// Keeps a fault out of the runs with these settings and so many nodes.
+    pub(super) fn exclude(&mut self, part: &LeftOut, settings: &BTreeSet<String>, nodes_min: u16) {
         let settings = Needs { settings: settings.clone(), ..Needs::default() };
-        self.exclusions.push(Exclusion { part: part.clone(), settings });
+        self.exclusions.push(Exclusion { part: part.clone(), settings, nodes_min });
     }
 
     /// The kinds of fault that a run with this world and these settings may have.
@@ -210,9 +215,9 @@ impl Space {
             settings: settings.chain(crate::campaign::evidence::unusual_options(spec)).collect(),
             ..Needs::default()
         };
-        for Exclusion { part, .. } in
-            self.exclusions.iter().filter(|exclusion| had.meet(&exclusion.settings))
-        {
+        for Exclusion { part, .. } in self.exclusions.iter().filter(|exclusion| {
+            had.meet(&exclusion.settings) && self.nodes(spec) >= exclusion.nodes_min
+        }) {
             kinds.retain(|kind| *part != LeftOut::Fault((*kind).to_owned()));
         }
         kinds

@@ -155,17 +155,24 @@ fn leave_out_triggers(
     let mut applying = Vec::new();
     state.acceptance.entries.clear();
     for (position, entry) in accepted.entries.iter().enumerate() {
-        let mismatch = entry.mismatch(&state.system, &constant);
+        let nodes_min = entry.nodes_min.unwrap_or(1);
+        let too_few = (space.nodes_max() < nodes_min)
+            .then(|| format!("these runs have fewer than {nodes_min} nodes"));
+        let mismatch = entry.mismatch(&state.system, &constant).or(too_few);
         let mut report = EntryReport::new(entry, mismatch.clone());
         if mismatch.is_none() {
             let mut gone = space.workloads.clone();
-            let is_pinned = entry
-                .settings
-                .iter()
-                .all(|setting| constant.contains_key(crate::failure::Needs::name_of(setting)));
+            // A manual names the settings that matter. An accepted finding may list all that its run had.
+            let mut settings = entry.settings.clone();
+            settings.retain(|setting| {
+                entry.is_documented
+                    && !constant.contains_key(crate::failure::Needs::name_of(setting))
+            });
+            let is_conditional =
+                entry.leaves_out_only_faults() && (nodes_min > 1 || !settings.is_empty());
             for part in &entry.leave_out {
-                if entry.leaves_out_by_settings() && !is_pinned {
-                    space.exclude(part, &entry.settings);
+                if is_conditional {
+                    space.exclude(part, &settings, nodes_min);
                     continue;
                 }
                 space

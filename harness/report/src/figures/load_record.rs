@@ -59,9 +59,12 @@ pub struct LoadRecord {
     /// The due times of the operations that a read replaced, because all nodes were or had been down.
     #[serde(default)]
     pub first_reads: Vec<u64>,
+    /// The starts of the operations that a recovery between episodes added to the load, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub added: Vec<u64>,
     /// The times in which the harness itself did not run although it had work, in order.
     pub stalls: Vec<Range<u64>>,
-    /// The planned start of each episode; empty without `--episodes`.
+    /// The time at which each episode was due; empty without `--episodes`.
     pub episodes: Vec<u64>,
     /// The times at which the harness did an operator's part of a heal, such as starting a node that
     /// had exited, in order.

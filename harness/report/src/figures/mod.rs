@@ -133,12 +133,15 @@ impl<'a> Measurement<'a> {
         let load = load.unwrap_or_else(|| LoadRecord::assumed(recording));
         let due::Due { mut operations, left_out } = due::operations(recording, &load);
         let faults = outages::of_faults(recording, &load, &operations);
+        let write_outage = outages::of_run(&load, &operations);
+        // The operations of a recovery crowd around its end, so they would distort every share.
+        operations.retain(|operation| load.added.binary_search(&operation.due).is_err());
         let situations = phases::assign(&mut operations, &faults, recording.faults);
         let dropped_sometime = if is_recorded { 0 } else { recording.facts.shed_starts };
         let figures = Figures {
             load_end: load.end,
             rows: rows::rows(&operations, &situations, dropped_sometime),
-            write_outage: outages::of_run(&load, &operations),
+            write_outage,
             errors: rows::errors(&operations),
             faults,
             notes: Vec::new(),

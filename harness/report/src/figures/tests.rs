@@ -348,6 +348,14 @@ fn writes_are_due_while_reads_replace_them() {
 }
 
 #[test]
+fn the_operations_of_a_recovery_do_not_raise_the_availability() {
+    let outage = 2_000..6_000;
+    let mut run = down_if(|it| outage.contains(&it.due)).kill(outage.clone());
+    run.load.added.extend((6_000..8_000).map(|due| due * MS));
+    assert_eq!(run.whole().availability(), 0.5);
+}
+
+#[test]
 fn a_paused_client_does_not_blame_the_system() {
     let after = |it: Request| if it.node == 1 && it.due == 3_000 { 900 } else { 1 };
     let mut run = run(|it| Answer { after: after(it), error: None }).kill(3_000..3_900);

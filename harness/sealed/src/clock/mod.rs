@@ -20,13 +20,13 @@ use std::ptr::NonNull;
 
 pub(crate) use vdso::replace;
 
+pub(crate) use crate::WALL_START;
 use crate::direct::Shared;
 use crate::record::log::hash;
 
 /// Nanoseconds of a second.
 pub(crate) const SECOND: u64 = 1_000_000_000;
-/// The wall clock at the start of a world: 2026-01-01 00:00:00 UTC.
-pub(crate) const WALL_START: u64 = 1_767_225_600 * SECOND;
+
 /// The monotonic clock at the start of a world. Some programs subtract from it.
 const MONOTONIC_START: u64 = 1_000 * SECOND;
 /// Duration of reading the clock. A thread that waits for the clock to move therefore ends.

@@ -184,19 +184,17 @@ impl Entry {
     pub(crate) fn not_tested(&self) -> Option<String> {
         let parts = Vec::from_iter(self.leave_out.iter().map(LeftOut::words));
         let settings = Vec::from_iter(&self.settings);
-        let condition = match self.leaves_out_by_settings() {
-            true => format!(" with {}", words::list(&settings)),
-            false => String::new(),
-        };
+        let condition =
+            match self.is_documented && !settings.is_empty() && self.leaves_out_only_faults() {
+                true => format!(" with {}", words::list(&settings)),
+                false => String::new(),
+            };
         (!parts.is_empty()).then(|| format!("no longer tested: {}{condition}", words::list(&parts)))
     }
 
-    /// Whether runs with other settings keep the faults that it leaves out. A manual names the settings
-    /// that matter, while an accepted finding may only list the settings that its run had.
-    pub(crate) fn leaves_out_by_settings(&self) -> bool {
-        self.is_documented
-            && !self.settings.is_empty()
-            && self.leave_out.iter().all(|part| matches!(part, LeftOut::Fault(_)))
+    /// Whether runs for which it does not hold can keep all that it leaves out.
+    pub(crate) fn leaves_out_only_faults(&self) -> bool {
+        self.leave_out.iter().all(|part| matches!(part, LeftOut::Fault(_)))
     }
 
     /// Refuses an entry that would turn a check off in all runs, given that the failure needs these.

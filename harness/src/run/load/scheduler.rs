@@ -120,6 +120,8 @@ struct Worker {
     start: Duration,
     /// Start of its latest operation.
     latest: Duration,
+    /// The start of an operation outside its schedule, for a recovery.
+    extra: Duration,
     /// Operations of the final phase.
     last: VecDeque<Invocation>,
     /// Number of its latest operations that did not succeed.
@@ -146,6 +148,8 @@ pub struct Scheduler {
     dropped: Vec<Backlog>,
     /// The due times of the operations that a first read replaced, in nanoseconds.
     replaced: Vec<u64>,
+    /// The same for the operations outside the schedule.
+    added: Vec<u64>,
     /// None once the main phase is stopped.
     timetable: Option<Timetable>,
     /// The time from which an open recovery lets all clients write.
@@ -188,6 +192,7 @@ impl Scheduler {
                 busy: false,
                 start: source.gap.mul_f64(rng.random_range(0.0..1.0)),
                 latest: Duration::ZERO,
+                extra: Duration::MAX,
                 last: VecDeque::new(),
                 failures: 0,
             }));
@@ -203,6 +208,7 @@ impl Scheduler {
             phase: Phase::Main,
             dropped: Vec::new(),
             replaced: Vec::new(),
+            added: Vec::new(),
             timetable: Some(Timetable::default()),
             writes_from: Duration::MAX,
         }
@@ -281,6 +287,7 @@ impl Scheduler {
         self.timetable = None;
         // Most of the time must remain for the writes.
         let timeout = SERVICE_TIMEOUT.min(time_limit.saturating_sub(now) / 4);
+        self.serve(None, now);
         self.writes_from = now + timeout;
         for source in &mut self.sources {
             let least = RESUMED_RATE_MIN * source.workers.len() as f64;
@@ -332,6 +339,7 @@ impl Scheduler {
         record.end = self.load_end.as_nanos().try_into().unwrap_or(u64::MAX);
         record.dropped.clone_from(&self.dropped);
         record.first_reads.clone_from(&self.replaced);
+        record.added.clone_from(&self.added);
         record
     }
 
@@ -359,7 +367,8 @@ impl Scheduler {
         {
             let source = &self.sources[worker.source];
             if source.generator.is_ready(index - source.workers.start) {
-                earliest = earliest.into_iter().chain([(worker.start, index)]).min();
+                earliest =
+                    earliest.into_iter().chain([(worker.start.min(worker.extra), index)]).min();
             } else {
                 // It is not behind for having nothing to do.
                 worker.start = worker.start.max(now);
@@ -410,7 +419,12 @@ impl Scheduler {
         // Uniform over [0, 2 gap): irregular, but with the requested rate.
         let gap = gap.mul_f64(self.rng.random_range(0.0..2.0));
         state.busy = true;
-        state.start = self.bursts.next_start(scheduled, gap, &mut self.rng);
+        state.extra = Duration::MAX;
+        if scheduled < state.start {
+            self.added.push(scheduled.as_nanos() as u64);
+        } else {
+            state.start = self.bursts.next_start(scheduled, gap, &mut self.rng);
+        }
         Decision::Invoke { worker, process: state.process, invocation, scheduled }
     }
 }

@@ -86,7 +86,9 @@ impl ProgressPrinter {
         let window = WINDOW.min(now.elapsed).as_secs_f64().max(0.001);
         let numbers = LiveNumbers {
             elapsed: now.elapsed,
-            time_limit: Some(self.time_limit),
+            // Recoveries can take a run beyond it.
+            time_limit: Some(self.time_limit)
+                .filter(|limit| now.elapsed.as_secs() <= limit.as_secs()),
             ops_per_second: latencies.len() as f64 / window,
             p50: percentile(Percentile::P50),
             p99: percentile(Percentile::P99),

@@ -380,7 +380,7 @@ fn after_a_failure_most_runs_keep_the_workload_without_its_guilty_operation() {
 #[test]
 fn a_documented_loss_keeps_its_fault_only_out_of_the_runs_with_its_setting() {
     let mut space = described(&mine(SETTINGS), "").unwrap();
-    space.exclude(&"fault:power-loss".parse().unwrap(), &["w=1".to_owned()].into());
+    space.exclude(&"fault:power-loss".parse().unwrap(), &["w=1".to_owned()].into(), 3);
     let mut jobs = jobs(space);
     jobs.retain(|job| {
         kinds_of(job).any(|kind| kind == "power-loss") || has(job, "--ending=power-loss")

@@ -54,24 +54,24 @@ impl Scheduler {
     /// cannot delay it.
     pub(crate) fn serve(&mut self, demand: Option<Demand>, now: Duration) {
         self.writes_from = demand.as_ref().map_or(Duration::MAX, |demand| demand.writes_from);
+        self.workers.iter_mut().for_each(|worker| worker.extra = Duration::MAX);
         let Some(Demand { since, awaited, untried, writes_from }) = demand else { return };
-        // One worker at a time, because its operation may be the missing operation.
+        let pause = Duration::from_secs_f64(1.0 / RESUMED_RATE_MIN)
+            .max(now.saturating_sub(since) / BACKOFF_PARTS);
+        for position in awaited.into_iter().flatten() {
+            let worker = &mut self.workers[position];
+            worker.extra = now.max(since.max(worker.latest) + pause);
+        }
+        // At first one worker at a time, because its operation may be the missing operation.
         let is_free = |position: &usize| {
             let worker = &self.workers[*position];
             let source = &self.sources[worker.source];
             !worker.busy
-                && (worker.failures == 0 || worker.latest < since)
+                && worker.latest < since
                 && source.generator.is_ready(position - source.workers.start)
         };
-        let free = untried.into_iter().flatten().filter(is_free);
-        if let Some(position) = free.min_by_key(|position| self.workers[*position].latest) {
-            self.workers[position].start = self.workers[position].start.min(now);
-        }
-        let pause = Duration::from_secs_f64(1.0 / RESUMED_RATE_MIN)
-            .max(now.saturating_sub(since) / BACKOFF_PARTS);
-        for position in awaited.into_iter().flatten().filter(|_| now >= since + pause) {
-            let worker = &mut self.workers[position];
-            worker.start = worker.start.min(now.max(worker.latest + pause));
+        if let Some(position) = untried.into_iter().flatten().find(is_free) {
+            self.workers[position].extra = now;
         }
         self.sources.iter_mut().for_each(|source| source.first_reads.give_up_by(writes_from));
     }
