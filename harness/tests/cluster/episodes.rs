@@ -88,8 +88,8 @@ fn an_episode_can_wait_for_the_recovery() {
         "1100ms for 500ms: pause one",
         "1700ms for 100ms: kill one, after answer",
     ];
-    let (fixed, _) = run(&format!("{options} --episodes"), &steps, 0);
-    assert!(fixed.only_run().installed("pause").is_empty());
+    let (_, fixed) = run(&format!("{options} --episodes"), &steps, 0);
+    assert!(fixed.stdout.contains("pause: 1 skipped"), "{}", fixed.stdout);
 
     let (dir, _) = run(&format!("{options} --await-recovery"), &steps, 0);
     let milliseconds = |time: &serde_json::Value| time.as_u64().expect("it is a time") / 1_000_000;

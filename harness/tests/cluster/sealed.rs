@@ -434,7 +434,14 @@ fn a_search_is_continued() {
     // The grace lets the last run end on a busy machine.
     let limits =
         ["--world=sealed", "--side-by-side=1", "--time-limit=7s", "--budget=10s", "--grace=5m"];
-    let first = dir.run(&[&["hunt", "--system=etcd", "--seed=1"][..], &limits].concat());
+    // A finding would add the folders of its experiments.
+    let first = dir.run(
+        &[
+            &["hunt", "--system=etcd", "--seed=1", "--workload=register", "--faults=partition"][..],
+            &limits,
+        ]
+        .concat(),
+    );
     let (_, folder) = first.stdout.rsplit_once("--continue ").expect("a command");
     let folder = dir.path().join(folder.trim());
     let runs = || fs::read_dir(folder.join("runs")).expect("it has runs").count();

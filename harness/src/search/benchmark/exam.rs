@@ -37,6 +37,9 @@ struct Bug {
     faults: BTreeSet<FaultClass>,
     #[serde(default)]
     settings: BTreeSet<String>,
+    /// Settings under which other defects look the same.
+    #[serde(default)]
+    without: BTreeSet<String>,
     nodes: Option<u16>,
     failures: Vec<Signature>,
     #[serde(default)]
@@ -68,6 +71,7 @@ impl Bug {
         let needs = Needs { faults: self.faults.clone(), settings: self.settings.clone() };
         lists(&self.failures, failure)
             && run.had_before(std::slice::from_ref(failure)).meet(&needs)
+            && self.without.is_disjoint(&run.conditions.had.settings)
             && (self.nodes.is_none() || self.nodes == run.conditions.nodes)
     }
 
