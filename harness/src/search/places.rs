@@ -74,7 +74,13 @@ impl Places {
                 return only.or(Some(if is_real { World::Real } else { World::Sealed }));
             }
         };
-        if only != Some(World::Real) && sealed.running < (cores - usize::from(simulates)).max(1) {
+        // A slow system may keep its sealed runs busy for minutes, which must not starve the real runs.
+        let sealed_cores = if only.is_none() && sealed.spent.is_zero() {
+            cores / 2
+        } else {
+            cores - usize::from(simulates)
+        };
+        if only != Some(World::Real) && sealed.running < sealed_cores.max(1) {
             return Some(World::Sealed);
         }
         let own_cores = cores as f64 * if only.is_some() { UTILISATION } else { 0.5 };

@@ -27,6 +27,7 @@ pub(crate) struct ProofUnderLoad {
 struct Open {
     proof: ProofOfService,
     since: Instant,
+    until: Instant,
     /// The time from which writes must be attempted, even if reads should come first.
     writes_from: Instant,
     /// An operation that begins later may still be open at the limit without any fault of the system.
@@ -66,6 +67,7 @@ impl ProofUnderLoad {
         *self.open.lock() = Some(Open {
             proof,
             since: began,
+            until: began + limit,
             writes_from: began + limit / 4,
             half_time: began + limit / 2,
         });
@@ -102,9 +104,10 @@ impl ProofUnderLoad {
     /// None unless a proof is open. Its times count from `began`.
     pub(crate) fn demand(&self, began: Instant) -> Option<Demand> {
         let open = self.open.lock();
-        let Open { proof, since, writes_from, .. } = open.as_ref()?;
+        let Open { proof, since, until, writes_from, .. } = open.as_ref()?;
         Some(Demand {
             since: since.saturating_duration_since(began),
+            until: until.saturating_duration_since(began),
             awaited: proof.awaited_workers(),
             untried: proof.untried_workers(),
             writes_from: writes_from.saturating_duration_since(began),

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::{RESUMED_RATE_MIN, Scheduler};
+use super::{Scheduler, Source};
 
-/// In a long recovery, each worker pauses for one of so many parts of the time so far.
-const BACKOFF_PARTS: u32 = 50;
+/// The pause between two attempts of a workload. It grows to one of so many parts of the time so far,
+/// and shrinks again before the limit.
+const RETRY_MIN: Duration = Duration::from_millis(25);
+const BACKOFF_PARTS: u32 = 25;
 
 /// The state of the plan in a run with `--await-recovery`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -22,6 +24,7 @@ pub(crate) struct Timetable {
 /// The operations that a recovery needs.
 pub(crate) struct Demand {
     pub(crate) since: Duration,
+    pub(crate) until: Duration,
     /// The workers of the operations that have not succeeded, and of those that have not even begun.
     pub(crate) awaited: Vec<Range<usize>>,
     pub(crate) untried: Vec<Range<usize>>,
@@ -55,23 +58,22 @@ impl Scheduler {
     pub(crate) fn serve(&mut self, demand: Option<Demand>, now: Duration) {
         self.writes_from = demand.as_ref().map_or(Duration::MAX, |demand| demand.writes_from);
         self.workers.iter_mut().for_each(|worker| worker.extra = Duration::MAX);
-        let Some(Demand { since, awaited, untried, writes_from }) = demand else { return };
-        let pause = Duration::from_secs_f64(1.0 / RESUMED_RATE_MIN)
-            .max(now.saturating_sub(since) / BACKOFF_PARTS);
-        for position in awaited.into_iter().flatten() {
-            let worker = &mut self.workers[position];
-            worker.extra = now.max(since.max(worker.latest) + pause);
-        }
-        // At first one worker at a time, because its operation may be the missing operation.
-        let is_free = |position: &usize| {
-            let worker = &self.workers[*position];
-            let source = &self.sources[worker.source];
-            !worker.busy
-                && worker.latest < since
-                && source.generator.is_ready(position - source.workers.start)
-        };
-        if let Some(position) = untried.into_iter().flatten().find(is_free) {
-            self.workers[position].extra = now;
+        let Some(Demand { since, until, awaited, untried, writes_from }) = demand else { return };
+        let backoff = now.saturating_sub(since).min(until.saturating_sub(now)) / BACKOFF_PARTS;
+        // One worker of each workload at a time, because its operation may be the missing operation.
+        for Source { generator, workers, .. } in
+            self.sources.iter().filter(|source| awaited.contains(&source.workers))
+        {
+            let own = &mut self.workers[workers.clone()];
+            let latest = own.iter().map(|worker| worker.latest).max().unwrap_or_default();
+            let free = (0..)
+                .zip(own)
+                .filter(|(number, worker)| !worker.busy && generator.is_ready(*number));
+            if let Some((_, worker)) = free.min_by_key(|(_, worker)| worker.latest) {
+                let is_first_attempt = untried.contains(workers) && worker.latest < since;
+                worker.extra =
+                    if is_first_attempt { now } else { now.max(latest + backoff.max(RETRY_MIN)) };
+            }
         }
         self.sources.iter_mut().for_each(|source| source.first_reads.give_up_by(writes_from));
     }
