@@ -52,10 +52,17 @@ impl Alone {
         }
         evidence.failures.retain(|failure| !is_doubted(failure));
         let folder = record.folder.as_deref().unwrap_or_default();
-        let gap = match self.has_excused {
-false => Gap::new(GapKind::Missed, RECOVERY, format!("it missed its recovery limit beside other runs, so only its repetition alone counts; see {folder}")),
-true => Gap::new(GapKind::Undecided, RECOVERY, "a further run missed its limit beside other runs; --jobs 1 tells a busy machine from a rare hang".to_owned()),
-};
+        let gap = if self.has_excused {
+            let reason = "a further run missed its limit beside other runs; \
+                          --jobs 1 tells a busy machine from a rare hang";
+            Gap::new(GapKind::Undecided, RECOVERY, reason.to_owned())
+        } else {
+            let reason = format!(
+                "it missed its recovery limit beside other runs, \
+                 so only its repetition alone counts; see {folder}"
+            );
+            Gap::new(GapKind::Missed, RECOVERY, reason)
+        };
         evidence.gaps.insert(0, gap);
         let name = format!("{}{SUFFIX}", job.slot);
         self.waiting.push_back(Job::new(&name, job.spec.clone(), job.seed, name.clone()));

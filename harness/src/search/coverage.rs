@@ -10,14 +10,13 @@ use report::results::{RoleSample, elections};
 use report::words;
 use serde::{Deserialize, Serialize};
 
+use super::chain::faults::OUTAGES;
 use super::maps::join_maps;
 use super::sites::Window;
 use crate::run::combined;
 
 /// Number of runs after which a fault whose effect was never confirmed is not tried again.
 const SKIPS_MAX: u32 = 3;
-/// The kinds of fault that keep a node away for as long as they last.
-const OUTAGES: [&str; 4] = ["partition", "kill", "pause", "power-loss"];
 pub(super) const ELECTION: &str = "a change of the leader";
 pub(super) const INSTALLATION: &str = "the installation of a snapshot";
 

@@ -13,7 +13,7 @@ pub(super) const COMMAND: &str = "command";
 pub(super) const SNAPSHOT: &str = "snapshot";
 
 /// The kinds that take nodes away. Most published defects need one of them.
-pub(super) const OUTAGES: [&str; 4] = ["partition", "pause", "kill", "power-loss"];
+pub(in crate::search) const OUTAGES: [&str; 4] = ["partition", "pause", "kill", "power-loss"];
 const OUTAGE_WEIGHT: f64 = 3.0;
 /// The kinds that make a system run other code, which have the weight 1.
 const STRONG: [&str; 7] =

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::run::combined;
 use crate::scenario::Step;
+use crate::search::chain::faults::OUTAGES;
 use crate::search::trial::Trial;
 
 /// The kinds of fault that are commands of an operator.
 pub(super) const COMMANDS: [&str; 4] = ["transfer", "snapshot", "membership", "command"];
-const OUTAGES: [&str; 4] = ["kill", "power-loss", "pause", "partition"];
 const STARTS: [&str; 3] = ["kill", "power-loss", "restart"];
 const BUSY_DELAY_MAX: Duration = Duration::from_millis(600);
 /// After a fault that lasts no longer, a node only starts again and has missed little.
