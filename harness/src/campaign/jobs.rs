@@ -141,7 +141,9 @@ pub(crate) fn execute(
         let next_signal = late_signals.peek().and_then(|late| limits.time_of(late));
         pool.wait(next_signal.into_iter().chain(next_look).min())?;
         while let Some((running, run)) = pool.take_ended() {
-            if running.signals == 0 && running.job.is_short {
+            if !running.job.is_short {
+                overruns.add_unlimited(run.took);
+            } else if running.signals == 0 {
                 overruns.add(run.took);
             }
             if run.interrupted && !matches!(run.exit, Exit::Invalid | Exit::NotRecovered) {

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 /// A run may take so many times as long as the average one, and at least [`LIMIT_MIN`].
 const LIMIT_FACTOR: u32 = 8;
 const LIMIT_MIN: Duration = Duration::from_secs(45);
-/// The average assumes one more run of this duration, so that the first runs have a limit too.
+/// The average assumes one more run of at least this duration, so that the first runs have a limit too.
 const ASSUMED: Duration = Duration::from_secs(20);
 /// The signals for a run from its limit on. The second one ends its world at once, which then tells
 /// whether a node spins.
@@ -20,6 +20,8 @@ const SIGNAL_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct Overruns {
     runs: u32,
     total: Duration,
+    /// The latest run without a limit. A real run tells that a system or the machine is slow.
+    unlimited: Duration,
 }
 
 impl Overruns {
@@ -28,9 +30,14 @@ impl Overruns {
         self.total += took;
     }
 
+    pub(crate) fn add_unlimited(&mut self, took: Duration) {
+        self.unlimited = took;
+    }
+
     /// The signal that is due for a run of this age, which has had `sent` of them.
     pub(crate) fn signal(&self, age: Duration, sent: usize) -> Option<Signal> {
-        let limit = ((self.total + ASSUMED) / (self.runs + 1) * LIMIT_FACTOR).max(LIMIT_MIN);
+        let average = (self.total + self.unlimited.max(ASSUMED)) / (self.runs + 1);
+        let limit = (average * LIMIT_FACTOR).max(LIMIT_MIN);
         SIGNALS.get(sent).copied().filter(|_| age >= limit + SIGNAL_INTERVAL * sent as u32)
     }
 }
@@ -51,5 +58,14 @@ mod tests {
         assert_eq!(signals(2, 55)[1..], [Some(Signal::SIGTERM), None]);
         assert_eq!(signals(2, 65)[2], Some(Signal::SIGKILL));
         assert_eq!(signals(20, 150), [None; 3]);
+    }
+
+    #[test]
+    fn the_first_sealed_run_of_a_slow_system_gets_more_time() {
+        let mut overruns = Overruns::default();
+        let age = Duration::from_secs(200);
+        assert_eq!(overruns.signal(age, 0), Some(Signal::SIGTERM));
+        overruns.add_unlimited(Duration::from_secs(60));
+        assert_eq!(overruns.signal(age, 0), None);
     }
 }

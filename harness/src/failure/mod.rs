@@ -28,6 +28,8 @@ pub(crate) const REPLICAS: &str = "replicas";
 pub(crate) const SPIN: &str = "progress";
 pub(crate) const START: &str = "start";
 
+/// Anomalies that prove a loss.
+pub(crate) const LOSSES: [&str; 3] = ["lost-element", "lost-row", "lost-write"];
 /// The anomalies into which the failures of a linearizable object are divided.
 pub(crate) const STALE_READ: &str = "stale-read";
 pub(crate) const NOT_LINEARIZABLE: &str = "not-linearizable";

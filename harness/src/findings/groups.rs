@@ -8,9 +8,10 @@ use crate::campaign::evidence;
 use crate::failure::{CRASH, Failure, RECOVERY, REPLICAS, Signature};
 use crate::run::failures;
 
-/// Anomalies of watches, each before its possible consequences. An early progress notification, for
-/// example, makes changes seem to be missing, and a missing change makes a previous value seem wrong.
-const CAUSES: [&str; 6] = ["bookmarkable", "unique", "ordered", "filter", "reliable", "resumable"];
+/// Anomalies, each before its possible consequences. A refused write that takes effect can make replicas
+/// differ, for example, and then a watch seems to miss changes.
+const CAUSES: [&str; 7] =
+    ["failed-write", "bookmarkable", "unique", "ordered", "filter", "reliable", "resumable"];
 
 /// Failures of one run, the most telling first.
 #[derive(Debug, Clone)]
@@ -65,6 +66,15 @@ fn rank(signature: &Signature) -> usize {
     cause.unwrap_or(CAUSES.len() + later)
 }
 
+/// Whether a log line has the message of a crash with further fields, as Go's structured loggers write it
+/// before they panic.
+fn announces(line: &Signature, crash: &Signature) -> bool {
+    let fields = || line.message.as_ref()?.strip_prefix(crash.message.as_ref()?);
+    line.location.is_none()
+        && crash.location.is_some()
+        && fields().is_some_and(|fields| fields.starts_with([';', ':']))
+}
+
 impl Group {
     pub(crate) fn signatures(&self) -> Vec<Signature> {
         [&self.lead]
@@ -77,7 +87,11 @@ impl Group {
     fn takes(&self, other: &Signature) -> bool {
         let lead = &self.lead.signature;
         match other.check.as_str() {
-            CRASH => lead.ended.is_none() && *lead == Signature { ended: None, ..other.clone() },
+            CRASH => {
+                lead.ended.is_none()
+                    && (*lead == Signature { ended: None, ..other.clone() }
+                        || announces(lead, other))
+            }
             RECOVERY => {
                 lead.check == RECOVERY
                     || self.signatures().iter().any(|own| own.check == CRASH && own.ended.is_some())
@@ -146,5 +160,8 @@ mod tests {
             grouped(&all),
             ["G1a + stale-read", "crash: a", "crash: b + crash: SIGABRT: b + recovery"]
         );
+let panic = "check = 'crash', message = 'panic: gone', location = 'main.f'";
+assert_eq!(grouped(&["check = 'crash', message = 'panic: gone; id=#'", panic]).len(), 1);
+assert_eq!(grouped(&["check = 'crash', message = 'panic: gone twice'", panic]).len(), 2);
     }
 }

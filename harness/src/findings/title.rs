@@ -7,15 +7,13 @@ use nemesis::FaultClass;
 use record::FaultRecord;
 use report::words;
 
-use crate::failure::{
+use crate::failure::{LOSSES, 
     ASSERTIONS, COMMANDS, CRASH, Failure, NOT_LINEARIZABLE, RECOVERY, REPLICAS, SPIN, STALE_READ,
     START,
 };
 
 /// Most characters of the system's own words.
 const QUOTE_MAX: usize = 90;
-/// Anomalies that prove a loss.
-const LOSSES: [&str; 3] = ["lost-element", "lost-row", "lost-write"];
 
 /// Such as `Stale read on n2 during a partition`.
 pub(crate) fn of(failure: &Failure, faults: &[FaultRecord]) -> String {

@@ -8,11 +8,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use platform::output;
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::SeedableRng;
 use record::program;
-
-use systems::setup::SetupSpec;
 
 use super::chain::RESTARTS;
 use super::finding::{Finding, JudgedRun};
@@ -119,12 +115,7 @@ pub(super) fn run(
 /// A run without faults, with options that the search may draw.
 pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> Trial {
     let spec = RunSpec::default().workload(workload).faults("none").rate(RATE);
-    let mut rng = ChaCha8Rng::seed_from_u64(0);
-    let spec = plan.space.draw(&mut rng, &spec, |spec| {
-        spec.setup(SetupSpec::plain()).first_start(Default::default())
-    });
-    // A setting with which the cluster never starts is a finding of the search, and no reason to refuse it.
-    let spec = plan.space.with_default_settings(spec);
+    let spec = plan.space.plain(spec);
     plan.space.with_fewest_nodes(Trial::new(spec.duration(TIME_LIMIT).world(world)))
 }
 

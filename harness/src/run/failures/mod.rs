@@ -25,7 +25,7 @@ use workloads::checker::{Check, Verdict};
 use self::stale_reads::Weakened;
 use super::logs::node_logs;
 use super::phases::test_commands;
-use crate::failure::{
+use crate::failure::{LOSSES, 
     ASSERTIONS, COMMANDS, CRASH, Failure, NOT_LINEARIZABLE, RECOVERY, STALE_READ, START, Signature,
     judges_history,
 };
@@ -95,10 +95,12 @@ fn of_workload(invalid: &[&Check], part: &Part, run: &RecordedRun) -> Vec<Failur
     let Some(first) = invalid.first() else { return Vec::new() };
     let workload = Some(part.workload.name);
     let events = part.clients.events(&run.events);
-    let beyond_staleness = match stale_reads::check(part, &events, run) {
-        Weakened::Valid => return vec![failure(first, workload, Some(STALE_READ))],
+    // Without final reads, old reads would explain any loss.
+let mut anomalies = invalid.iter().flat_map(|check| &check.anomalies);
+let has_loss = anomalies.any(|anomaly| LOSSES.contains(&anomaly.kind.as_str()));
+let beyond_staleness = match stale_reads::check(part, &events, run) { Weakened::Valid if !has_loss => return vec![failure(first, workload, Some(STALE_READ))],
         Weakened::Invalid(check) => Some(check),
-        Weakened::Unknown => None,
+        Weakened::Valid | Weakened::Unknown => None,
     };
     let mut all = Vec::from_iter(unwritten::find(part, &events, &first.name));
     for check in invalid {

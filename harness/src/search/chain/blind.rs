@@ -14,6 +14,7 @@ use super::catch_up;
 use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
 use super::faults::{COMMAND, Choice, Menu, OUTAGES, SNAPSHOT};
 use crate::scenario::Step;
+use crate::search::measured::FAILOVER_MIN;
 
 /// Most faults of an episode.
 const FAULTS_MAX: usize = 3;
@@ -41,7 +42,7 @@ pub(super) fn draw(
 ) -> Option<Episode> {
     let first = menu.next(|_| true, rng)?;
     if first == Choice::CatchUp {
-        return catch_up::draw(cluster, true, rng);
+        return catch_up::draw(cluster, false, rng);
     }
     let least = if first.is_weak() { 2 } else { 1 };
     let count = if cluster.shape.keep_quorum || !first.is_single() {
@@ -152,8 +153,10 @@ fn start(
 }
 
 /// An outage ends before, around or after a failover. Crashes and commands are often over at once.
+/// A fault that does not aim at the leader seldom causes a failover, so it mostly does not wait for it.
 fn length(Drawn { kind, fault }: &Drawn, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Duration {
-    let failover = cluster.failover.as_millis() as u64;
+    let awaits_failover = fault.variant().contains("leader") || rng.random_ratio(1, 4);
+    let failover = if awaits_failover { cluster.failover } else { FAILOVER_MIN }.as_millis() as u64;
     if let Some(stages) = fault.length_min() {
         cluster.past_failover(stages + millis(rng, 0..=3_000))
     } else if (CRASHES.contains(kind) || REPEATED.contains(kind)) && rng.random() {
@@ -163,7 +166,7 @@ fn length(Drawn { kind, fault }: &Drawn, cluster: &Cluster<'_>, rng: &mut ChaCha
     } else if rng.random_ratio(1, 3) {
         millis(rng, failover / 2..=failover * 5 / 4)
     } else {
-        cluster.past_failover(millis(rng, 1_500..=4_500))
+        millis(rng, failover + 500..=failover + 3_500)
     }
 }
 

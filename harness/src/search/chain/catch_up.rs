@@ -33,12 +33,12 @@ pub(super) fn is_possible(cluster: &Cluster<'_>) -> bool {
     cluster.shape.nodes >= 3 && !outages(cluster).is_empty()
 }
 
-pub(super) fn draw(
-    cluster: &Cluster<'_>,
-    may_crash: bool,
+/// A plain episode has the mildest outage and no crash, so that windows can add any fault to it.
+pub(super) fn draw( cluster: &Cluster<'_>, is_plain: bool,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
-    let kind = *outages(cluster).choose(rng).filter(|_| is_possible(cluster))?;
+    let kinds = outages(cluster);
+let kind = *if is_plain { kinds.first() } else { kinds.choose(rng) }.filter(|_| is_possible(cluster))?;
     // The node may be the leader.
     let behind = cluster.past_failover(Duration::from_secs(2));
     let length = behind + COMPACTION + MOMENT;
@@ -55,7 +55,7 @@ pub(super) fn draw(
     let effect = *[Effect::Kill, Effect::PowerLoss].choose(rng)?;
     if let Some(crash) = cluster
         .step_at_event(effect, &trigger, length, MOMENT)
-        .filter(|_| may_crash && cluster.has_events(Kind::Sync) && rng.random())
+        .filter(|_| !is_plain && cluster.has_events(Kind::Sync) && rng.random())
     {
         episode.add(crash, length);
     }

@@ -28,7 +28,7 @@ pub(super) fn episodes(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Vec<Episo
         plain("kill", "one", long),
         plain("transfer", "anybody", MOMENT),
         plain("snapshot", "any", MOMENT),
-        catch_up::draw(cluster, false, rng).filter(|_| cluster.has("snapshot")),
+        catch_up::draw(cluster, true, rng).filter(|_| cluster.has("snapshot")),
         plain("membership", "shrink", long),
     ];
     let commands = cluster

@@ -96,6 +96,11 @@ impl Cause {
             && rest.iter().all(|step| step.fault == "snapshot")
     }
 
+    /// Whether it has led to its site more than once, and more often than not.
+    pub(super) fn is_reliable(&self) -> bool {
+        self.hits + u32::from(self.timing == Timing::Regular) > self.misses + 1
+    }
+
     /// Whether its site comes all the time.
     pub(super) fn is_busy(&self) -> bool {
         self.timing == Timing::Regular && self.delay <= BUSY_DELAY_MAX

@@ -103,6 +103,9 @@ impl Site {
         };
         let windows = Window::ALL.into_iter().filter(|window| *window != Window::Interrupted);
         let usual = windows.filter(|window| self.has(*window)).filter_map(opening);
+        // Each node waits in this window, so a site that came by chance would waste many faults.
+        let usual = usual
+            .filter(|opening| opening.window != Window::Together || opening.cause.is_reliable());
         let commands =
             self.causes.values().filter(|cause| cause.command().is_some() && fits(cause));
         usual
@@ -239,7 +242,9 @@ impl Sites {
     ) -> Vec<&Site> {
         let key = cause.key();
         let is_due = |site: &&Site| {
-            let comes_anyway = |own: &&Cause| own.timing == Timing::Regular || own.is_restart();
+            let comes_anyway = |own: &&Cause| {
+                own.is_reliable() && (own.timing == Timing::Regular || own.is_restart())
+            };
             let mut causes = site.good_causes().filter(comes_anyway).chain(site.causes.get(&key));
             let has_only_missed = site.opened.is_empty() && !site.tries.is_empty();
             !matches!(site.kind, Kind::Call | Kind::Role)

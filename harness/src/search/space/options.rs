@@ -1,14 +1,14 @@
 //! Gives a run values for the options and settings of a [`Space`].
 
 use rand::SeedableRng;
-use rand::seq::IndexedRandom;
+
 use rand_chacha::ChaCha8Rng;
 
 use super::{FEW_NODES, Options, Space, TIME_LIMIT, applied};
 use crate::failure::Needs;
 use crate::findings::isolate::Baseline;
 use crate::run::RunSpec;
-use crate::search::switches::{Chooser, Kind, Offer, Switches};
+use crate::search::switches::{Chooser, Kind, Offer, Pairs, Switches};
 use crate::search::trial::Trial;
 use crate::usage::BadUsage;
 
@@ -29,9 +29,6 @@ const OF_THE_TEST: [&str; 9] = [
     "bursts",
 ];
 
-/// Sets some options of a run.
-type Preset = fn(RunSpec) -> RunSpec;
-
 impl Space {
     /// Draws options and settings that the description accepts, and prefers those that are new to the
     /// other switches of the run.
@@ -44,21 +41,7 @@ impl Space {
         let before = chooser.chosen.clone();
         let attempt = |_| {
             chooser.chosen.clone_from(&before);
-            let mut options = Options::new();
-            for (name, values) in &self.options {
-                options.extend(
-                    chooser
-                        .take(&offers(&format!("--{name}="), values), rng)
-                        .map(|value| (name.clone(), value.to_owned())),
-                );
-            }
-            let settings = Vec::from_iter(
-                self.settings.iter().filter_map(|choices| chooser.take(&offers("", choices), rng)),
-            );
-            options.extend(
-                (!settings.is_empty()).then(|| ("settings".to_owned(), settings.join(","))),
-            );
-            applied(spec.clone(), &options)
+            applied(spec.clone(), &self.draw(chooser, rng))
         };
         let accepted = (0..ATTEMPTS_MAX).map(attempt).find(|spec| self.check(spec).is_ok());
         accepted.unwrap_or_else(|| applied(spec.clone(), &self.accepted))
@@ -76,35 +59,29 @@ impl Space {
         names.into_iter().map(|name| Kind::Setting.named(name)).collect()
     }
 
-    /// Draws options and settings for a run. An option gets the value that `wanted` gives it, if the
-    /// description allows that.
-    pub(in crate::search) fn draw(
-        &self,
-        rng: &mut ChaCha8Rng,
-        spec: &RunSpec,
-        wanted: Preset,
-    ) -> RunSpec {
-        let mut drawn =
-            (0..ATTEMPTS_MAX).map(|_| applied(spec.clone(), &self.draw_any(rng, wanted)));
-        drawn
-            .find(|spec| self.check(spec).is_ok())
-            .unwrap_or_else(|| applied(spec.clone(), &self.accepted))
+    /// The run with options and settings that the description accepts, and with a plain setup and a
+    /// synced first start if it allows them.
+    pub(in crate::search) fn plain(&self, spec: RunSpec) -> RunSpec {
+        let wanted = [("setup", "plain"), ("first-start", "synced")];
+        let mut options = self.accepted.clone();
+        for (name, value) in wanted {
+            if self.options.get(name).is_some_and(|values| values.iter().any(|own| own == value)) {
+                options.insert(name.to_owned(), value.to_owned());
+            }
+        }
+        // A setting with which the cluster never starts is a finding, and no reason to refuse a search.
+        self.with_default_settings(applied(spec, &options))
     }
 
-    fn draw_any(&self, rng: &mut ChaCha8Rng, wanted: Preset) -> Options {
+    fn draw(&self, chooser: &mut Chooser<'_>, rng: &mut ChaCha8Rng) -> Options {
         let mut options = Options::new();
         for (name, values) in &self.options {
-            let is_kept = |value: &&String| {
-                let mut spec = RunSpec::default();
-                spec.set_from_text(name, value).is_ok()
-                    && wanted(spec.clone()).text(name) == spec.text(name)
-            };
-            let drawn = values.choose(rng);
-            let value = drawn.into_iter().chain(values).find(is_kept).or(drawn);
-            options.extend(value.map(|value| (name.clone(), value.clone())));
+            let value = chooser.take(&offers(&format!("--{name}="), values), rng);
+            options.extend(value.map(|value| (name.clone(), value.to_owned())));
         }
-        let settings = self.settings.iter().filter_map(|choices| choices.choose(rng));
-        let settings = settings.map(String::as_str).collect::<Vec<_>>().join(",");
+        let settings =
+            self.settings.iter().filter_map(|choices| chooser.take(&offers("", choices), rng));
+        let settings = Vec::from_iter(settings).join(",");
         options.extend((!settings.is_empty()).then(|| ("settings".to_owned(), settings)));
         options
     }
@@ -113,7 +90,12 @@ impl Space {
     pub(super) fn accepted_options(&self) -> Result<Options, BadUsage> {
         let mut rng = ChaCha8Rng::seed_from_u64(0);
         let mut attempt = || {
-            let options = self.draw_any(&mut rng, |spec| spec);
+            let mut chooser = Chooser {
+                pairs: &Pairs::default(),
+                left_out: &Switches::new(),
+                chosen: Switches::new(),
+            };
+            let options = self.draw(&mut chooser, &mut rng);
             self.check(&applied(RunSpec::default(), &options)).map(|()| options)
         };
         (1..ATTEMPTS_MAX).fold(attempt(), |last, _| last.or_else(|_| attempt()))
@@ -125,7 +107,7 @@ impl Space {
     }
 
     /// The run with the default of each setting whose default is drawn, if the description allows that.
-    pub(in crate::search) fn with_default_settings(&self, spec: RunSpec) -> RunSpec {
+    fn with_default_settings(&self, spec: RunSpec) -> RunSpec {
         let defaults = Baseline::new(&self.description).settings_of(&RunSpec::default());
         let is_default = |choice: &&String| {
             defaults.iter().any(|(name, value)| **choice == format!("{name}={value}"))
