@@ -160,8 +160,8 @@ mod tests {
             grouped(&all),
             ["G1a + stale-read", "crash: a", "crash: b + crash: SIGABRT: b + recovery"]
         );
-let panic = "check = 'crash', message = 'panic: gone', location = 'main.f'";
-assert_eq!(grouped(&["check = 'crash', message = 'panic: gone; id=#'", panic]).len(), 1);
-assert_eq!(grouped(&["check = 'crash', message = 'panic: gone twice'", panic]).len(), 2);
+        let panic = "check = 'crash', message = 'panic: gone', location = 'main.f'";
+        assert_eq!(grouped(&["check = 'crash', message = 'panic: gone; id=#'", panic]).len(), 1);
+        assert_eq!(grouped(&["check = 'crash', message = 'panic: gone twice'", panic]).len(), 2);
     }
 }

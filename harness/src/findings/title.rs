@@ -7,9 +7,9 @@ use nemesis::FaultClass;
 use record::FaultRecord;
 use report::words;
 
-use crate::failure::{LOSSES, 
-    ASSERTIONS, COMMANDS, CRASH, Failure, NOT_LINEARIZABLE, RECOVERY, REPLICAS, SPIN, STALE_READ,
-    START,
+use crate::failure::{
+    ASSERTIONS, COMMANDS, CRASH, Failure, LOSSES, NOT_LINEARIZABLE, RECOVERY, REPLICAS, SPIN,
+    STALE_READ, START,
 };
 
 /// Most characters of the system's own words.

@@ -15,16 +15,17 @@ use serde::{Deserialize, Serialize};
 use super::chain::Survey;
 use super::chain::faults::{self, Choice};
 use super::coverage::Coverage;
+use super::draw::HEAVY_LOAD;
 use super::function_coverage::FunctionCoverage;
 use super::load;
 use super::measured::Measured;
 use super::sites::{Sites, Source};
 use super::space::Space;
-use super::steering::Steering;
+use super::steering::{Seen, Steering};
 use super::strategy::Started;
 use super::switches::{Kind, Pairs};
 use super::trial::Trial;
-use crate::failure::Signature;
+use crate::failure::Failure;
 use crate::scenario::BegunStep;
 
 /// The beginning of the behaviours that are assertions.
@@ -99,7 +100,7 @@ impl Corpus {
         self.chains += u64::from(trial.spec.episodes);
         self.outages += u64::from(started.chain.has_outage);
         self.survey = started.chain.survey.unwrap_or(self.survey);
-        self.pairs.add_planned(&started.switches);
+        self.pairs.add_planned(&started.chosen());
         for attempt in &started.chain.attempts {
             self.sites.count_try(&attempt.site, attempt.window);
         }
@@ -131,7 +132,10 @@ impl Corpus {
         if started.watches_functions {
             new += self.function_coverage.add(observed).div_ceil(FUNCTIONS_IN_BEHAVIOUR);
         }
-        if trial.spec.episodes && !has_failed_node {
+        // Windows have a light load, under which the regular sites of a heavy load would stay away.
+        let is_heavy =
+            started.switches.contains(&Kind::Load.named(HEAVY_LOAD)) && !space.names("rate");
+        if trial.spec.episodes && !has_failed_node && !is_heavy {
             let options = space.system_options(&with_setup_of(trial, run).spec);
             let delay = run.faults.iter().map(postponement).max().unwrap_or_default();
             let source = Source {
@@ -155,7 +159,7 @@ impl Corpus {
         started: &Started,
         run: &RecordedRun,
         space: &Space,
-        failures: &[Signature],
+        failures: &[Failure],
         has_installed_snapshot: bool,
     ) {
         let Started { trial, switches, .. } = started;
@@ -176,9 +180,18 @@ impl Corpus {
                 })
                 .cloned(),
         );
+        let seen = failures.iter().map(|failure| Seen {
+            signature: failure.signature.clone(),
+            prime_suspects: load::shown_operations(space, &trial.spec, &run.events, failure),
+        });
         // An operation that was refused may still cause a failure.
-        self.steering.add_run(&had, failures);
-        let mut acted = &had - &load::idle_operations(space, &trial.spec, &run.events);
+        self.steering.add_run(&had, &Vec::from_iter(seen));
+        // A failure may hide what the other switches have caused.
+        if !failures.is_empty() {
+            return;
+        }
+        let mut acted =
+            &(&had & &started.chosen()) - &load::idle_operations(space, &trial.spec, &run.events);
         // The logs of most systems do not tell.
         if !has_installed_snapshot && self.coverage.has_seen_installation {
             acted.remove(&catch_up);

@@ -37,6 +37,8 @@ const SLOW_FACTOR: u32 = 3;
 /// With fewer operations per second, faults would meet none.
 const RATE_MIN: f64 = 10.0;
 
+pub(super) const HEAVY_LOAD: &str = "heavy";
+
 /// The planned size of a run.
 #[derive(Debug, Clone, Copy)]
 struct Size {
@@ -55,7 +57,7 @@ impl Size {
     fn offer(self, weight: f64) -> Offer<Size> {
         Offer {
             value: self,
-            switch: Kind::Load.named(if self.is_heavy { "heavy" } else { "light" }),
+            switch: Kind::Load.named(if self.is_heavy { HEAVY_LOAD } else { "light" }),
             weight,
         }
     }
@@ -161,7 +163,8 @@ impl<'a> Draw<'a> {
             ClusterShape { nodes: space.nodes(&trial.spec), keep_quorum: trial.spec.keep_quorum };
         let mut switches = &chooser.chosen | &faults::switches(trial.all_steps().iter(), shape);
         switches.extend(chain.has_catch_up.then(|| Choice::CatchUp.switch()));
-        Started { trial, chain, switches, ..Started::default() }
+        let is_aimed = matches!(purpose, Purpose::Survey(_) | Purpose::Windows(_));
+        Started { trial, chain, switches, is_aimed, ..Started::default() }
     }
 
     fn sites(&self) -> Option<&'a Sites> {
@@ -248,8 +251,9 @@ impl<'a> Draw<'a> {
             spec.rate = if count > 1.0 { (spec.rate / count).ceil() } else { spec.rate };
             return;
         }
-        let nodes = f64::from(space.nodes(spec).max(3));
-        let wanted = size.operations * 3.0 / nodes / size.length.as_secs_f64();
+        // The clients cost about as much as a node.
+        let cost = f64::from(space.nodes(spec) + 1) / 4.0;
+        let wanted = size.operations / cost / size.length.as_secs_f64();
         let clients = workloads.iter().map(|workload| workload.clients_per_key).sum::<usize>()
             * usize::from(spec.keys);
         let served = self.corpus.measured.rate_of_client().map(|rate| rate * clients as f64);

@@ -12,6 +12,7 @@ use report::files;
 
 use super::explain::explain;
 use super::finding::Finding;
+use super::findings::Findings;
 use super::hunted::Hunted;
 use super::intake::Intake;
 use super::plan::Plan;
@@ -402,18 +403,22 @@ impl Hunt {
     fn next_of_search(&self, intake: &mut Intake, world: World, budget: Budget) -> Option<Job> {
         let end = self.began + budget.search;
         let left = Hunt::left_for_findings(intake, budget);
-        // Experiments keep pace with the search, so that an early finding does not delay the next findings.
+        // Runs about findings keep pace with the search, so that an early finding does not delay the next.
         let earned =
             self.began.elapsed() * intake.search.plan.places.busy() as u32 / PARTS_OF_BUDGET;
-        let for_experiments = if intake.on_findings <= earned { left } else { Duration::ZERO };
+        let has_enough = budget
+            .findings
+            .is_some_and(|enough| intake.state.findings.counting().count() >= enough);
+        let for_experiments =
+            if has_enough || intake.on_findings <= earned { left } else { Duration::ZERO };
         let Intake { state, search, triage, unstarted, .. } = intake;
-        let repetition =
-            (!left.is_zero()).then(|| search.next_repetition(&state.corpus, &mut state.findings));
+        let repetition = (!for_experiments.is_zero())
+            .then(|| search.next_repetition(&state.corpus, &mut state.findings));
         if let Some(job) = repetition.flatten().filter(|job| ends_by(&job.spec, job.is_short, end))
         {
             return Some(job);
         }
-        if budget.findings.is_some_and(|enough| state.findings.counting().count() >= enough) {
+        if has_enough {
             return None;
         }
         let deadlines =
@@ -421,11 +426,9 @@ impl Hunt {
         let fits = |job: &mut Job| Instant::now() + expected(&job.spec) + budget.grace <= end;
         let job = unstarted.pop_front_if(fits).or_else(|| triage.next(state, deadlines));
         let time_left = end.saturating_duration_since(Instant::now());
-        Some(
-            job.unwrap_or_else(|| {
-                search.next(&mut state.corpus, &state.findings, world, time_left)
-            }),
-        )
+        let to_move =
+            if for_experiments.is_zero() { &Findings::default() } else { &state.findings };
+        Some(job.unwrap_or_else(|| search.next(&mut state.corpus, to_move, world, time_left)))
     }
 
     fn take(&self, mut ended: EndedJob) -> anyhow::Result<()> {

@@ -143,9 +143,11 @@ impl Findings {
 
     /// A repetition that is due.
     pub(super) fn start_repetition(&mut self) -> Option<Repetition<'_>> {
-        let (position, number) = (0..)
-            .zip(&mut self.0)
-            .find_map(|(position, known)| Some((position, known.start_repetition()?)))?;
+        let mut positions = Vec::from_iter(0..self.0.len());
+        positions.sort_by_key(|position| self.0[*position].repeated);
+        let (position, number) = positions
+            .into_iter()
+            .find_map(|position| Some((position, self.0[position].start_repetition()?)))?;
         let seed = self.0[position].seed;
         let trial = self.0[position].trial()?.clone();
         for known in self.0.iter_mut().filter(|known| known.has_run(&trial, seed)) {

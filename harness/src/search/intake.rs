@@ -23,6 +23,7 @@ use crate::campaign::jobs::{EndedJob, Job};
 use crate::failure::{CRASH, Evidence, Faults, START, Signature};
 use crate::findings::accepted::Accepted;
 use crate::findings::green::{RETRIES_MAX, Standing};
+use crate::findings::groups::groups;
 use crate::run::sealed_world::{self, repetition};
 use crate::run::{combined, failures};
 
@@ -110,6 +111,9 @@ impl Intake {
                 self.take_news(ended);
             }
             Some(started) => {
+                if started.is_moved {
+                    self.charge_findings(ended);
+                }
                 inspect(&started, ended)?;
                 is_needed |= self.take_drawn(&started, ended);
             }
@@ -183,10 +187,14 @@ impl Intake {
         self.admit(found);
     }
 
-    /// A run about a finding repeats a known failure by design, but it may meet another failure.
-    fn take_news(&mut self, ended: &EndedJob) {
+    fn charge_findings(&mut self, ended: &EndedJob) {
         self.on_findings += ended.run.took;
         self.cpu_on_findings += ended.run.cpu;
+    }
+
+    /// A run about a finding repeats a known failure by design, but it may meet another failure.
+    fn take_news(&mut self, ended: &EndedJob) {
+        self.charge_findings(ended);
         let mut found = self.findings_of(ended);
         let known = || self.state.findings.0.iter().filter(|known| known.accepted.is_none());
         found.retain(|new| {
@@ -364,11 +372,15 @@ impl Intake {
         // An accepted failure costs nothing unless it can hide other failures.
         let mut avoided = self.accepted.remaining(evidence);
         avoided.extend(evidence.spoilers().cloned());
+        let mut recorded = failures::read(folder);
+        recorded.retain(|failure| avoided.contains(&failure.signature));
+        // The other failures of a group are probably its consequences.
+        let leads = Vec::from_iter(groups(recorded).into_iter().map(|group| group.lead));
         state.corpus.learn_switches(
             started,
             &read,
             &self.search.plan.space,
-            &avoided,
+            &leads,
             !installed.is_empty(),
         );
         let new =

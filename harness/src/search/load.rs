@@ -10,6 +10,7 @@ use workloads::workload::{Interface, Workload};
 use super::space::Space;
 use super::steering::Steering;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
+use crate::failure::Failure;
 use crate::run::load::variety::NEVER_DROPPED;
 use crate::run::prepare::fit::without_operations;
 use crate::run::{RunSpec, combined};
@@ -203,6 +204,26 @@ pub(super) fn switches(space: &Space, spec: &RunSpec) -> Switches {
         let kept = operations(workload)
             .filter(|name| spec.left_out_operations().all(|other| other != *name));
         switches.extend(kept.map(|name| operation(workload, name)));
+    }
+    switches
+}
+
+/// The optional operations in the counterexample of a failure.
+pub(super) fn shown_operations(
+    space: &Space,
+    spec: &RunSpec,
+    events: &[Event],
+    failure: &Failure,
+) -> Switches {
+    let shown = failure.check.anomalies.iter().flat_map(|anomaly| &anomaly.operations);
+    let shown = shown.filter_map(|shown| events.get(shown.invoke_index as usize));
+    let functions = BTreeSet::from_iter(shown.map(|event| event.f.as_str()));
+    let mut switches = Switches::new();
+    for workload in workloads_of(space, spec) {
+        let names = workload.optional_operations().iter().map(|optional| optional.name);
+        switches.extend(
+            names.filter(|name| functions.contains(name)).map(|name| operation(workload, name)),
+        );
     }
     switches
 }

@@ -2,7 +2,8 @@
 //!
 //! The suspects of a failure are the switches that all runs with that failure had. A new run with all
 //! suspects mostly leaves out one of them, and keeps the rest, because other defects are often near. If
-//! the failure comes again, that switch is no suspect any more.
+//! the failure comes again, that switch is no suspect any more. An optional operation in the
+//! counterexample is the prime suspect, and is left out whatever the rest of the run is.
 
 use std::collections::BTreeMap;
 
@@ -20,9 +21,24 @@ const FAILURES_MAX: usize = 200;
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Known {
     suspects: Switches,
+    #[serde(default)]
+    prime_suspects: Switches,
     /// Number of runs with the failure, and of the runs that had all suspects without it.
     failed: u32,
     passed: u32,
+}
+
+impl Known {
+    /// The switches that a run probably needs for the failure.
+    fn trigger(&self) -> &Switches {
+        if self.prime_suspects.is_empty() { &self.suspects } else { &self.prime_suspects }
+    }
+}
+
+/// A failure that is worth avoiding.
+pub(super) struct Seen {
+    pub(super) signature: Signature,
+    pub(super) prime_suspects: Switches,
 }
 
 /// By the texts of the failures.
@@ -30,17 +46,22 @@ struct Known {
 pub(super) struct Steering(BTreeMap<String, Known>);
 
 impl Steering {
-    /// Counts a run with these switches, and with these failures that are worth avoiding.
-    pub(super) fn add_run(&mut self, switches: &Switches, failures: &[Signature]) {
+    /// Counts a run with these switches, and with these failures.
+    pub(super) fn add_run(&mut self, switches: &Switches, failures: &[Seen]) {
         let mut seen = BTreeMap::from_iter(failures.iter().map(|failure| {
             (
-                failure.anywhere().to_string(),
-                Known { suspects: switches.clone(), failed: 1, passed: 0 },
+                failure.signature.anywhere().to_string(),
+                Known {
+                    suspects: switches.clone(),
+                    prime_suspects: failure.prime_suspects.clone(),
+                    failed: 1,
+                    passed: 0,
+                },
             )
         }));
         for (failure, known) in &mut self.0 {
             known.passed +=
-                u32::from(!seen.contains_key(failure) && known.suspects.is_subset(switches));
+                u32::from(!seen.contains_key(failure) && known.trigger().is_subset(switches));
         }
         seen.retain(|failure, _| self.0.len() < FAILURES_MAX || self.0.contains_key(failure));
         self.join(Steering(seen));
@@ -49,6 +70,7 @@ impl Steering {
     pub(super) fn join(&mut self, other: Steering) {
         join_maps(&mut self.0, other.0, |own, other| {
             own.suspects.retain(|switch| other.suspects.contains(switch));
+            own.prime_suspects.retain(|switch| other.suspects.contains(switch));
             own.failed += other.failed;
             own.passed += other.passed;
         });
@@ -62,11 +84,21 @@ impl Steering {
                 f64::from(known.failed + 1) / f64::from(known.failed + known.passed + 2);
             rng.random_bool(recurrence.sqrt())
         };
-        self.0.values().filter(is_avoided).map(|known| &known.suspects).collect()
+        self.0.values().filter(is_avoided).map(Known::trigger).collect()
     }
 
     pub(super) fn suspects(&self, switch: &Switch) -> bool {
         self.0.values().any(|known| known.suspects.contains(switch))
+    }
+}
+
+#[cfg(test)]
+impl Seen {
+    pub(super) fn example(prime_suspects: &str) -> Seen {
+        Seen {
+            signature: Signature::of_check("replicas"),
+            prime_suspects: super::switches::example(prime_suspects),
+        }
     }
 }
 
@@ -85,11 +117,20 @@ mod tests {
         };
         let mut steering = Steering::default();
         for run in ["operation:cas fault:kill", "operation:cas fault:pause"] {
-            steering.add_run(&example(run), &[Signature::of_check("crash")]);
+            steering.add_run(&example(run), &[Seen::example("")]);
         }
         (0..100).for_each(|_| steering.add_run(&example("fault:kill"), &[]));
         assert!(avoiding(&steering) > 75);
         (0..100).for_each(|_| steering.add_run(&example("operation:cas"), &[]));
         assert!(avoiding(&steering) < 30);
+    }
+
+    #[test]
+    fn a_prime_suspect_is_avoided_until_the_failure_comes_without_it() {
+        let mut steering = Steering::default();
+        steering.add_run(&example("operation:cas fault:kill"), &[Seen::example("operation:cas")]);
+        assert_eq!(*steering.0["replicas"].trigger(), example("operation:cas"));
+        steering.add_run(&example("fault:kill"), &[Seen::example("")]);
+        assert_eq!(*steering.0["replicas"].trigger(), example("fault:kill"));
     }
 }

@@ -16,7 +16,7 @@ use super::finding::Finding;
 use super::findings::{Findings, Repetition};
 use super::places::{Occupancy, Usage};
 use super::plan::Plan;
-use super::switches::Switches;
+use super::switches::{Kind, Switches};
 use super::trial::Trial;
 use crate::campaign::jobs::{Job, OVERHEAD};
 use crate::campaign::seeds::{SEEDS, complete_seed};
@@ -42,9 +42,22 @@ pub(super) struct Started {
     pub(super) trial: Trial,
     pub(super) chain: Chain,
     pub(super) switches: Switches,
+    /// Whether its injection points have dictated its settings, load and faults.
+    pub(super) is_aimed: bool,
+    /// Whether it tries a real finding in a sealed world.
+    pub(super) is_moved: bool,
     pub(super) watches_functions: bool,
     /// Number of earlier attempts at this run whose cluster did not start.
     pub(super) failed_starts: u32,
+}
+
+impl Started {
+    /// The switches that count for pairs. Dictated switches would push the other runs to unusual choices.
+    pub(super) fn chosen(&self) -> Switches {
+        let is_dictated =
+            |kind: Kind| self.is_aimed && matches!(kind, Kind::Setting | Kind::Load | Kind::Fault);
+        self.switches.iter().filter(|switch| !is_dictated(switch.kind)).cloned().collect()
+    }
 }
 
 /// The source of the runs of a search.
@@ -196,7 +209,11 @@ impl Search {
             let trial = real.in_sealed_world(space);
             // The runs of earlier releases draw their faults from the seed.
             let seed = complete_seed(&self.plan.common.run(&trial), seed).unwrap_or(seed);
-            return self.start(corpus, Started { trial, ..Started::default() }, seed);
+            return self.start(
+                corpus,
+                Started { trial, is_moved: true, ..Started::default() },
+                seed,
+            );
         }
         let fits = |trial: &Trial| {
             trial.is_in(world) && space.allows(trial) && space.allows_time_limit(trial)

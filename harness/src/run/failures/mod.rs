@@ -25,9 +25,9 @@ use workloads::checker::{Check, Verdict};
 use self::stale_reads::Weakened;
 use super::logs::node_logs;
 use super::phases::test_commands;
-use crate::failure::{LOSSES, 
-    ASSERTIONS, COMMANDS, CRASH, Failure, NOT_LINEARIZABLE, RECOVERY, STALE_READ, START, Signature,
-    judges_history,
+use crate::failure::{
+    ASSERTIONS, COMMANDS, CRASH, Failure, LOSSES, NOT_LINEARIZABLE, RECOVERY, STALE_READ, START,
+    Signature, judges_history,
 };
 
 const FILE: &str = "failures.json";
@@ -96,9 +96,10 @@ fn of_workload(invalid: &[&Check], part: &Part, run: &RecordedRun) -> Vec<Failur
     let workload = Some(part.workload.name);
     let events = part.clients.events(&run.events);
     // Without final reads, old reads would explain any loss.
-let mut anomalies = invalid.iter().flat_map(|check| &check.anomalies);
-let has_loss = anomalies.any(|anomaly| LOSSES.contains(&anomaly.kind.as_str()));
-let beyond_staleness = match stale_reads::check(part, &events, run) { Weakened::Valid if !has_loss => return vec![failure(first, workload, Some(STALE_READ))],
+    let mut anomalies = invalid.iter().flat_map(|check| &check.anomalies);
+    let has_loss = anomalies.any(|anomaly| LOSSES.contains(&anomaly.kind.as_str()));
+    let beyond_staleness = match stale_reads::check(part, &events, run) {
+        Weakened::Valid if !has_loss => return vec![failure(first, workload, Some(STALE_READ))],
         Weakened::Invalid(check) => Some(check),
         Weakened::Valid | Weakened::Unknown => None,
     };

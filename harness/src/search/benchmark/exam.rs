@@ -69,10 +69,11 @@ fn lists(list: &[Signature], seen: &Signature) -> bool {
 impl Bug {
     fn explains(&self, failure: &Signature, run: &Evidence) -> bool {
         let needs = Needs { faults: self.faults.clone(), settings: self.settings.clone() };
+        let is_unambiguous = self.without.is_disjoint(&run.conditions.had.settings)
+            && (self.nodes.is_none() || self.nodes == run.conditions.nodes);
         lists(&self.failures, failure)
             && run.had_before(std::slice::from_ref(failure)).meet(&needs)
-            && self.without.is_disjoint(&run.conditions.had.settings)
-            && (self.nodes.is_none() || self.nodes == run.conditions.nodes)
+            && (is_unambiguous || failure.message.is_some())
     }
 
     fn is_logged_in(&self, run: Option<&Path>) -> bool {

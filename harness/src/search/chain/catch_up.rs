@@ -16,7 +16,7 @@ use sealed::triggers::{Effect, Trigger, Whose};
 use super::episode::{Cluster, Episode, MOMENT, step};
 use super::faults::{COMMAND, SNAPSHOT};
 
-/// Time for the snapshots of the other nodes.
+/// Time for the snapshots of the other nodes. Reconnecting and installing take about as long each.
 const COMPACTION: Duration = Duration::from_millis(1_500);
 /// The installation of a snapshot takes about so many syncs.
 const SYNCS: u64 = 5;
@@ -34,11 +34,10 @@ pub(super) fn is_possible(cluster: &Cluster<'_>) -> bool {
 }
 
 /// A plain episode has the mildest outage and no crash, so that windows can add any fault to it.
-pub(super) fn draw( cluster: &Cluster<'_>, is_plain: bool,
-    rng: &mut ChaCha8Rng,
-) -> Option<Episode> {
+pub(super) fn draw(cluster: &Cluster<'_>, is_plain: bool, rng: &mut ChaCha8Rng) -> Option<Episode> {
     let kinds = outages(cluster);
-let kind = *if is_plain { kinds.first() } else { kinds.choose(rng) }.filter(|_| is_possible(cluster))?;
+    let kind = *if is_plain { kinds.first() } else { kinds.choose(rng) }
+        .filter(|_| is_possible(cluster))?;
     // The node may be the leader.
     let behind = cluster.past_failover(Duration::from_secs(2));
     let length = behind + COMPACTION + MOMENT;
@@ -49,6 +48,8 @@ let kind = *if is_plain { kinds.first() } else { kinds.choose(rng) }.filter(|_| 
         if kind == "partition" { "one, both" } else { "one" },
     ));
     episode.is_catch_up = true;
+    // The load goes on while the node catches up, also in the last episode of a run.
+    episode.length += COMPACTION * 2;
     let mut trigger = Trigger::after(Kind::Sync);
     trigger.whose = Some(Whose::Same);
     trigger.number = rng.random_range(1..=SYNCS);

@@ -55,7 +55,8 @@ impl Choice {
 
     fn weight(&self) -> f64 {
         match self {
-            Choice::CatchUp => OUTAGE_WEIGHT,
+            // It needs an episode of its own, whereas the other faults share episodes.
+            Choice::CatchUp => OUTAGE_WEIGHT * 3.0,
             Choice::Plain(kind) if OUTAGES.contains(kind) => OUTAGE_WEIGHT,
             Choice::Plain(kind) if !STRONG.contains(kind) => WEAK_WEIGHT,
             _ => 1.0,

@@ -180,12 +180,14 @@ impl Episodes<'_> {
         };
         let comes_again =
             |site: &Site, cause: &Cause| cause.timing != Timing::Early && fits(site, cause);
-        let opening = self
-            .first
-            .take()
-            .filter(|first| first.cause.steps.iter().all(|step| self.cluster.has(&step.fault)))
-            .or_else(|| sites.draw(windows, comes_again, rng))?;
-        let episode = windows::draw(sites, opening, fits, &self.cluster, rng)?;
+        let mut attempt = || {
+            let opening = self.first.take().or_else(|| sites.draw(windows, comes_again, rng))?;
+            let episode =
+                windows::draw(sites, opening, fits, &self.cluster, rng)?.possible_in(&self.cluster);
+            // A cause may be from another number of nodes, or conflict with the window.
+            opening.cause.steps.iter().all(|step| episode.steps.contains(step)).then_some(episode)
+        };
+        let episode = attempt().or_else(attempt)?;
         self.taken.extend(episode.attempts.iter().map(|attempt| attempt.site.clone()));
         Some(episode)
     }
@@ -272,6 +274,8 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
         chain.survey = Some(Survey { is_complete: left == 0, episodes: done + unsurveyed - left });
     }
     if given_end.is_none() {
+        // A survey also wants the sites that follow its last fault.
+        let end = if chain.survey.is_some() { end + CALM } else { end };
         // The fault of `--ending` is an episode of its own.
         let end =
             end + if trial.spec.ending == Ending::None { MOMENT } else { PAUSE + ENDING_LEAD };

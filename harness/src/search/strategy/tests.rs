@@ -3,7 +3,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::*;
-use crate::failure::Signature;
 use crate::run::prepare::fit::refusal;
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, combined};
@@ -11,6 +10,7 @@ use crate::search::corpus::REACHED;
 use crate::search::places::Places;
 use crate::search::plan::Common;
 use crate::search::space::Space;
+use crate::search::steering::Seen;
 use crate::search::switches::example;
 
 static NONE: Findings = Findings(Vec::new());
@@ -20,7 +20,7 @@ impl Search {
     fn step(&mut self, corpus: &mut Corpus, findings: &Findings) -> Job {
         let world = self.free_world(corpus, Duration::MAX).unwrap();
         let job = self.next(corpus, findings, world, Duration::MAX);
-        corpus.pairs.add_acted(&self.started[&job.name].switches);
+        corpus.pairs.add_acted(&self.started[&job.name].chosen());
         self.occupy(&job);
         if self.plan.places == Places::Jobs(1) {
             self.release(&job, Duration::from_secs(1));
@@ -364,8 +364,7 @@ fn after_a_failure_most_runs_keep_the_workload_without_its_guilty_operation() {
     for number in 0..120 {
         let job = search.step(&mut corpus, &NONE);
         let switches = search.ended(&job.name).unwrap().switches;
-        let failures =
-            Vec::from_iter(guilty.is_subset(&switches).then(|| Signature::of_check("replicas")));
+        let failures = Vec::from_iter(guilty.is_subset(&switches).then(|| Seen::example("")));
         corpus.steering.add_run(&switches, &failures);
         if number == 40 {
             corpus = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
