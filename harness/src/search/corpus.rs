@@ -180,9 +180,9 @@ impl Corpus {
                 })
                 .cloned(),
         );
-        let seen = failures.iter().map(|failure| Seen {
-            signature: failure.signature.clone(),
-            prime_suspects: load::shown_operations(space, &trial.spec, &run.events, failure),
+        let seen = failures.iter().map(|failure| {
+            let shown = load::shown_operations(space, &trial.spec, &run.events, failure);
+            Seen::new(failure.signature.clone(), shown, &had)
         });
         // An operation that was refused may still cause a failure.
         self.steering.add_run(&had, &Vec::from_iter(seen));

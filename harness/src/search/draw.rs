@@ -163,7 +163,8 @@ impl<'a> Draw<'a> {
             ClusterShape { nodes: space.nodes(&trial.spec), keep_quorum: trial.spec.keep_quorum };
         let mut switches = &chooser.chosen | &faults::switches(trial.all_steps().iter(), shape);
         switches.extend(chain.has_catch_up.then(|| Choice::CatchUp.switch()));
-        let is_aimed = matches!(purpose, Purpose::Survey(_) | Purpose::Windows(_));
+        let is_aimed =
+            matches!(purpose, Purpose::Survey(_) | Purpose::Windows(_) | Purpose::CatchUp);
         Started { trial, chain, switches, is_aimed, ..Started::default() }
     }
 
@@ -172,7 +173,7 @@ impl<'a> Draw<'a> {
         has_windows.then_some(&self.corpus.sites)
     }
 
-    /// Every second sealed run is there for injection points.
+    /// Of five sealed runs, two are there for injection points, and one for nodes that catch up.
     fn purpose(&self, rng: &mut ChaCha8Rng) -> Purpose<'a> {
         let corpus = self.corpus;
         let outage = Duration::from_secs(OUTAGES[corpus.outages as usize % OUTAGES.len()]);
@@ -185,6 +186,9 @@ impl<'a> Draw<'a> {
                 Purpose::Outage(outage.max(corpus.measured.failover() * 3 / 2))
             }
             Some(_) if !corpus.survey.is_complete => Purpose::Survey(corpus.survey.episodes),
+            Some(_) if self.plan.space.nodes_max() >= 3 && rng.random_ratio(1, 5) => {
+                Purpose::CatchUp
+            }
             Some(sites) if rng.random() => {
                 sites.draw(&Window::ALL, |_, _| true, rng).map_or(Purpose::Broad, Purpose::Windows)
             }
@@ -214,6 +218,9 @@ impl<'a> Draw<'a> {
         if let Purpose::Windows(first) = purpose {
             wanted.needed.extend(first.cause.needed_workloads());
         }
+        chooser
+            .chosen
+            .extend(matches!(purpose, Purpose::CatchUp).then(|| Choice::CatchUp.switch()));
         let mut spec = wanted.choose(RunSpec::default().world(world).faults("none"), chooser, rng);
         spec.keys = if rng.random_ratio(1, 3) { 1 } else { 3 };
         spec.vary_load = rng.random_ratio(1, 3)
@@ -233,7 +240,7 @@ impl<'a> Draw<'a> {
 
         let trial = Trial::drawn(space.choose(&spec, chooser, rng), space);
         let options = match purpose {
-            Purpose::Survey(_) => space.first_options(),
+            Purpose::Survey(_) | Purpose::CatchUp => space.first_options(),
             Purpose::Windows(first) => first.cause.options.clone(),
             Purpose::Outage(_) => Default::default(),
             Purpose::Broad | Purpose::Verdict => return trial,

@@ -133,8 +133,11 @@ impl Wanted<'_> {
             }
         }
         // An operation that is left out must not change the workload.
-        let chooser =
-            Chooser { pairs: chooser.pairs, left_out: &Switches::new(), chosen: Switches::new() };
+        let chooser = Chooser {
+            pairs: chooser.pairs,
+            left_out: &Switches::new(),
+            chosen: chooser.chosen.clone(),
+        };
         let offers = Vec::from_iter(by_operation.into_values());
         let mut workloads = chooser.pick(&offers, rng)?.value.clone();
         prefer(&mut workloads, |offer| chooser.pairs.is_untried(&offer.switch));

@@ -2,21 +2,23 @@
 //!
 //! The suspects of a failure are the switches that all runs with that failure had. A new run with all
 //! suspects mostly leaves out one of them, and keeps the rest, because other defects are often near. If
-//! the failure comes again, that switch is no suspect any more. An optional operation in the
-//! counterexample is the prime suspect, and is left out whatever the rest of the run is.
+//! the failure comes again, that switch is no suspect any more. Prime suspects are avoided whatever the
+//! rest of a run is, until the failure comes without them.
 
 use std::collections::BTreeMap;
 
+use nemesis::FaultClass;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::maps::join_maps;
-use super::switches::{Switch, Switches};
+use super::switches::{Kind, Switch, Switches};
 use crate::failure::Signature;
 
 /// Most failures that are remembered. A system may crash with other words each time.
 const FAILURES_MAX: usize = 200;
+pub(super) const HARSH_DISKS: &str = "--disk-model=posix";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Known {
@@ -37,8 +39,23 @@ impl Known {
 
 /// A failure that is worth avoiding.
 pub(super) struct Seen {
-    pub(super) signature: Signature,
-    pub(super) prime_suspects: Switches,
+    signature: Signature,
+    prime_suspects: Switches,
+}
+
+impl Seen {
+    /// The prime suspects are the optional operations that its counterexample has `shown`. Otherwise they are
+    /// a power loss and its options under the harsh disk model, where one lost folder causes many failures.
+    pub(super) fn new(signature: Signature, shown: Switches, had: &Switches) -> Seen {
+        let mut of_disks = Switches::from([
+            Kind::Class.named(FaultClass::PowerLoss.words()),
+            Kind::Setting.named(HARSH_DISKS),
+        ]);
+        of_disks.extend(had.get(&Kind::Setting.named("--first-start=unsynced")).cloned());
+        let prime_suspects =
+            if shown.is_empty() && of_disks.is_subset(had) { of_disks } else { shown };
+        Seen { signature, prime_suspects }
+    }
 }
 
 /// By the texts of the failures.
@@ -70,7 +87,9 @@ impl Steering {
     pub(super) fn join(&mut self, other: Steering) {
         join_maps(&mut self.0, other.0, |own, other| {
             own.suspects.retain(|switch| other.suspects.contains(switch));
-            own.prime_suspects.retain(|switch| other.suspects.contains(switch));
+            if !own.prime_suspects.is_subset(&other.suspects) {
+                own.prime_suspects.clear();
+            }
             own.failed += other.failed;
             own.passed += other.passed;
         });

@@ -10,6 +10,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::chain::Chain;
+use super::chain::faults::Choice;
 use super::corpus::Corpus;
 use super::draw::Draw;
 use super::finding::Finding;
@@ -42,7 +43,7 @@ pub(super) struct Started {
     pub(super) trial: Trial,
     pub(super) chain: Chain,
     pub(super) switches: Switches,
-    /// Whether its injection points have dictated its settings, load and faults.
+    /// Whether its purpose has dictated its settings, load and faults.
     pub(super) is_aimed: bool,
     /// Whether it tries a real finding in a sealed world.
     pub(super) is_moved: bool,
@@ -56,7 +57,13 @@ impl Started {
     pub(super) fn chosen(&self) -> Switches {
         let is_dictated =
             |kind: Kind| self.is_aimed && matches!(kind, Kind::Setting | Kind::Load | Kind::Fault);
-        self.switches.iter().filter(|switch| !is_dictated(switch.kind)).cloned().collect()
+        // The workloads are chosen for their pairs with a catch-up.
+        let catch_up = Choice::CatchUp.switch();
+        self.switches
+            .iter()
+            .filter(|switch| !is_dictated(switch.kind) || **switch == catch_up)
+            .cloned()
+            .collect()
     }
 }
 

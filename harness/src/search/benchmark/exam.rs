@@ -20,6 +20,7 @@ use crate::search::archive::StoredSearch;
 use crate::search::bug_report;
 use crate::search::finding::Finding;
 use crate::search::occurrences::Occurrence;
+use crate::search::steering::HARSH_DISKS;
 use crate::usage::{BadUsage, unknown};
 
 #[derive(Debug, Deserialize)]
@@ -69,10 +70,19 @@ fn lists(list: &[Signature], seen: &Signature) -> bool {
 impl Bug {
     fn explains(&self, failure: &Signature, run: &Evidence) -> bool {
         let needs = Needs { faults: self.faults.clone(), settings: self.settings.clone() };
-        let is_unambiguous = self.without.is_disjoint(&run.conditions.had.settings)
+        let had = run.had_before(std::slice::from_ref(failure));
+        // Destroyed data can look like any bug.
+        let destroys = |run: &Needs| {
+            [
+                run.faults.contains(&FaultClass::DamagedFile),
+                run.faults.contains(&FaultClass::PowerLoss) && run.settings.contains(HARSH_DISKS),
+            ]
+        };
+        let is_unambiguous = destroys(&had) == destroys(&needs)
+            && self.without.is_disjoint(&run.conditions.had.settings)
             && (self.nodes.is_none() || self.nodes == run.conditions.nodes);
         lists(&self.failures, failure)
-            && run.had_before(std::slice::from_ref(failure)).meet(&needs)
+            && had.meet(&needs)
             && (is_unambiguous || failure.message.is_some())
     }
 
@@ -84,7 +94,9 @@ impl Bug {
             .flatten()
             .flatten();
         nodes
-            .filter_map(|node| std::fs::read(node.path().join("log")).ok())
+            .map(|node| node.path().join("log"))
+            .chain(run.map(|run| run.join("schedule.jsonl")))
+            .filter_map(|log| std::fs::read(log).ok())
             .any(|log| String::from_utf8_lossy(&log).contains(text))
     }
 }
@@ -264,6 +276,7 @@ mod tests {
     fn a_bug_needs_its_faults_and_its_consequences_show_no_other_bug() {
         assert_eq!(shown(&["kill"]), ["divergence"]);
         assert_eq!(shown(&["pause"]), ["skip"]);
+        assert_eq!(shown(&["corrupt-file"]), [""; 0]);
     }
 
     #[test]

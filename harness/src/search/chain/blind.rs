@@ -72,8 +72,8 @@ pub(super) fn draw(
         let Some(at) = start(drawn, &faults[..position], &episode, cluster, rng) else { continue };
         let length = length(drawn, cluster, rng);
         let timed = step(at, length, drawn.kind, &drawn.fault.variant());
-        let waiting =
-            (may_wait && rng.random_ratio(1, 3)).then(|| at_next_event(&timed, cluster, rng));
+        let waiting = (may_wait && (is_lone_crash(drawn.kind, cluster) || rng.random_ratio(1, 3)))
+            .then(|| at_next_event(&timed, cluster, rng));
         let Some(waiting) = waiting.flatten() else {
             episode.add(timed, at);
             continue;
@@ -84,6 +84,11 @@ pub(super) fn draw(
         }
     }
     (!episode.steps.is_empty()).then_some(episode)
+}
+
+/// Nothing happens while the only node is down, so only the moment of its crash matters.
+fn is_lone_crash(kind: &str, cluster: &Cluster<'_>) -> bool {
+    cluster.shape.nodes == 1 && CRASHES.contains(&kind)
 }
 
 /// One fault that no other fault can prevent, and that is strong if the menu has such a fault.
@@ -159,7 +164,9 @@ fn length(Drawn { kind, fault }: &Drawn, cluster: &Cluster<'_>, rng: &mut ChaCha
     let failover = if awaits_failover { cluster.failover } else { FAILOVER_MIN }.as_millis() as u64;
     if let Some(stages) = fault.length_min() {
         cluster.past_failover(stages + millis(rng, 0..=3_000))
-    } else if (CRASHES.contains(kind) || REPEATED.contains(kind)) && rng.random() {
+    } else if is_lone_crash(kind, cluster)
+        || (CRASHES.contains(kind) || REPEATED.contains(kind)) && rng.random()
+    {
         millis(rng, 150..=400)
     } else if !OUTAGES.contains(kind) && !["stuck-disk", "partial", "half-open"].contains(kind) {
         millis(rng, 1_200..=3_200)

@@ -56,7 +56,7 @@ pub(super) fn draw(cluster: &Cluster<'_>, is_plain: bool, rng: &mut ChaCha8Rng) 
     let effect = *[Effect::Kill, Effect::PowerLoss].choose(rng)?;
     if let Some(crash) = cluster
         .step_at_event(effect, &trigger, length, MOMENT)
-        .filter(|_| !is_plain && cluster.has_events(Kind::Sync) && rng.random())
+        .filter(|_| !is_plain && cluster.has_events(Kind::Sync) && rng.random_ratio(2, 3))
     {
         episode.add(crash, length);
     }

@@ -55,8 +55,7 @@ impl Choice {
 
     fn weight(&self) -> f64 {
         match self {
-            // It needs an episode of its own, whereas the other faults share episodes.
-            Choice::CatchUp => OUTAGE_WEIGHT * 3.0,
+            Choice::CatchUp => OUTAGE_WEIGHT,
             Choice::Plain(kind) if OUTAGES.contains(kind) => OUTAGE_WEIGHT,
             Choice::Plain(kind) if !STRONG.contains(kind) => WEAK_WEIGHT,
             _ => 1.0,

@@ -27,7 +27,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use self::episode::{Cluster, Episode, MOMENT, millis, step};
-use self::faults::Menu;
+use self::faults::{Choice, Menu};
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use super::space::Space;
 use super::switches::Chooser;
@@ -67,6 +67,8 @@ pub(super) enum Purpose<'a> {
     Broad,
     /// The same with an outage of this length.
     Outage(Duration),
+    /// It has many workloads and the smallest limits, and in each episode a node has to catch up.
+    CatchUp,
     /// It has a single fault, because each further fault is a further chance to miss.
     Verdict,
 }
@@ -155,6 +157,11 @@ impl Episodes<'_> {
             None if matches!(self.outline.purpose, Purpose::Verdict) => {
                 blind::single(&mut self.menu, &self.cluster, rng)
             }
+            None if matches!(self.outline.purpose, Purpose::CatchUp)
+                && self.outline.chooser.allows(&Choice::CatchUp.switch()) =>
+            {
+                catch_up::draw(&self.cluster, is_sure, rng)
+            }
             Some(outage) => blind::outage(outage, &self.cluster, rng),
             None if is_sure && self.surveyed.is_empty() => None,
             None => self.surveyed.pop().or_else(|| self.window(rng)),
@@ -240,7 +247,7 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
             length = length / 2 + outage;
         }
         Purpose::Broad if given_end.is_none() && rng.random_ratio(1, 3) => at += CALM,
-        Purpose::Broad | Purpose::Verdict => {}
+        Purpose::Broad | Purpose::CatchUp | Purpose::Verdict => {}
     }
 
     let unsurveyed = episodes.surveyed.len();

@@ -377,6 +377,23 @@ fn after_a_failure_most_runs_keep_the_workload_without_its_guilty_operation() {
 }
 
 #[test]
+fn each_feature_soon_meets_a_catch_up_and_most_runs_have_three_nodes() {
+    let mut search = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
+    let mut missing = example("feature:leases feature:transactions operation:watches/future-watch");
+    let mut usual = 0;
+    for _ in 0..30 {
+        let job = search.step(&mut corpus, &NONE);
+        let switches = search.ended(&job.name).unwrap().switches;
+        if example("fault:catch-up setting:--snapshot-entries=20").is_subset(&switches) {
+            missing = &missing - &switches;
+        }
+        usual += usize::from(job.spec.nodes == 3);
+    }
+    assert!(missing.is_empty() && usual > 15, "{missing:?}, {usual}");
+}
+
+#[test]
 fn a_documented_loss_keeps_its_fault_only_out_of_the_runs_with_its_setting() {
     let mut space = described(&mine(SETTINGS), "").unwrap();
     space.exclude(&"fault:power-loss".parse().unwrap(), &["w=1".to_owned()].into(), 3);

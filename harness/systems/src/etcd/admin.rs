@@ -220,7 +220,7 @@ impl Operators {
         Operators { snapshot_entries, silent_since: Mutex::default() }
     }
 
-    /// The member that is furthest behind the leader, and the least number of entries that it lacks.
+    /// A silent member or else the member that is furthest behind, and the least number of entries that it lacks.
     fn last(
         &self,
         nodes: &Addresses,
@@ -236,7 +236,10 @@ impl Operators {
             };
             (node, leader.committed.saturating_sub(committed))
         };
-        nodes.keys().map(behind).max_by_key(|&(_, behind)| behind)
+        nodes
+            .keys()
+            .map(behind)
+            .max_by_key(|&(node, behind)| (!members.contains_key(&node), behind))
     }
 
     async fn act(&self, nodes: &Addresses, action: AdminAction) -> Result<String, Failure> {
@@ -254,7 +257,8 @@ impl Operators {
             }
             AdminAction::Snapshot { node } => {
                 let (last, behind) = self.last(nodes, &members, leader).ok_or(SILENT)?;
-                if behind < BEHIND || self.snapshot_entries > ENTRIES_KEPT {
+                let are_all_current = behind < BEHIND && members.len() == nodes.len();
+                if are_all_current || self.snapshot_entries > ENTRIES_KEPT {
                     return members.get(&node).ok_or(SILENT)?.compact(node).await;
                 }
                 let needed = ENTRIES_KEPT + self.snapshot_entries + BATCH;
