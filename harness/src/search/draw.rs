@@ -222,7 +222,9 @@ impl<'a> Draw<'a> {
             .chosen
             .extend(matches!(purpose, Purpose::CatchUp).then(|| Choice::CatchUp.switch()));
         let mut spec = wanted.choose(RunSpec::default().world(world).faults("none"), chooser, rng);
-        spec.keys = if rng.random_ratio(1, 3) { 1 } else { 3 };
+        // More keys mean more clients on the node that catches up.
+        spec.keys =
+            if rng.random_ratio(1, 3) && !matches!(purpose, Purpose::CatchUp) { 1 } else { 3 };
         spec.vary_load = rng.random_ratio(1, 3)
             && plan.has(Technique::Workloads)
             && !matches!(purpose, Purpose::Survey(_) | Purpose::Verdict);

@@ -21,8 +21,9 @@ const COLLECTIONS: &str = "collections";
 const COSTLY_WEIGHT: f64 = 0.25;
 /// The weight of the operations of a feature that may have a defect. Defects cluster.
 const SUSPECTED_WEIGHT: f64 = 2.0;
-/// Share of the runs that have an optional operation. Half of the runs then have any two.
-const OPTIONAL_SHARE: f64 = 0.7;
+/// A run has few of its optional operations or most of them. Some bugs need two operations, and others
+/// are hidden by an operation.
+const OPTIONAL_SHARES: [f64; 2] = [0.35, 0.8];
 
 /// The part of a system that a workload uses. Workloads of one feature mostly send the same requests.
 fn feature(workload: &Workload) -> &'static str {
@@ -152,13 +153,13 @@ impl Wanted<'_> {
         chooser: &Chooser<'_>,
         rng: &mut ChaCha8Rng,
     ) -> RunSpec {
+        let share = OPTIONAL_SHARES[rng.random_range(0..OPTIONAL_SHARES.len())];
         let mut with = Vec::new();
         let mut without =
             Vec::from_iter(self.space.without_operations.iter().flat_map(|names| names.split(',')));
         for &workload in workloads {
             for name in workload.optional_operations().iter().map(|optional| optional.name) {
-                let is_on =
-                    rng.random_bool(OPTIONAL_SHARE) && chooser.allows(&operation(workload, name));
+                let is_on = rng.random_bool(share) && chooser.allows(&operation(workload, name));
                 if !without.contains(&name) {
                     if is_on { &mut with } else { &mut without }.push(name);
                 }

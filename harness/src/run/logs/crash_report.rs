@@ -63,7 +63,7 @@ struct Place {
 }
 
 impl CrashReport {
-    /// `function` is the last frame of a Python traceback, which stands before `first`.
+    /// `function` is the innermost frame of a stack trace that stands before `first`.
     pub(super) fn parse(first: &str, following: &[String], function: Option<&str>) -> CrashReport {
         if let Some(report) = rust(first, following).or_else(|| c_assertion(first)) {
             return report;
@@ -155,6 +155,15 @@ fn java_frame(lines: &[String]) -> Option<Place> {
         let (function, file) = line.trim().strip_prefix("at ")?.split_once('(')?;
         own_frame(function.rsplit('/').next()?, file.split(')').next()?)
     })
+}
+
+/// The function that threw the root cause of a Java stack trace, if only a few last words follow it.
+pub(super) fn last_java_function(lines: &[String]) -> Option<String> {
+    const LAST_WORDS_MAX: usize = 3;
+    let is_frame = |line: &String| line.starts_with(char::is_whitespace);
+    let end = lines.len() - lines.iter().rev().take(LAST_WORDS_MAX + 1).position(is_frame)?;
+    let start = lines[..end].iter().rposition(|line| !is_frame(line))?;
+    Some(java_frame(&lines[start..end])?.name)
 }
 
 /// `#0 0x4f in append /src/log.c:12`; ThreadSanitizer leaves out the address.

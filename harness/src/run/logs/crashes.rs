@@ -10,7 +10,7 @@ use report::log_lines::{self, Line};
 use report::words::shorten;
 use systems::LogRules;
 
-use super::crash_report::{CrashReport, LINES_MAX};
+use super::crash_report::{CrashReport, LINES_MAX, last_java_function};
 use super::expected_errors::Expected;
 use super::node_logs::{CONTINUED, RAISED_IN, SENTENCE_MAX, plain};
 use crate::failure::{CRASH, Failure, Signature};
@@ -31,7 +31,7 @@ enum Severity {
 struct Passage {
     first: Line,
     following: Vec<String>,
-    /// The last frame of the Python traceback before it.
+    /// The innermost frame of the stack trace before it.
     function: Option<String>,
 }
 
@@ -164,7 +164,13 @@ fn last_words(log: &Path, from: u64, is_on_purpose: bool) -> Option<Passage> {
     };
     let plain =
         lines.iter().rev().take(2).find(is_error).or(lines.last()).filter(|_| is_on_purpose);
-    last.or_else(|| Some(Passage::new(plain?.clone(), &reader)))
+    last.or_else(|| {
+        let mut passage = Passage::new(plain?.clone(), &reader);
+        passage.function = passage.function.or_else(|| {
+            last_java_function(&Vec::from_iter(lines.iter().map(|line| line.text.clone())))
+        });
+        Some(passage)
+    })
 }
 
 /// The failure of a node whose child process has crashed.
@@ -233,6 +239,18 @@ mod tests {
         let structured = r#"{"level":"fatal","ts":1,"msg":"no start","error":"bad wal"}"#;
         assert_eq!(cause(structured).unwrap(), "fatal: no start: bad wal");
         assert_eq!(cause("[ERROR] no leader\nstarted\nserving\n").unwrap(), "serving");
+    }
+
+    #[test]
+    fn exits_with_the_same_words_differ_by_the_java_exception_just_before() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let location = |between: usize| {
+            let trace = "a.Failed\n\tat a.Main.run(Main.java:1)\nCaused by: a.Eof\n\tat a.Log.open(Log.java:2)\n";
+            std::fs::write(&log, format!("{trace}{}exiting\n", "serving\n".repeat(between)))
+                .unwrap();
+            of_exit(NodeId(1), Some(1), log.path(), 0).signature.location
+        };
+        assert_eq!([1, 9].map(location), [Some("a.Log.open".to_owned()), None]);
     }
 
     #[test]

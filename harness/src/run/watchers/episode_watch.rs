@@ -8,7 +8,7 @@ use nemesis::sequence::{Healed, Sequence};
 use report::results::RunFacts;
 use report::words;
 use systems::System;
-use tokio::time::{sleep_until, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 use workloads::checker::Check;
 
 use super::replica_watch::Compared;
@@ -20,6 +20,7 @@ use crate::run::prepare::resolved::ResolvedRun;
 
 /// Time between a recovery and the postponed episode, in which `--bursts` can start operations.
 const NOTICE: Duration = Duration::from_millis(20);
+const CRASH_POLL: Duration = Duration::from_secs(2);
 
 /// The episodes of a run, and what was seen after them.
 pub(in crate::run) struct EpisodeWatch<'a> {
@@ -116,6 +117,10 @@ impl<'a> EpisodeWatch<'a> {
                 // An event of the episode may come late, and begin another fault.
                 _ = unconfirmed.changed() => continue,
                 measured = recovery => measured,
+                // The end of the run waits for the rest of the limit, without the cost of a load.
+                () = crash(cluster), if self.awaited.is_some() && self.options.spec.await_recovery => {
+                    return self.proof.end_load();
+                }
             };
             if recovery.time.is_none() {
                 self.failed = Some(recovery);
@@ -191,6 +196,16 @@ async fn begin_episodes(
         }
     }
     delay
+}
+
+/// Returns once a node is down for good.
+async fn crash(cluster: &Cluster) {
+    loop {
+        sleep(CRASH_POLL).await;
+        if cluster.has_crashed_node() {
+            return;
+        }
+    }
 }
 
 fn nanoseconds(healed: Healed) -> u64 {

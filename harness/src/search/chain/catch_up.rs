@@ -16,7 +16,7 @@ use sealed::triggers::{Effect, Trigger, Whose};
 use super::episode::{Cluster, Episode, MOMENT, step};
 use super::faults::{COMMAND, SNAPSHOT};
 
-/// Time for the snapshots of the other nodes. Reconnecting and installing take about as long each.
+/// Time for the snapshots of the other nodes. An installation takes about as long.
 const COMPACTION: Duration = Duration::from_millis(1_500);
 /// The installation of a snapshot takes about so many syncs.
 const SYNCS: u64 = 5;
@@ -49,7 +49,8 @@ pub(super) fn draw(cluster: &Cluster<'_>, is_plain: bool, rng: &mut ChaCha8Rng) 
     ));
     episode.is_catch_up = true;
     // The load goes on while the node catches up, also in the last episode of a run.
-    episode.length += COMPACTION * 2;
+    // After a partition, TCP first backs off for some seconds.
+    episode.length += COMPACTION * if kind == "partition" { 4 } else { 1 };
     let mut trigger = Trigger::after(Kind::Sync);
     trigger.whose = Some(Whose::Same);
     trigger.number = rng.random_range(1..=SYNCS);

@@ -48,6 +48,21 @@ impl Cluster {
         failures
     }
 
+    /// Whether a node has exited by itself, and will not be started again. SIGKILL does not count, because
+    /// it may come from a triggered fault that is not known yet.
+    pub(in crate::run) fn has_crashed_node(&self) -> bool {
+        let _turn = self.restarting.lock();
+        self.nodes.iter().any(|&node| {
+            let ProcessState::Gone { status: Some(status) } = self.platform.process().state(node)
+            else {
+                return false;
+            };
+            status != 128 + nix::libc::SIGKILL
+                && !self.killed().contains(&node)
+                && !self.has_expected_end(node)
+        })
+    }
+
     fn exit_failure(&self, node: NodeId, status: Option<i32>) -> Failure {
         let from = self.log_starts.lock().get(&node).copied().unwrap_or(0);
         crashes::of_exit(node, status, &self.log(node), from)
