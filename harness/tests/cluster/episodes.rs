@@ -1,12 +1,13 @@
 //! Faults in episodes, and steps that name the leader or the node of the step before.
 
-use test_runner::Requirement::SealedWorld;
+use test_runner::Requirement::{Etcd, SealedWorld};
 use test_runner::Test;
 
-use crate::events::{STORE, run};
+use crate::events::{STORE, history, run};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
+Test::new("episodes::the_load_ends_once_a_node_is_down_for_good", &[SealedWorld, Etcd], the_load_ends_once_a_node_is_down_for_good),
         Test::new(
             "episodes::an_episode_can_wait_for_the_recovery",
             &[SealedWorld],
@@ -116,4 +117,15 @@ fn a_run_that_stops_early_is_the_same_until_then() {
     let short = history(" --stop-at=2500ms");
     assert!(short.len() * 4 < whole.len() * 3);
     assert_eq!(short[..whole.len() / 3], whole[..whole.len() / 3]);
+}
+
+/// The member loses its unsynced folder, and refuses to start.
+fn the_load_ends_once_a_node_is_down_for_good() {
+    let disks = "--disk-model=posix --first-start=unsynced";
+    let limits = "--time-limit=4s --recovery-limit=15s";
+    let steps = ["1s for 200ms: power-loss one", "3s for 200ms: pause one"];
+    let (dir, ended) = run(&format!("{STORE} --system=etcd --await-recovery {disks} {limits}"), &steps, 1);
+    assert!(ended.stdout.contains("did not recover"), "{}", ended.stdout);
+    let mut times = history(&dir.only_run()).into_iter().filter_map(|event| event["time"].as_u64());
+    assert!(!times.any(|time| (8..14).contains(&(time / 1_000_000_000))));
 }

@@ -63,7 +63,7 @@ pub(crate) fn run(options: &str, steps: &[&str], code: i32) -> (TestFolder, Ende
     (dir, ended)
 }
 
-fn history(run: &RunFolder) -> Vec<Value> {
+pub(crate) fn history(run: &RunFolder) -> Vec<Value> {
     let text = run.text("history.jsonl");
     text.lines().map(|line| serde_json::from_str(line).expect("each line is an object")).collect()
 }
