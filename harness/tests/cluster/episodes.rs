@@ -7,7 +7,11 @@ use crate::events::{STORE, history, run};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-Test::new("episodes::the_load_ends_once_a_node_is_down_for_good", &[SealedWorld, Etcd], the_load_ends_once_a_node_is_down_for_good),
+        Test::new(
+            "episodes::the_load_ends_once_a_node_is_down_for_good",
+            &[SealedWorld, Etcd],
+            the_load_ends_once_a_node_is_down_for_good,
+        ),
         Test::new(
             "episodes::an_episode_can_wait_for_the_recovery",
             &[SealedWorld],
@@ -124,7 +128,8 @@ fn the_load_ends_once_a_node_is_down_for_good() {
     let disks = "--disk-model=posix --first-start=unsynced";
     let limits = "--time-limit=4s --recovery-limit=15s";
     let steps = ["1s for 200ms: power-loss one", "3s for 200ms: pause one"];
-    let (dir, ended) = run(&format!("{STORE} --system=etcd --await-recovery {disks} {limits}"), &steps, 1);
+    let (dir, ended) =
+        run(&format!("{STORE} --system=etcd --await-recovery {disks} {limits}"), &steps, 1);
     assert!(ended.stdout.contains("did not recover"), "{}", ended.stdout);
     let mut times = history(&dir.only_run()).into_iter().filter_map(|event| event["time"].as_u64());
     assert!(!times.any(|time| (8..14).contains(&(time / 1_000_000_000))));

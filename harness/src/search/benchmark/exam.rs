@@ -42,6 +42,9 @@ struct Bug {
     #[serde(default)]
     without: BTreeSet<String>,
     nodes: Option<u16>,
+    /// Whether no other defect has its failures.
+    #[serde(default)]
+    unmistakable: bool,
     failures: Vec<Signature>,
     #[serde(default)]
     consequences: Vec<Signature>,
@@ -83,7 +86,7 @@ impl Bug {
             && (self.nodes.is_none() || self.nodes == run.conditions.nodes);
         lists(&self.failures, failure)
             && had.meet(&needs)
-            && (is_unambiguous || failure.message.is_some())
+            && (is_unambiguous || self.unmistakable || failure.message.is_some())
     }
 
     fn is_logged_in(&self, run: Option<&Path>) -> bool {

@@ -382,7 +382,7 @@ fn each_feature_soon_meets_a_catch_up_and_most_runs_have_three_nodes() {
     let mut corpus = Corpus::default();
     let mut missing = example("feature:leases feature:transactions operation:watches/future-watch");
     let mut usual = 0;
-    for _ in 0..30 {
+    for _ in 0..60 {
         let job = search.step(&mut corpus, &NONE);
         let switches = search.ended(&job.name).unwrap().switches;
         if example("fault:catch-up setting:--snapshot-entries=20").is_subset(&switches) {
@@ -390,7 +390,7 @@ fn each_feature_soon_meets_a_catch_up_and_most_runs_have_three_nodes() {
         }
         usual += usize::from(job.spec.nodes == 3);
     }
-    assert!(missing.is_empty() && usual > 15, "{missing:?}, {usual}");
+    assert!(missing.is_empty() && usual > 30, "{missing:?}, {usual}");
 }
 
 #[test]

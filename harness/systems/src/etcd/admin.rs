@@ -220,7 +220,7 @@ impl Operators {
         Operators { snapshot_entries, silent_since: Mutex::default() }
     }
 
-    /// A silent member or else the member that is furthest behind, and the least number of entries that it lacks.
+    /// A silent member or else the member that is furthest behind, and the entries that it surely lacks.
     fn last(
         &self,
         nodes: &Addresses,
