@@ -178,7 +178,7 @@ fn changes_after_the_last_fault() {
 fn a_search_without_verdicts() {
     let dir = folder_with("no-cas");
     let reason = "register had no valid run in";
-    expect(&dir, 2, &format!("{HUNT} --world=sealed --budget=4s"), reason);
+    expect(&dir, 2, &format!("{HUNT} --world=sealed --budget=4s --grace=2m"), reason);
     let night = night(&dir, "hunt", "hunt.json");
     for file in ["index.html", "summary.md", "junit.xml"] {
         assert!(text(&night.join(file)).contains(reason), "{file}");

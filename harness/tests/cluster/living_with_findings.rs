@@ -260,7 +260,7 @@ fn a_left_out_operation_is_not_tested() {
     let accept = "accept results/latest --issue https://example.org/7";
     assert_has(&project.expect(254, accept, &[]).stderr, &["--leave-out"]);
     project.expect(0, accept, &["--leave-out", "operation:cas"]);
-    let hunted = project.expect(0, &format!("{HUNT} --budget 4s"), &[]);
+    let hunted = project.expect(0, &format!("{HUNT} --budget 4s --grace 2m"), &[]);
     assert_has(
         &hunted.stdout,
         &["no longer tested: the operation cas", "its scenario still fails"],
@@ -286,7 +286,7 @@ fn a_setting_that_never_starts_fails() {
     let finding = project.night("results/hunt").join("findings/1.toml").display().to_string();
     project.expect(1, "confirm", &[&finding]);
     project.expect(0, "accept --issue 7 --leave-out setting:engine=new", &[&finding]);
-    project.expect(0, &format!("{HUNT} --budget 4s"), &[]);
+    project.expect(0, &format!("{HUNT} --budget 4s --grace 2m"), &[]);
 }
 
 fn digests_of_a_running_cluster_count() {
