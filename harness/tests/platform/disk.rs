@@ -8,7 +8,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use platform::disk::{Disk, DiskConditions, NameRule, Syncs, Unsynced};
+use platform::disk::{BitRot, Disk, DiskConditions, NameRule, Syncs, Unsynced};
 use platform::{NodeCommand, NodeId, Platform, ProcessState};
 
 use crate::common::witness::eventually;
@@ -133,6 +133,18 @@ impl DiskScenario<'_> {
         ];
         assert_eq!(disk.last_loss().expect("a report").names, lost);
         assert!(!path("fifo").exists());
+    }
+
+    /// A damage mounts the disk again, so the kernel has to look every name up.
+    pub(crate) fn a_stuck_disk_can_lose_power(&self) {
+        let disk = self.disk();
+        disk.undo_rot(&BitRot::default()).expect("mounts again");
+        disk.set_conditions(DiskConditions { syncs: Syncs::Stuck, ..DiskConditions::NONE }, 1);
+        let stuck = disk.probe_sync().expect("starts");
+        assert!(stuck.wait(HANGS).is_none());
+        let loss = std::thread::spawn(move || disk.lose_power(Unsynced::Lost));
+        assert!(stuck.wait(ENDS).is_some());
+        loss.join().expect("does not panic").expect("loses power");
     }
 
     /// The disk has the configured space, errors and delays, and works as before afterwards.

@@ -97,6 +97,7 @@ pub(crate) fn run(name: &str, folder: &Path) {
         "disk_power_is_lost" => scenario.disk().power_is_lost(),
         "disk_special_files_come_and_go" => scenario.disk().special_files_come_and_go(),
         "disk_conditions_come_and_go" => scenario.disk().conditions_come_and_go(),
+        "disk_stuck_can_lose_power" => scenario.disk().a_stuck_disk_can_lose_power(),
         "disk_nobody_waits_for_ever" => scenario.disk().nobody_waits_for_ever(),
         "count_interrupts" => count_interrupts(),
         hold if hold.starts_with("hold_") => scenario.hold(),

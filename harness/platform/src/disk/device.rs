@@ -13,6 +13,9 @@ pub trait Device: Send + Sync {
     /// Detaches it, and drops all open requests.
     fn unmount(&self) -> Result<(), PlatformError>;
 
+    /// Ends the syncs that hang, without making anything durable.
+    fn abandon_syncs(&self) {}
+
     /// Checks that it is mounted and works.
     fn check_mounted(&self) -> Result<(), PlatformError>;
 

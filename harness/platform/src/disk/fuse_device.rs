@@ -74,6 +74,10 @@ impl Device for FuseDevice {
         Ok(())
     }
 
+    fn abandon_syncs(&self) {
+        self.shared.abandon_syncs();
+    }
+
     fn check_mounted(&self) -> Result<(), PlatformError> {
         let mut mounted = self.mounted();
         let why = match mounted.take_if(|mounted| !mounted.is_served()) {

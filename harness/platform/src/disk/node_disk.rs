@@ -170,6 +170,8 @@ impl Disk {
     fn lose_power_with_probe(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
         self.check_mounted()?;
         let probe = self.root().join(PROBE);
+        // While a sync of the root hangs, the kernel lets nobody look the probe up.
+        self.device.abandon_syncs();
         self.overwrite_probe(FLEETING).map_err(os("write", &probe))?;
         self.device.unmount()?;
         let loss = self.device.lose_power(unsynced)?;
