@@ -1,8 +1,8 @@
-//! Descriptions of a user that name a protocol, with real servers.
+//! Descriptions that name a protocol, with real servers.
 
 use std::fs;
 
-use test_runner::Requirement::{Namespaces, Redis};
+use test_runner::Requirement::{Namespaces, Nats, Redis, SealedWorld};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -18,6 +18,11 @@ pub(crate) fn tests() -> Vec<Test> {
             "a_described_redis_without_a_log_loses_writes",
             &[Namespaces, Redis],
             forgetful_redis,
+        ),
+        Test::new(
+            "a_nats_that_does_not_recover_is_asked_for_its_reason",
+            &[SealedWorld, Nats],
+            nats_with_a_full_disk,
         ),
     ]
 }
@@ -59,4 +64,12 @@ fn forgetful_redis() {
     let lost =
         |line: &str| line.contains("Invalid") && line.contains("set-full") && line.contains("lost");
     assert!(ended.stdout.lines().any(lost), "{}", ended.stdout);
+}
+
+fn nats_with_a_full_disk() {
+    let options = "--system=nats --world=sealed --nodes=3 --workload=set --rate=20 --seed=1 \
+                   --time-limit=6s --recovery-limit=10s --faults=none --step";
+    let arguments = Vec::from_iter(options.split(' ').chain(["1s for 3s: disk-full n3"]));
+    let ended = TestFolder::new().expect_run(3, &arguments);
+    assert!(ended.stdout.contains("n3 does not serve (JetStream not enabled"), "{}", ended.stdout);
 }

@@ -156,6 +156,16 @@ impl System for Nats {
                 && (self.access.space().is_some() || has_caught_up(address).await)
         })
     }
+
+    fn refusal(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async move {
+            if self.access.space().is_some() {
+                return None;
+            }
+            let error = monitoring::health_error(monitor(address));
+            tokio::time::timeout(SERVES_PATIENCE, error).await.ok()?
+        })
+    }
 }
 
 /// Creates the stream unless it exists. Returns whether that succeeded.

@@ -47,6 +47,13 @@ pub(super) async fn is_healthy(monitor: SocketAddr) -> bool {
     get(monitor, "/healthz").await.is_ok_and(|(status, _)| status == 200)
 }
 
+/// The reason for which the server reports that it is not healthy; none if it gives no reason.
+pub(super) async fn health_error(monitor: SocketAddr) -> Option<String> {
+    let (_, body) = get(monitor, "/healthz").await.ok()?;
+    let body: Json = serde_json::from_str(&body).ok()?;
+    body["error"].as_str().map(str::to_owned)
+}
+
 /// Whether the server's own replica answers reads. Until it has caught up, other replicas answer in
 /// its place.
 pub(super) async fn answers_reads(monitor: SocketAddr) -> bool {
