@@ -154,6 +154,12 @@ struct Group<'a> {
     name: &'a str,
 }
 
+/// The first two folders of a path such as `./state/1/files/CURRENT`, so that a deep tree is one group.
+fn upper_folders(path: &str) -> &str {
+    let ends = path.match_indices('/').map(|(position, _)| position);
+    &path[..ends.take(3).last().unwrap_or(0)]
+}
+
 impl<'a> Opening<'a> {
     fn group(&self) -> Group<'a> {
         let Opening { site, window, cause } = *self;
@@ -163,7 +169,7 @@ impl<'a> Opening<'a> {
         }
         let name = match site.kind {
             Kind::Call => functions::module(&site.name).split("::").next().unwrap_or_default(),
-            kind if kind.is_of_file() => site.name.rsplit_once('/').unwrap_or_default().0,
+            kind if kind.is_of_file() => upper_folders(&site.name),
             _ => "",
         };
         Group { class: Class { window, kind }, name }
