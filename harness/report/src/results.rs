@@ -8,6 +8,7 @@ use serde_json::Value;
 use workloads::checker::{Check, Verdict};
 
 use crate::coverage::CoverageCell;
+use crate::figures::leader_of;
 use crate::numbers::{
     Availability, FaultCounts, FaultRecovery, FaultWindow, FunctionCounts, LatencyRow, Recovery,
     Series,
@@ -178,12 +179,14 @@ pub struct RoleSample {
     pub nodes: BTreeMap<NodeId, NodeRole>,
 }
 
-/// The times at which another node was first seen to lead.
+/// The times at which another node was first seen to lead. A system in which several nodes lead from
+/// the start has no elections.
 pub fn elections(roles: &[RoleSample]) -> Vec<u64> {
-    let leader = |sample: &RoleSample| {
-        let leaders = sample.nodes.iter().filter(|(_, it)| it.leads());
-        leaders.max_by_key(|(_, it)| it.term).map(|(node, _)| (sample.time, *node))
-    };
+    let first_claim = roles.iter().find(|sample| sample.nodes.values().any(NodeRole::leads));
+    if first_claim.and_then(leader_of).is_none() {
+        return Vec::new();
+    }
+    let leader = |sample: &RoleSample| Some((sample.time, leader_of(sample)?));
     let mut leaders: Vec<_> = roles.iter().filter_map(leader).collect();
     leaders.dedup_by_key(|(_, node)| *node);
     leaders.iter().skip(1).map(|(time, _)| *time).collect()
@@ -244,4 +247,27 @@ pub struct Results {
     pub series: Series,
     /// Facts recorded by the runner, so that the report can be regenerated from the files.
     pub facts: RunFacts,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn changes(samples: &[&[&str]]) -> Vec<u64> {
+        let sample = |(time, roles): (u64, &&[&str])| {
+            let role =
+                |role: &&str| NodeRole { role: (*role).to_owned(), term: 0, committed: None };
+            RoleSample { time, nodes: (1..).map(NodeId).zip(roles.iter().map(role)).collect() }
+        };
+        elections(&Vec::from_iter((0..).zip(samples).map(sample)))
+    }
+
+    #[test]
+    fn nodes_that_all_lead_have_no_elections() {
+        assert_eq!(
+            changes(&[&["leader", "follower"], &["leader"; 2], &["follower", "leader"]]),
+            [2]
+        );
+        assert_eq!(changes(&[&["leader"; 2], &["leader"], &["follower", "leader"]]), [0; 0]);
+    }
 }

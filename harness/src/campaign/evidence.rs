@@ -67,7 +67,7 @@ fn read(run: &Path, results: Option<&Results>) -> Evidence {
             .extract_if(.., is_slow_start)
             .map(|failure| Gap::new(GapKind::Missed, START, failure.check.summary)),
     );
-    let early = failures.iter().filter_map(|failure| early(failure, &faults)).collect();
+    let early = failures.iter().flat_map(|failure| early(failure, &faults)).collect();
     let mut failures = Vec::from_iter(failures.into_iter().map(|failure| failure.signature));
     let unhealed =
         faults.iter().find(|fault| fault.installed_time.is_some() && fault.healed_time.is_none());
@@ -92,17 +92,18 @@ fn read(run: &Path, results: Option<&Results>) -> Evidence {
     Evidence { conditions: conditions.unwrap_or_default(), failures, early, gaps }
 }
 
-fn early(failure: &Failure, faults: &[FaultRecord]) -> Option<EarlyFailure> {
+fn early(failure: &Failure, faults: &[FaultRecord]) -> Vec<EarlyFailure> {
+    let beginnings = failures::beginnings(faults);
     let begun_by = |time: u64| {
-        // A fault may act between its planned time and the time of its record.
-        let begun = faults.iter().filter(|fault| {
-            fault.installed_time.is_some_and(|at| at.min(fault.planned_time) <= time)
-        });
-        BTreeSet::from_iter(begun.filter_map(|fault| FaultClass::of(&fault.kind)))
+        let begun = beginnings.iter().filter(|(_, beginning)| **beginning <= time);
+        BTreeSet::from_iter(begun.map(|(class, _)| *class))
     };
-    let faults = begun_by(failure.proved_at()?);
-    (faults != begun_by(u64::MAX))
-        .then(|| EarlyFailure { failure: failure.signature.clone(), faults })
+    let at = |signature: Option<Signature>, time: Option<u64>| {
+        let early = EarlyFailure { failure: signature?, faults: begun_by(time?) };
+        (early.faults.len() < beginnings.len()).then_some(early)
+    };
+    let proved = at(Some(failure.signature.clone()), failure.proved_at());
+    proved.into_iter().chain(at(failure.signature.as_stale_read(), failure.violated_by)).collect()
 }
 
 /// Whether an operation has succeeded since the end of the faults.

@@ -83,12 +83,15 @@ impl Faults {
 }
 
 impl Evidence {
-    /// The settings of the run, and the faults that can have a part in each of these failures.
+    /// The settings of the run, and the faults that can have a part in each of these failures. A loss
+    /// looks like a stale read at first, so it counts from the first stale read of its workload.
     pub(crate) fn had_before(&self, failures: &[Signature]) -> Needs {
         let mut had = self.conditions.had.clone();
-        for early in
-            self.early.iter().filter(|early| failures.iter().any(|own| own.names(&early.failure)))
-        {
+        let stale_reads = Vec::from_iter(failures.iter().filter_map(Signature::as_stale_read));
+        let is_given = |early: &&EarlyFailure| {
+            failures.iter().chain(&stale_reads).any(|own| own.names(&early.failure))
+        };
+        for early in self.early.iter().filter(is_given) {
             had.faults.retain(|class| early.faults.contains(class));
         }
         had

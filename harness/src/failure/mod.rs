@@ -70,20 +70,24 @@ pub(crate) struct Failure {
     /// The offset of the line that reports a crash, in the log of its node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) log_offset: Option<u64>,
+    /// A time by which the history had already violated linearizability, if its example ends after a
+    /// further class of fault began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) violated_by: Option<u64>,
 }
 
 impl Failure {
     /// A failure that no operations show.
     pub(crate) fn new(signature: Signature, node: Option<NodeId>, sentence: String) -> Failure {
         let check = Check::new(&signature.check, Verdict::Invalid, sentence);
-        Failure { signature, node, span: None, check, log_offset: None }
+        Failure { signature, node, span: None, check, log_offset: None, violated_by: None }
     }
 
     /// The failure that the first example of this check shows.
     pub(crate) fn shown_by(signature: Signature, mut check: Check) -> Failure {
         check.anomalies.truncate(1);
         check.counterexamples.truncate(1);
-        let mut failure = Failure { signature, node: None, span: None, check, log_offset: None };
+        let mut failure = Failure { check, ..Failure::new(signature, None, String::new()) };
         failure.span =
             CounterexampleOperation::span(failure.operations()).map(|(from, to)| from..to);
         failure.node =

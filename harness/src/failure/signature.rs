@@ -115,6 +115,13 @@ impl Signature {
         std::iter::once(self.clone()).chain(milder.map(with)).collect()
     }
 
+    /// The mildest violation of linearizability in its workload; none if it is no such violation.
+    pub(crate) fn as_stale_read(&self) -> Option<Signature> {
+        let is_violation =
+            self.is_stale_read() || self.anomaly.as_deref() == Some(NOT_LINEARIZABLE);
+        is_violation.then(|| Signature { anomaly: Some(STALE_READ.to_owned()), ..self.clone() })
+    }
+
     pub(crate) fn is_stale_read(&self) -> bool {
         self.anomaly.as_deref() == Some(STALE_READ)
     }

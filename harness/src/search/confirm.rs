@@ -161,7 +161,14 @@ impl Confirmer<'_> {
         if let Some((started, folder)) = started.zip(run.folder.as_ref())
             && let Ok(read) = RecordedRun::read(folder)
         {
-            self.corpus.learn_switches(&started, &read, &self.search.plan.space, &[], false);
+            self.corpus.learn_switches(
+                &started,
+                &read,
+                &self.search.plan.space,
+                &[],
+                Vec::new(),
+                false,
+            );
             let observed = sealed_world::observed(folder).ok();
             self.corpus.learn_faults(
                 &started,

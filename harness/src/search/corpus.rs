@@ -160,6 +160,7 @@ impl Corpus {
         run: &RecordedRun,
         space: &Space,
         failures: &[Failure],
+        tolerated: Vec<Seen>,
         has_installed_snapshot: bool,
     ) {
         let Started { trial, switches, .. } = started;
@@ -185,7 +186,7 @@ impl Corpus {
             Seen::new(failure.signature.clone(), shown, &had)
         });
         // An operation that was refused may still cause a failure.
-        self.steering.add_run(&had, &Vec::from_iter(seen));
+        self.steering.add_run(&had, &Vec::from_iter(seen.chain(tolerated)));
         // A failure may hide what the other switches have caused.
         if !failures.is_empty() {
             return;

@@ -51,6 +51,9 @@ struct FaultCounts {
     /// The faults that waited for an event in vain, and the other faults that were skipped.
     missed_events: u64,
     skipped: u64,
+    /// The faults that began, but whose effect no probe has seen.
+    #[serde(default)]
+    unconfirmed: u64,
 }
 
 /// The combinations of one kind of fault that no run has reached.
@@ -80,6 +83,7 @@ impl Coverage {
                 None => self.counts.skipped += 1,
             }
         }
+        self.counts.unconfirmed += with(FaultOutcome::Indeterminate).count() as u64;
         let unconfirmed = with(FaultOutcome::Indeterminate).chain(with(FaultOutcome::Skipped));
         let skipped: BTreeMap<_, _> = unconfirmed.map(|fault| (&fault.kind, fault)).collect();
         for (kind, fault) in skipped {
@@ -133,6 +137,7 @@ impl Coverage {
         self.has_seen_installation |= other.has_seen_installation;
         self.counts.due += other.counts.due;
         self.counts.missed_events += other.counts.missed_events;
+        self.counts.unconfirmed += other.counts.unconfirmed;
         self.counts.skipped += other.counts.skipped;
         join_maps(&mut self.met, other.met, Extend::extend);
         join_maps(&mut self.skipped, other.skipped, |(runs, _), (other_runs, _)| {
@@ -155,9 +160,13 @@ impl Coverage {
         let changes = self
             .has_seen_leader
             .then(|| format!("; {} of the leader", words::counted(self.elections, "change")));
+        let unconfirmed = match self.counts.unconfirmed {
+            0 => String::new(),
+            count => format!(", {} had no confirmed effect", words::count(count)),
+        };
         (self.counts.due > 0).then(|| {
             format!(
-                "{due} were due, of which {skipped} were skipped and {missed} missed their event{}",
+                "{due} were due, of which {skipped} were skipped{unconfirmed} and {missed} missed their event{}",
                 changes.unwrap_or_default()
             )
         })

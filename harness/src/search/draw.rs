@@ -13,6 +13,7 @@ use super::chain::faults::{self, Choice};
 use super::chain::{self, Outline, Purpose};
 use super::corpus::Corpus;
 use super::load;
+use super::measured::SLOW_FACTOR;
 use super::plan::{Plan, Technique};
 use super::sites::{Sites, Window};
 use super::strategy::Started;
@@ -31,9 +32,6 @@ const OUTAGE_EVERY: u64 = 10;
 const FIRST_OUTAGE: u64 = 2;
 /// Their lengths in seconds, which take turns. They outlast timeouts of 10, 15, 30 and 60 s.
 const OUTAGES: [u64; 6] = [18, 35, 13, 18, 13, 65];
-/// A run lasts for at least so many failovers, and a real run for so many starts of its cluster. The
-/// recovery limit is at least as long.
-const SLOW_FACTOR: u32 = 3;
 /// With fewer operations per second, faults would meet none.
 const RATE_MIN: f64 = 10.0;
 
@@ -236,9 +234,7 @@ impl<'a> Draw<'a> {
             // With disks that can fail, a triggered fault can take the power.
             spec.disk_model = Some(DiskModel::Ext4);
         }
-        let slowest = corpus.measured.start().max(corpus.measured.failover());
-        spec.recovery_limit =
-            spec.recovery_limit.max(Duration::from_secs((slowest * SLOW_FACTOR).as_secs()));
+        spec.recovery_limit = spec.recovery_limit.max(corpus.measured.recovery_limit());
 
         let trial = Trial::drawn(space.choose(&spec, chooser, rng), space);
         let options = match purpose {

@@ -10,17 +10,19 @@ use report::assertions::Assertions;
 use report::node_log;
 use report::recorded_run::RecordedRun;
 
-use super::alone::{self, Alone};
+use super::alone::{self, Alone, Doubt};
 use super::behaviour::behaviour;
 use super::corpus::{REACHED, with_setup_of};
 use super::finding::{Finding, JudgedRun};
 use super::places::Places;
+use super::plan::Plan;
 use super::state::State;
 use super::status;
+use super::steering::Seen;
 use super::strategy::{Search, Started};
 use super::triage::Triage;
 use crate::campaign::jobs::{EndedJob, Job};
-use crate::failure::{CRASH, Evidence, Faults, START, Signature};
+use crate::failure::{CRASH, Evidence, Faults, RECOVERY, START, Signature};
 use crate::findings::accepted::Accepted;
 use crate::findings::green::{RETRIES_MAX, Standing};
 use crate::findings::groups::groups;
@@ -131,21 +133,34 @@ impl Intake {
         Ok(())
     }
 
+    fn doubt_about_recovery(&self, ended: &EndedJob, started: Option<&Started>) -> Option<Doubt> {
+        ended.evidence.failures.iter().find(|failure| failure.check == RECOVERY)?;
+        let Plan { space, places, .. } = &self.search.plan;
+        let spec = &ended.job.spec;
+        let run = ended.run.folder.as_deref().and_then(|folder| RecordedRun::read(folder).ok());
+        let measured = &self.state.corpus.measured;
+        let limit = run.map(|run| measured.recovery_limit_after(&run)).unwrap_or_default();
+        let is_drawn = started.is_some() && !ended.record.repetition;
+        if is_drawn && !space.names("recovery-limit") && limit > spec.recovery_limit {
+            return Some(Doubt::ShortLimit(limit));
+        }
+        (!spec.is_sealed() && *places != Places::Jobs(1)).then_some(Doubt::BusyMachine)
+    }
+
     /// Returns whether the run has to be made again alone.
     fn withhold_recovery(&mut self, ended: &mut EndedJob, started: Option<&Started>) -> bool {
-        if self.search.plan.places == Places::Jobs(1) {
-            return false;
-        }
+        let Some(doubt) = self.doubt_about_recovery(ended, started) else { return false };
         let remaining = self.accepted.remaining(&ended.evidence);
         let is_settled = |failure: &Signature| {
             !remaining.contains(failure)
                 || self.state.findings.counting().any(|known| known.occurrences.has(failure))
         };
-        let Some(job) = self.alone.withhold(ended, is_settled) else { return false };
-        let reason = "it missed its limit beside other runs, and was not repeated alone";
+        let Some(job) = self.alone.withhold(ended, doubt, is_settled) else { return false };
+        let reason = "it missed its limit, and the repetition that decides was not made";
         self.state.ledger().add(&alone::subject(job), &Standing::Missed(reason.to_owned()));
-        if let Some(started) = started {
-            self.search.adopt(job, started.clone());
+        if let Some(mut started) = started.cloned() {
+            started.trial.spec.recovery_limit = job.spec.recovery_limit;
+            self.search.adopt(job, started);
         }
         true
     }
@@ -369,11 +384,15 @@ impl Intake {
             &read.facts.roles,
             &installed,
         );
-        // An accepted failure costs nothing unless it can hide other failures.
         let mut avoided = self.accepted.remaining(evidence);
         avoided.extend(evidence.spoilers().cloned());
-        let mut recorded = failures::read(folder);
-        recorded.retain(|failure| avoided.contains(&failure.signature));
+        let (recorded, accepted): (Vec<_>, Vec<_>) = failures::read(folder)
+            .into_iter()
+            .partition(|failure| avoided.contains(&failure.signature));
+        let tolerated = groups(accepted).into_iter().filter_map(|group| {
+            let entry = self.accepted.entry_for(&group.lead.signature, evidence)?;
+            Some(Seen::tolerated(group.lead.signature, &entry.faults))
+        });
         // The other failures of a group are probably its consequences.
         let leads = Vec::from_iter(groups(recorded).into_iter().map(|group| group.lead));
         state.corpus.learn_switches(
@@ -381,6 +400,7 @@ impl Intake {
             &read,
             &self.search.plan.space,
             &leads,
+            tolerated.collect(),
             !installed.is_empty(),
         );
         let new =

@@ -49,7 +49,7 @@ fn operation(workload: &Workload, name: &str) -> Switch {
 }
 
 /// The names of all its operations. A test template has none, and counts as one operation.
-fn operations(workload: &'static Workload) -> impl Iterator<Item = &'static str> {
+pub(super) fn operations(workload: &'static Workload) -> impl Iterator<Item = &'static str> {
     let optional = workload.optional_operations().iter().map(|optional| optional.name);
     workload
         .required

@@ -2,6 +2,7 @@
 //! runs, the load, and the number of concurrent runs. Pure.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Duration;
 
 use nemesis::record::FaultRecord;
@@ -21,10 +22,13 @@ const SAMPLES_MAX: usize = 15;
 pub(super) const FAILOVER_MIN: Duration = Duration::from_secs(1);
 /// A system whose leader was away for so long without a successor has no automatic failover.
 const FAILOVER_MAX: Duration = Duration::from_secs(30);
+/// A run lasts for at least so many failovers, and a real run for so many starts of its cluster. The
+/// recovery limit is at least as long.
+pub(super) const SLOW_FACTOR: u32 = 3;
 /// The faults that take a leader away without a warning.
 const SILENT_OUTAGES: [&str; 3] = ["partition", "pause", "power-loss"];
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Samples(VecDeque<f64>);
 
 impl Samples {
@@ -49,7 +53,7 @@ impl Samples {
     }
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Measured {
     /// Seconds until a real cluster served.
@@ -62,11 +66,17 @@ pub(super) struct Measured {
     failovers_after_kills: Samples,
     /// The longest time for which the leader was away without a successor.
     longest_vacancy: Duration,
+    /// The longest time from the end of all faults until a node led again.
+    longest_election: Duration,
     has_one_leader: bool,
     /// Seconds that a successful operation took before the first fault of a run.
     latencies: Samples,
     /// The cores that a real run used.
     cores: Samples,
+}
+
+fn has_leader(sample: &RoleSample) -> bool {
+    sample.nodes.values().any(|role| role.leads())
 }
 
 impl Measured {
@@ -83,6 +93,7 @@ impl Measured {
 
     pub(super) fn add_history(&mut self, run: &RecordedRun) {
         self.add_failovers(&run.faults, &run.facts.roles);
+        self.add_elections(&run.faults, &run.facts.roles);
         let first_fault = run.faults.iter().filter_map(|fault| fault.installed_time).min();
         let calm =
             run.events.partition_point(|event| first_fault.is_none_or(|time| event.time < time));
@@ -132,7 +143,13 @@ impl Measured {
             let has_successor = |sample: &&RoleSample| {
                 sample.nodes.iter().any(|(node, role)| role.leads() && Some(*node) != leader)
             };
-            match roles.iter().filter(|sample| own.contains(&sample.time)).find(has_successor) {
+            // A failover may outlast its fault.
+            let later = faults.iter().filter_map(|other| other.installed_time);
+            let next_fault = later.filter(|time| *time >= own.end).min().unwrap_or(u64::MAX);
+            let during = roles.iter().filter(|sample| own.contains(&sample.time));
+            let mut after =
+                roles.iter().filter(|sample| (own.end..next_fault).contains(&sample.time));
+            match during.chain(after.find(|sample| has_leader(sample))).find(has_successor) {
                 Some(sample) => samples.add((sample.time - own.start) as f64 / 1e9),
                 None => {
                     self.longest_vacancy = self
@@ -141,6 +158,47 @@ impl Measured {
                 }
             }
         }
+    }
+
+    fn add_elections(&mut self, faults: &[FaultRecord], roles: &[RoleSample]) {
+        let mut lost_at = None;
+        for sample in roles {
+            if !has_leader(sample) {
+                lost_at.get_or_insert(sample.time);
+            } else if let Some(lost_at) = lost_at.take() {
+                self.add_election(faults, lost_at..sample.time);
+            }
+        }
+    }
+
+    fn add_election(&mut self, faults: &[FaultRecord], vacancy: Range<u64>) {
+        let has_begun =
+            |fault: &&FaultRecord| fault.installed_time.is_some_and(|time| time < vacancy.end);
+        let heals = faults.iter().filter(has_begun).map(|it| it.healed_time.unwrap_or(u64::MAX));
+        let took = vacancy.end.saturating_sub(heals.fold(vacancy.start, u64::max));
+        self.longest_election = self.longest_election.max(Duration::from_nanos(took));
+    }
+
+    /// The recovery limit in view of a run that has missed its own. If that run ends without a leader,
+    /// its election takes at least as long as it has waited.
+    pub(super) fn recovery_limit_after(&self, run: &RecordedRun) -> Duration {
+        let mut measured = self.clone();
+        measured.add_history(run);
+        let roles = &run.facts.roles;
+        let lost = roles.iter().rposition(has_leader).and_then(|last| roles.get(last + 1));
+        if let Some((lost, end)) = lost.zip(run.events.last()) {
+            measured.add_election(&run.faults, lost.time..end.time);
+        }
+        measured.recovery_limit()
+    }
+
+    /// The least recovery limit that is fair to this system. Until a failover is timed, any election
+    /// stands for it.
+    pub(super) fn recovery_limit(&self) -> Duration {
+        let is_timed = self.failovers.or(&self.failovers_after_kills).time().is_some();
+        let election = if is_timed { Duration::ZERO } else { self.longest_election };
+        let slowest = self.start().max(self.failover()).max(election);
+        Duration::from_secs((slowest * SLOW_FACTOR).as_secs())
     }
 
     pub(super) fn start(&self) -> Duration {
@@ -222,6 +280,28 @@ mod tests {
         assert_eq!(failover(&[pause("n1", 40)], "primary"), 21);
         assert_eq!(failover(&[pause("n2", 40)], "primary"), 1);
         assert_eq!(failover(&[pause("n1", 40), pause("n2", 20)], "primary"), 1);
+    }
+
+    /// The cluster has no leader from second 2 to second 41.
+    fn slow_election(faults: &[FaultRecord]) -> Measured {
+        let roles: Vec<RoleSample> = from_value(json!([
+            { "time": 0, "nodes": { "n1": { "role": "leader", "term": 1 }, "n2": { "role": "follower", "term": 1 } } },
+            { "time": 2 * SECOND, "nodes": { "n1": { "role": "follower", "term": 1 } } },
+            { "time": 41 * SECOND, "nodes": { "n2": { "role": "leader", "term": 2 } } },
+        ])).unwrap();
+        let mut measured = Measured::default();
+        measured.add_failovers(faults, &roles);
+        measured.add_elections(faults, &roles);
+        measured
+    }
+
+    #[test]
+    fn a_failover_that_outlasts_its_fault_sets_the_recovery_limit() {
+        let of_leader = slow_election(&[pause("n1", 3)]);
+        assert_eq!(of_leader.failover().as_secs(), 40);
+        assert_eq!(of_leader.recovery_limit().as_secs(), 120);
+        let of_all = slow_election(&[pause("n1", 3), pause("n2", 5)]);
+        assert_eq!(of_all.recovery_limit().as_secs(), 3 * 36);
     }
 
     #[test]

@@ -16,10 +16,10 @@ use super::plan::{Common, Plan, Technique};
 use super::scope::Scope;
 use super::space::Space;
 use super::state::State;
-use super::{GROUP, HuntSpec, Hunted, preflight};
+use super::{GROUP, HuntSpec, Hunted, load, preflight};
 use crate::campaign::shards::privileges::Needs;
 use crate::campaign::shards::{ShardRecord, ShardRun};
-use crate::findings::accepted::Accepted;
+use crate::findings::accepted::{Accepted, LeftOut};
 use crate::findings::expected::EntryReport;
 use crate::run::World;
 
@@ -171,6 +171,13 @@ fn leave_out_triggers(
             let is_conditional =
                 entry.leaves_out_only_faults() && (nodes_min > 1 || !settings.is_empty());
             for part in &entry.leave_out {
+                if !is_known(part, space) {
+                    let label = entry.label();
+                    let name = output::one_line(&part.words());
+                    output::note(&format!(
+                        "warning: {label} leaves out {name}; check its spelling"
+                    ));
+                }
                 if is_conditional {
                     space.exclude(part, &settings, nodes_min);
                     continue;
@@ -189,6 +196,16 @@ fn leave_out_triggers(
         report.add_to(&mut state.acceptance.entries);
     }
     Ok(applying)
+}
+
+/// False for a name that no workload declares. A workload may still make such an operation now and then.
+fn is_known(part: &LeftOut, space: &Space) -> bool {
+    let mut workloads = workloads::registry::all().chain(space.description.offered_workloads());
+    match part {
+        LeftOut::Workload(name) => workloads.any(|workload| workload.name == name),
+        LeftOut::Operation(name) => workloads.flat_map(load::operations).any(|own| own == name),
+        LeftOut::Fault(_) | LeftOut::Setting(_) => true,
+    }
 }
 
 /// The command that continues a search, with the options that its state does not keep.
@@ -250,7 +267,15 @@ fn begin(spec: &HuntSpec, results: &Nights) -> Result<(Subject, State), BadUsage
 /// description.
 fn continued(folder: &Path, spec: &HuntSpec) -> Result<(Subject, State), BadUsage> {
     let mut state = State::read(folder)?;
-    state.scope = spec.scope.or(&state.scope);
+    let scope = spec.scope.or(&state.scope);
+    if spec.budget.is_zero() && scope != state.scope {
+        return Err(BadUsage(
+            "--budget 0s makes no runs, so it cannot test other programs, workloads or faults\n\
+             hint: a larger --budget"
+                .to_owned(),
+        ));
+    }
+    state.scope = scope;
     state.scope.programs.iter().for_each(|folder| systems::use_programs(folder));
     let out = &spec.out;
     let subject = match spec.adapter.as_deref().or(state.adapter.as_deref()) {

@@ -4,8 +4,11 @@
 //! suspects mostly leaves out one of them, and keeps the rest, because other defects are often near. If
 //! the failure comes again, that switch is no suspect any more. Prime suspects are avoided whatever the
 //! rest of a run is, until the failure comes without them.
+//!
+//! An accepted failure that leaves its run valid is avoided only now and then. Another defect may cause
+//! the same failure without its trigger, and would be excused in every run with that trigger.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::FaultClass;
 use rand::RngExt;
@@ -18,6 +21,8 @@ use crate::failure::Signature;
 
 /// Most failures that are remembered. A system may crash with other words each time.
 const FAILURES_MAX: usize = 200;
+/// The share of the runs that avoid a tolerated failure.
+const TOLERATED_SHARE: f64 = 0.3;
 pub(super) const HARSH_DISKS: &str = "--disk-model=posix";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -28,6 +33,8 @@ struct Known {
     /// Number of runs with the failure, and of the runs that had all suspects without it.
     failed: u32,
     passed: u32,
+    #[serde(default)]
+    is_tolerated: bool,
 }
 
 impl Known {
@@ -41,6 +48,7 @@ impl Known {
 pub(super) struct Seen {
     signature: Signature,
     prime_suspects: Switches,
+    is_tolerated: bool,
 }
 
 impl Seen {
@@ -54,7 +62,19 @@ impl Seen {
         of_disks.extend(had.get(&Kind::Setting.named("--first-start=unsynced")).cloned());
         let prime_suspects =
             if shown.is_empty() && of_disks.is_subset(had) { of_disks } else { shown };
-        Seen { signature, prime_suspects }
+        Seen { signature, prime_suspects, is_tolerated: false }
+    }
+
+    /// An accepted failure that leaves its run valid. Its entry asks for these faults.
+    pub(super) fn tolerated(signature: Signature, faults: &BTreeSet<FaultClass>) -> Seen {
+        let classes = faults.iter().filter(|class| **class != FaultClass::Outage);
+        let prime_suspects = classes.map(|class| Kind::Class.named(class.words())).collect();
+        Seen { signature, prime_suspects, is_tolerated: true }
+    }
+
+    fn key(&self) -> String {
+        let prefix = if self.is_tolerated { "accepted " } else { "" };
+        format!("{prefix}{}", self.signature.anywhere())
     }
 }
 
@@ -67,12 +87,13 @@ impl Steering {
     pub(super) fn add_run(&mut self, switches: &Switches, failures: &[Seen]) {
         let mut seen = BTreeMap::from_iter(failures.iter().map(|failure| {
             (
-                failure.signature.anywhere().to_string(),
+                failure.key(),
                 Known {
                     suspects: switches.clone(),
                     prime_suspects: failure.prime_suspects.clone(),
                     failed: 1,
                     passed: 0,
+                    is_tolerated: failure.is_tolerated,
                 },
             )
         }));
@@ -101,13 +122,14 @@ impl Steering {
         let is_avoided = |known: &&Known| {
             let recurrence =
                 f64::from(known.failed + 1) / f64::from(known.failed + known.passed + 2);
-            rng.random_bool(recurrence.sqrt())
+            let share = if known.is_tolerated { TOLERATED_SHARE } else { 1.0 };
+            rng.random_bool(recurrence.sqrt() * share)
         };
         self.0.values().filter(is_avoided).map(Known::trigger).collect()
     }
 
     pub(super) fn suspects(&self, switch: &Switch) -> bool {
-        self.0.values().any(|known| known.suspects.contains(switch))
+        self.0.values().any(|known| !known.is_tolerated && known.suspects.contains(switch))
     }
 }
 
@@ -117,6 +139,7 @@ impl Seen {
         Seen {
             signature: Signature::of_check("replicas"),
             prime_suspects: super::switches::example(prime_suspects),
+            is_tolerated: false,
         }
     }
 }
@@ -142,6 +165,21 @@ mod tests {
         assert!(avoiding(&steering) > 75);
         (0..100).for_each(|_| steering.add_run(&example("operation:cas"), &[]));
         assert!(avoiding(&steering) < 30);
+    }
+
+    #[test]
+    fn some_runs_lack_the_trigger_of_a_tolerated_failure() {
+        let restart = Kind::Class.named(FaultClass::Restart.words());
+        let run = Switches::from([restart.clone(), Kind::Fault.named("pause")]);
+        let mut steering = Steering::default();
+        for _ in 0..10 {
+            let faults = [FaultClass::Restart].into();
+            steering.add_run(&run, &[Seen::tolerated(Signature::of_check("replicas"), &faults)]);
+        }
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let trigger = Switches::from([restart]);
+        let avoiding = (0..100).filter(|_| steering.avoided(&mut rng) == [&trigger]).count();
+        assert!((15..45).contains(&avoiding), "{avoiding}");
     }
 
     #[test]

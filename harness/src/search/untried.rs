@@ -45,11 +45,11 @@ pub(super) fn sentences(state: &State, gaps: &[Gap<'_>]) -> Vec<String> {
         list("faults and workloads never combined", with_workloads),
         list("faults never combined", with_faults),
         list("faults at injection points and workloads never combined", of_windows),
-        list("faults that never met a change of the leader", without_event(ELECTION))
+        list("faults during which the leader never changed", without_event(ELECTION))
             .filter(|_| coverage.elections > 0),
-        list("faults that never met the installation of a snapshot", without_event(INSTALLATION))
+        list("faults during which no snapshot was installed", without_event(INSTALLATION))
             .filter(|_| has_installed),
-        Some(windows(&progress)),
+        windows(&progress),
     ]
     .into_iter()
     .flatten()
@@ -79,17 +79,17 @@ fn list(what: &str, names: impl Iterator<Item = String>) -> Option<String> {
     (!names.is_empty()).then(|| format!("{what} ({count}): {}{more}", shown.join(", ")))
 }
 
-fn windows(progress: &[Progress]) -> String {
+/// None if every injection point has had every fault.
+fn windows(progress: &[Progress]) -> Option<String> {
     if progress.is_empty() {
-        return "faults at injection points: only sealed runs find such points".to_owned();
+        return Some("faults at injection points: only sealed runs find such points".to_owned());
     }
     let part = |progress: &Progress| {
         let [left, all] =
             [progress.all - progress.opened, progress.all].map(|count| words::count(count as u64));
-        format!("{} at {left} of {all}", progress.window.words())
+        format!("{left} of {all} lack {}", progress.window.words())
     };
-    format!(
-        "faults at injection points: {}",
-        progress.iter().map(part).collect::<Vec<_>>().join(", ")
-    )
+    let open = progress.iter().filter(|progress| progress.opened < progress.all);
+    let parts = Vec::from_iter(open.map(part));
+    (!parts.is_empty()).then(|| format!("injection points: {}", parts.join(", ")))
 }

@@ -39,6 +39,7 @@ pub(crate) fn tests() -> Vec<Test> {
             &[Python],
             digests_of_a_running_cluster_count,
         ),
+        test("living_with_findings::a_slow_failover_is_no_finding", a_slow_failover_is_no_finding),
         test("living_with_findings::a_refused_call_is_no_finding", a_refused_call_is_no_finding),
         test("living_with_findings::a_page_has_the_last_words", a_page_has_the_last_words),
     ]
@@ -265,6 +266,21 @@ fn a_left_out_operation_is_not_tested() {
         &hunted.stdout,
         &["no longer tested: the operation cas", "its scenario still fails"],
     );
+}
+
+/// The first run has the default recovery limit of 30 s.
+fn a_slow_failover_is_no_finding() {
+    let project = Project::new("'kill'");
+    project.repair_cache();
+    project.edit("adapter.toml", "recovery-limit = ['3s']", "time-limit = ['8s']");
+    project.edit("adapter.toml", "nodes = [3], rate = [60]", "nodes = [1], rate = [10]");
+    project.at_restart("__import__('time').sleep(40)");
+    let hunted = project.expect(0, &format!("{HUNT} --budget 5s --grace 2m"), &[]);
+    assert_has(&hunted.stdout, &["before the times of the system were known"]);
+
+    let search = project.night("results/hunt").display().to_string();
+    let untested = project.expect(254, "hunt --budget 0s --faults pause --continue", &[&search]);
+    assert_has(&untested.stderr, &["--budget 0s makes no runs"]);
 }
 
 fn a_setting_that_never_starts_fails() {

@@ -258,7 +258,16 @@ impl Entry {
 impl Accepted {
     /// The first entry that strikes this failure of a run.
     pub(crate) fn entry_for(&self, failure: &Signature, run: &Evidence) -> Option<&Entry> {
-        self.entries.iter().find(|entry| entry.strikes(failure, run))
+        let first = |failure: &Signature, run: &Evidence| {
+            self.entries.iter().find(|entry| entry.strikes(failure, run))
+        };
+        first(failure, run).or_else(|| {
+            // Earlier stale reads that are accepted themselves need not be the beginning of this failure.
+            let stale_read = failure.as_stale_read().filter(|stale| first(stale, run).is_some())?;
+            let mut later = run.clone();
+            later.early.retain(|early| early.failure != stale_read);
+            first(failure, &later)
+        })
     }
 
     /// The failures of a run that no entry strikes.
@@ -357,6 +366,21 @@ mod tests {
         assert_eq!(accepted.remaining(&run), run.failures);
     }
 
+    #[test]
+    fn a_loss_counts_from_the_first_stale_read_unless_that_is_accepted() {
+        let stale = "check = 'linearizable', anomaly = 'stale-read'";
+        let loss = "check = 'linearizable', anomaly = 'not-linearizable'";
+        let mut run = Evidence::example(&["pause", "kill"], &[loss]);
+        run.early.push(crate::failure::EarlyFailure {
+            failure: Signature::example(stale),
+            faults: [FaultClass::Outage].into(),
+        });
+        let mut accepted = Accepted { entries: vec![Entry::example(&["kill"], &[loss, stale])] };
+        assert_eq!(accepted.remaining(&run), run.failures);
+        accepted.entries.push(Entry::example(&["pause"], &[stale]));
+        assert_eq!(accepted.remaining(&run), []);
+    }
+
     const PANIC: &str = "check = 'crash', message = 'a'";
     const DOWN: &str = "check = 'recovery', asked = 'status'";
 
@@ -382,6 +406,27 @@ mod tests {
         assert_eq!(accepted.remaining(&run), run.failures);
         run.conditions.operations.insert("cas".to_owned());
         assert_eq!(accepted.remaining(&run), []);
+    }
+
+    #[test]
+    fn a_disk_fault_excuses_only_a_nats_server_that_says_it_has_stopped() {
+        let nats = systems::description("nats").unwrap();
+        let accepted = Accepted::default().and_documented(&nats).unwrap();
+        let left = |fault: &str, answers: &[&str]| {
+            let failure = |answer: &&str| {
+                crate::failure::Failure::unrecovered(None, "status", Some(answer), String::new())
+            };
+            let mut run = Evidence::example(&[fault], &[]);
+            run.conditions.system = "nats".to_owned();
+            run.failures.extend(answers.iter().map(failure).map(|failure| failure.signature));
+            accepted.remaining(&run).len()
+        };
+        let disabled = "JetStream not enabled (10076)";
+        let behind = "JetStream is not current with the meta leader";
+        assert_eq!(left("disk-full", &[disabled, behind]), 0);
+        assert_eq!(left("disk-full", &[behind]), 1);
+        assert_eq!(left("disk-error", &[behind]), 1);
+        assert_eq!(left("kill", &[disabled]), 1);
     }
 
     #[test]

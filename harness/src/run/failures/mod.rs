@@ -6,12 +6,14 @@
 //! assertions, test commands, other checks ─────────────────┘
 //! ```
 
+mod first_violation;
 mod released;
 mod stale_reads;
 mod unwritten;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use check::promise::{self, Part};
 use report::exit_code::Exit;
@@ -21,7 +23,9 @@ use report::results::Results;
 use report::{combined, files, node_log};
 use workloads::checker::isolation::level_allows;
 use workloads::checker::{Check, Verdict};
+use workloads::history::Event;
 
+pub(crate) use self::first_violation::beginnings;
 use self::stale_reads::Weakened;
 use super::logs::node_logs;
 use super::phases::test_commands;
@@ -34,6 +38,9 @@ const FILE: &str = "failures.json";
 /// The failures that were observed on the running nodes. Only runs with such failures have it.
 pub(super) const OF_NODES: &str = "node-failures.json";
 const LINEARIZABLE: &str = "linearizable";
+/// The budget for judging a failed history again, in another form.
+const TIME_MAX: Duration = Duration::from_secs(30);
+const MEMORY_MAX: usize = 1 << 30;
 
 pub(super) fn write_of_nodes(run: &Path, failures: &[Failure]) -> Result<(), files::WriteError> {
     if failures.is_empty() { Ok(()) } else { files::write_json(&run.join(OF_NODES), &failures) }
@@ -74,7 +81,13 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
             let own = Vec::from_iter(invalid.extract_if(.., |check| {
                 judges_history(&check.name) && combined::workload_of(check) == part.label()
             }));
-            all.extend(of_workload(&own, &part, &run));
+            let events = part.clients.events(&run.events);
+            for mut failure in of_workload(&own, &part, &events, &run) {
+                failure.violated_by = failure.proved_at().and_then(|time| {
+                    first_violation::violated_by(&part, &events, &run.faults, time)
+                });
+                all.push(failure);
+            }
         }
         if invalid.iter().any(|check| check.name == COMMANDS) {
             all.extend(test_commands::failures(&run.events));
@@ -91,19 +104,23 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
     all
 }
 
-fn of_workload(invalid: &[&Check], part: &Part, run: &RecordedRun) -> Vec<Failure> {
+fn of_workload(
+    invalid: &[&Check],
+    part: &Part,
+    events: &[Event],
+    run: &RecordedRun,
+) -> Vec<Failure> {
     let Some(first) = invalid.first() else { return Vec::new() };
     let workload = Some(part.workload.name);
-    let events = part.clients.events(&run.events);
     // Without final reads, old reads would explain any loss.
     let mut anomalies = invalid.iter().flat_map(|check| &check.anomalies);
     let has_loss = anomalies.any(|anomaly| LOSSES.contains(&anomaly.kind.as_str()));
-    let beyond_staleness = match stale_reads::check(part, &events, run) {
+    let beyond_staleness = match stale_reads::check(part, events, run) {
         Weakened::Valid if !has_loss => return vec![failure(first, workload, Some(STALE_READ))],
         Weakened::Invalid(check) => Some(check),
         Weakened::Valid | Weakened::Unknown => None,
     };
-    let mut all = Vec::from_iter(unwritten::find(part, &events, &first.name));
+    let mut all = Vec::from_iter(unwritten::find(part, events, &first.name));
     for check in invalid {
         let clearer = beyond_staleness.as_deref().filter(|_| check.name == LINEARIZABLE);
         all.extend(of_check(clearer.unwrap_or(check), workload));

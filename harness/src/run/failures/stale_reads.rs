@@ -5,7 +5,6 @@
 //! that is older than that does not come from a cache, and may be what a lost write has left.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use check::budget::CheckBudget;
 use check::promise::{self, Part, Promise};
@@ -16,19 +15,15 @@ use report::recorded_run::RecordedRun;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, EventKind, Process};
 
-use super::LINEARIZABLE;
+use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX};
 use crate::run::phases::final_reads::is_plain_read;
-
-/// The budget of both checks. If it does not suffice, the failure is not called a stale read.
-const TIME_MAX: Duration = Duration::from_secs(30);
-const MEMORY_MAX: usize = 1 << 30;
 
 /// The verdict of the weakened check.
 pub(super) enum Weakened {
     Valid,
     /// With a counterexample that no stale read explains.
     Invalid(Box<Check>),
-    /// Also if the workload has no linearizable model.
+    /// Also if the workload has no linearizable model, or the budget does not suffice.
     Unknown,
 }
 

@@ -52,7 +52,10 @@ impl Before {
         };
         let mut check = check(&self.versions, &after, &cluster.upgraded());
         if let Some(reason) = check.reason.as_mut().filter(|_| !self.are_reported) {
-            reason.insert_str(0, "judged by the checksums of executable files, ");
+            // A script that starts an interpreter has the checksum of the interpreter.
+            let basis =
+                "judged by the checksums of executable files (a script needs `version.running`), ";
+            reason.insert_str(0, basis);
         }
         check
     }

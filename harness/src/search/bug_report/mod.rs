@@ -162,7 +162,7 @@ impl ShownRun {
         let RecordedRun { info, faults, .. } = &self.recorded;
         let fact = |name, value| Fact { name, value };
         let rate = self.scenario.options.get("rate").unwrap_or_default();
-        let mut facts = vec![fact("Version", info.system_with_version())];
+        let mut facts = vec![fact("Version", version(info))];
         let images = recorded_images::of_run(info);
         facts.extend(images.map(|(source, digest)| fact("Image", format!("{source}, {digest}"))));
         facts.push(fact("Settings", settings(info)));
@@ -194,6 +194,12 @@ impl ShownRun {
         kept_test::hide_folders(&mut scenario);
         scenario.text()
     }
+}
+
+/// In an upgrade, either version may have the defect.
+fn version(info: &RunInfo) -> String {
+    let upgrade = if info.options["upgrade_to"].is_null() { "" } else { " or its upgrade" };
+    info.system_with_version() + upgrade
 }
 
 fn settings(info: &RunInfo) -> String {
@@ -243,7 +249,7 @@ impl BugReport<'_> {
                 value: format!("Breakwater {}, after {after}", crate::host::version()),
             },
         ]);
-        let version = run.as_ref().map(|run| run.recorded.info.system_with_version());
+        let version = run.as_ref().map(|run| version(&run.recorded.info));
         BugReport {
             number,
             finding,

@@ -19,7 +19,7 @@ impl Cluster {
         let process = self.platform.process();
         for &node in &self.nodes {
             self.note_crashed_children(node);
-            let is_expected = self.killed().contains(&node) || self.has_expected_end(node);
+            let is_expected = self.may_be_gone(node);
             if let ProcessState::Gone { status } = process.state(node)
                 && !is_expected
             {
@@ -57,10 +57,12 @@ impl Cluster {
             else {
                 return false;
             };
-            status != 128 + nix::libc::SIGKILL
-                && !self.killed().contains(&node)
-                && !self.has_expected_end(node)
+            status != 128 + nix::libc::SIGKILL && !self.may_be_gone(node)
         })
+    }
+
+    fn may_be_gone(&self, node: NodeId) -> bool {
+        self.killed().contains(&node) || self.has_expected_end(node)
     }
 
     fn exit_failure(&self, node: NodeId, status: Option<i32>) -> Failure {
