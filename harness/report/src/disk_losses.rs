@@ -54,6 +54,13 @@ pub(crate) fn of_faults(faults: &[FaultRecord]) -> Vec<DiskLoss> {
     losses
 }
 
+/// Whether there were power losses, and none of them took a byte or a name.
+pub(crate) fn took_nothing(faults: &[FaultRecord]) -> bool {
+    let losses = of_faults(faults);
+    let is_empty = |loss: &DiskLoss| loss.files.is_empty() && loss.names.is_empty();
+    !losses.is_empty() && losses.iter().all(is_empty)
+}
+
 /// A file that lost data in a power loss.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -142,5 +149,30 @@ impl ByteRanges {
         let ranges = Vec::from_iter(self.ranges.iter().map(range).chain(more));
         let bytes = words::counted(self.bytes, "byte");
         (self.bytes > 0).then(|| format!("{bytes} {why}, at {}", words::list(&ranges)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use record::FaultOutcome;
+    use serde_json::json;
+
+    use super::*;
+
+    fn losing(names: &[&str]) -> FaultRecord {
+        let disk = json!({
+            "model": "ext4", "files": [], "more_files": 0, "names": names, "more_names": 0, "beyond_ext4": [],
+        });
+        FaultRecord {
+            evidence: json!({ "install": { "n1": { "disk": disk } } }),
+            ..crate::fixtures::fault("power-loss", FaultOutcome::Installed)
+        }
+    }
+
+    #[test]
+    fn only_power_losses_that_all_kept_their_data_took_nothing() {
+        assert!(took_nothing(&[losing(&[])]));
+        assert!(!took_nothing(&[losing(&[]), losing(&["the creation of log"])]));
+        assert!(!took_nothing(&[crate::fixtures::fault("kill", FaultOutcome::Installed)]));
     }
 }

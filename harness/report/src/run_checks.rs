@@ -56,10 +56,13 @@ pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultReco
     };
     let never: Vec<&str> =
         requested.into_iter().filter(|kind| !installed(kind) && !is_optional(kind)).collect();
-    let summary = match counts {
+    let mut summary = match counts {
         [] => "no fault was attempted".to_owned(),
         counts => counts.iter().map(counts_text).collect::<Vec<_>>().join("; "),
     };
+    if crate::disk_losses::took_nothing(records) {
+        summary += "; no power loss took any unsynced data";
+    }
     let mut misses: Vec<Miss<'_>> = never.iter().map(|kind| never_acted(kind, records)).collect();
     // A step at an event tests one place, for which no other fault of its kind stands in.
     let missed = records.iter().filter(|fault| {

@@ -12,8 +12,8 @@ use crate::fault::{Fault, FaultKind};
 pub const KILL: FaultKind = FaultKind {
     name: "kill",
     about: "Sends SIGKILL to one node, the leader, a minority, a majority or all nodes, and starts \
-            them again when the fault heals. Finds writes that were acknowledged before they were \
-            durable.",
+            them again when the fault heals. Finds writes that were acknowledged before they reached \
+            a file.",
     help: "\
 How: SIGKILL to the first process of the node's pid namespace, which also kills all processes \
 that the node started (platform loopback: to its process group). When the fault heals, the node \

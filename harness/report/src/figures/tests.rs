@@ -141,10 +141,14 @@ impl Run {
     }
 
     fn limit(&self, limit: &str) -> Verdict {
+        self.limit_check(limit).verdict
+    }
+
+    fn limit_check(&self, limit: &str) -> workloads::checker::Check {
         limit.parse::<Limit>().unwrap();
         let info =
             RunInfo { options: serde_json::json!({ "limit": [limit] }), ..self.info.clone() };
-        self.measure().limit_checks(&info)[0].verdict
+        self.measure().limit_checks(&info).remove(0)
     }
 }
 
@@ -228,6 +232,18 @@ fn failover_is_the_longest_gap_and_names_the_new_leader() {
     assert_eq!(run.limit("failover under 1.6s"), Valid);
     assert_eq!(run.limit("failover after kill under 1.4s"), Invalid);
     assert_eq!(run.limit("failover after pause under 1.4s"), Unknown);
+}
+
+#[test]
+fn a_met_failover_limit_says_if_no_other_node_took_over() {
+    let summary = |successor: u16| {
+        let run = down_if(|it| (2_000..3_000).contains(&it.due))
+            .kill(2_000..3_000)
+            .roles(|time, node| role(node == if time < 2_500 { 1 } else { successor }, time));
+        run.limit_check("failover under 2s").summary
+    };
+    assert!(summary(1).contains("no other node took over"), "{}", summary(1));
+    assert!(!summary(2).contains("no other node took over"), "{}", summary(2));
 }
 
 #[test]

@@ -453,7 +453,7 @@ fn check_faults(
 
     if let Some(kind) = faults.iter().find(|kind| spec.nodes < kind.nodes_min) {
         return Err(BadUsage(format!(
-            "the fault {} needs at least {} nodes\nhint: --nodes 5",
+            "the fault {} needs at least {} nodes\nhint: --nodes 5, or other --faults, such as kill",
             kind.name, kind.nodes_min
         )));
     }

@@ -286,7 +286,8 @@ impl<'a> Session<'a> {
             functions.dedup();
             functions
         };
-        let valid = format!("a valid history of {}", words::list(&functions(true)));
+        let valid =
+            format!("a valid history of {} on {}", words::list(&functions(true)), self.node);
         match functions(false).as_slice() {
             [] => valid,
             optional => format!("{valid}; optional and without success: {}", words::list(optional)),

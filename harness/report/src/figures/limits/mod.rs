@@ -114,7 +114,12 @@ impl Limit {
             }
             Rule::Failover { under, .. } => {
                 let outages = self.outages(measurement, |fault| fault.failover);
-                of_outages(&outages, *under, "no such fault met a write")
+                let mut judgement = of_outages(&outages, *under, "no such fault met a write");
+                if judgement.verdict == Verdict::Valid && self.has_kept_leader(measurement) {
+                    judgement.summary += "; no other node took over, \
+                                          which only a longer fault of the leader can test";
+                }
+                judgement
             }
             Rule::Recovery { under, .. } => {
                 let outages = self.outages(measurement, |fault| fault.recovery);
@@ -130,18 +135,29 @@ impl Limit {
         }
     }
 
+    fn faults<'a>(
+        &self,
+        measurement: &'a Measurement<'_>,
+    ) -> impl Iterator<Item = &'a FaultFigures> {
+        let faults = measurement.figures.faults.iter();
+        faults.filter(|fault| self.fault_kind().is_none_or(|kind| kind == fault.kind))
+    }
+
+    /// Whether the system has a leader, and none of the faults led to another leader.
+    fn has_kept_leader(&self, measurement: &Measurement<'_>) -> bool {
+        self.faults(measurement).all(|it| it.leader.is_some() && it.leader_change.is_none())
+    }
+
     fn outages(
         &self,
         measurement: &Measurement<'_>,
         figure: fn(&FaultFigures) -> Option<Outage>,
     ) -> Vec<PlacedOutage> {
-        let faults = measurement.figures.faults.iter();
-        let named = faults.filter(|fault| self.fault_kind().is_none_or(|kind| kind == fault.kind));
         let placed = |fault: &FaultFigures| {
             let place = format!("after `{}` at {}", fault.description, words::moment(fault.start));
             Some(PlacedOutage { outage: figure(fault)?, place })
         };
-        named.filter_map(placed).collect()
+        self.faults(measurement).filter_map(placed).collect()
     }
 }
 
