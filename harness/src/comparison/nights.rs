@@ -83,7 +83,9 @@ fn rows_of_case(case: &str, a: &CaseFigures, b: &CaseFigures, figures: usize) ->
         let Some(in_a) = a.series.get(figure) else { continue };
         let mut row = row(format!("{figure}: {case}"), in_a, in_b, conditions);
         if matches!(row.difference, Difference::Worse | Difference::Better) {
-            row.caveat = other_cause(a, in_a.kind).or(other_cause(b, in_b.kind));
+            row.caveat = other_cause(a, in_a.kind)
+                .or(other_cause(b, in_b.kind))
+                .or(conditions.seed_cause(in_b.kind));
         }
         row.is_regression = row.difference == Difference::Worse && row.caveat.is_none();
         rows.push(row);

@@ -79,6 +79,15 @@ pub(crate) struct Conditions {
     pub(crate) figures: usize,
 }
 
+impl Conditions {
+    /// The seed draws the time of a sync, and an operation may wait for any number of syncs. So no margin
+    /// covers its effect on the latency of a single run.
+    pub(crate) fn seed_cause(self, kind: Kind) -> Option<&'static str> {
+        (kind == Kind::Latency && self.runs_with_other_seeds == Some(1))
+            .then_some("a single run with another seed has other disks")
+    }
+}
+
 impl Series {
     pub(crate) fn new(kind: Kind, samples: Vec<u64>) -> Series {
         Series { kind, samples, lower_bounds: Vec::new() }

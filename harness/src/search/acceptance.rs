@@ -83,13 +83,16 @@ impl Acceptance {
         all
     }
 
-    /// Such as `2 of 3 occurred; they cost 8 % of the runs`; none without entries.
+    /// Such as `2 of 3 occurred; they left 8 % of the runs without a verdict`; none without entries.
     pub(super) fn totals(&self, findings: &Findings, all_runs: u64) -> Option<String> {
         let occurred =
             self.standings(findings).iter().filter(|standing| standing.has_occurred).count();
         (!self.entries.is_empty()).then(|| {
             let share = words::share(self.lost_runs.min(all_runs), all_runs.max(1));
-            format!("{occurred} of {} occurred; they cost {share} of the runs", self.entries.len())
+            format!(
+                "{occurred} of {} occurred; they left {share} of the runs without a verdict",
+                self.entries.len()
+            )
         })
     }
 }

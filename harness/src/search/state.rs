@@ -191,7 +191,7 @@ impl State {
         self.findings.mark_suspects(&self.harmless_refusals);
     }
 
-    /// Such as `2 of 3 occurred; they cost 8 % of the runs`; none without accepted findings.
+    /// Such as `2 of 3 occurred; they left 8 % of the runs without a verdict`; none without accepted findings.
     pub(super) fn accepted_totals(&self) -> Option<String> {
         self.acceptance.totals(&self.findings, self.runs)
     }

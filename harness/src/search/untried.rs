@@ -43,7 +43,7 @@ pub(super) fn sentences(state: &State, gaps: &[Gap<'_>]) -> Vec<String> {
         list("faults that never acted", never.iter().map(|gap| gap.fault.to_owned())),
         list("workloads that met no fault", idle.iter().map(ToString::to_string)),
         list("faults and workloads never combined", with_workloads),
-        list("faults never combined", with_faults),
+        list("faults never active at the same time", with_faults),
         list("faults at injection points and workloads never combined", of_windows),
         list("faults during which the leader never changed", without_event(ELECTION))
             .filter(|_| coverage.elections > 0),

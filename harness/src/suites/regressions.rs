@@ -175,7 +175,7 @@ impl Changes {
             last_good: last.night.record.label(&last.night.name),
             inputs: changed_inputs(last.figures, tonight),
         };
-        match other_cause(tonight, change.now.kind) {
+        match other_cause(tonight, change.now.kind).or(conditions.seed_cause(change.now.kind)) {
             Some(cause) => self.uncertain.push(format!("{}; {cause}", change.title())),
             None => self.regressions.push(change),
         }
@@ -314,6 +314,23 @@ mod tests {
         assert!(!add(&mut nights, sealed(900), accepting).changes.fails());
         assert!(!add(&mut nights, sealed(910), FAILING).changes.fails());
         assert!(add(&mut nights, sealed(1_300), FAILING).changes.fails());
+    }
+
+    #[test]
+    fn the_latency_of_one_run_with_another_seed_is_only_mentioned() {
+        let with_seeds = |seeds: &[u64]| {
+            let night = |ms, seeds: &[u64]| {
+                let mut figures = figures("sealed", Kind::Latency, ms);
+                figures.seeds.extend(seeds);
+                figures
+            };
+            let mut nights = Vec::new();
+            add(&mut nights, night(3, &[1, 2]), FAILING);
+            add(&mut nights, night(7, seeds), FAILING).changes
+        };
+        let single = with_seeds(&[3]);
+        assert!(!single.fails() && single.uncertain.len() == 1);
+        assert!(with_seeds(&[3, 4]).fails());
     }
 
     #[test]

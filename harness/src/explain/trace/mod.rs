@@ -78,7 +78,8 @@ pub(crate) fn gather(
         let (same, observed) = records(&replays[0])?;
         if RecordedRun::read(same)?.events != run.events {
             bail!(
-                "the replay has another history\nhint: `{} replay` names the first difference",
+                "the replay has another history\nhint: restore any file that has changed since the run; \
+                 `{} replay` names the first difference",
                 program::command()
             );
         }

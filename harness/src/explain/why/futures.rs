@@ -196,7 +196,8 @@ impl Futures<'_> {
         let past = self.original.events.partition_point(|event| event.time < at);
         if !RecordedRun::read(folder)?.events.starts_with(&self.original.events[..past]) {
             bail!(
-                "the run does not repeat up to {}\nhint: `{} replay` names the first difference",
+                "the run does not repeat up to {}\nhint: restore any file that has changed since the run, \
+                 or give --adapter with a copy; `{} replay` names the first difference",
                 words::moment(at),
                 program::command()
             );

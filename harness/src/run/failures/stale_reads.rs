@@ -68,7 +68,9 @@ pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> Weakene
     reads.retain(|read| !shown.contains(&read.invocation.index));
     match judge(&without(events, &reads)).filter(|again| again.verdict == Verdict::Invalid) {
         Some(again) => {
-            let summary = "no order explains the history, even if reads may be stale".to_owned();
+            let summary =
+                "no order explains the history, even if all reads but the final ones may be stale"
+                    .to_owned();
             Weakened::Invalid(Box::new(Check { summary, ..again }))
         }
         None => Weakened::Unknown,

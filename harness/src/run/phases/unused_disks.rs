@@ -98,7 +98,7 @@ fn unproved(targets: &[NodeId], usages: &BTreeMap<NodeId, Usage>, needed: Usage)
 fn reason(node: NodeId, usage: Usage, cluster: &Cluster, options: &ResolvedRun) -> String {
     let tmp = own_tmp(&cluster.log(node));
     let remedy = match layers(node).as_slice() {
-        [] => "the server must keep its data below `{{ data }}`".to_owned(),
+        [] => "if it has data, it must keep that below `{{ data }}`".to_owned(),
         _ if options.description().has_services() => {
             "the load must make it store something".to_owned()
         }

@@ -67,7 +67,7 @@ pub(crate) fn drawn_plan(
     if !faults.is_empty() && spec.time_limit < spec.interval + nemesis::plan::MARGIN {
         return Err(BadUsage(format!(
             "--time-limit {} leaves no room for a fault at --interval {}\n\
-             hint: a longer time limit, or --faults none",
+             hint: a longer time limit, a shorter --interval, or --faults none",
             humantime::format_duration(spec.time_limit),
             humantime::format_duration(spec.interval)
         )));
