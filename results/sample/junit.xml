@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="harness" tests="8" skipped="0" failures="0" errors="0" time="14.399">
-    <testsuite name="register-partition/20261231T210715Z-7" tests="8" skipped="0" errors="0" failures="0" time="14.399">
+<testsuites name="harness" tests="8" skipped="0" failures="0" errors="0" time="14.295">
+    <testsuite name="register-partition/20270101T171257Z-7" tests="8" skipped="0" errors="0" failures="0" time="14.295">
         <properties>
             <property name="workload" value="register"/>
             <property name="faults" value="partition"/>
@@ -15,6 +15,6 @@
         <testcase name="exercised-under-fault" classname="check"/>
         <testcase name="crash" classname="check"/>
         <testcase name="recovery" classname="recovery"/>
-        <testcase name="0 partition: leader, outgoing: n1 | n2 n3" classname="fault" time="3.739"/>
+        <testcase name="0 partition: leader, outgoing: n1 | n2 n3" classname="fault" time="3.785"/>
     </testsuite>
 </testsuites>
