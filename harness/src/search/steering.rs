@@ -67,8 +67,7 @@ impl Seen {
 
     /// An accepted failure that leaves its run valid. Its entry asks for these faults.
     pub(super) fn tolerated(signature: Signature, faults: &BTreeSet<FaultClass>) -> Seen {
-        let classes = faults.iter().filter(|class| **class != FaultClass::Outage);
-        let prime_suspects = classes.map(|class| Kind::Class.named(class.words())).collect();
+        let prime_suspects = faults.iter().copied().filter_map(Switch::of_class).collect();
         Seen { signature, prime_suspects, is_tolerated: true }
     }
 

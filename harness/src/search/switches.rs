@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use nemesis::FaultClass;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -52,6 +53,13 @@ impl Kind {
     /// The other kinds only sum up switches of these kinds.
     fn forms_pairs(self) -> bool {
         self <= Kind::Fault
+    }
+}
+
+impl Switch {
+    /// Nearly every fault is an outage, so that class is no switch.
+    pub(super) fn of_class(class: FaultClass) -> Option<Switch> {
+        (class != FaultClass::Outage).then(|| Kind::Class.named(class.words()))
     }
 }
 

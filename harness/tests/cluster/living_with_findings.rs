@@ -281,6 +281,11 @@ fn a_slow_failover_is_no_finding() {
     let search = project.night("results/hunt").display().to_string();
     let untested = project.expect(254, "hunt --budget 0s --faults pause --continue", &[&search]);
     assert_has(&untested.stderr, &["--budget 0s makes no runs"]);
+
+    project.edit("store.py", "sleep(40)", "sleep(1e6)");
+    let hung =
+        project.expect(1, &format!("{HUNT} --budget 5s --grace 2m --explain-budget 0s"), &[]);
+    assert_has(&hung.stdout, &["before the times of the system were known", "No recovery"]);
 }
 
 fn a_setting_that_never_starts_fails() {

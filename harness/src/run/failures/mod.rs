@@ -81,6 +81,9 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
             let own = Vec::from_iter(invalid.extract_if(.., |check| {
                 judges_history(&check.name) && combined::workload_of(check) == part.label()
             }));
+            if own.is_empty() {
+                continue;
+            }
             let events = part.clients.events(&run.events);
             for mut failure in of_workload(&own, &part, &events, &run) {
                 failure.violated_by = failure.proved_at().and_then(|time| {

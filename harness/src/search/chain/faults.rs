@@ -72,13 +72,10 @@ impl Choice {
     }
 }
 
-/// The switches for the class of a kind of fault, and for the classes that it includes. Nearly every
-/// fault is an outage, so that class is no switch.
+/// The switches for the class of a kind of fault, and for the classes that it includes.
 pub(in crate::search) fn classes(kind: &str) -> impl Iterator<Item = Switch> {
     let classes = FaultClass::of(kind).into_iter().flat_map(FaultClass::and_milder);
-    classes
-        .filter(|class| *class != FaultClass::Outage)
-        .map(|class| Kind::Class.named(class.words()))
+    classes.filter_map(Switch::of_class)
 }
 
 pub(in crate::search) fn switches<'a>(
