@@ -65,12 +65,14 @@ pub enum AddError {
 
 impl Resharding {
     /// Refuses the addition of a group if this node would coordinate it, and has no room for it.
-    pub(crate) fn check_room(&self) -> Result<(), Shortage> {
+    pub(crate) async fn check_room(&self, timeout: Duration) -> Result<(), Shortage> {
         let shared = &*self.0;
         let shards = shared.view.get();
         let would_begin = leads(shared) && shards.map().migration.is_none();
-        let space = shared.node.addition_space().filter(|_| would_begin);
-        space.map_or(Ok(()), |space| space.check(shards.map().groups.len()))
+        match shared.node.addition_space().filter(|_| would_begin) {
+            Some(space) => space.check(shards.map().groups.len(), timeout).await,
+            None => Ok(()),
+        }
     }
 
     /// Adds a group, and waits until it has all its keys and the old groups have deleted them.

@@ -171,12 +171,13 @@ impl Admin for AdminService {
         request: Request<AddGroupRequest>,
     ) -> Result<Response<AddGroupResponse>, Status> {
         let timeout = change_timeout(request.into_inner().timeout_ms);
-        self.0.resharding.check_room().map_err(|shortage| {
+        let began = Instant::now();
+        self.0.resharding.check_room(timeout).await.map_err(|shortage| {
             let refusal =
                 Refusal::over_limit(shortage.room.limit.name(), shortage.room.limit_bytes, 0);
             self.0.status_of(Refusal { message: shortage.to_string(), ..refusal })
         })?;
-        let added = self.0.resharding.add_group(timeout).await;
+        let added = self.0.resharding.add_group(timeout.saturating_sub(began.elapsed())).await;
         let group = added.map_err(|error| self.0.status_of(add_refusal(&error)))?;
         Ok(Response::new(AddGroupResponse { group: group.0 }))
     }
