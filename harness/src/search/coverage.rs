@@ -160,13 +160,14 @@ impl Coverage {
         let changes = self
             .has_seen_leader
             .then(|| format!("; {} of the leader", words::counted(self.elections, "change")));
+        let were = if self.counts.skipped == 1 { "was" } else { "were" };
         let unconfirmed = match self.counts.unconfirmed {
             0 => String::new(),
             count => format!(", {} had no confirmed effect", words::count(count)),
         };
         (self.counts.due > 0).then(|| {
             format!(
-                "{due} were due, of which {skipped} were skipped{unconfirmed} and {missed} missed their event{}",
+                "{due} were due, of which {skipped} {were} skipped{unconfirmed} and {missed} missed their event{}",
                 changes.unwrap_or_default()
             )
         })

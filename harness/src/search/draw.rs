@@ -157,6 +157,9 @@ impl<'a> Draw<'a> {
             upgrades: plan.common.upgrade_to.is_some(),
         };
         let chain = chain::draw(&mut trial, &outline, rng);
+        if !space.names("recovery-limit") {
+            trial.spec.recovery_limit = self.recovery_limit(&trial.spec);
+        }
         let shape =
             ClusterShape { nodes: space.nodes(&trial.spec), keep_quorum: trial.spec.keep_quorum };
         let mut switches = &chooser.chosen | &faults::switches(trial.all_steps().iter(), shape);
@@ -164,6 +167,14 @@ impl<'a> Draw<'a> {
         let is_aimed =
             matches!(purpose, Purpose::Survey(_) | Purpose::Windows(_) | Purpose::CatchUp);
         Started { trial, chain, switches, is_aimed, ..Started::default() }
+    }
+
+    /// TCP, and many systems, double the pause between retries. After an outage of 65 s, the next
+    /// retry can therefore be 65 s away, and the recovery begins only then.
+    fn recovery_limit(&self, spec: &RunSpec) -> Duration {
+        let longest_fault = spec.steps.iter().map(|step| step.length).max().unwrap_or_default();
+        let after_backoff = Duration::from_secs((longest_fault * 2).as_secs());
+        spec.recovery_limit.max(self.corpus.measured.recovery_limit()).max(after_backoff)
     }
 
     fn sites(&self) -> Option<&'a Sites> {
@@ -234,7 +245,6 @@ impl<'a> Draw<'a> {
             // With disks that can fail, a triggered fault can take the power.
             spec.disk_model = Some(DiskModel::Ext4);
         }
-        spec.recovery_limit = spec.recovery_limit.max(corpus.measured.recovery_limit());
 
         let trial = Trial::drawn(space.choose(&spec, chooser, rng), space);
         let options = match purpose {

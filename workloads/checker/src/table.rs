@@ -212,7 +212,7 @@ const SINGLE: &[CheckerInfo] = &[
     CheckerInfo {
         models: &["set-full"],
         property: "set-full",
-        about: "No element that was added is missing from all later reads.",
+        about: "No added element is lost, and reads show no duplicate or unknown element.",
         check: set_full::check,
     },
     CheckerInfo {
@@ -254,7 +254,7 @@ const SINGLE: &[CheckerInfo] = &[
     CheckerInfo {
         models: &["kafka"],
         property: "kafka-drained",
-        about: "As kafka, and every acknowledged message was polled by the end.",
+        about: "Logs neither lose nor reorder messages, consumers skip none, and all are polled by the end.",
         check: kafka::check_drained,
     },
     CheckerInfo {

@@ -334,6 +334,22 @@ fn the_first_runs_have_every_kind_of_fault() {
 }
 
 #[test]
+fn a_long_outage_gets_twice_its_length_to_recover_unless_the_description_has_a_limit() {
+    let limits = |hunt: &str| {
+        let space = described(&mine(hunt), "").unwrap();
+        let mut search = Search::new(Plan { space, ..search(Some(World::Sealed), 1).plan });
+        let mut corpus = Corpus::default();
+        let jobs = Vec::from_iter((0..80).map(|_| search.step(&mut corpus, &NONE)));
+        let has_outage = |job: &&Job| job.spec.steps.iter().any(|step| step.length.as_secs() == 65);
+        BTreeSet::from_iter(
+            jobs.iter().filter(has_outage).map(|job| job.spec.recovery_limit.as_secs()),
+        )
+    };
+    assert_eq!(limits(""), [130].into());
+    assert_eq!(limits("[hunt.options]\nrecovery-limit = ['10s']"), [10].into());
+}
+
+#[test]
 fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
     let mut search = Search::new(Plan {
         space: described(&mine(""), "").unwrap(),
@@ -342,7 +358,7 @@ fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
     let measured = serde_json::json!({ "measured": { "starts": [12], "failovers": [21] } });
     let mut corpus = serde_json::from_value(measured).unwrap();
     let jobs = Vec::from_iter((0..20).map(|_| search.step(&mut corpus, &NONE)));
-    assert_eq!(values(&jobs, "recovery-limit"), ["1m 3s"]);
+    assert_eq!(jobs.iter().map(|job| job.spec.recovery_limit.as_secs()).min(), Some(3 * 21));
     assert!(jobs.iter().all(|job| job.spec.time_limit.as_secs() > 70
         && job.spec.rate < 60.0
         && job.spec.await_recovery));
