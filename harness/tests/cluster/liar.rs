@@ -77,7 +77,8 @@ fn invoke(switch: &str, node: &str, request: &Value) -> Value {
     if !is_add {
         let is_shown = |entry: &&Value| {
             let age = now.saturating_sub(entry[2].as_u64().map_or(0, u128::from));
-            entry[0] == request["key"] && (switch != "gossips" || age > GOSSIP_MS)
+            let is_missed = switch == "one-node-misses" && node == "2" && entry[1] == BREAKS_AT;
+            entry[0] == request["key"] && !is_missed && (switch != "gossips" || age > GOSSIP_MS)
         };
         let shown: Vec<&Value> = stored.iter().filter(is_shown).map(|entry| &entry[1]).collect();
         return json!({ "type": "ok", "value": shown });

@@ -70,7 +70,21 @@ const CASES: &[Case] = &[
         2,
         &["Unknown  faults:", "its process `", "runs on the machine's clock"],
     ),
-    ("early_final_reads_miss_elements", "gossips", &[QUIET, "--property=set-full"], 1, &["lost"]),
+    ("late_elements_are_awaited", "gossips", &[QUIET, "--property=set-full"], 0, &["stable"]),
+    (
+        "a_lost_element_is_awaited_in_vain",
+        "loses-a-write",
+        &[QUIET, "--property=set-full"],
+        1,
+        &["lost"],
+    ),
+    (
+        "a_replica_that_never_converges_is_found",
+        "one-node-misses",
+        &[QUIET, "--property=set-full"],
+        1,
+        &["lost"],
+    ),
     (
         "final_reads_wait_for_the_settling_time",
         "gossips",
@@ -87,10 +101,17 @@ pub(crate) fn tests() -> Vec<Test> {
         let requirements = if moves_clocks { &[Namespaces, Clocks][..] } else { &[Namespaces] };
         Test::new(&format!("lies::{name}"), requirements, || run(case))
     };
-    CASES.iter().map(test).collect()
+    let doctor = Test::new("lies::doctor_awaits_late_elements", &[Namespaces], || {
+        let dir = with_description("gossips", "promises.set = 'set-full'");
+        // The control fails, because the client of this mock answers without its nodes.
+        let ended = dir.expect_run(1, &["doctor", "--adapter=liar.toml"]);
+        assert!(ended.stdout.contains("\nfailed: control set\n"), "{}", ended.stdout);
+    });
+    CASES.iter().map(test).chain([doctor]).collect()
 }
 
-fn run(&(_, switch, options, code, texts): &Case) {
+/// A folder with `liar.toml`, which has this further line.
+fn with_description(switch: &str, line: &str) -> TestFolder {
     let dir = TestFolder::new();
     let program = std::env::current_exe().expect("a running program has a path");
     // Only a server that replaces its shell gets the clock of the harness.
@@ -101,10 +122,16 @@ fn run(&(_, switch, options, code, texts): &Case) {
     };
     let adapter = format!(
         "workloads = ['set']\n\
+         {line}\n\
          node.start = ['sh', '-c', '{script}', 'sh', {program:?}, 'liar', '{switch}', '{{number}}', '{{ip}}']\n\
          client.run = [{program:?}, 'liar', '{switch}']\n"
     );
     std::fs::write(dir.path().join("liar.toml"), adapter).expect("the folder is ours");
+    dir
+}
+
+fn run(&(_, switch, options, code, texts): &Case) {
+    let dir = with_description(switch, "");
     let recovery_limit = if code == 0 { "30s" } else { "3s" };
     let arguments = format!(
         "--system=command --adapter=liar.toml --platform=namespaces --workload=set --nodes=3 --keys=1 \

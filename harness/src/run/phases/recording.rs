@@ -21,8 +21,8 @@ use workloads::checker::{Check, Verdict};
 use workloads::history::Event;
 
 use super::{
-    client_programs, each_leader, final_reads, recovery, replicas, test_commands, untested_faults,
-    unused_disks,
+    client_programs, convergence, each_leader, final_reads, recovery, replicas, test_commands,
+    untested_faults, unused_disks,
 };
 use crate::failure::Failure;
 use crate::run::World;
@@ -273,11 +273,12 @@ pub(in crate::run) async fn record(
         episodes.name_episode(&mut recovery);
     }
     recovery.note(&mut facts);
-    if let Some(settle) = spec.settle.or(description.settle()) {
+    if let Some(settle) = options.settle() {
         // Also after Ctrl-C, because early final reads would look like lost writes.
         tokio::time::sleep(settle).await;
     }
     let mut node_checks = Vec::new();
+    let first_final = dispatcher.events().len() as u64;
     if facts.harness_failures.is_empty() {
         let read = match facts.recovery {
             // Test commands are not repeated, and may wait for minutes.
@@ -306,6 +307,12 @@ pub(in crate::run) async fn record(
             Ok(check) => node_checks.extend(check),
             Err(error) => facts.harness_failures.push(output::chain(&error)),
         }
+    }
+    if facts.recovery.is_some()
+        && facts.harness_failures.is_empty()
+        && let Err(error) = convergence::wait(&mut dispatcher, options, first_final).await
+    {
+        facts.harness_failures.push(output::chain(&error));
     }
     if spec.final_reads == FinalReads::EachLeader && facts.recovery.is_some() {
         match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {

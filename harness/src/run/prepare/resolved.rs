@@ -238,6 +238,11 @@ impl ResolvedRun {
         self.spec.recovery_limit + self.refusal_time()
     }
 
+    /// The fixed wait before the final reads, if the run or its description has one.
+    pub(crate) fn settle(&self) -> Option<Duration> {
+        self.spec.settle.or(self.description().settle())
+    }
+
     /// Longest postponement of one episode: a recovery limit for late heals, and another for the recovery.
     pub(in crate::run) fn episode_timeout(&self) -> Duration {
         if self.spec.await_recovery {

@@ -1,4 +1,4 @@
-//! Options of a run that have no effect on its system, or not the expected effect.
+//! Options of a run that have no effect on its system.
 
 use systems::Adapter;
 
@@ -28,29 +28,12 @@ pub(crate) fn warning(run: &ResolvedRun, option: &str) -> String {
     format!("--{option} has no effect on the system {}", run.description().name())
 }
 
-/// A sentence if the user allows stale reads, but gives the replicas no time to converge.
-pub(crate) fn missing_settle(run: &ResolvedRun) -> Option<&'static str> {
-    let has_settle = run.spec.settle.or(run.description().settle()).is_some();
-    (run.spec.property.as_deref() == Some("set-full") && !has_settle).then_some(
-        "without --settle, an element that appears only after the final reads counts as lost",
-    )
-}
-
 #[cfg(all(test, feature = "store"))]
 mod tests {
     use clap::Parser;
 
     use super::*;
     use crate::run::RunSpec;
-
-    #[test]
-    fn eventual_consistency_needs_time_to_settle() {
-        let is_warned = |further: &str| {
-            let given = ["--workload=set", "--property=set-full", further];
-            missing_settle(&ResolvedRun::resolve(RunSpec::parse_from(given)).unwrap()).is_some()
-        };
-        assert!(is_warned("--nodes=3") && !is_warned("--settle=1s"));
-    }
 
     #[test]
     fn only_options_that_the_system_ignores_are_named() {

@@ -249,7 +249,7 @@ fn world_options(
         seed: options.seed,
         limit: options.longest_load()
             + options.recovery_limit()
-            + options.spec.settle.or(options.description().settle()).unwrap_or_default()
+            + options.settle().unwrap_or(options.recovery_limit())
             + options.time_of_services()
             + MORE_TIME,
         full_log: options.spec.full_log,

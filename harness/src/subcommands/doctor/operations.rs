@@ -22,6 +22,7 @@ pub(super) fn check(trial: &Trial) -> Result<String, Failure> {
         )));
     }
     trial.block_on(session.finish());
+    trial.block_on(session.await_late_elements());
     match session.failed_check() {
         Some(check) => Err(failure(&check, &session)),
         None => Ok(session.summary()),

@@ -19,6 +19,7 @@ use workloads::generator::{Generator, GeneratorOptions, Invocation};
 use workloads::history::{Event, EventKind, Process, Value};
 
 use super::trial::Trial;
+use crate::run::phases::convergence;
 use crate::run::phases::final_reads::is_repeatable;
 
 /// Fewest operations, with which the rare functions of a workload occur too.
@@ -318,8 +319,7 @@ impl<'a> Session<'a> {
 
     /// Waits as long as an eventually consistent system may take.
     pub(super) async fn settle(&self) {
-        let time = self.trial.options.spec.settle.or(self.trial.description.settle());
-        tokio::time::sleep(time.unwrap_or_default()).await;
+        tokio::time::sleep(self.trial.options.settle().unwrap_or_default()).await;
     }
 
     /// Makes the final operations of the workload.
@@ -332,6 +332,19 @@ impl<'a> Session<'a> {
                     self.apply(worker, invocation).await;
                 }
             }
+        }
+    }
+
+    /// Repeats the final operations while an element of a set may still be on its way.
+    pub(super) async fn await_late_elements(&mut self) {
+        let trial = self.trial;
+        for pause in convergence::pauses(&trial.options) {
+            if trial.stop.requested() || !convergence::is_late(trial.options.first(), &self.events)
+            {
+                break;
+            }
+            tokio::time::sleep(pause).await;
+            self.finish().await;
         }
     }
 
