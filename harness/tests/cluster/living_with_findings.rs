@@ -39,6 +39,7 @@ pub(crate) fn tests() -> Vec<Test> {
             &[Python],
             digests_of_a_running_cluster_count,
         ),
+        test("living_with_findings::a_later_fault_excuses_no_loss", a_later_fault_excuses_no_loss),
         test("living_with_findings::a_slow_failover_is_no_finding", a_slow_failover_is_no_finding),
         test("living_with_findings::a_refused_call_is_no_finding", a_refused_call_is_no_finding),
         test("living_with_findings::a_page_has_the_last_words", a_page_has_the_last_words),
@@ -269,6 +270,26 @@ fn a_left_out_operation_is_not_tested() {
 }
 
 /// The first run has the default recovery limit of 30 s.
+fn a_later_fault_excuses_no_loss() {
+    let project = Project::new("'kill'");
+    project.at_restart("records = []");
+    let documented = "[[documented]]\nissue = 'https://example.org/7'\ntitle = 'A restart loses all'\n\
+        faults = ['restart']\nfailures = [{ anomaly = 'not-linearizable' }, { anomaly = 'stale-read' }]\n";
+    let suite = "about = ''\nreruns = 0\n[options]\nadapter = 'adapter.toml'\nworld = 'sealed'\nnodes = 1\n\
+        rate = 60\nkeys = 1\ntime-limit = '4s'\nending = 'restart'\n[[matrix]]\nworkloads = ['register']\n\
+        faults = ['none']\n";
+    let folder = project.0.path();
+    fs::write(folder.join("adapter.toml"), project.read("adapter.toml") + documented)
+        .expect("it is our file");
+    fs::write(folder.join("suite.toml"), suite).expect("it is our folder");
+    // The exit code is 2, because no valid run is left.
+    assert_has(&project.expect(2, "suite suite.toml --seed 1", &[]).stdout, &["1 accepted"]);
+
+    let write = "self.values[key] = request[\"value\"]";
+    project.edit("store.py", write, &format!("{write} if request[\"value\"] % 5 else None"));
+    project.expect(1, "suite suite.toml --seed 1 --out lossy", &[]);
+}
+
 fn a_slow_failover_is_no_finding() {
     let project = Project::new("'kill'");
     project.repair_cache();
