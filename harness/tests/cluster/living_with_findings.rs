@@ -283,7 +283,9 @@ fn a_later_fault_excuses_no_loss() {
         .expect("it is our file");
     fs::write(folder.join("suite.toml"), suite).expect("it is our folder");
     // The exit code is 2, because no valid run is left.
-    assert_has(&project.expect(2, "suite suite.toml --seed 1", &[]).stdout, &["1 accepted"]);
+    let excused = project.expect(2, "suite suite.toml --seed 1", &[]);
+    assert_has(&excused.stdout, &["1 accepted"]);
+    assert_has(&excused.stderr, &["\naccepted ", "A restart loses all"]);
 
     let write = "self.values[key] = request[\"value\"]";
     project.edit("store.py", write, &format!("{write} if request[\"value\"] % 5 else None"));
