@@ -79,10 +79,17 @@ impl Signature {
 
     /// The one definition of "the same failure": all fields are equal. This signature may leave out
     /// its check and its workload, and may have [`ANY`] in its texts.
+    ///
+    /// A read and a write that fail with the same answer count as equal. Which of them a node is asked
+    /// for depends on the operations that it happened to serve before the first fault.
     pub(crate) fn names(&self, seen: &Signature) -> bool {
         let fits = |own: &Option<String>, seen: &Option<String>| {
             matches(own.as_deref().unwrap_or_default(), seen.as_deref().unwrap_or_default())
         };
+        let is_operation = |it: &Signature| matches!(it.asked.as_deref(), Some("read" | "write"));
+        if is_operation(self) && is_operation(seen) && self.asked != seen.asked {
+            return self.names(&Signature { asked: self.asked.clone(), ..seen.clone() });
+        }
         (self.check.is_empty() || matches(&self.check, &seen.check))
             && (self.workload.is_none() || fits(&self.workload, &seen.workload))
             && self.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
@@ -233,6 +240,19 @@ mod tests {
         ] {
             assert_eq!(without_numbers(text), plain);
         }
+    }
+
+    #[test]
+    fn a_read_and_a_write_with_the_same_answer_are_one_failure() {
+        let failed = |asked: &str, message: &str| {
+            Signature::example(&format!(
+                "check = 'recovery', asked = '{asked}', message = '{message}'"
+            ))
+        };
+        let write = failed("write", "not connected");
+        assert!(write.names(&failed("read", "not connected")));
+        assert!(!write.names(&failed("read", "damaged")));
+        assert!(!write.names(&failed("status", "not connected")));
     }
 
     #[test]

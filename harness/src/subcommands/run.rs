@@ -5,7 +5,7 @@ use report::exit_code::Tally;
 
 use crate::campaign::series;
 use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::prepare::warnings::{options_without_effect, warning};
+use crate::run::prepare::warnings::{options_without_effect, unread_replicas, warning};
 use crate::run::process::start;
 use crate::run::{RunSpec, sealed_world, tally_of};
 
@@ -17,6 +17,9 @@ pub(crate) fn run(spec: RunSpec) -> anyhow::Result<Tally> {
     }
     for option in options_without_effect(&run) {
         output::note(&format!("warning: {}", warning(&run, option)));
+    }
+    if let Some(sentence) = unread_replicas(&run) {
+        output::note(&format!("warning: {sentence}"));
     }
     match run.spec.runs {
         1 => Ok(tally_of(start::run(run)?.as_ref())),

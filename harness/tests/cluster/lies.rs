@@ -83,7 +83,14 @@ const CASES: &[Case] = &[
         "one-node-misses",
         &[QUIET, "--property=set-full"],
         1,
-        &["lost"],
+        &["n2 has lost it or never got it"],
+    ),
+    (
+        "a_replica_that_differs_after_the_settling_time_is_found",
+        "one-node-misses",
+        &[QUIET, "--property=set-full --settle=1s"],
+        1,
+        &["n2 has lost it or never got it"],
     ),
     (
         "final_reads_wait_for_the_settling_time",

@@ -1,14 +1,14 @@
 //! Waits for the replicas of a set whose reads may be stale.
 //!
-//! `set-full` calls an element lost if the last read lacks it. So each client repeats its final read
-//! until that read has every known element, or until the recovery limit has passed. A replica that
-//! never converges then has the last read, and the other replicas cannot hide it.
+//! `set-full` calls an element lost if the last read lacks it. So each key is read through each node,
+//! until that read has every known element or the recovery limit has passed. A replica that never
+//! converges then has the last read, and the other replicas cannot hide it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use check::promise::Part;
-use report::operations::pair;
+use report::operations::{TimedOperation, pair};
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Value};
 
@@ -18,16 +18,16 @@ use crate::run::prepare::resolved::ResolvedRun;
 /// The first pause. It doubles, so that a lost element costs only a few reads of a large set.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 
-/// The final read of one key by one worker.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Reader {
-    worker: usize,
-    key: Option<Value>,
-    /// The read of a custom workload may have an argument.
-    value: Value,
+/// A read that a process's worker has to make.
+struct DueRead {
+    process: u64,
+    invocation: Invocation,
 }
 
-/// Repeats the incomplete reads among the events from the index `first_final` on.
+/// The elements of each key that were acknowledged or read.
+struct KnownElements<'a>(BTreeMap<&'a Option<Value>, BTreeSet<&'a Value>>);
+
+/// Completes the final reads, which are the events from the index `first_final` on.
 pub(super) async fn wait(
     dispatcher: &mut Dispatcher,
     options: &ResolvedRun,
@@ -38,8 +38,8 @@ pub(super) async fn wait(
         let mut operations = vec![Vec::new(); workers];
         for part in options.parts.iter().filter(|part| allows_late_elements(part)) {
             let events = part.clients.events(dispatcher.events());
-            for Reader { worker, key, value } in incomplete(&events, first_final, workers) {
-                operations[worker].push(Invocation { f: "read", key, value });
+            for DueRead { process, invocation } in due_reads(&events, first_final) {
+                operations[(process % workers as u64) as usize].push(invocation);
             }
         }
         if operations.iter().all(Vec::is_empty) {
@@ -51,59 +51,88 @@ pub(super) async fn wait(
     Ok(())
 }
 
-/// The pauses before the repetitions, which add up to the recovery limit. A run with `--settle` has
-/// waited already, and gets none.
+/// The pauses before the rounds of reads, which add up to the recovery limit. A run with `--settle` has
+/// had its time, and makes the same rounds without pauses.
 pub(crate) fn pauses(options: &ResolvedRun) -> Vec<Duration> {
-    let waits = options.settle().is_none() && !options.spec.earlier_release;
-    let mut left = if waits { options.recovery_limit() } else { Duration::ZERO };
-    let mut pauses = Vec::new();
+    if options.spec.earlier_release {
+        return Vec::new();
+    }
+    let mut pauses = vec![Duration::ZERO];
+    let mut left = options.recovery_limit();
     let mut pause = FIRST_PAUSE;
     while !left.is_zero() {
-        pauses.push(pause.min(left));
+        pauses.push(if options.settle().is_some() { Duration::ZERO } else { pause.min(left) });
         left = left.saturating_sub(pause);
         pause = pause.saturating_mul(2);
     }
     pauses
 }
 
-/// Whether the last read of a key, in a history without concurrent operations, may still get a late
-/// element.
+/// Whether the last read of a key may still get a late element.
 pub(crate) fn is_late(part: &Part, events: &[Event]) -> bool {
-    allows_late_elements(part) && !incomplete(events, 0, 1).is_empty()
+    if !allows_late_elements(part) {
+        return false;
+    }
+    let operations = pair(events);
+    let known = KnownElements::of(&operations);
+    let reads = operations.iter().filter(|operation| elements(operation).is_some());
+    let last_reads = BTreeMap::from_iter(reads.map(|read| (&read.invocation.key, read)));
+    last_reads.values().any(|read| !known.are_in(read))
 }
 
-fn allows_late_elements(part: &Part) -> bool {
+pub(in crate::run) fn allows_late_elements(part: &Part) -> bool {
     let expectations = part.expectations();
     !expectations.is_empty() && expectations.iter().all(|expected| expected.property == "set-full")
 }
 
-/// The readers whose last successful final read lacks an element that was acknowledged or read.
-fn incomplete(events: &[Event], first_final: u64, workers: usize) -> Vec<Reader> {
-    let mut known: BTreeMap<&Option<Value>, BTreeSet<&Value>> = BTreeMap::new();
-    let mut final_reads: BTreeMap<Reader, &[Value]> = BTreeMap::new();
-    for operation in pair(events) {
-        let Some(completion) = operation.completion.filter(|it| it.kind == EventKind::Ok) else {
-            continue;
-        };
-        let invocation = operation.invocation;
-        let known = known.entry(&invocation.key).or_default();
-        if invocation.f == "add" {
-            known.insert(&invocation.value);
-        } else if invocation.f == "read" {
-            let elements: &[Value] = match &completion.value {
-                Value::List(elements) => elements,
-                _ => &[],
-            };
-            known.extend(elements);
-            if invocation.index >= first_final {
-                let worker = (operation.process % workers as u64) as usize;
-                let Event { key, value, .. } = invocation.clone();
-                final_reads.insert(Reader { worker, key, value }, elements);
+/// A read for each node and key whose last successful final read is incomplete or missing. A node that
+/// has never served a read, such as a standby, is not asked.
+fn due_reads(events: &[Event], first_final: u64) -> Vec<DueRead> {
+    let operations = pair(events);
+    let known = KnownElements::of(&operations);
+    let served = || operations.iter().filter(|operation| elements(operation).is_some());
+    let is_final = |read: &&TimedOperation<'_>| read.invocation.index >= first_final;
+    let readers = BTreeMap::from_iter(served().map(|read| (&read.invocation.node, read.process)));
+    let final_reads = Vec::from_iter(served().filter(is_final));
+    let keys =
+        BTreeMap::from_iter(final_reads.iter().map(|it| (&it.invocation.key, it.invocation)));
+    let last_reads = BTreeMap::from_iter(
+        final_reads.iter().map(|read| ((&read.invocation.node, &read.invocation.key), read)),
+    );
+    let mut due = Vec::new();
+    for (node, process) in readers {
+        for Event { key, value, .. } in keys.values() {
+            if last_reads.get(&(node, key)).is_none_or(|read| !known.are_in(read)) {
+                let invocation = Invocation { f: "read", key: key.clone(), value: value.clone() };
+                due.push(DueRead { process, invocation });
             }
         }
     }
-    final_reads.retain(|reader, elements| {
-        BTreeSet::from_iter(elements.iter()).len() < known[&reader.key].len()
-    });
-    final_reads.into_keys().collect()
+    due
+}
+
+/// The result of a successful read.
+fn elements<'a>(operation: &TimedOperation<'a>) -> Option<&'a [Value]> {
+    let completion =
+        operation.completion.filter(|it| it.kind == EventKind::Ok && it.f == "read")?;
+    Some(if let Value::List(elements) = &completion.value { elements } else { &[] })
+}
+
+impl<'a> KnownElements<'a> {
+    fn of(operations: &[TimedOperation<'a>]) -> KnownElements<'a> {
+        let mut known: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for operation in operations {
+            let Event { f, key, value, .. } = operation.invocation;
+            let is_added = f == "add" && operation.outcome() == EventKind::Ok;
+            let of_key = known.entry(key).or_default();
+            of_key.extend(is_added.then_some(value));
+            of_key.extend(elements(operation).into_iter().flatten());
+        }
+        KnownElements(known)
+    }
+
+    fn are_in(&self, read: &TimedOperation<'a>) -> bool {
+        let found = BTreeSet::from_iter(elements(read).into_iter().flatten());
+        self.0.get(&read.invocation.key).is_none_or(|known| known.is_subset(&found))
+    }
 }

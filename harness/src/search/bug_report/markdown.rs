@@ -49,7 +49,9 @@ fn add_trace(text: &mut JobSummary, BugReport { trace, .. }: &BugReport<'_>) {
         let heading = format!("The stack at the fault of {}", words::moment(strike.fault.time));
         block(text, &heading, &strike.fault.stack);
         if let Some((outcome, next)) = &strike.without {
-            let heading = format!("Without that fault the run is {outcome}, and the node goes on");
+            let heading = format!(
+                "The node's next file operations without that fault (that run is {outcome})"
+            );
             block(text, &heading, &lines(next));
         }
     }

@@ -1,5 +1,7 @@
 //! Judges the timelines of the elements.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use history::moments::duration;
 use history::plural::counted;
 use history::{Float, Operation, Value};
@@ -45,7 +47,13 @@ pub(crate) fn check(
             spent = Some(reason);
             break;
         }
-        let mut judge = Judge { operations, key, findings: &mut findings, tally: &mut tally };
+        let mut judge = Judge {
+            operations,
+            key,
+            last_reads: last_reads(operations, &timeline.reads),
+            findings: &mut findings,
+            tally: &mut tally,
+        };
         for element in &timeline.elements {
             judge.element(element, options.initial.as_ref());
         }
@@ -57,9 +65,16 @@ pub(crate) fn check(
     Ok(findings.check("set-full", spent, valid, measurements))
 }
 
+fn last_reads(operations: &[Operation], reads: &[usize]) -> BTreeSet<usize> {
+    let of_nodes = reads.iter().filter_map(|&read| Some((operations[read].node.as_ref()?, read)));
+    BTreeMap::from_iter(of_nodes).into_values().collect()
+}
+
 struct Judge<'a, 'f> {
     operations: &'a [Operation],
     key: Option<&'a Value>,
+    /// The last successful read of each node.
+    last_reads: BTreeSet<usize>,
     findings: &'f mut Findings<'a>,
     tally: &'f mut Tally,
 }
@@ -138,6 +153,9 @@ impl Judge<'_, '_> {
             [Some(witness), last_found, Some(missed)].into_iter().flatten().collect();
         let wrong = involved.len() - 1;
         let text = |operation: &Operation| read_with_or_without(operation, value);
+        let keeper = element.present.filter(|present| self.last_reads.contains(present));
+        let nodes = keeper.and_then(|it| operations[it].node.as_ref());
+        let nodes = nodes.zip(operations[missed].node.as_ref());
         self.findings.add_told("lost-element", self.key, &involved, &[wrong], text, || {
             let how = match operations[witness].f.as_str() {
                 "add" => format!("A added {name}, which was acknowledged."),
@@ -150,9 +168,15 @@ impl Judge<'_, '_> {
                 }
                 Some(_) => format!("B was the last read to find {name}."),
             };
+            let conclusion = match nodes {
+                Some((keeper, other)) => format!(
+                    "The last read on {keeper} still found it, so {other} has lost it or never got it."
+                ),
+                None => "Nothing removes elements, so it was lost.".to_owned(),
+            };
             let missed = format!(
                 "{} began {} after A ended, and did not find {name}; nor did any read after it. \
-                Nothing removes elements, so it was lost.",
+                {conclusion}",
                 label(wrong),
                 duration(operations[missed].invoke_time.saturating_sub(known_at))
             );
