@@ -49,6 +49,9 @@ struct Bug {
     #[serde(default)]
     consequences: Vec<Signature>,
     log: Option<String>,
+    /// A text in the history that shows another defect with the same failures.
+    #[serde(rename = "not-in-history")]
+    not_in_history: Option<String>,
 }
 
 /// A run that has shown a bug.
@@ -87,6 +90,12 @@ impl Bug {
         lists(&self.failures, failure)
             && had.meet(&needs)
             && (is_unambiguous || self.unmistakable || failure.message.is_some())
+    }
+
+    fn fits_history_of(&self, run: Option<&Path>) -> bool {
+        let Some(text) = &self.not_in_history else { return true };
+        let history = run.and_then(|run| std::fs::read_to_string(run.join("history.jsonl")).ok());
+        history.is_some_and(|history| !history.contains(text))
     }
 
     fn is_logged_in(&self, run: Option<&Path>) -> bool {
@@ -135,6 +144,7 @@ impl Exam {
             let bugs = own.iter().flat_map(|failure| self.shown(failure, &run));
             hits.extend(
                 bugs.filter(|bug| bug.is_logged_in(folder.as_deref()))
+                    .filter(|bug| bug.fits_history_of(folder.as_deref()))
                     .map(|bug| Hit { bug, cpu_seconds }),
             );
         }
@@ -280,6 +290,18 @@ mod tests {
         assert_eq!(shown(&["kill"]), ["divergence"]);
         assert_eq!(shown(&["pause"]), ["skip"]);
         assert_eq!(shown(&["corrupt-file"]), [""; 0]);
+    }
+
+    #[test]
+    fn a_history_with_the_sign_of_another_defect_shows_no_bug() {
+        let exam: Exam = toml::from_str(&format!("{EXAM}\nnot-in-history = '9223'")).unwrap();
+        let run = tempfile::tempdir().unwrap();
+        let fits = |history: &str| {
+            std::fs::write(run.path().join("history.jsonl"), history).unwrap();
+            exam.bugs[1].fits_history_of(Some(run.path()))
+        };
+        assert!(fits("2000") && !fits("9223372036000"));
+        assert!(!exam.bugs[1].fits_history_of(None));
     }
 
     #[test]
