@@ -308,17 +308,18 @@ pub(in crate::run) async fn record(
             Err(error) => facts.harness_failures.push(output::chain(&error)),
         }
     }
-    if facts.recovery.is_some()
-        && facts.harness_failures.is_empty()
-        && let Err(error) = convergence::wait(&mut dispatcher, options, first_final).await
-    {
-        facts.harness_failures.push(output::chain(&error));
-    }
     if spec.final_reads == FinalReads::EachLeader && facts.recovery.is_some() {
         match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
             Ok(check) => node_checks.extend(check),
             Err(error) => facts.harness_failures.push(output::chain(&error)),
         }
+    }
+    // No other read may follow these, because the last read decides whether an element is lost.
+    if facts.recovery.is_some()
+        && facts.harness_failures.is_empty()
+        && let Err(error) = convergence::wait(&mut dispatcher, options, first_final).await
+    {
+        facts.harness_failures.push(output::chain(&error));
     }
     // Nodes that do not serve again had no second chance to write.
     if facts.recovery.is_some() {
