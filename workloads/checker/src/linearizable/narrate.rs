@@ -191,6 +191,7 @@ impl<M: Model> Narrator<'_, M> {
         };
         let again = match forth {
             Before::Initial => "Nothing put the starting value back".to_owned(),
+            _ if old == "nothing" => format!("No write emptied the {noun} in between"),
             Before::Time { .. } | Before::Replaced { .. } => {
                 format!("Nothing wrote {old} again in between")
             }
