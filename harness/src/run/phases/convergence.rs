@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use check::promise::Part;
 use report::operations::{TimedOperation, pair};
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Value};
@@ -36,7 +35,7 @@ pub(super) async fn wait(
     let workers = options.parts.iter().map(|part| part.clients.workers().len()).sum();
     for pause in pauses(options) {
         let mut operations = vec![Vec::new(); workers];
-        for part in options.parts.iter().filter(|part| allows_late_elements(part)) {
+        for part in options.parts_with_late_elements() {
             let events = part.clients.events(dispatcher.events());
             for DueRead { process, invocation } in due_reads(&events, first_final) {
                 operations[(process % workers as u64) as usize].push(invocation);
@@ -68,9 +67,9 @@ pub(crate) fn pauses(options: &ResolvedRun) -> Vec<Duration> {
     pauses
 }
 
-/// Whether the last read of a key may still get a late element.
-pub(crate) fn is_late(part: &Part, events: &[Event]) -> bool {
-    if !allows_late_elements(part) {
+/// Whether the last read of a key may still get a late element, in a run with one workload.
+pub(crate) fn is_late(options: &ResolvedRun, events: &[Event]) -> bool {
+    if options.parts_with_late_elements().next().is_none() {
         return false;
     }
     let operations = pair(events);
@@ -78,11 +77,6 @@ pub(crate) fn is_late(part: &Part, events: &[Event]) -> bool {
     let reads = operations.iter().filter(|operation| elements(operation).is_some());
     let last_reads = BTreeMap::from_iter(reads.map(|read| (&read.invocation.key, read)));
     last_reads.values().any(|read| !known.are_in(read))
-}
-
-pub(in crate::run) fn allows_late_elements(part: &Part) -> bool {
-    let expectations = part.expectations();
-    !expectations.is_empty() && expectations.iter().all(|expected| expected.property == "set-full")
 }
 
 /// A read for each node and key whose last successful final read is incomplete or missing. A node that

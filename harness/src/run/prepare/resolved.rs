@@ -243,6 +243,14 @@ impl ResolvedRun {
         self.spec.settle.or(self.description().settle())
     }
 
+    /// The workloads that are judged only by `set-full`, which allows an element to appear late.
+    pub(in crate::run) fn parts_with_late_elements(&self) -> impl Iterator<Item = &Part> {
+        self.parts.iter().filter(|part| {
+            let expectations = part.expectations();
+            !expectations.is_empty() && expectations.iter().all(|it| it.property == "set-full")
+        })
+    }
+
     /// Longest postponement of one episode: a recovery limit for late heals, and another for the recovery.
     pub(in crate::run) fn episode_timeout(&self) -> Duration {
         if self.spec.await_recovery {

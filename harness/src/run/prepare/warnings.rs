@@ -3,7 +3,6 @@
 use systems::Adapter;
 
 use super::resolved::ResolvedRun;
-use crate::run::phases::convergence::allows_late_elements;
 
 /// Options that reach the nodes through the templates of a description only.
 const OF_TEMPLATES: [&str; 6] = ["storage", "fsync", "shards", "snapshot_entries", "setup", "bug"];
@@ -32,8 +31,7 @@ pub(crate) fn warning(run: &ResolvedRun, option: &str) -> String {
 /// A sentence if the replicas of a set may differ, and some of them have no client that would see it.
 pub(crate) fn unread_replicas(run: &ResolvedRun) -> Option<String> {
     let nodes = run.description().served_nodes(run.spec.nodes);
-    let sets = run.parts.iter().filter(|part| allows_late_elements(part));
-    let clients = sets.map(|part| part.clients.workers().len()).min()?;
+    let clients = run.parts_with_late_elements().map(|part| part.clients.workers().len()).min()?;
     (clients < nodes).then(|| {
         format!("only {clients} of {nodes} nodes get a client, so the others may lose elements unnoticed; raise --concurrency")
     })
@@ -49,10 +47,10 @@ mod tests {
     #[test]
     fn a_set_with_late_elements_needs_a_client_on_each_node() {
         let is_warned = |clients: &str| {
-            let given = ["--workload=set", "--property=set-full", "--nodes=5", "--keys=1", clients];
+            let given = ["--workload=set", "--property=set-full", "--nodes=7", "--keys=1", clients];
             unread_replicas(&ResolvedRun::resolve(RunSpec::parse_from(given)).unwrap()).is_some()
         };
-        assert!(is_warned("--concurrency=4") && !is_warned("--concurrency=5"));
+        assert!(is_warned("--concurrency=6") && !is_warned("--concurrency=7"));
     }
 
     #[test]

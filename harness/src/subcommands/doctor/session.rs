@@ -339,8 +339,7 @@ impl<'a> Session<'a> {
     pub(super) async fn await_late_elements(&mut self) {
         let trial = self.trial;
         for pause in convergence::pauses(&trial.options) {
-            if trial.stop.requested() || !convergence::is_late(trial.options.first(), &self.events)
-            {
+            if trial.stop.requested() || !convergence::is_late(&trial.options, &self.events) {
                 break;
             }
             tokio::time::sleep(pause).await;
