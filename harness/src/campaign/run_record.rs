@@ -154,12 +154,13 @@ impl RunRecord {
 
     /// Prints a line about the run, and its summary or accepted finding if it is not valid.
     pub(crate) fn announce(&self) {
-        let word = if self.accepted.is_some() { "accepted" } else { self.exit().word() };
+        let word = self.exit().word();
         let again = if self.repetition { " (again)" } else { "" };
         let took = words::duration((self.seconds * 1e9) as u64);
         let mut line = format!("{word:<15} {}, seed {}{again}, {took}", self.case, self.seed);
         if self.exit() != Exit::Valid {
-            let reason = self.accepted.as_ref().unwrap_or(&self.summary);
+            let accepted = self.accepted.as_ref().map(|label| format!("accepted: {label}"));
+            let reason = accepted.as_ref().unwrap_or(&self.summary);
             line.push_str(&format!("\n                {reason}"));
         }
         output::note(&line);

@@ -285,7 +285,7 @@ fn a_later_fault_excuses_no_loss() {
     // The exit code is 2, because no valid run is left.
     let excused = project.expect(2, "suite suite.toml --seed 1", &[]);
     assert_has(&excused.stdout, &["1 accepted"]);
-    assert_has(&excused.stderr, &["\naccepted ", "A restart loses all"]);
+    assert_has(&excused.stderr, &["\ninvalid ", "accepted: Documented: A restart loses all"]);
 
     let write = "self.values[key] = request[\"value\"]";
     project.edit("store.py", write, &format!("{write} if request[\"value\"] % 5 else None"));
