@@ -70,6 +70,13 @@ const CASES: &[Case] = &[
         2,
         &["Unknown  faults:", "its process `", "runs on the machine's clock"],
     ),
+    (
+        "a_set_without_elements_is_unknown",
+        "never-writes",
+        &[QUIET, "--property=set-full"],
+        3,
+        &["Unknown  set-full:", "Unknown  exercised:"],
+    ),
     ("late_elements_are_awaited", "gossips", &[QUIET, "--property=set-full"], 0, &["stable"]),
     (
         "a_lost_element_is_awaited_in_vain",

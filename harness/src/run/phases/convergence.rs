@@ -32,7 +32,7 @@ pub(super) async fn wait(
     options: &ResolvedRun,
     first_final: u64,
 ) -> Result<(), RunnerError> {
-    let workers = options.parts.iter().map(|part| part.clients.workers().len()).sum();
+    let workers = options.concurrency;
     for pause in pauses(options) {
         let mut operations = vec![Vec::new(); workers];
         for part in options.parts_with_late_elements() {
