@@ -11,6 +11,7 @@
 mod answers;
 mod order;
 mod pairs;
+mod stored;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -274,13 +275,15 @@ impl Collector {
         if let Some(index) = self.answers.without_argument() {
             return Err(RecordingError::NoArgument { index });
         }
-        notes.extend(self.answers.note());
+        let other_answers = self.answers.note();
+        let position = notes.len();
         let mut operations = self.pairing.finish();
         if self.completions_alone == 0 {
             let order = self.options.order;
             notes.extend(order::arrange(&mut operations, &self.indexes, is_timed, order)?);
         }
         notes.extend(pairs::split(&mut operations));
+        notes.splice(position..position, stored::adopt(&mut operations).or(other_answers));
         notes.extend(pairs::note_of_types(&operations));
         Ok(operations)
     }
